@@ -44,25 +44,15 @@ impl Imap {
     /// Reads the greeting.
     pub async fn read_greeting(stream: Stream) -> anyhow::Result<Self> {
         let (read, writer) = tokio::io::split(stream);
-        let mut client = Self {
-            reader: Reader::new(read),
-            writer,
-            next_tag: 0,
-            literal_plus: false,
-            multi_append: false,
-        };
+        let mut client =
+            Self { reader: Reader::new(read), writer, next_tag: 0, literal_plus: false, multi_append: false };
         let greeting = client.reader.line().await?;
-        ensure!(
-            greeting.starts_with(b"* OK"),
-            "unexpected greeting {:?}",
-            text(greeting)
-        );
+        ensure!(greeting.starts_with(b"* OK"), "unexpected greeting {:?}", text(greeting));
         Ok(client)
     }
 
     pub async fn login(&mut self, user: &str, password: &str) -> anyhow::Result<()> {
-        self.command(&format!("LOGIN {} {}", quoted(user), quoted(password)))
-            .await?;
+        self.command(&format!("LOGIN {} {}", quoted(user), quoted(password))).await?;
         Ok(())
     }
 
@@ -91,9 +81,7 @@ impl Imap {
 
     pub async fn select(&mut self, mailbox: &str) -> anyhow::Result<usize> {
         let counts = self.command(&format!("SELECT {}", quoted(mailbox))).await?;
-        counts
-            .exists
-            .ok_or_else(|| anyhow::anyhow!("no EXISTS in the SELECT response"))
+        counts.exists.ok_or_else(|| anyhow::anyhow!("no EXISTS in the SELECT response"))
     }
 
     /// Returns the number of messages, or `None` if the mailbox does not exist.
@@ -268,10 +256,7 @@ impl Imap {
     async fn finish(&mut self, tag: &str, command: &str, counts: &mut ResponseCounts) -> anyhow::Result<()> {
         loop {
             let line = self.reader.line().await?;
-            if let Some(rest) = line
-                .strip_prefix(tag.as_bytes())
-                .and_then(|rest| rest.strip_prefix(b" "))
-            {
+            if let Some(rest) = line.strip_prefix(tag.as_bytes()).and_then(|rest| rest.strip_prefix(b" ")) {
                 let rest = text(rest);
                 if !rest.starts_with("OK") {
                     let verb = command.split(' ').next().unwrap_or_default().to_owned();
@@ -347,10 +332,7 @@ fn number(word: &[u8]) -> Option<usize> {
 fn after(line: &[u8], word: &[u8]) -> Option<usize> {
     let at = memmem::find(line, word)? + word.len();
     let rest = line.get(at..)?;
-    let end = rest
-        .iter()
-        .position(|byte| !byte.is_ascii_digit())
-        .unwrap_or(rest.len());
+    let end = rest.iter().position(|byte| !byte.is_ascii_digit()).unwrap_or(rest.len());
     number(rest.get(..end)?)
 }
 

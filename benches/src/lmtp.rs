@@ -14,10 +14,7 @@ pub struct Lmtp {
 impl Lmtp {
     pub async fn read_greeting(stream: Stream) -> anyhow::Result<Self> {
         let (read, writer) = tokio::io::split(stream);
-        let mut client = Self {
-            reader: Reader::new(read),
-            writer,
-        };
+        let mut client = Self { reader: Reader::new(read), writer };
         client.expect(b"220").await?;
         client.write(b"LHLO load.example\r\n").await?;
         client.expect(b"250").await?;
@@ -53,11 +50,7 @@ impl Lmtp {
     async fn expect(&mut self, code: &[u8]) -> anyhow::Result<()> {
         loop {
             let line = self.reader.line().await?;
-            ensure!(
-                line.starts_with(code),
-                "unexpected LMTP reply {:?}",
-                String::from_utf8_lossy(line)
-            );
+            ensure!(line.starts_with(code), "unexpected LMTP reply {:?}", String::from_utf8_lossy(line));
             if line.get(3) != Some(&b'-') {
                 return Ok(());
             }

@@ -79,15 +79,12 @@ impl Random {
 fn words() -> &'static [String] {
     static CHOSEN: OnceLock<Vec<String>> = OnceLock::new();
     CHOSEN.get_or_init(|| {
-        let syllables = [
-            "la", "ré", "mi", "son", "tu", "ver", "ca", "ne", "po", "lis", "dra", "que", "o", "fen",
-        ];
+        let syllables =
+            ["la", "ré", "mi", "son", "tu", "ver", "ca", "ne", "po", "lis", "dra", "que", "o", "fen"];
         let mut random = Random(7);
         let word = |_| {
             let count = 1 + random.below(4);
-            (0..count)
-                .map(|_| *syllables.get(random.below(syllables.len())).unwrap_or(&"a"))
-                .collect()
+            (0..count).map(|_| *syllables.get(random.below(syllables.len())).unwrap_or(&"a")).collect()
         };
         (0..WORDS).map(word).collect()
     })
@@ -193,11 +190,7 @@ fn header(text: &mut String, random: &mut Random, (seed, number): (u64, usize), 
 /// Returns the References field, listing the ancestors from the thread root (RFC 5322 §3.6.4).
 fn references(ids: impl Iterator<Item = String>) -> String {
     let ids: Vec<String> = ids.collect();
-    if ids.is_empty() {
-        String::new()
-    } else {
-        format!("References: {}\r\n", ids.join("\r\n "))
-    }
+    if ids.is_empty() { String::new() } else { format!("References: {}\r\n", ids.join("\r\n ")) }
 }
 
 /// Returns message `number` of a mailbox that forms a single thread, half as deep as the message count. Each message
@@ -341,34 +334,19 @@ mod tests {
             line.unwrap_or_default().to_owned()
         };
         let ids = |numbers: &[usize]| {
-            let ids = numbers
-                .iter()
-                .map(|number| field(message(3, *number, 600), "Message-ID: "));
+            let ids = numbers.iter().map(|number| field(message(3, *number, 600), "Message-ID: "));
             ids.collect::<Vec<_>>().join(" ")
         };
         let references = |number| field(message(3, number, 600), "References: ");
         assert_eq!([references(0), references(5)], ["", ""]);
         assert_eq!(references(8), ids(&[5, 6, 7]));
-        assert_eq!(
-            field(tangled(4), "References: "),
-            field(tangled(5), "Message-ID: ")
-        );
-        assert_eq!(
-            field(tangled(5), "References: "),
-            "<0@thread.example> <1@thread.example>"
-        );
+        assert_eq!(field(tangled(4), "References: "), field(tangled(5), "Message-ID: "));
+        assert_eq!(field(tangled(5), "References: "), "<0@thread.example> <1@thread.example>");
     }
 
     #[test]
     fn rare_word_is_in_every_hundredth_message() {
-        let has = |number| {
-            String::from_utf8(message(1, number, 2048))
-                .expect("UTF-8")
-                .contains(RARE_WORD)
-        };
-        assert_eq!(
-            (0..300).filter(|number| has(*number)).collect::<Vec<_>>(),
-            [0, 100, 200]
-        );
+        let has = |number| String::from_utf8(message(1, number, 2048)).expect("UTF-8").contains(RARE_WORD);
+        assert_eq!((0..300).filter(|number| has(*number)).collect::<Vec<_>>(), [0, 100, 200]);
     }
 }

@@ -14,17 +14,9 @@ struct Pop3 {
 /// Logs in, lists the unique IDs and quits. Returns the number of messages.
 pub async fn poll(stream: Stream, user: &str, password: &str) -> anyhow::Result<usize> {
     let (read, writer) = tokio::io::split(stream);
-    let mut client = Pop3 {
-        reader: Reader::new(read),
-        writer,
-    };
+    let mut client = Pop3 { reader: Reader::new(read), writer };
     client.expect_ok().await?;
-    for command in [
-        &format!("USER {user}"),
-        &format!("PASS {password}"),
-        "STAT",
-        "UIDL",
-    ] {
+    for command in [&format!("USER {user}"), &format!("PASS {password}"), "STAT", "UIDL"] {
         client.command(command).await?;
     }
     let mut messages = 0;
@@ -44,11 +36,7 @@ impl Pop3 {
 
     async fn expect_ok(&mut self) -> anyhow::Result<()> {
         let line = self.reader.line().await?;
-        ensure!(
-            line.starts_with(b"+OK"),
-            "unexpected POP3 reply {:?}",
-            String::from_utf8_lossy(line)
-        );
+        ensure!(line.starts_with(b"+OK"), "unexpected POP3 reply {:?}", String::from_utf8_lossy(line));
         Ok(())
     }
 }

@@ -47,10 +47,7 @@ impl Processes {
     pub fn cpu_times(&self) -> Vec<Duration> {
         let mut all = all();
         let of_root = |root: &u32| {
-            let ticks: u64 = take_family(&mut all, vec![*root])
-                .values()
-                .map(|stat| stat.ticks)
-                .sum();
+            let ticks: u64 = take_family(&mut all, vec![*root]).values().map(|stat| stat.ticks).sum();
             Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
         };
         self.roots.iter().map(of_root).collect()
@@ -65,41 +62,22 @@ impl Processes {
             if after.iter().sum::<Duration>() <= before.iter().sum::<Duration>() + IDLE_CPU_TIME_MAX {
                 return Ok(before);
             }
-            ensure!(
-                began.elapsed() < IDLE_TIMEOUT,
-                "the server is still busy after {IDLE_TIMEOUT:?}"
-            );
+            ensure!(began.elapsed() < IDLE_TIMEOUT, "the server is still busy after {IDLE_TIMEOUT:?}");
             before = after;
         }
     }
 
     /// Returns the CPU time of each serial thread so far, as the mean of the processes that have it.
     pub fn serial_times(&self) -> ThreadTimes {
-        let threads = self
-            .roots
-            .iter()
-            .flat_map(|pid| fs::read_dir(format!("/proc/{pid}/task")))
-            .flatten()
-            .flatten();
+        let threads =
+            self.roots.iter().flat_map(|pid| fs::read_dir(format!("/proc/{pid}/task"))).flatten().flatten();
         let threads = Vec::from_iter(threads.filter_map(|thread| {
             let read = |file| fs::read_to_string(thread.path().join(file)).ok();
-            Some((
-                read("comm")?,
-                Duration::from_nanos(read("schedstat")?.split(' ').next()?.parse().ok()?),
-            ))
+            Some((read("comm")?, Duration::from_nanos(read("schedstat")?.split(' ').next()?.parse().ok()?)))
         }));
         let mean = |name| {
-            let times = threads
-                .iter()
-                .filter(|(own, _)| own.trim() == name)
-                .map(|(_, time)| time);
-            Some((
-                name,
-                times
-                    .clone()
-                    .sum::<Duration>()
-                    .checked_div(times.count().try_into().ok()?)?,
-            ))
+            let times = threads.iter().filter(|(own, _)| own.trim() == name).map(|(_, time)| time);
+            Some((name, times.clone().sum::<Duration>().checked_div(times.count().try_into().ok()?)?))
         };
         SERIAL_THREADS.into_iter().filter_map(mean).collect()
     }
@@ -111,11 +89,7 @@ impl Processes {
             let line = text.lines().find_map(|line| line.strip_prefix("Pss:"));
             line.and_then(|rest| rest.trim().trim_end_matches(" kB").trim().parse::<u64>().ok())
         };
-        take_family(&mut all(), self.roots.clone())
-            .keys()
-            .filter_map(kibibytes)
-            .sum::<u64>()
-            * 1024
+        take_family(&mut all(), self.roots.clone()).keys().filter_map(kibibytes).sum::<u64>() * 1024
     }
 }
 
@@ -125,11 +99,7 @@ fn take_family(all: &mut HashMap<u32, Stat>, mut waiting: Vec<u32>) -> HashMap<u
     while let Some(pid) = waiting.pop() {
         if let Some(stat) = all.remove(&pid) {
             members.insert(pid, stat);
-            waiting.extend(
-                all.iter()
-                    .filter(|(_, stat)| stat.parent == pid)
-                    .map(|(child, _)| *child),
-            );
+            waiting.extend(all.iter().filter(|(_, stat)| stat.parent == pid).map(|(child, _)| *child));
         }
     }
     members
@@ -157,11 +127,7 @@ fn all() -> HashMap<u32, Stat> {
 fn parse(text: &str) -> Option<Stat> {
     let fields: Vec<&str> = text.get(text.rfind(')')? + 1..)?.split_whitespace().collect();
     let parent = fields.get(1)?.parse().ok()?;
-    let ticks = fields
-        .get(11..15)?
-        .iter()
-        .filter_map(|field| field.parse::<u64>().ok())
-        .sum();
+    let ticks = fields.get(11..15)?.iter().filter_map(|field| field.parse::<u64>().ok()).sum();
     Some(Stat { parent, ticks })
 }
 

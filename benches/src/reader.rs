@@ -18,11 +18,7 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(stream: ReadHalf<Stream>) -> Self {
-        Self {
-            stream,
-            buffer: Vec::new(),
-            start: 0,
-        }
+        Self { stream, buffer: Vec::new(), start: 0 }
     }
 
     /// Reads one line and returns it without the line ending.
@@ -41,10 +37,7 @@ impl Reader {
         };
         let line = self.start..end;
         self.start = end + 1;
-        let line = self
-            .buffer
-            .get(line)
-            .context("the line was found in the buffer")?;
+        let line = self.buffer.get(line).context("the line was found in the buffer")?;
         Ok(line.strip_suffix(b"\r").unwrap_or(line))
     }
 

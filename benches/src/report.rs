@@ -76,16 +76,7 @@ impl Report {
     pub fn print(&self) -> anyhow::Result<()> {
         let mut table = Table::new();
         table.load_style(presets::ASCII_MARKDOWN);
-        table.set_header([
-            "row",
-            "median",
-            "min",
-            "max",
-            "unit",
-            "p50 ms",
-            "p99 ms",
-            "server CPU ms",
-        ]);
+        table.set_header(["row", "median", "min", "max", "unit", "p50 ms", "p99 ms", "server CPU ms"]);
         for result in &self.results {
             let Summary { median, min, max } = result.summary;
             let optional = |value: Option<f64>| value.map(format_value).unwrap_or_default();
@@ -106,10 +97,7 @@ impl Report {
             }
         }
         let (label, before, after) = (&self.label, &self.load_before, &self.load_after);
-        writeln!(
-            std::io::stdout(),
-            "{label}: load average {before} before, {after} after\n{table}"
-        )?;
+        writeln!(std::io::stdout(), "{label}: load average {before} before, {after} after\n{table}")?;
         Ok(())
     }
 

@@ -35,9 +35,7 @@ pub async fn run(arguments: Arguments) -> anyhow::Result<Report> {
         let description = row.description()?;
         let name = format!("{}:{}", description.name, row.number);
         let mut runs = Runs::new(&target);
-        measure(row, &mut runs)
-            .await
-            .with_context(|| format!("row {name}"))?;
+        measure(row, &mut runs).await.with_context(|| format!("row {name}"))?;
         let result = runs.into_result(name, description.unit)?;
         let Summary { median, min, max } = result.summary;
         // Progress goes to stderr; the report goes to stdout.
@@ -49,12 +47,7 @@ pub async fn run(arguments: Arguments) -> anyhow::Result<Report> {
         )?;
         results.push(result);
     }
-    Ok(Report {
-        label,
-        load_before,
-        load_after: load_average(),
-        results,
-    })
+    Ok(Report { label, load_before, load_after: load_average(), results })
 }
 
 async fn measure(row: Row, runs: &mut Runs<'_>) -> anyhow::Result<()> {

@@ -29,9 +29,7 @@ pub async fn connect(host: &str, port: u16, tls: Option<&TlsConnector>) -> anyho
         return Ok(Box::new(stream));
     };
     let name = ServerName::try_from(host.to_owned())?;
-    Ok(Box::new(
-        connector.connect(name, stream).await.context("TLS handshake")?,
-    ))
+    Ok(Box::new(connector.connect(name, stream).await.context("TLS handshake")?))
 }
 
 /// Disables session resumption, so that each connection pays for a full handshake like a new client.
@@ -80,12 +78,7 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls12_signature(
-            message,
-            certificate,
-            signed,
-            &self.0.signature_verification_algorithms,
-        )
+        verify_tls12_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
     }
 
     fn verify_tls13_signature(
@@ -94,12 +87,7 @@ impl ServerCertVerifier for AnyCertificate {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        verify_tls13_signature(
-            message,
-            certificate,
-            signed,
-            &self.0.signature_verification_algorithms,
-        )
+        verify_tls13_signature(message, certificate, signed, &self.0.signature_verification_algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

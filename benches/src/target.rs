@@ -41,9 +41,7 @@ pub struct Target {
 
 impl Target {
     pub fn new(arguments: Arguments) -> anyhow::Result<Self> {
-        let tls = arguments
-            .tls
-            .then(|| stream::connector(arguments.cafile.as_deref()));
+        let tls = arguments.tls.then(|| stream::connector(arguments.cafile.as_deref()));
         Ok(Self {
             tls: tls.transpose()?,
             processes: Processes::new(arguments.pids.clone()),
@@ -104,11 +102,7 @@ impl Target {
     }
 
     pub fn message_bytes(&self, number: usize) -> usize {
-        if self.arguments.size_mix {
-            mixed_bytes(number)
-        } else {
-            self.arguments.message_bytes
-        }
+        if self.arguments.size_mix { mixed_bytes(number) } else { self.arguments.message_bytes }
     }
 
     /// Returns the name of a mailbox of the first account with `count` messages, reusing an existing one.
@@ -190,11 +184,7 @@ impl Target {
         let Some(command) = &self.arguments.before_first else {
             return Ok(());
         };
-        let status = tokio::process::Command::new("sh")
-            .arg("-c")
-            .arg(command)
-            .status()
-            .await?;
+        let status = tokio::process::Command::new("sh").arg("-c").arg(command).status().await?;
         ensure!(status.success(), "`{command}` failed: {status}");
         timeout(RESTART_TIMEOUT, async {
             while self.session(0).await.is_err() {
@@ -208,10 +198,7 @@ impl Target {
 
 async fn expect_full(client: &mut Imap, mailbox: &str, count: usize) -> anyhow::Result<()> {
     let there = client.messages(mailbox).await?;
-    ensure!(
-        there == Some(count),
-        "expected {count} messages in the mailbox, found {there:?}"
-    );
+    ensure!(there == Some(count), "expected {count} messages in the mailbox, found {there:?}");
     Ok(())
 }
 

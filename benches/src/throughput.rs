@@ -44,10 +44,7 @@ pub async fn measure<W: Worker>(workers: Vec<W>, duration: Duration) -> anyhow::
     times.sort_by(f64::total_cmp);
     #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
     let value = times.len() as f64 / elapsed;
-    let sample = Sample {
-        value,
-        operations: times.len(),
-        latency: quantile(&times, 0.5).zip(quantile(&times, 0.99)),
-    };
+    let sample =
+        Sample { value, operations: times.len(), latency: quantile(&times, 0.5).zip(quantile(&times, 0.99)) };
     Ok((sample, workers))
 }

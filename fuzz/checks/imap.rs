@@ -16,16 +16,8 @@ pub fn command(data: &[u8]) {
     let Some((choice, bytes)) = data.split_first() else {
         return;
     };
-    let names = if choice & 1 == 0 {
-        NameEncoding::ModifiedUtf7
-    } else {
-        NameEncoding::Utf8
-    };
-    let options = ParseOptions {
-        names,
-        rev2: choice & 4 != 0,
-        strict: choice & 2 != 0,
-    };
+    let names = if choice & 1 == 0 { NameEncoding::ModifiedUtf7 } else { NameEncoding::Utf8 };
+    let options = ParseOptions { names, rev2: choice & 4 != 0, strict: choice & 2 != 0 };
     let Ok(parsed) = parse::command(bytes, options) else {
         return;
     };
@@ -133,10 +125,7 @@ pub fn mutf7(data: &[u8]) {
         assert_eq!(mutf7::encode(&text).as_bytes(), data);
     }
     let text = String::from_utf8_lossy(data);
-    assert_eq!(
-        mutf7::decode(mutf7::encode(&text).as_bytes()).as_deref(),
-        Ok(text.as_ref())
-    );
+    assert_eq!(mutf7::decode(mutf7::encode(&text).as_bytes()).as_deref(), Ok(text.as_ref()));
     if let Ok(name) = MailboxName::new(&text) {
         // Wildcards in a name match themselves, but the name may have more of them than a pattern allows.
         if let Ok(pattern) = Pattern::new(name.as_str()) {

@@ -34,10 +34,7 @@ pub fn check(bytes: &[u8]) -> Vec<Event> {
     for event in &whole {
         match event {
             Event::Command(command) => {
-                assert_eq!(
-                    Command::parse(command.to_string().as_bytes()).as_ref(),
-                    Ok(command)
-                );
+                assert_eq!(Command::parse(command.to_string().as_bytes()).as_ref(), Ok(command));
             }
             Event::Refused(error) => assert!(error.reply().to_string().starts_with('5')),
             Event::Message(message) => check_line_ends(message),
@@ -61,12 +58,7 @@ struct Reader {
 impl Default for Reader {
     fn default() -> Self {
         let framer = LineFramer::new(LINE_BYTES_MAX);
-        Self {
-            input: BytesMut::new(),
-            framer,
-            data: None,
-            events: Vec::new(),
-        }
+        Self { input: BytesMut::new(), framer, data: None, events: Vec::new() }
     }
 }
 

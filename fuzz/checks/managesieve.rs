@@ -16,10 +16,7 @@ fn commands<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Vec<Result<Vec<u8
             commands.push(command);
         }
         input = unread.to_vec();
-        assert!(
-            framer.held() <= 2 * COMMAND_BYTES_MAX,
-            "buffered input is bounded"
-        );
+        assert!(framer.held() <= 2 * COMMAND_BYTES_MAX, "buffered input is bounded");
     }
     commands
 }
@@ -40,10 +37,6 @@ pub fn check(bytes: &[u8]) {
     for mut line in [string, literal] {
         assert_eq!(sasl_response(&line).as_deref(), Ok(bytes));
         line.extend_from_slice(b" x\r\n");
-        assert_eq!(
-            sasl_response(&line),
-            Err(SyntaxError::Arguments),
-            "trailing input is rejected"
-        );
+        assert_eq!(sasl_response(&line), Err(SyntaxError::Arguments), "trailing input is rejected");
     }
 }

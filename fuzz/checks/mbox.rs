@@ -38,10 +38,9 @@ fn read(data: &[u8]) -> Vec<MessageWithContent> {
         let text = data.get(start..end).expect("a message is part of the file");
         messages.push(MessageWithContent {
             content: entry.decode(text).expect("the file is unchanged").0,
-            internal_date: entry.date().unwrap_or(mailstore::time::InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            }),
+            internal_date: entry
+                .date()
+                .unwrap_or(mailstore::time::InternalDate { seconds: 0, zone_minutes: 0 }),
             flags: entry.flags,
             saved: None,
             uid: entry.uid,

@@ -10,28 +10,12 @@ use mail_message::{
 /// Checks that any message has a summary whose ranges are within the message and nest.
 pub fn message(message: &[u8]) {
     let summary = Summary::of(message).expect("only an oversized message fails");
-    assert_eq!(
-        Summary::of(message).as_ref(),
-        Ok(&summary),
-        "the summary is deterministic"
-    );
-    assert_eq!(
-        Summary::decode(summary.encode().to_vec()).as_ref(),
-        Ok(&summary),
-        "round trip"
-    );
+    assert_eq!(Summary::of(message).as_ref(), Ok(&summary), "the summary is deterministic");
+    assert_eq!(Summary::decode(summary.encode().to_vec()).as_ref(), Ok(&summary), "round trip");
     let read = |range: std::ops::Range<usize>| message.get(range).unwrap_or_default().to_vec();
-    assert_eq!(
-        Summary::of_stored(message.len(), 1, &read).as_ref(),
-        Ok(&summary),
-        "read in chunks"
-    );
+    assert_eq!(Summary::of_stored(message.len(), 1, &read).as_ref(), Ok(&summary), "read in chunks");
     let view = summary.view();
-    assert_eq!(
-        usize::try_from(view.size()),
-        Ok(message.len()),
-        "RFC822.SIZE is the length of BODY[]"
-    );
+    assert_eq!(usize::try_from(view.size()), Ok(message.len()), "RFC822.SIZE is the length of BODY[]");
     check_whole(message, &view);
     check_wire(view.envelope());
     for revision in [view, view.in_rev2()] {
@@ -62,16 +46,9 @@ pub fn stored(bytes: &[u8]) {
 
 /// HEADER and TEXT make up the message; a short header is in the summary.
 fn check_whole(message: &[u8], view: &SummaryRef<'_>) {
-    let section = |section| {
-        view.section(&[], section)
-            .expect("every message has it")
-            .of(message)
-    };
+    let section = |section| view.section(&[], section).expect("every message has it").of(message);
     assert_eq!(section(Section::Whole), message);
-    assert_eq!(
-        [section(Section::Header), section(Section::Text)].concat(),
-        message
-    );
+    assert_eq!([section(Section::Header), section(Section::Text)].concat(), message);
     let inline = section(Section::Header).len() <= limits::HEADER_INLINE_BYTES_MAX;
     assert_eq!(view.header(), inline.then_some(section(Section::Header)));
 }
@@ -83,11 +60,7 @@ fn check_parts(parts: &Parts<'_>) {
     let mut enclosing: Vec<(Span, u32)> = Vec::new();
     for part in parts.iter() {
         let whole = Span::new(part.header().start(), part.body().end());
-        assert_eq!(
-            part.header().end(),
-            part.body().start(),
-            "the body follows the header"
-        );
+        assert_eq!(part.header().end(), part.body().start(), "the body follows the header");
         assert!(part.lines() <= part.body().len());
         while enclosing.last().is_some_and(|(body, _)| !body.contains(whole)) {
             enclosing.pop();
@@ -143,14 +116,8 @@ fn skip_quoted(wire: &[u8]) -> &[u8] {
 }
 
 fn skip_literal(wire: &[u8]) -> &[u8] {
-    let end = wire
-        .iter()
-        .position(|byte| *byte == b'}')
-        .expect("literals have a length");
-    let length: usize = std::str::from_utf8(&wire[..end])
-        .expect("digits")
-        .parse()
-        .expect("digits");
+    let end = wire.iter().position(|byte| *byte == b'}').expect("literals have a length");
+    let length: usize = std::str::from_utf8(&wire[..end]).expect("digits").parse().expect("digits");
     assert!(wire[end..].starts_with(b"}\r\n"));
     &wire[end + 3 + length..]
 }
@@ -158,10 +125,7 @@ fn skip_literal(wire: &[u8]) -> &[u8] {
 fn check_text(message: &[u8], view: &SummaryRef<'_>) {
     assert!(view.preview().chars().count() <= limits::PREVIEW_CHARS_MAX);
     assert!(!view.preview().contains(char::is_control));
-    let header = view
-        .section(&[], Section::Header)
-        .expect("every message has it")
-        .of(message);
+    let header = view.section(&[], Section::Header).expect("every message has it").of(message);
     text_contains(message, view, &Needle::new("needle é"));
     header_contains(header, "Subject", &Needle::new("x"));
     let kept = filter_fields(header, FieldSelection::NotListed, &["Subject"]);

@@ -10,10 +10,7 @@ use sasl::{
 
 /// Returns the rules for parsing login names.
 fn names() -> NameRules {
-    NameRules {
-        master_separator: Some('*'),
-        default_domain: Some("example.org".into()),
-    }
+    NameRules { master_separator: Some('*'), default_domain: Some("example.org".into()) }
 }
 
 /// Checks that nothing panics, that authentication never succeeds (the only user has no password), and that a router
@@ -62,19 +59,11 @@ fn answer(exchange: &mut Exchange, step: &Step, known: Option<&PasswordLocation>
 }
 
 fn options(mechanism: Mechanism) -> ExchangeOptions {
-    let cheap = HashParameters {
-        argon2_kib: 8,
-        argon2_passes: 1,
-        argon2_lanes: 1,
-        scram_iterations: 4096,
-    };
+    let cheap = HashParameters { argon2_kib: 8, argon2_passes: 1, argon2_lanes: 1, scram_iterations: 4096 };
     let bound = Bytes::from_static(b"channel");
     ExchangeOptions {
         mechanism,
-        binding: ChannelBinding {
-            tls_exporter: Some(bound.clone()),
-            tls_server_end_point: Some(bound),
-        },
+        binding: ChannelBinding { tls_exporter: Some(bound.clone()), tls_server_end_point: Some(bound) },
         nonce: ServerNonce::new([7; 18]),
         decoy: DecoyCredentials::new(Secret::new([9; 32]), cheap)
             .expect("invariant: the parameters are in bounds"),

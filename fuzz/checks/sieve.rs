@@ -44,10 +44,7 @@ pub fn check(bytes: &[u8]) {
             let lines = source.iter().filter(is_end).count() + 1;
             for error in errors.all() {
                 assert!(error.line >= 1 && error.column >= 1, "{error}");
-                assert!(
-                    usize::try_from(error.line).is_ok_and(|line| line <= lines),
-                    "{error}"
-                );
+                assert!(usize::try_from(error.line).is_ok_and(|line| line <= lines), "{error}");
             }
             return;
         }
@@ -63,15 +60,8 @@ pub fn check(bytes: &[u8]) {
         },
         addresses: vec!["user@example.org".to_owned()],
     };
-    let options = RunOptions {
-        steps_max: 100_000,
-        trace: true,
-        ..RunOptions::default()
-    };
+    let options = RunOptions { steps_max: 100_000, trace: true, ..RunOptions::default() };
     let outcome =
         evaluate(&[&script], message, &mut context, &options).expect("the context answers every test");
-    assert!(
-        outcome.error.is_none() || !outcome.is_discarded(),
-        "a runtime error keeps the message"
-    );
+    assert!(outcome.error.is_none() || !outcome.is_discarded(), "a runtime error keeps the message");
 }

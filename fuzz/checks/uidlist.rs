@@ -14,9 +14,6 @@ pub fn check_uidlist(data: &[u8]) {
     let is_intact = notes.add_uids(data);
     assert!(!is_intact || notes.uid_validity.is_some());
     for note in notes.messages.values() {
-        assert!(
-            note.uid
-                .is_some_and(|uid| uid == Uid::MAX || Some(uid) < notes.uid_next)
-        );
+        assert!(note.uid.is_some_and(|uid| uid == Uid::MAX || Some(uid) < notes.uid_next));
     }
 }

@@ -28,11 +28,7 @@ pub fn record(data: &[u8]) {
 fn recover(segment: &[u8]) {
     let disk = SimDisk::new(1);
     let dir = DiskPath::new("wal").expect("a plain name");
-    let options = WalOptions {
-        reserve_bytes: 0,
-        grow_bytes: 4096,
-        ..WalOptions::default()
-    };
+    let options = WalOptions { reserve_bytes: 0, grow_bytes: 4096, ..WalOptions::default() };
     disk.create_dir_all(&dir).expect("no faults are injected");
     let path = dir.join("0000000000000001.wal").expect("a plain name");
     let file = disk.create_new(&path).expect("no faults are injected");
@@ -41,8 +37,7 @@ fn recover(segment: &[u8]) {
     match scan {
         Ok(Some(plan)) => {
             assert!(!plan.report().damages.is_empty());
-            plan.apply(RepairPolicy::KeepPrefix)
-                .expect("the remaining prefix can be written");
+            plan.apply(RepairPolicy::KeepPrefix).expect("the remaining prefix can be written");
         }
         Ok(None) => (),
         Err(_) => return,
@@ -60,17 +55,11 @@ fn recover(segment: &[u8]) {
 fn segment_of(data: &[u8]) -> Vec<u8> {
     let disk = SimDisk::new(1);
     let dir = DiskPath::new("wal").expect("a plain name");
-    let options = WalOptions {
-        grow_bytes: 0,
-        ..WalOptions::default()
-    };
+    let options = WalOptions { grow_bytes: 0, ..WalOptions::default() };
     drop(Wal::open(Arc::new(disk.clone()), dir.clone(), options).expect("an empty log opens"));
-    let file = disk
-        .open(&dir.join("0000000000000001.wal").expect("a plain name"))
-        .expect("it was created");
+    let file = disk.open(&dir.join("0000000000000001.wal").expect("a plain name")).expect("it was created");
     let mut segment = vec![0; 2 * SECTOR];
-    file.read_exact_at(&mut segment, 0)
-        .expect("a header and a checkpoint");
+    file.read_exact_at(&mut segment, 0).expect("a header and a checkpoint");
     let (body, frames) = seal_frames(data);
     let mut fields = Vec::new();
     for number in [1, segment.len() as u64, 2] {

@@ -38,9 +38,7 @@ fn named(variable: &str) -> Option<PathBuf> {
 /// Never: this package is a folder in it.
 #[must_use]
 pub fn repository() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .parent()
-        .expect("invariant: tests/ is in the repository")
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("invariant: tests/ is in the repository")
 }
 
 /// Returns the cargo target directory that contains the running test.
@@ -59,20 +57,10 @@ fn build(program: &str) -> PathBuf {
     let target = target_directory();
     // Include the tests: a different selection would resolve different features and recompile everything.
     let status = Command::new(env!("CARGO"))
-        .args([
-            "build",
-            "--quiet",
-            "--workspace",
-            "--tests",
-            "--bins",
-            "--target-dir",
-        ])
+        .args(["build", "--quiet", "--workspace", "--tests", "--bins", "--target-dir"])
         .arg(&target)
         .current_dir(repository())
         .status();
-    assert!(
-        status.is_ok_and(|status| status.success()),
-        "`cargo build --workspace --tests --bins` failed"
-    );
+    assert!(status.is_ok_and(|status| status.success()), "`cargo build --workspace --tests --bins` failed");
     target.join("debug").join(program)
 }

@@ -38,9 +38,7 @@ impl Certificates {
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
         let mut certificate = CertificateParams::new(names).expect("invariant: names");
         // Older clients check only the common name.
-        certificate
-            .distinguished_name
-            .push(DnType::CommonName, "localhost");
+        certificate.distinguished_name.push(DnType::CommonName, "localhost");
         let certificate = certificate.signed_by(&key, &issuer).expect("a certificate");
         Self {
             ca: scratch.file("authority.pem", ca_certificate.pem()),

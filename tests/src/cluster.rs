@@ -48,10 +48,7 @@ impl Cluster {
     /// If it does not come up.
     #[must_use]
     pub fn start_with(count: usize, adjust: impl Fn(ServerOptions) -> ServerOptions) -> Self {
-        let plan = Plan {
-            nodes: count,
-            ..Plan::default()
-        };
+        let plan = Plan { nodes: count, ..Plan::default() };
         Self::build(plan, |_, options| adjust(options))
     }
 
@@ -65,9 +62,7 @@ impl Cluster {
         let scratch = Scratch::new();
         let ca = scratch.join("authority");
         plan.make_ca(&ca);
-        let network = plan
-            .namespaced
-            .then(|| Network::create(plan.nodes + plan.spare_hosts, plan.proxies));
+        let network = plan.namespaced.then(|| Network::create(plan.nodes + plan.spare_hosts, plan.proxies));
         let address = |index: usize| match &network {
             Some(_) => SocketAddr::new(Party::Node(index).address(), plan::RPC_PORT),
             None => free_address(),
@@ -88,13 +83,7 @@ impl Cluster {
         if let Some(network) = &network {
             network.enter();
         }
-        let mut cluster = Self {
-            proxies,
-            nodes,
-            addresses,
-            network,
-            scratch,
-        };
+        let mut cluster = Self { proxies, nodes, addresses, network, scratch };
         cluster.settle();
         if let Some(node) = cluster.nodes.first() {
             // Until every node has announced itself, unknown domains are refused only temporarily.
@@ -124,10 +113,7 @@ impl Cluster {
     /// # Panics
     /// If they do not come up.
     pub fn revive_nodes(&mut self) {
-        let ended = self
-            .nodes
-            .iter_mut()
-            .filter_map(|node| (!node.runs()).then_some(node));
+        let ended = self.nodes.iter_mut().filter_map(|node| (!node.runs()).then_some(node));
         concurrently(ended.collect::<Vec<_>>().into_iter(), Server::restart);
     }
 
@@ -191,19 +177,10 @@ impl Cluster {
     pub fn start_second_site(&mut self, adjust: impl Fn(ServerOptions) -> ServerOptions) {
         let count = self.nodes.len();
         for index in count..2 * count {
-            let mut options = self
-                .joining_node_options()
-                .set("cluster", "site", &format!("{SECOND_SITE:?}"));
+            let mut options = self.joining_node_options().set("cluster", "site", &format!("{SECOND_SITE:?}"));
             let mut address = free_address();
-            if let Some(host) = self
-                .network
-                .as_ref()
-                .map(|network| network.host(Party::Node(index)))
-            {
-                (address, options) = (
-                    SocketAddr::new(host.address(), plan::RPC_PORT),
-                    options.host(host),
-                );
+            if let Some(host) = self.network.as_ref().map(|network| network.host(Party::Node(index))) {
+                (address, options) = (SocketAddr::new(host.address(), plan::RPC_PORT), options.host(host));
             }
             self.addresses.push(address);
             let options = options.set("listen", "rpc", &format!("[\"{address}\"]"));
@@ -242,10 +219,7 @@ impl Cluster {
     /// On timeout.
     pub fn await_health(&self) {
         wait::until("a healthy cluster at rest", || {
-            let shown = self
-                .nodes
-                .first()?
-                .administer(&["cluster", "status", "--output", "json"], "");
+            let shown = self.nodes.first()?.administer(&["cluster", "status", "--output", "json"], "");
             let status: serde_json::Value = serde_json::from_str(&shown.text()).ok()?;
             let is_at_rest = status["balancing"] == false && status["changes"] == 0;
             (is_at_rest && status["problems"].as_array()?.is_empty()).then_some(())
@@ -262,10 +236,7 @@ impl Cluster {
 
     /// Queries the status of all nodes through a running one.
     fn status(&mut self) -> Option<status::ClusterStatus> {
-        let node = self
-            .nodes
-            .iter_mut()
-            .find_map(|node| node.runs().then_some(node))?;
+        let node = self.nodes.iter_mut().find_map(|node| node.runs().then_some(node))?;
         status::ClusterStatus::read(&node.administer(&["status", "--output", "json"], "").text())
     }
 }

@@ -67,10 +67,7 @@ impl Comparison {
     /// Prepares a comparison; servers are started on first use.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self {
-            servers: Servers::new(Load::new(&options.load), options.baseline.clone()),
-            options,
-        }
+        Self { servers: Servers::new(Load::new(&options.load), options.baseline.clone()), options }
     }
 
     /// Measures all rows and returns a line for each.
@@ -113,25 +110,15 @@ impl Comparison {
         }
         if self.options.side_by_side {
             let ours = [ServerVariant::Facteur, ServerVariant::Cluster];
-            let earlier = self
-                .options
-                .baseline
-                .iter()
-                .flat_map(|_| ours.map(ServerVariant::baseline));
-            variants = [
-                ServerVariant::DovecotAlways,
-                ServerVariant::DovecotZstd,
-                ServerVariant::DovecotReplicated,
-            ]
-            .into_iter()
-            .chain(ours)
-            .chain(earlier)
-            .collect();
+            let earlier = self.options.baseline.iter().flat_map(|_| ours.map(ServerVariant::baseline));
+            variants =
+                [ServerVariant::DovecotAlways, ServerVariant::DovecotZstd, ServerVariant::DovecotReplicated]
+                    .into_iter()
+                    .chain(ours)
+                    .chain(earlier)
+                    .collect();
         }
-        let differences: Vec<_> = group
-            .iter()
-            .map(|row| self.servers.differences(row, &variants))
-            .collect();
+        let differences: Vec<_> = group.iter().map(|row| self.servers.differences(row, &variants)).collect();
         let mut measurements: Vec<BTreeMap<ServerVariant, Measurement>> = vec![BTreeMap::new(); group.len()];
         let runs = group.iter().map(|row| row.runs_max.min(self.options.runs)).max();
         for run in 0..runs.unwrap_or_default() {
@@ -167,11 +154,7 @@ impl Comparison {
             ServerVariant::DovecotHibernating => &row.smaller(5),
             _ => row,
         };
-        let call = RunSpec {
-            row,
-            seconds: self.options.seconds,
-            run,
-        };
+        let call = RunSpec { row, seconds: self.options.seconds, run };
         if run == 0
             && let Err(failure) = self.servers.prepare(variant, &call)
         {
@@ -183,10 +166,7 @@ impl Comparison {
             wait::pass(RESTART_PAUSE);
         }
         // Otherwise this run would pay for writing back what earlier ones left in the page cache.
-        Program::new("sync")
-            .arguments(["--file-system"])
-            .arguments([std::env::temp_dir()])
-            .succeed();
+        Program::new("sync").arguments(["--file-system"]).arguments([std::env::temp_dir()]).succeed();
         let measured = self.servers.measure(variant, &call);
         measurement.add(measured);
     }

@@ -65,23 +65,13 @@ pub fn overwrite(file: &Path, at: u64, bytes: &[u8]) {
 pub fn flip(file: &Path) {
     let bytes = fs::read(file).expect("a readable file");
     let end = bytes.iter().rposition(|byte| *byte != 0).expect("content");
-    let used = bytes
-        .iter()
-        .enumerate()
-        .skip(end / 2)
-        .find(|(_, byte)| **byte & !FLIPPED_BIT != 0);
+    let used = bytes.iter().enumerate().skip(end / 2).find(|(_, byte)| **byte & !FLIPPED_BIT != 0);
     let at = used.map(|(at, _)| at).unwrap_or(end);
     let at = u64::try_from(at).expect("invariant: a file offset");
-    let handle = File::options()
-        .read(true)
-        .write(true)
-        .open(file)
-        .expect("a writable file");
+    let handle = File::options().read(true).write(true).open(file).expect("a writable file");
     let mut byte = [0];
     handle.read_exact_at(&mut byte, at).expect("a byte to flip");
-    handle
-        .write_all_at(&[byte[0] ^ FLIPPED_BIT], at)
-        .expect("the write succeeds");
+    handle.write_all_at(&[byte[0] ^ FLIPPED_BIT], at).expect("the write succeeds");
 }
 
 /// Truncates a file.

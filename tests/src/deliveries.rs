@@ -93,10 +93,7 @@ impl Deliveries {
         let mut there = Imap::login(&access).dump("INBOX");
         there.extend(scripted.stored());
         let there = count_by_id(there.iter().map(|stored| id(&stored.body)));
-        let (again, relayed) = (
-            count_by_id(postfix.sent_again()),
-            count_by_id(smarthost.accepted()),
-        );
+        let (again, relayed) = (count_by_id(postfix.sent_again()), count_by_id(smarthost.accepted()));
         let mut deliveries = Self {
             sent: letters.len(),
             killed: count.div_ceil(MESSAGES_PER_ROUND),
@@ -144,9 +141,7 @@ fn deliver(
                 }
             });
         }
-        wait::until("the first delivery", || {
-            (client.count("INBOX") > before).then_some(())
-        });
+        wait::until("the first delivery", || (client.count("INBOX") > before).then_some(()));
         server.cluster.nodes[leader].kill();
         smarthost.set_down(true);
     });
@@ -154,9 +149,7 @@ fn deliver(
     // Missing messages are reported at the end.
     let all = before + letters.iter().filter(|(to, _)| *to == access.user).count() as u64;
     // The new leader finds the smarthost down at first.
-    let _ = wait::within(wait::LIMIT, || {
-        (client.count("INBOX") >= before.midpoint(all)).then_some(())
-    });
+    let _ = wait::within(wait::LIMIT, || (client.count("INBOX") >= before.midpoint(all)).then_some(()));
     smarthost.set_down(false);
     let _ = wait::within(wait::LIMIT, || (client.count("INBOX") >= all).then_some(()));
     wait::until("an empty queue", || postfix.is_idle().then_some(()));

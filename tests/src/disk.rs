@@ -55,11 +55,7 @@ impl Disk {
             FileSystem::Xfs => Program::new("mkfs.xfs").arguments(["-q", "-f"]),
         };
         make.arguments([&image]).succeed();
-        let disk = Self {
-            mount: scratch.folder("mount"),
-            image,
-            _scratch: scratch,
-        };
+        let disk = Self { mount: scratch.folder("mount"), image, _scratch: scratch };
         disk.mount();
         disk
     }
@@ -76,10 +72,7 @@ impl Disk {
     /// # Panics
     /// If that fails.
     pub fn cut_power(&self) {
-        Program::new("xfs_io")
-            .arguments(["-x", "-c", "shutdown"])
-            .arguments([&self.mount])
-            .succeed();
+        Program::new("xfs_io").arguments(["-x", "-c", "shutdown"]).arguments([&self.mount]).succeed();
     }
 
     /// Remounts it after a power cut. No file on it may be open.
@@ -116,11 +109,8 @@ impl Disk {
     /// # Panics
     /// If that fails.
     pub fn limit_read_ahead(&self) {
-        fs::write(
-            format!("/sys/dev/block/{}/queue/read_ahead_kb", self.device()),
-            "128",
-        )
-        .expect("a loop device");
+        fs::write(format!("/sys/dev/block/{}/queue/read_ahead_kb", self.device()), "128")
+            .expect("a loop device");
     }
 
     /// Returns the result of `work`, and the operations that the disk has done meanwhile.
@@ -131,19 +121,13 @@ impl Disk {
         let statistics = || -> Vec<u64> {
             let text =
                 fs::read_to_string(format!("/sys/dev/block/{}/stat", self.device())).expect("a block device");
-            text.split_whitespace()
-                .map(|field| field.parse().expect("a number"))
-                .collect()
+            text.split_whitespace().map(|field| field.parse().expect("a number")).collect()
         };
         let (before, result, after) = (statistics(), work(), statistics());
         // The fields are described in the kernel's `Documentation/block/stat.rst`.
         let field = |index: usize| after[index] - before[index];
-        let counts = Counts {
-            reads: field(0),
-            read_bytes: 512 * field(2),
-            writes: field(4),
-            flushes: field(15),
-        };
+        let counts =
+            Counts { reads: field(0), read_bytes: 512 * field(2), writes: field(4), flushes: field(15) };
         (result, counts)
     }
 
@@ -171,10 +155,7 @@ impl Disk {
     }
 
     fn mount(&self) {
-        Program::new("mount")
-            .arguments(["-o", "loop"])
-            .arguments([&self.image, &self.mount])
-            .succeed();
+        Program::new("mount").arguments(["-o", "loop"]).arguments([&self.image, &self.mount]).succeed();
     }
 }
 

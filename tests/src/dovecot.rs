@@ -79,13 +79,7 @@ impl Dovecot {
             // Dovecot refuses mail that is owned by root.
             std::os::unix::fs::chown(&mail, Some(NOBODY), Some(NOBODY)).expect("chown of the mail directory");
         }
-        let mut dovecot = Self {
-            process: None,
-            scratch,
-            access,
-            host_name: options.host_name,
-            starts: 0,
-        };
+        let mut dovecot = Self { process: None, scratch, access, host_name: options.host_name, starts: 0 };
         dovecot.restart();
         dovecot
     }
@@ -166,9 +160,7 @@ impl Dovecot {
         fs::write(home.join("subscriptions"), subscriptions).expect("more subscriptions");
         let owner = format!("--reference={}", folder(mailbox).display());
         let changed = home.display().to_string();
-        Program::new("chown")
-            .arguments(["--recursive", &owner, &changed])
-            .succeed();
+        Program::new("chown").arguments(["--recursive", &owner, &changed]).succeed();
     }
 }
 
@@ -242,13 +234,7 @@ fn rights() -> String {
     if rustix::process::geteuid().is_root() {
         return String::new();
     }
-    let name = |option: &str| {
-        Program::new("id")
-            .arguments([option, "-n"])
-            .succeed()
-            .trim()
-            .to_owned()
-    };
+    let name = |option: &str| Program::new("id").arguments([option, "-n"]).succeed().trim().to_owned();
     let (user, group) = (name("-u"), name("-g"));
     let services = ["anvil", "imap-login", "pop3-login", "stats"]
         .map(|service| format!("service {service} {{\n  chroot =\n}}\n"));
@@ -262,11 +248,7 @@ fn rights() -> String {
 fn users(scratch: &Scratch, options: &DovecotOptions) -> String {
     let base = scratch.path().display();
     let (uid, gid) = (rustix::process::geteuid(), rustix::process::getegid());
-    let (uid, gid) = if uid.is_root() {
-        (NOBODY, NOBODY)
-    } else {
-        (uid.as_raw(), gid.as_raw())
-    };
+    let (uid, gid) = if uid.is_root() { (NOBODY, NOBODY) } else { (uid.as_raw(), gid.as_raw()) };
     let password = &options.password;
     let user = |name: &String| format!("{name}:{password}:{uid}:{gid}::{base}/mail/{name}::\n");
     options.accounts.iter().map(user).collect()

@@ -25,9 +25,7 @@ impl HttpMessage {
         while let Some((name, value)) = read_line(reader)?.split_once(':') {
             headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
         }
-        let length = headers
-            .get("content-length")
-            .map_or(Ok(0), |length| length.parse());
+        let length = headers.get("content-length").map_or(Ok(0), |length| length.parse());
         let mut body = vec![0; length.map_err(io::Error::other)?];
         reader.read_exact(&mut body)?;
         let body = String::from_utf8(body).map_err(io::Error::other)?;

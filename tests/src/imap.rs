@@ -252,12 +252,8 @@ impl Imap {
     }
 
     fn greeted(stream: Stream) -> io::Result<Self> {
-        let mut client = Self {
-            stream: Some(stream),
-            reader: Reader::default(),
-            tags: 0,
-            transcript: Vec::new(),
-        };
+        let mut client =
+            Self { stream: Some(stream), reader: Reader::default(), tags: 0, transcript: Vec::new() };
         let greeting = client.read_response(wait::LIMIT)?;
         if greeting.starts_with(b"* OK") {
             Ok(client)
@@ -290,14 +286,8 @@ impl Imap {
             }
             let text = String::from_utf8_lossy(&line).into_owned();
             let rest = text.strip_prefix(tag).map(str::trim_start);
-            let (status, text) = rest
-                .and_then(read_status)
-                .ok_or_else(|| io::Error::other(text.clone()))?;
-            return Ok(ImapResponse {
-                untagged,
-                status,
-                text,
-            });
+            let (status, text) = rest.and_then(read_status).ok_or_else(|| io::Error::other(text.clone()))?;
+            return Ok(ImapResponse { untagged, status, text });
         }
     }
 
@@ -333,10 +323,7 @@ impl Idle<'_> {
     /// If none arrives.
     pub fn wait_for(&mut self, end: &str) -> String {
         loop {
-            let line = self
-                .client
-                .read_response(wait::LIMIT)
-                .expect("a notification in IDLE");
+            let line = self.client.read_response(wait::LIMIT).expect("a notification in IDLE");
             let line = String::from_utf8_lossy(&line).into_owned();
             if line.ends_with(end) {
                 return line;

@@ -36,9 +36,7 @@ impl Jmap {
         };
         let session = client.request("GET /.well-known/jmap", "")?;
         let account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"].as_str();
-        client.account = account
-            .ok_or_else(|| io::Error::other(session.to_string()))?
-            .to_owned();
+        client.account = account.ok_or_else(|| io::Error::other(session.to_string()))?.to_owned();
         let accounts = session["accounts"].as_object().into_iter().flatten();
         client.accounts = accounts.map(|(id, _)| id.clone()).collect();
         Ok(client)
@@ -59,13 +57,10 @@ impl Jmap {
     /// # Errors
     /// If that is an error.
     pub fn calls(&mut self, calls: Vec<(&str, Value)>) -> io::Result<Value> {
-        let calls = calls
-            .into_iter()
-            .enumerate()
-            .map(|(number, (name, mut arguments))| {
-                arguments["accountId"] = self.account.as_str().into();
-                json!([name, arguments, number.to_string()])
-            });
+        let calls = calls.into_iter().enumerate().map(|(number, (name, mut arguments))| {
+            arguments["accountId"] = self.account.as_str().into();
+            json!([name, arguments, number.to_string()])
+        });
         let request = json!({ "using": ["urn:ietf:params:jmap:mail"], "methodCalls": Vec::from_iter(calls) });
         let response = self.request("POST /jmap/api", &request.to_string())?;
         let last = response["methodResponses"].as_array().and_then(|all| all.last());
@@ -88,10 +83,7 @@ impl Jmap {
     /// If it is refused.
     pub fn upload(&mut self, content: &str) -> io::Result<Value> {
         let response = self.request(&format!("POST /jmap/upload/{}", self.account), content)?;
-        response
-            .get("blobId")
-            .cloned()
-            .ok_or_else(|| io::Error::other(response.to_string()))
+        response.get("blobId").cloned().ok_or_else(|| io::Error::other(response.to_string()))
     }
 
     /// Returns the ID of the mailbox with a role.

@@ -52,21 +52,14 @@ impl Leaders {
     /// Returns the groups that a node leads.
     #[must_use]
     pub fn led_by(&self, node: &str) -> BTreeSet<u64> {
-        self.0
-            .keys()
-            .copied()
-            .filter(|group| self.of(*group) == node)
-            .collect()
+        self.0.keys().copied().filter(|group| self.of(*group) == node).collect()
     }
 
     /// Returns the groups whose leader has moved, and how often. It counts Raft terms, so it misses no move that was undone, and
     /// includes failed elections.
     #[must_use]
     pub fn moves_since(&self, earlier: &Self) -> BTreeMap<u64, u64> {
-        let moves = earlier
-            .0
-            .iter()
-            .map(|(group, then)| (*group, self.0[group].term - then.term));
+        let moves = earlier.0.iter().map(|(group, then)| (*group, self.0[group].term - then.term));
         moves.filter(|(_, count)| *count > 0).collect()
     }
 }

@@ -93,16 +93,11 @@ impl Ledger {
     #[must_use]
     pub fn begin(proxies: &[Server], load: Load) -> Self {
         let shared = Arc::<Shared>::default();
-        let clients = (0..load.clients)
-            .zip(proxies.iter().cycle())
-            .map(|(client, proxy)| {
-                let (shared, access) = (Arc::clone(&shared), proxy.access().clone());
-                std::thread::spawn(move || shared.run(&access, client, load))
-            });
-        Self {
-            clients: clients.collect(),
-            shared,
-        }
+        let clients = (0..load.clients).zip(proxies.iter().cycle()).map(|(client, proxy)| {
+            let (shared, access) = (Arc::clone(&shared), proxy.access().clone());
+            std::thread::spawn(move || shared.run(&access, client, load))
+        });
+        Self { clients: clients.collect(), shared }
     }
 
     /// Describes the operations since the last call.
@@ -112,10 +107,7 @@ impl Ledger {
         let mut times = Vec::from_iter(operations.into_iter().map(|(time, _)| time));
         times.sort_unstable();
         let [median, slowest] = [50, 100].map(|share| percentile(&times, share).as_millis());
-        format!(
-            "{} operations, {failed} failed; median {median} ms, slowest {slowest} ms",
-            times.len()
-        )
+        format!("{} operations, {failed} failed; median {median} ms, slowest {slowest} ms", times.len())
     }
 
     /// Returns the number of messages that have been acknowledged so far.
@@ -162,11 +154,7 @@ impl Outcome {
             let copies = |sent: &[u8]| inbox.iter().filter(|stored| stored.body.ends_with(sent)).count();
             if let Some(sent) = messages.iter().find(|sent| copies(sent) != 1) {
                 let subject = mail::header(sent, "Subject");
-                return Err(format!(
-                    "{} has {} copies of {subject:?}",
-                    address(*account),
-                    copies(sent)
-                ));
+                return Err(format!("{} has {} copies of {subject:?}", address(*account), copies(sent)));
             }
         }
         Ok(self.count())
@@ -184,10 +172,7 @@ impl Shared {
                     .and_then(|mut lmtp| lmtp.deliver(&address(account), &message)),
                 _ => check_and_append(access, &address(account), &message),
             };
-            self.operations
-                .lock()
-                .expect("no panic")
-                .push((began.elapsed(), result.is_ok()));
+            self.operations.lock().expect("no panic").push((began.elapsed(), result.is_ok()));
             let mut outcome = self.outcome.lock().expect("no panic");
             match result {
                 Ok(()) => outcome.acknowledged.entry(account).or_default().push(message),
@@ -209,8 +194,6 @@ fn check_and_append(access: &Access, user: &str, message: &[u8]) -> io::Result<(
         client.run("UID FETCH 1:* (FLAGS BODY.PEEK[HEADER])")?,
         client.append("INBOX", "", message)?,
     ];
-    let refused = responses
-        .into_iter()
-        .find(|response| response.status != Status::Ok);
+    let refused = responses.into_iter().find(|response| response.status != Status::Ok);
     refused.map_or(Ok(()), |response| Err(io::Error::other(response.text)))
 }

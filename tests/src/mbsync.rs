@@ -74,9 +74,7 @@ impl Mbsync {
     #[must_use]
     pub fn messages(&self, mailbox: &str) -> BTreeMap<String, (PathBuf, Vec<u8>)> {
         let folders = ["cur", "new"].map(|folder| self.near().join(mailbox).join(folder));
-        let files = folders
-            .iter()
-            .flat_map(|folder| std::fs::read_dir(folder).into_iter().flatten());
+        let files = folders.iter().flat_map(|folder| std::fs::read_dir(folder).into_iter().flatten());
         let messages = files.filter_map(|entry| {
             let path = entry.ok()?.path();
             let content = std::fs::read(&path).ok()?;
@@ -112,17 +110,9 @@ impl Mbsync {
     pub fn mark(&self, mailbox: &str, subject: &str, letters: &str) {
         let messages = self.messages(mailbox);
         let (path, _) = messages.get(subject).expect("the message to mark");
-        let name = path
-            .file_name()
-            .unwrap_or_default()
-            .to_string_lossy()
-            .into_owned();
+        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let (base, _) = name.split_once(":2,").unwrap_or((&name, ""));
-        let marked = self
-            .near()
-            .join(mailbox)
-            .join("cur")
-            .join(format!("{base}:2,{letters}"));
+        let marked = self.near().join(mailbox).join("cur").join(format!("{base}:2,{letters}"));
         std::fs::rename(path, marked).expect("a new name");
     }
 }

@@ -18,18 +18,13 @@ impl MtaListeners {
     /// Chooses free addresses.
     #[must_use]
     pub fn choose() -> Self {
-        Self {
-            lookup: free_address(),
-            sasl: free_address(),
-        }
+        Self { lookup: free_address(), sasl: free_address() }
     }
 
     /// Enables these listeners in a server's options.
     #[must_use]
     pub fn enable(&self, options: ServerOptions) -> ServerOptions {
         let at = |address: SocketAddr| format!("[\"{address}\"]");
-        options
-            .set("listen", "lookup", &at(self.lookup))
-            .set("listen", "sasl", &at(self.sasl))
+        options.set("listen", "lookup", &at(self.lookup)).set("listen", "sasl", &at(self.sasl))
     }
 }

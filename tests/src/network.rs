@@ -100,10 +100,7 @@ impl Network {
         let parties = (0..nodes).map(Party::Node);
         let parties = parties.chain((0..proxies).map(Party::Proxy));
         let hosts = parties.chain([Party::Clients]).map(|party| host(&bridge, party));
-        Self {
-            hosts: hosts.collect(),
-            _bridge: bridge,
-        }
+        Self { hosts: hosts.collect(), _bridge: bridge }
     }
 
     /// Returns the namespace of a host.
@@ -130,10 +127,7 @@ impl Network {
 
     /// Drops all packets between the two sides.
     pub fn partition(&self, one: &[Party], other: &[Party]) {
-        for (&left, &right) in one
-            .iter()
-            .flat_map(|left| other.iter().map(move |right| (left, right)))
-        {
+        for (&left, &right) in one.iter().flat_map(|left| other.iter().map(move |right| (left, right))) {
             self.block(left, right);
             self.block(right, left);
         }
@@ -164,9 +158,7 @@ fn host(bridge: &Namespace, party: Party) -> HostNamespace {
          link set port{number} master bridge\nlink set port{number} up\n"
     ));
     let address = party.address();
-    namespace.ip(&format!(
-        "link set lo up\naddress add {address}/24 dev cable\nlink set cable up\n"
-    ));
+    namespace.ip(&format!("link set lo up\naddress add {address}/24 dev cable\nlink set cable up\n"));
     namespace.nft(
         "add table ip faults\n\
          add chain ip faults arrivals { type filter hook prerouting priority -300; }\n",
@@ -182,9 +174,7 @@ struct Namespace {
 
 impl Namespace {
     fn make() -> Self {
-        Self {
-            holder: Arc::new(Holder::start()),
-        }
+        Self { holder: Arc::new(Holder::start()) }
     }
 
     fn pid(&self) -> u32 {
@@ -211,12 +201,7 @@ impl Namespace {
     }
 
     fn ip(&self, lines: &str) {
-        self.within(|| {
-            Program::new("ip")
-                .arguments(["-batch", "-"])
-                .input(lines)
-                .succeed()
-        });
+        self.within(|| Program::new("ip").arguments(["-batch", "-"]).input(lines).succeed());
     }
 
     fn nft(&self, lines: &str) {
@@ -243,9 +228,7 @@ impl Holder {
         wait::until("a network namespace", || {
             let ended = child.try_wait().expect("the state of a child");
             if let Some(status) = ended {
-                log::fail(&format!(
-                    "failed to create a network namespace (requires root): {status}"
-                ));
+                log::fail(&format!("failed to create a network namespace (requires root): {status}"));
             }
             let made = std::fs::read_link(namespace_of(child.id())).ok()?;
             (made != own).then_some(())

@@ -34,17 +34,15 @@ impl Outage {
     #[must_use]
     pub fn measure(messages: usize) -> Self {
         let mut cluster = Cluster::build(Plan::default(), |_, options| {
-            options
-                .set("limits", "connections_per_user_and_ip_max", "1000")
-                .set("limits", "preauth_connections_per_ip_max", "1000")
+            options.set("limits", "connections_per_user_and_ip_max", "1000").set(
+                "limits",
+                "preauth_connections_per_ip_max",
+                "1000",
+            )
         });
-        let accounts: Vec<String> = (0..ACCOUNTS)
-            .map(|number| format!("user{number}@example.org"))
-            .collect();
+        let accounts: Vec<String> = (0..ACCOUNTS).map(|number| format!("user{number}@example.org")).collect();
         let node = cluster.nodes.first().expect("invariant: three nodes");
-        accounts
-            .iter()
-            .for_each(|account| node.add_account(account, PASSWORD, &[]));
+        accounts.iter().for_each(|account| node.add_account(account, PASSWORD, &[]));
         let each = messages.div_ceil(ACCOUNTS);
         for_each_account(&accounts, |account| fill(&cluster, account, each));
         for node in &mut cluster.nodes {
@@ -58,21 +56,15 @@ impl Outage {
             for_each_account(&accounts, |account| serve(&cluster, account, each));
             rebuilt
         });
-        Self {
-            messages: each * ACCOUNTS,
-            rebuilt,
-            served,
-        }
+        Self { messages: each * ACCOUNTS, rebuilt, served }
     }
 }
 
 /// Starts all nodes concurrently and returns how long each took.
 fn restart(nodes: &mut [Server]) -> Vec<Duration> {
     std::thread::scope(|scope| {
-        let starts: Vec<_> = nodes
-            .iter_mut()
-            .map(|node| scope.spawn(|| timed(|| node.restart()).1))
-            .collect();
+        let starts: Vec<_> =
+            nodes.iter_mut().map(|node| scope.spawn(|| timed(|| node.restart()).1)).collect();
         let ended = starts.into_iter().map(|start| start.join());
         ended.map(|took| took.expect("the node starts")).collect()
     })
@@ -105,12 +97,7 @@ fn serve(cluster: &Cluster, account: &str, count: usize) {
 
 impl fmt::Display for Outage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            formatter,
-            "messages on each of {} storage nodes  {}",
-            self.rebuilt.len(),
-            self.messages
-        )?;
+        writeln!(formatter, "messages on each of {} storage nodes  {}", self.rebuilt.len(), self.messages)?;
         for (took, number) in self.rebuilt.iter().zip(1..) {
             let seconds = took.as_secs_f64();
             let rate = self.messages as f64 / seconds;

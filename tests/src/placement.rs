@@ -21,10 +21,7 @@ pub fn unequal_disks() -> [Disk; 5] {
 /// Starts a proxy, and a storage node on each disk.
 #[must_use]
 pub fn cluster_on(disks: &[Disk], adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
-    let plan = Plan {
-        nodes: disks.len(),
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: disks.len(), ..Plan::default() };
     Cluster::build(plan, |party, options| match party {
         Party::Node(index) => adjust(on_disk(options, &disks[index])),
         Party::Proxy(_) | Party::Clients => adjust(options),
@@ -50,12 +47,7 @@ pub fn spare_bytes(disk: &Disk) -> u64 {
 /// Returns the used share of each disk in percent, from the output of `layout plan`.
 pub(crate) fn shares(plan: &Value) -> BTreeMap<String, u64> {
     let share = |node: &Value| Some((node["node"].as_str()?.to_owned(), node["used_percent"].as_u64()?));
-    plan["nodes"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(share)
-        .collect()
+    plan["nodes"].as_array().into_iter().flatten().filter_map(share).collect()
 }
 
 /// Returns whether `layout plan` shows no move and no split.
@@ -67,10 +59,11 @@ pub fn is_done(plan: &Value) -> bool {
 /// Lets groups split above a size, with a backup in `scratch`.
 #[must_use]
 pub fn splitting(options: ServerOptions, group_mib_max: u64, scratch: &Scratch) -> ServerOptions {
-    with_backup(lift_limits(options), scratch)
-        .slow_elections()
-        .set("cluster", "rebalance", "true")
-        .set("cluster", "group_bytes_max", &format!("\"{group_mib_max}MiB\""))
+    with_backup(lift_limits(options), scratch).slow_elections().set("cluster", "rebalance", "true").set(
+        "cluster",
+        "group_bytes_max",
+        &format!("\"{group_mib_max}MiB\""),
+    )
 }
 
 /// Waits until the backup in `scratch` has this many messages, destroys its cluster, and restores it on a new server. It requests
@@ -81,26 +74,14 @@ pub fn splitting(options: ServerOptions, group_mib_max: u64, scratch: &Scratch) 
 #[must_use]
 pub fn restore_elsewhere(cluster: Cluster, scratch: &Scratch, messages: usize) -> Server {
     let listed = cluster.nodes[0].admin_json(&["backup", "list"]);
-    let restore = [
-        "restore",
-        "--all",
-        "--from",
-        listed["cluster"].as_str().expect("an ID"),
-    ];
+    let restore = ["restore", "--all", "--from", listed["cluster"].as_str().expect("an ID")];
     let server = Server::start_process(with_backup(ServerOptions::default(), scratch));
     let run = |options: &[&str]| {
-        server
-            .admin_command(&restore)
-            .arguments(options)
-            .within(5 * wait::LIMIT)
-            .succeed()
+        server.admin_command(&restore).arguments(options).within(5 * wait::LIMIT).succeed()
     };
     wait::until("the backup to have all mail", || {
         let accounts: Value = serde_json::from_str(&run(&["--dry-run", "--output", "json"])).ok()?;
-        let counts = accounts
-            .as_array()?
-            .iter()
-            .filter_map(|account| account["restored"].as_u64());
+        let counts = accounts.as_array()?.iter().filter_map(|account| account["restored"].as_u64());
         (counts.sum::<u64>() >= messages as u64).then_some(())
     });
     drop(cluster);
@@ -109,7 +90,9 @@ pub fn restore_elsewhere(cluster: Cluster, scratch: &Scratch, messages: usize) -
 }
 
 fn with_backup(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
-    options
-        .set("backup", "destination", &format!("{:?}", scratch.join("backup")))
-        .set("backup", "log_interval", "\"1s\"")
+    options.set("backup", "destination", &format!("{:?}", scratch.join("backup"))).set(
+        "backup",
+        "log_interval",
+        "\"1s\"",
+    )
 }

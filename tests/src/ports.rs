@@ -27,21 +27,12 @@ pub fn free_address() -> SocketAddr {
 fn next() -> u16 {
     let path = std::env::temp_dir().join("facteur-test-port");
     let mut options = File::options();
-    let file = options
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(false)
-        .open(path);
+    let file = options.read(true).write(true).create(true).truncate(false).open(path);
     let mut file = file.expect("a file in the temporary directory");
     file.lock().expect("a lock on it");
     let mut last = String::new();
     file.read_to_string(&mut last).expect("the last port");
-    let after = last
-        .trim()
-        .parse::<u16>()
-        .ok()
-        .and_then(|last| last.checked_add(1));
+    let after = last.trim().parse::<u16>().ok().and_then(|last| last.checked_add(1));
     let port = after.filter(|port| PORTS.contains(port)).unwrap_or(PORTS.start);
     file.rewind().expect("the rewind succeeds");
     writeln!(file, "{port}").expect("the write succeeds");

@@ -60,15 +60,7 @@ impl Postfix {
         let master = master_config(smtp, submission, submissions)
             .replace("127.0.0.1:7724", &listeners.lookup.to_string());
         std::fs::write(config.join("master.cf"), master).expect("a file");
-        Self {
-            smtp,
-            submission,
-            submissions,
-            process: run(&config, smtp, &scratch),
-            config,
-            log,
-            scratch,
-        }
+        Self { smtp, submission, submissions, process: run(&config, smtp, &scratch), config, log, scratch }
     }
 
     /// Stops it and closes all sessions. Accepted mail stays in its queue.
@@ -122,9 +114,7 @@ impl Postfix {
     pub fn logged(&self, words: &[&str]) -> String {
         wait::until(&format!("{words:?} in Postfix's log"), || {
             let log = self.log();
-            let found = log
-                .lines()
-                .find(|line| words.iter().all(|word| line.contains(word)));
+            let found = log.lines().find(|line| words.iter().all(|word| line.contains(word)));
             found.map(str::to_owned)
         })
     }
@@ -136,16 +126,12 @@ impl Postfix {
         let mut queue = BTreeMap::new();
         let mut again = Vec::new();
         // As in `Mar  2 10:00:00 mx postfix/cleanup[7]: 7C733A36544: message-id=<a@example.net>`.
-        let entries = log
-            .lines()
-            .filter_map(|line| line.split_once("]: ")?.1.split_once(": "));
+        let entries = log.lines().filter_map(|line| line.split_once("]: ")?.1.split_once(": "));
         for (name, entry) in entries {
             if let Some(id) = entry.strip_prefix("message-id=") {
                 queue.insert(name, id);
             }
-            let unknown = ["end of data", "end of DATA"]
-                .iter()
-                .any(|state| entry.contains(state));
+            let unknown = ["end of data", "end of DATA"].iter().any(|state| entry.contains(state));
             if unknown && entry.contains("status=deferred") {
                 again.extend(queue.get(name).map(|id| (*id).to_owned()));
             }
@@ -219,12 +205,10 @@ const MASTER: &str = include_str!("../../deploy/postfix/master.cf");
 
 /// Returns the deployment configuration with the given substitutions.
 fn deployed(text: &str, substitutions: &[(&str, String)]) -> String {
-    substitutions
-        .iter()
-        .fold(text.to_owned(), |text, (pattern, other)| {
-            assert!(text.contains(pattern), "no {pattern} in {text}");
-            text.replace(pattern, other)
-        })
+    substitutions.iter().fold(text.to_owned(), |text, (pattern, other)| {
+        assert!(text.contains(pattern), "no {pattern} in {text}");
+        text.replace(pattern, other)
+    })
 }
 
 /// Builds `main.cf`: the deployment configuration, followed by settings that keep all mail on this machine.
@@ -273,10 +257,7 @@ fn master_config(smtp: SocketAddr, submission: SocketAddr, submissions: SocketAd
         ("submission inet", format!("{submission} inet")),
         ("submissions inet", format!("{submissions} inet")),
     ];
-    let mut config = format!(
-        "{smtp} inet n - n - - smtpd\n{}",
-        deployed(MASTER, &substitutions)
-    );
+    let mut config = format!("{smtp} inet n - n - - smtpd\n{}", deployed(MASTER, &substitutions));
     for (name, kind, private, wakeup, limit, program) in SERVICES {
         config += &format!("{name} {kind} {private} - n {wakeup} {limit} {program}\n");
     }

@@ -103,9 +103,7 @@ impl Probe {
     /// On timeout.
     pub fn wait_for_writes(&self, count: u64) {
         let enough = self.certain.load(Ordering::SeqCst) + count;
-        wait::until("acknowledged writes", || {
-            (self.certain.load(Ordering::SeqCst) >= enough).then_some(())
-        });
+        wait::until("acknowledged writes", || (self.certain.load(Ordering::SeqCst) >= enough).then_some(()));
     }
 
     /// Returns the highest UID acknowledged so far.
@@ -157,23 +155,15 @@ impl Probe {
         if response.status != Status::Ok {
             report.record(took, CommandOutcome::Unknown);
             if !response.text.starts_with("[UNAVAILABLE]") {
-                report
-                    .violations
-                    .push(format!("APPEND was rejected: {}", response.text));
+                report.violations.push(format!("APPEND was rejected: {}", response.text));
             }
             return Ok(());
         }
         report.record(took, CommandOutcome::Done);
-        let uid = response
-            .code_numbers("APPENDUID")
-            .last()
-            .copied()
-            .unwrap_or_default();
+        let uid = response.code_numbers("APPENDUID").last().copied().unwrap_or_default();
         let before = self.highest_uid.fetch_max(uid, Ordering::SeqCst);
         if uid <= before {
-            report
-                .violations
-                .push(format!("UID {uid} was assigned after {before}"));
+            report.violations.push(format!("UID {uid} was assigned after {before}"));
         }
         self.certain.fetch_add(1, Ordering::SeqCst);
         self.possible.fetch_sub(1, Ordering::SeqCst);

@@ -28,22 +28,13 @@ impl Process {
         let output = File::options().create(true).append(true).open(log);
         let output = output.expect("a file for the output");
         let errors = output.try_clone().expect("a second handle of the file");
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(output)
-            .stderr(errors)
-            .process_group(0)
-            .spawn();
+        let child = command.stdin(Stdio::null()).stdout(output).stderr(errors).process_group(0).spawn();
         assert!(
             child.is_ok(),
             "failed to start {name}: {:?}; run `bash .ci/install` to install the test dependencies",
             child.as_ref().err()
         );
-        Self {
-            name,
-            child: child.expect("invariant: asserted above"),
-            log: log.to_owned(),
-        }
+        Self { name, child: child.expect("invariant: asserted above"), log: log.to_owned() }
     }
 
     /// Returns its output so far.
@@ -102,11 +93,7 @@ impl Drop for Process {
         let _ = kill_process_group(self.pid(), Signal::KILL);
         drop(self.child.wait());
         if std::thread::panicking() {
-            log::info(&format!(
-                "--- output of {} ---\n{}",
-                self.name,
-                tail(&self.output())
-            ));
+            log::info(&format!("--- output of {} ---\n{}", self.name, tail(&self.output())));
         }
     }
 }

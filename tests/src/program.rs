@@ -40,11 +40,7 @@ impl Program {
         let mut command = Command::new(name);
         // Use a fixed locale and time zone, independent of the user's settings.
         command.env("LC_ALL", "C.UTF-8").env("TZ", "UTC");
-        Self {
-            command,
-            input: Vec::new(),
-            limit: wait::LIMIT,
-        }
+        Self { command, input: Vec::new(), limit: wait::LIMIT }
     }
 
     /// Adds arguments.
@@ -99,17 +95,8 @@ impl Program {
         drop(writer.join());
         let output = output.join().unwrap_or_default();
         let errors = String::from_utf8_lossy(&errors.join().unwrap_or_default()).into_owned();
-        assert!(
-            status.is_some(),
-            "{command} timed out\n{}\n{errors}",
-            String::from_utf8_lossy(&output)
-        );
-        ProgramOutput {
-            command,
-            status: status.expect("invariant: asserted above"),
-            output,
-            errors,
-        }
+        assert!(status.is_some(), "{command} timed out\n{}\n{errors}", String::from_utf8_lossy(&output));
+        ProgramOutput { command, status: status.expect("invariant: asserted above"), output, errors }
     }
 
     /// Runs it to completion and returns its output.

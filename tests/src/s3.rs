@@ -38,11 +38,7 @@ impl S3 {
             let made = Program::new("curl").arguments(["--silent", "--fail", "--request", "PUT", &bucket]);
             made.run().status.success().then_some(())
         });
-        Self {
-            _process: process,
-            address,
-            scratch,
-        }
+        Self { _process: process, address, scratch }
     }
 
     /// Returns its URL.
@@ -54,15 +50,7 @@ impl S3 {
     /// Creates the destination's folder as a console does: as an empty object whose key ends in a slash.
     pub fn create_folder(&self) {
         let folder = format!("http://{}/{BUCKET}/of/us/", self.address);
-        let arguments = [
-            "--silent",
-            "--fail",
-            "--request",
-            "PUT",
-            "--header",
-            "Content-Length: 0",
-            &folder,
-        ];
+        let arguments = ["--silent", "--fail", "--request", "PUT", "--header", "Content-Length: 0", &folder];
         let _response = Program::new("curl").arguments(arguments).succeed();
     }
 
@@ -75,11 +63,7 @@ impl S3 {
             .set("offload", "after", "\"0\"")
             .set("offload", "s3_endpoint", &format!("{endpoint:?}"))
             .set("offload", "s3_key_id", "\"tests\"")
-            .set(
-                "offload",
-                "s3_secret_file",
-                &format!("{:?}", scratch.file("secret", "any\n")),
-            )
+            .set("offload", "s3_secret_file", &format!("{:?}", scratch.file("secret", "any\n")))
     }
 
     /// Configures a storage node to use it as its backup destination.
@@ -89,10 +73,6 @@ impl S3 {
             .set("backup", "place", &format!("\"s3://{BUCKET}/of/us\""))
             .set("backup", "s3_endpoint", &format!("\"http://{}\"", self.address))
             .set("backup", "s3_key_id", "\"tests\"")
-            .set(
-                "backup",
-                "s3_secret_file",
-                &format!("{:?}", self.scratch.file("secret", "any\n")),
-            )
+            .set("backup", "s3_secret_file", &format!("{:?}", self.scratch.file("secret", "any\n")))
     }
 }

@@ -18,22 +18,14 @@ impl Scratch {
     pub fn new() -> Self {
         // Servers that drop privileges must be able to traverse it.
         let permissions = std::fs::Permissions::from_mode(0o755);
-        let folder = tempfile::Builder::new()
-            .prefix("facteur-")
-            .permissions(permissions)
-            .tempdir();
-        Self {
-            folder: Some(folder.expect("a temporary directory")),
-        }
+        let folder = tempfile::Builder::new().prefix("facteur-").permissions(permissions).tempdir();
+        Self { folder: Some(folder.expect("a temporary directory")) }
     }
 
     /// Returns its path.
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.folder
-            .as_ref()
-            .expect("invariant: taken by drop only")
-            .path()
+        self.folder.as_ref().expect("invariant: taken by drop only").path()
     }
 
     /// Returns the path of an entry in it.

@@ -124,10 +124,7 @@ impl Server {
     /// Returns its data directory.
     #[must_use]
     pub fn data(&self) -> PathBuf {
-        self.options
-            .data
-            .clone()
-            .unwrap_or_else(|| self.scratch.join("data"))
+        self.options.data.clone().unwrap_or_else(|| self.scratch.join("data"))
     }
 
     /// Returns its output since its last start.
@@ -139,9 +136,7 @@ impl Server {
     /// Returns whether a line of its output since its last start contains all of these parts.
     #[must_use]
     pub fn has_logged(&self, parts: &[&str]) -> bool {
-        self.output()
-            .lines()
-            .any(|line| parts.iter().all(|part| line.contains(part)))
+        self.output().lines().any(|line| parts.iter().all(|part| line.contains(part)))
     }
 
     /// Returns its PID.
@@ -156,9 +151,7 @@ impl Server {
 
     /// Returns whether it is running.
     pub fn runs(&mut self) -> bool {
-        self.process
-            .as_mut()
-            .is_some_and(|process| process.exited().is_none())
+        self.process.as_mut().is_some_and(|process| process.exited().is_none())
     }
 
     /// Moves the clock of a stopped server forward, to this long after the machine's.
@@ -359,9 +352,7 @@ pub struct Addresses {
 /// Parses the listen addresses from the line that the server logs when it is ready. A storage-only process has none.
 fn announced(output: &str) -> Option<Option<Addresses>> {
     let line = output.lines().find(|line| {
-        ["serve: listening", r#""message":"listening""#, " serving "]
-            .iter()
-            .any(|sign| line.contains(sign))
+        ["serve: listening", r#""message":"listening""#, " serving "].iter().any(|sign| line.contains(sign))
     })?;
     let addresses = || {
         Some(Addresses {
@@ -375,11 +366,7 @@ fn announced(output: &str) -> Option<Option<Addresses>> {
 
 fn address(line: &str, name: &str) -> Option<SocketAddr> {
     // Text, JSON, and the text of released builds.
-    let prefixes = [
-        format!(" {name}="),
-        format!(r#""{name}":""#),
-        format!(" {name}: ["),
-    ];
+    let prefixes = [format!(" {name}="), format!(r#""{name}":""#), format!(" {name}: [")];
     let (_, rest) = prefixes.iter().find_map(|prefix| line.split_once(prefix))?;
     rest.split([',', ']', ' ', '"']).next()?.parse().ok()
 }

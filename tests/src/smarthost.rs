@@ -44,10 +44,7 @@ impl Smarthost {
     #[must_use]
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let smarthost = Self {
-            address: listener.local_addr().expect("its address"),
-            state: Arc::default(),
-        };
+        let smarthost = Self { address: listener.local_addr().expect("its address"), state: Arc::default() };
         let server = smarthost.clone();
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {

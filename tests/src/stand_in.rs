@@ -29,10 +29,7 @@ impl Target {
             Ok("dovecot") => Self::dovecot(),
             _ => {
                 let server = Box::new(Server::start());
-                Self {
-                    access: server.access().clone(),
-                    _server: Running::Ours { _server: server },
-                }
+                Self { access: server.access().clone(), _server: Running::Ours { _server: server } }
             }
         }
     }
@@ -44,10 +41,7 @@ impl Target {
     #[must_use]
     pub fn dovecot() -> Self {
         let server = Box::new(Dovecot::start(&DovecotOptions::default()));
-        Self {
-            access: server.access().clone(),
-            _server: Running::Dovecot { _server: server },
-        }
+        Self { access: server.access().clone(), _server: Running::Dovecot { _server: server } }
     }
 
     /// Returns how to reach it.

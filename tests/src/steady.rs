@@ -80,12 +80,7 @@ impl SteadyLoad {
                 pair
             })
         });
-        Self {
-            pairs: pairs.collect(),
-            proxies,
-            rounds,
-            over,
-        }
+        Self { pairs: pairs.collect(), proxies, rounds, over }
     }
 
     /// Runs `act`, which may close a proxy's connections. Its clients reconnect afterwards.
@@ -125,10 +120,7 @@ impl SteadyLoad {
             failed.extend(pair.failed.iter().map(|why| format!("{}: {why}", pair.user)));
             pair.compare(&mut failed);
         }
-        log::info(&format!(
-            "{} rounds of the load",
-            self.rounds.load(Ordering::Relaxed)
-        ));
+        log::info(&format!("{} rounds of the load", self.rounds.load(Ordering::Relaxed)));
         assert!(failed.is_empty(), "failed:\n{}", failed.join("\n"));
     }
 }
@@ -143,11 +135,7 @@ impl Pair {
     /// Runs until the load is stopped or something fails.
     fn run(&mut self, rounds: &AtomicU64, over: &AtomicBool) {
         while !over.load(Ordering::Relaxed) && self.failed.is_empty() {
-            let opened = || {
-                self.proxies
-                    .iter()
-                    .all(|proxy| !proxy.closed.load(Ordering::SeqCst))
-            };
+            let opened = || self.proxies.iter().all(|proxy| !proxy.closed.load(Ordering::SeqCst));
             wait::until("the proxies to serve", || opened().then_some(()));
             let closings = self.closings();
             if let Err(error) = self.work(rounds, over)
@@ -165,9 +153,7 @@ impl Pair {
 
     fn work(&mut self, rounds: &AtomicU64, over: &AtomicBool) -> io::Result<()> {
         let [mut writer, mut watcher] = [self.login(0)?, self.login(1)?];
-        let mut count = succeeded(watcher.run("SELECT INBOX")?)?
-            .number("EXISTS")
-            .unwrap_or(0);
+        let mut count = succeeded(watcher.run("SELECT INBOX")?)?.number("EXISTS").unwrap_or(0);
         let idle = watcher.begin("IDLE")?;
         succeeded(writer.run("SELECT INBOX")?)?;
         while !over.load(Ordering::Relaxed) {
@@ -207,17 +193,10 @@ impl Pair {
             let subject = mail::header(&message.body, "Subject").unwrap_or_default();
             let expected = missing.remove(&subject) || self.open.contains(&subject);
             if !expected {
-                failed.push(format!(
-                    "{}: {subject:?} is duplicated or was never sent",
-                    self.user
-                ));
+                failed.push(format!("{}: {subject:?} is duplicated or was never sent", self.user));
             }
         }
-        failed.extend(
-            missing
-                .iter()
-                .map(|subject| format!("{}: {subject} is lost", self.user)),
-        );
+        failed.extend(missing.iter().map(|subject| format!("{}: {subject} is lost", self.user)));
     }
 }
 
@@ -238,13 +217,8 @@ fn wait_for_exists(watcher: &mut Imap, count: u64) -> io::Result<()> {
     loop {
         let line = watcher.read_response(wait::LIMIT)?;
         let line = String::from_utf8_lossy(&line).into_owned();
-        let exists = line
-            .strip_prefix("* ")
-            .and_then(|rest| rest.strip_suffix(" EXISTS"));
-        if exists
-            .and_then(|exists| exists.parse().ok())
-            .is_some_and(|exists: u64| exists >= count)
-        {
+        let exists = line.strip_prefix("* ").and_then(|rest| rest.strip_suffix(" EXISTS"));
+        if exists.and_then(|exists| exists.parse().ok()).is_some_and(|exists: u64| exists >= count) {
             return Ok(());
         }
     }

@@ -18,9 +18,7 @@ pub fn cpu_time(pid: u32) -> Duration {
     // The command name may contain any character (proc(5)).
     let (_, fields) = text.rsplit_once(')').expect("a command name");
     let user_and_system = fields.split_whitespace().skip(11).take(2);
-    let ticks: u64 = user_and_system
-        .filter_map(|field| field.parse::<u64>().ok())
-        .sum();
+    let ticks: u64 = user_and_system.filter_map(|field| field.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND)
 }
 

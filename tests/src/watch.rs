@@ -37,10 +37,7 @@ pub fn get_from(address: SocketAddr, path: &str) -> io::Result<HttpResponse> {
     let mut text = String::new();
     stream.read_to_string(&mut text)?;
     let response = text.split_once("\r\n\r\n").and_then(|(head, body)| {
-        Some(HttpResponse {
-            status: head.split(' ').nth(1)?.parse().ok()?,
-            body: body.to_owned(),
-        })
+        Some(HttpResponse { status: head.split(' ').nth(1)?.parse().ok()?, body: body.to_owned() })
     });
     response.ok_or_else(|| io::Error::other(text))
 }
@@ -52,9 +49,7 @@ pub fn get_from(address: SocketAddr, path: &str) -> io::Result<HttpResponse> {
 #[must_use]
 pub fn metric(server: &Server, name: &str) -> Option<f64> {
     let metrics = get(server, "/metrics").body;
-    let mut values = metrics
-        .lines()
-        .filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    let mut values = metrics.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     values.next()?.parse().ok()
 }
 

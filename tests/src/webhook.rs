@@ -59,12 +59,8 @@ impl WebhookReceiver {
     /// Starts it.
     #[must_use]
     pub fn start() -> Self {
-        let mut receiver = Self {
-            address: free_address(),
-            state: Arc::default(),
-            accepting: None,
-            scratch: Scratch::new(),
-        };
+        let mut receiver =
+            Self { address: free_address(), state: Arc::default(), accepting: None, scratch: Scratch::new() };
         let _secret = receiver.scratch.file("secret", SECRET);
         receiver.restart();
         receiver

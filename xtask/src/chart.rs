@@ -30,10 +30,7 @@ pub fn files(root: &Path) -> Result<Vec<Generated>> {
     let read =
         |path: &str| std::fs::read_to_string(root.join(path)).with_context(|| format!("reading {path}"));
     let mut files = vec![
-        Generated::new(
-            MANIFEST,
-            with_version(&read(MANIFEST)?, env!("CARGO_PKG_VERSION")),
-        ),
+        Generated::new(MANIFEST, with_version(&read(MANIFEST)?, env!("CARGO_PKG_VERSION"))),
         Generated::new(README, with_end(&read(README)?, TABLE, &table(&read(VALUES)?)?)?),
         Generated::new(SCHEMA, with_end(&read(SCHEMA)?, DEFINITIONS, &options())?),
     ];
@@ -55,9 +52,8 @@ fn with_version(manifest: &str, version: &str) -> String {
 
 /// Replaces everything after a marker line.
 fn with_end(text: &str, line: &str, end: &str) -> Result<String> {
-    let (kept, _) = text
-        .split_once(line)
-        .with_context(|| format!("the line `{}` is missing", line.trim()))?;
+    let (kept, _) =
+        text.split_once(line).with_context(|| format!("the line `{}` is missing", line.trim()))?;
     Ok([kept, line, end].concat())
 }
 
@@ -65,17 +61,9 @@ fn with_end(text: &str, line: &str, end: &str) -> Result<String> {
 fn copies(root: &Path, from: &str, to: &'static str, ending: &str) -> Result<Vec<Generated>> {
     let originals = texts(&root.join(from), ending)?;
     let mut copies: BTreeMap<String, Option<String>> = BTreeMap::new();
-    copies.extend(
-        texts(&root.join(to), ending)?
-            .into_keys()
-            .map(|name| (name, None)),
-    );
+    copies.extend(texts(&root.join(to), ending)?.into_keys().map(|name| (name, None)));
     copies.extend(originals.into_iter().map(|(name, text)| (name, Some(text))));
-    let generated = copies.into_iter().map(|(name, text)| Generated {
-        location: to,
-        name: Some(name),
-        text,
-    });
+    let generated = copies.into_iter().map(|(name, text)| Generated { location: to, name: Some(name), text });
     Ok(generated.collect())
 }
 
@@ -149,10 +137,9 @@ fn json_kind(option: &settings::OptionInfo) -> String {
         "list of" => "{\"type\": [\"array\", \"string\"]}".to_owned(),
         "size" => measured("B|KiB|MiB|GiB|TiB"),
         "duration" => measured("ms|s|m|h|d"),
-        "whole number" if or_word == "|auto" => format!(
-            "{{\"type\": [\"integer\", \"string\"], \"pattern\": \"^auto$\"{}}}",
-            json_range(option)
-        ),
+        "whole number" if or_word == "|auto" => {
+            format!("{{\"type\": [\"integer\", \"string\"], \"pattern\": \"^auto$\"{}}}", json_range(option))
+        }
         "whole number" => format!("{{\"type\": \"integer\"{}}}", json_range(option)),
         "number" => format!("{{\"type\": \"number\"{}}}", json_range(option)),
         _ => "{\"type\": [\"string\", \"number\"]}".to_owned(),
@@ -160,9 +147,7 @@ fn json_kind(option: &settings::OptionInfo) -> String {
 }
 
 fn json_range(option: &settings::OptionInfo) -> String {
-    let range = option
-        .range
-        .map(|(min, max)| format!(", \"minimum\": {min}, \"maximum\": {max}"));
+    let range = option.range.map(|(min, max)| format!(", \"minimum\": {min}, \"maximum\": {max}"));
     range.unwrap_or_default()
 }
 
@@ -207,11 +192,7 @@ fn rows(lines: &[&str], prefix: &str) -> Result<Vec<Row>> {
                 bail!("{VALUES}: `{key}` has no comment");
             } else {
                 let value = value.trim();
-                let default = if value.is_empty() {
-                    flow(body)
-                } else {
-                    value.to_owned()
-                };
+                let default = if value.is_empty() { flow(body) } else { value.to_owned() };
                 let about = about.join(" ");
                 rows.push(Row { key, default, about });
             }
@@ -273,12 +254,8 @@ mod tests {
             let Row { key, default, about } = row;
             format!("{key}={default}: {about}")
         });
-        let expected = [
-            "a=1: One thing.",
-            "b.c=\"\": Two.",
-            "b.d={e: 5m, f: {g: 1}}: Three.",
-            "b.h=[{i: {}}]: Four.",
-        ];
+        let expected =
+            ["a=1: One thing.", "b.c=\"\": Two.", "b.d={e: 5m, f: {g: 1}}: Three.", "b.h=[{i: {}}]: Four."];
         assert_eq!(shown.collect::<Vec<_>>(), expected);
     }
 
@@ -326,9 +303,7 @@ mod tests {
             std::fs::write(path, text).expect("written");
         }
         let copies = copies(root.path(), "from", "to", ".json").expect("read");
-        let shown = copies
-            .iter()
-            .map(|file| (file.name.as_deref(), file.text.as_deref()));
+        let shown = copies.iter().map(|file| (file.name.as_deref(), file.text.as_deref()));
         let shown: Vec<_> = shown.collect();
         assert_eq!(shown, [(Some("a.json"), Some("1")), (Some("old.json"), None)]);
     }

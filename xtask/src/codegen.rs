@@ -67,9 +67,7 @@ pub fn files(root: &Path) -> Result<Vec<Generated>> {
 
 fn sources(folder: &Path) -> Result<Vec<PathBuf>> {
     let entries = std::fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?;
-    let mut files = entries
-        .map(|entry| Ok(entry?.path()))
-        .collect::<Result<Vec<_>>>()?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     files.retain(|path| path.extension().is_some_and(|ending| ending == "proto"));
     files.sort();
     if files.is_empty() {
@@ -120,18 +118,12 @@ impl prost_build::ServiceGenerator for MethodDescriptors {
             }
         };
         service.comments.append_with_indent(0, code);
-        *code += &format!(
-            "pub mod {} {{ use crate::call::Method;\n",
-            snake_case(&service.name)
-        );
+        *code += &format!("pub mod {} {{ use crate::call::Method;\n", snake_case(&service.name));
         for method in &service.methods {
             let name = method.name.to_uppercase();
             let request = payload(&method.input_type, method.client_streaming);
             let response = payload(&method.output_type, method.server_streaming);
-            let path = format!(
-                "/{}.{}/{}",
-                service.package, service.proto_name, method.proto_name
-            );
+            let path = format!("/{}.{}/{}", service.package, service.proto_name, method.proto_name);
             method.comments.append_with_indent(1, code);
             *code += &format!("pub const {name}: Method<{request}, {response}> = Method::new({path:?});\n");
         }
@@ -157,9 +149,7 @@ mod tests {
     #[test]
     fn empty_package_is_an_error() {
         let out_dir = tempfile::tempdir().expect("a temporary folder");
-        let error = sources(out_dir.path())
-            .expect_err("the folder is empty")
-            .to_string();
+        let error = sources(out_dir.path()).expect_err("the folder is empty").to_string();
         assert!(error.ends_with("no protobuf files"), "{error}");
     }
 }

@@ -18,28 +18,16 @@ pub fn all_targets(root: &Path) -> Result<()> {
     let directory = run::target(root).join("fuzz");
     // With an explicit target, build scripts and macros are not instrumented.
     let host = run::output(root, "rustc", &["--print", "host-tuple"])?;
-    let build = [
-        "build",
-        "--locked",
-        "--manifest-path",
-        "fuzz/Cargo.toml",
-        "--target",
-        host.trim(),
-    ];
-    let variables = [
-        ("RUSTFLAGS", FLAGS),
-        ("CARGO_TARGET_DIR", &directory.to_string_lossy()),
-    ];
+    let build = ["build", "--locked", "--manifest-path", "fuzz/Cargo.toml", "--target", host.trim()];
+    let variables = [("RUSTFLAGS", FLAGS), ("CARGO_TARGET_DIR", &directory.to_string_lossy())];
     run::run_with(root, "cargo", &build, &variables)?;
     let programs = directory.join(host.trim()).join("debug");
     let sources = run::output(root, "git", &["ls-files", "fuzz/targets/*.rs"])?;
     ensure!(!sources.trim().is_empty(), "Git knows no file in fuzz/targets");
     let mut failed = Vec::new();
     for source in sources.lines() {
-        let name = Path::new(source)
-            .file_stem()
-            .and_then(|name| name.to_str())
-            .context("the name of a target")?;
+        let name =
+            Path::new(source).file_stem().and_then(|name| name.to_str()).context("the name of a target")?;
         if let Err(error) = fuzz(root, &directory, &programs, name) {
             failed.push(format!("{name}: {error:#}"));
         }
@@ -47,11 +35,7 @@ pub fn all_targets(root: &Path) -> Result<()> {
     if failed.is_empty() {
         Ok(())
     } else {
-        bail!(
-            "{}\nthe failing inputs are in {}",
-            failed.join("\n"),
-            directory.display()
-        )
+        bail!("{}\nthe failing inputs are in {}", failed.join("\n"), directory.display())
     }
 }
 

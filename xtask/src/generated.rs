@@ -20,11 +20,7 @@ pub struct Generated {
 impl Generated {
     /// Returns a file with this text.
     pub fn new(location: &'static str, text: impl Into<String>) -> Self {
-        Self {
-            location,
-            name: None,
-            text: Some(text.into()),
-        }
+        Self { location, name: None, text: Some(text.into()) }
     }
 
     fn path(&self, root: &Path) -> PathBuf {
@@ -100,11 +96,7 @@ mod tests {
     #[test]
     fn obsolete_file_is_stale_until_removed() {
         let root = tempfile::tempdir().expect("a temporary folder");
-        let gone = [Generated {
-            location: ".",
-            name: Some("old.json".to_owned()),
-            text: None,
-        }];
+        let gone = [Generated { location: ".", name: Some("old.json".to_owned()), text: None }];
         std::fs::write(root.path().join("old.json"), "{}").expect("writable");
         assert_eq!(stale_among(root.path(), &gone), ["."]);
         write_all(root.path(), &gone).expect("removable");

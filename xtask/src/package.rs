@@ -139,14 +139,8 @@ mod tests {
         );
         check("release", &["--push"], "`release` has no option `--push`");
         check("deb", &["--name", "a"], "`package deb` has no option `--name`");
-        check(
-            "image",
-            &["--push", "a"],
-            "`package image` has no option `--push`",
-        );
-        let unknown = package(Path::new("."), "rpm", &[])
-            .expect_err("unknown")
-            .to_string();
+        check("image", &["--push", "a"], "`package image` has no option `--push`");
+        let unknown = package(Path::new("."), "rpm", &[]).expect_err("unknown").to_string();
         assert_eq!(unknown, "unknown package kind `rpm`: expected `deb` or `image`");
     }
 }

@@ -35,11 +35,7 @@ pub fn check(root: &Path) -> Result<()> {
     let current = read_schema(root)?;
     let path = root.join(BASELINE);
     if !path.exists() {
-        return if current == Schema::default() {
-            Ok(())
-        } else {
-            bail!("{BASELINE} is missing; {BLESS}")
-        };
+        return if current == Schema::default() { Ok(()) } else { bail!("{BASELINE} is missing; {BLESS}") };
     }
     let baseline: Schema = serde_json::from_str(&std::fs::read_to_string(&path)?).context(BASELINE)?;
     let broken = incompatibilities(&baseline, &current);
@@ -93,60 +89,29 @@ fn collect_protos(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
 
 fn schema(pool: &protox::prost_reflect::DescriptorPool) -> Schema {
     let mut schema = Schema::default();
-    for message in pool
-        .all_messages()
-        .filter(|message| !message.full_name().starts_with("google."))
-    {
+    for message in pool.all_messages().filter(|message| !message.full_name().starts_with("google.")) {
         let field = |field: protox::prost_reflect::FieldDescriptor| {
             let kind = format!("{:?} {:?}", field.cardinality(), field.kind());
-            let oneof = field
-                .containing_oneof()
-                .filter(|_| !field.field_descriptor_proto().proto3_optional());
+            let oneof =
+                field.containing_oneof().filter(|_| !field.field_descriptor_proto().proto3_optional());
             let kind = oneof.map_or(kind.clone(), |oneof| format!("{kind} of {}", oneof.name()));
-            (
-                i32::try_from(field.number()).unwrap_or_default(),
-                Field {
-                    name: field.name().to_owned(),
-                    kind,
-                },
-            )
+            (i32::try_from(field.number()).unwrap_or_default(), Field { name: field.name().to_owned(), kind })
         };
         let reserved: Vec<(i32, i32)> = message.reserved_ranges().map(|range| inclusive(&range)).collect();
         if !reserved.is_empty() {
             schema.reserved.insert(message.full_name().to_owned(), reserved);
         }
-        schema.messages.insert(
-            message.full_name().to_owned(),
-            message.fields().map(field).collect(),
-        );
+        schema.messages.insert(message.full_name().to_owned(), message.fields().map(field).collect());
     }
-    for item in pool
-        .all_enums()
-        .filter(|item| !item.full_name().starts_with("google."))
-    {
-        let values = item
-            .values()
-            .map(|value| (value.number(), value.name().to_owned()));
+    for item in pool.all_enums().filter(|item| !item.full_name().starts_with("google.")) {
+        let values = item.values().map(|value| (value.number(), value.name().to_owned()));
         schema.enums.insert(item.full_name().to_owned(), values.collect());
     }
-    for method in pool
-        .services()
-        .flat_map(|service| service.methods().collect::<Vec<_>>())
-    {
+    for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let stream = |is_streaming: bool| if is_streaming { "stream " } else { "" };
-        let input = format!(
-            "{}{}",
-            stream(method.is_client_streaming()),
-            method.input().full_name()
-        );
-        let output = format!(
-            "{}{}",
-            stream(method.is_server_streaming()),
-            method.output().full_name()
-        );
-        schema
-            .methods
-            .insert(method.full_name().to_owned(), format!("{input} → {output}"));
+        let input = format!("{}{}", stream(method.is_client_streaming()), method.input().full_name());
+        let output = format!("{}{}", stream(method.is_server_streaming()), method.output().full_name());
+        schema.methods.insert(method.full_name().to_owned(), format!("{input} → {output}"));
     }
     schema
 }
@@ -163,9 +128,7 @@ fn incompatibilities(baseline: &Schema, current: &Schema) -> Vec<String> {
         let now = current.messages.get(message);
         let reserved = current.reserved.get(message).map_or(&[][..], Vec::as_slice);
         for (number, field) in fields {
-            let is_reserved = reserved
-                .iter()
-                .any(|(first, last)| (*first..=*last).contains(number));
+            let is_reserved = reserved.iter().any(|(first, last)| (*first..=*last).contains(number));
             match now.and_then(|now| now.get(number)) {
                 Some(now) if now == field => {}
                 Some(now) => broken.push(format!(
@@ -246,11 +209,8 @@ mod tests {
         assert!(check(root.path()).is_err(), "the baseline is missing");
         bless(root.path()).expect("writable");
         assert!(check(root.path()).is_ok());
-        std::fs::write(
-            proto.join("a.proto"),
-            BEFORE.replace("ONE = 1;", "ONE = 1; TWO = 2;"),
-        )
-        .expect("writable");
+        std::fs::write(proto.join("a.proto"), BEFORE.replace("ONE = 1;", "ONE = 1; TWO = 2;"))
+            .expect("writable");
         assert!(check(root.path()).is_err(), "additions without a new baseline");
     }
 }

@@ -11,9 +11,7 @@ use crate::tidy::source::Source;
 /// Finds the root of the work tree.
 pub fn root() -> Result<PathBuf> {
     let manifest_directory = std::env::var("CARGO_MANIFEST_DIR").context("run this as `cargo xtask`")?;
-    let root = Path::new(&manifest_directory)
-        .parent()
-        .context("xtask is inside the work tree")?;
+    let root = Path::new(&manifest_directory).parent().context("xtask is inside the work tree")?;
     Ok(root.to_owned())
 }
 
@@ -66,11 +64,8 @@ pub const TEST_PACKAGES: &[&str] = &[
 impl Repo {
     /// Reads the files that git tracks or would add.
     pub fn read(root: &Path) -> Result<Self> {
-        let listing = run::output(
-            root,
-            "git",
-            &["ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        )?;
+        let listing =
+            run::output(root, "git", &["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?;
         let mut files = BTreeMap::new();
         for path in listing.split('\0').filter(|path| !path.is_empty()) {
             // Skip binary files and uncommitted deletions.
@@ -113,13 +108,10 @@ impl Repo {
 
     /// Returns each Rust file of the packages under `crates/`, with its package.
     pub fn product_sources(&self) -> impl Iterator<Item = (&File, &Source, &Package)> {
-        self.files
-            .iter()
-            .filter(|file| file.path.starts_with("crates/"))
-            .filter_map(|file| {
-                let package = self.owner(&file.path)?;
-                Some((file, file.source.as_ref()?, package))
-            })
+        self.files.iter().filter(|file| file.path.starts_with("crates/")).filter_map(|file| {
+            let package = self.owner(&file.path)?;
+            Some((file, file.source.as_ref()?, package))
+        })
     }
 
     pub fn file(&self, path: &str) -> Option<&File> {
@@ -137,22 +129,13 @@ impl Package {
 impl File {
     /// Returns whether a line is test code.
     pub fn is_test_line(&self, line: usize) -> bool {
-        self.is_test
-            || self
-                .source
-                .as_ref()
-                .is_some_and(|source| source.is_test_line(line))
+        self.is_test || self.source.as_ref().is_some_and(|source| source.is_test_line(line))
     }
 }
 
 fn file(path: String, text: String) -> File {
     let source = path.ends_with(".rs").then(|| Source::parse(&text));
-    File {
-        path,
-        text,
-        source,
-        is_test: false,
-    }
+    File { path, text, source, is_test: false }
 }
 
 /// Returns the path prefixes of the modules declared as `#[cfg(test)] mod name;`.
@@ -177,10 +160,9 @@ fn test_module_roots(files: &[File]) -> Vec<String> {
 }
 
 fn owner<'a>(packages: &'a [Package], path: &str) -> Option<&'a Package> {
-    let containing = packages.iter().filter(|package| {
-        path.strip_prefix(&package.folder)
-            .is_some_and(|rest| rest.starts_with('/'))
-    });
+    let containing = packages
+        .iter()
+        .filter(|package| path.strip_prefix(&package.folder).is_some_and(|rest| rest.starts_with('/')));
     containing.max_by_key(|package| package.folder.len())
 }
 
@@ -205,21 +187,11 @@ fn package(folder: &str, text: &str) -> Result<Option<Package>> {
 /// name.
 fn dependency_names(manifest: &toml::Table, table: &str) -> Vec<String> {
     let targets = manifest.get("target").and_then(toml::Value::as_table);
-    let per_target = targets
-        .into_iter()
-        .flat_map(|targets| targets.values())
-        .filter_map(|target| target.get(table));
-    let tables = manifest
-        .get(table)
-        .into_iter()
-        .chain(per_target)
-        .filter_map(toml::Value::as_table);
+    let per_target =
+        targets.into_iter().flat_map(|targets| targets.values()).filter_map(|target| target.get(table));
+    let tables = manifest.get(table).into_iter().chain(per_target).filter_map(toml::Value::as_table);
     let real_name = |(key, value): (&String, &toml::Value)| {
-        value
-            .get("package")
-            .and_then(toml::Value::as_str)
-            .unwrap_or(key)
-            .to_owned()
+        value.get("package").and_then(toml::Value::as_str).unwrap_or(key).to_owned()
     };
     tables.flat_map(|table| table.iter().map(real_name)).collect()
 }
@@ -227,10 +199,7 @@ fn dependency_names(manifest: &toml::Table, table: &str) -> Vec<String> {
 /// Builds a repository in memory for the tests of the rules.
 #[cfg(test)]
 pub fn fake(files: &[(&str, &str)]) -> Repo {
-    let files = files
-        .iter()
-        .map(|(path, text)| ((*path).to_owned(), (*text).to_owned()))
-        .collect();
+    let files = files.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect();
     Repo::from_files(files).expect("invariant: the test's manifests are valid")
 }
 
@@ -263,18 +232,11 @@ mod tests {
             ("crates/a/src/tests.rs", ""),
             ("crates/a/src/tests/more.rs", ""),
             ("crates/a/tests/whole.rs", ""),
-            (
-                "crates/testing/testkit/Cargo.toml",
-                "[package]\nname = \"testkit\"\n",
-            ),
+            ("crates/testing/testkit/Cargo.toml", "[package]\nname = \"testkit\"\n"),
             ("crates/testing/testkit/src/lib.rs", ""),
         ]);
-        let tests: Vec<&str> = repo
-            .files
-            .iter()
-            .filter(|file| file.is_test)
-            .map(|file| file.path.as_str())
-            .collect();
+        let tests: Vec<&str> =
+            repo.files.iter().filter(|file| file.is_test).map(|file| file.path.as_str()).collect();
         assert_eq!(
             tests,
             [

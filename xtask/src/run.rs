@@ -30,24 +30,15 @@ pub fn run_with(root: &Path, program: &str, arguments: &[&str], variables: &[(&s
 /// Returns a command that runs in `root` and finds the pinned tools.
 pub fn command(root: &Path, program: &str, arguments: &[&str]) -> Result<Command> {
     let mut command = Command::new(program);
-    command
-        .args(arguments)
-        .env("PATH", search_path()?)
-        .current_dir(root);
+    command.args(arguments).env("PATH", search_path()?).current_dir(root);
     Ok(command)
 }
 
 /// Returns a command that does the same in the CPU time that others leave.
 pub fn at_low_priority(command: &Command) -> Command {
     let mut nice = Command::new("nice");
-    nice.args(["-n", "15"])
-        .arg(command.get_program())
-        .args(command.get_args());
-    nice.envs(
-        command
-            .get_envs()
-            .filter_map(|(name, value)| Some((name, value?))),
-    );
+    nice.args(["-n", "15"]).arg(command.get_program()).args(command.get_args());
+    nice.envs(command.get_envs().filter_map(|(name, value)| Some((name, value?))));
     if let Some(directory) = command.get_current_dir() {
         nice.current_dir(directory);
     }
@@ -62,10 +53,7 @@ pub fn finish(command: Command) -> Result<()> {
 /// Like [`finish`], but passes each line that the command prints to `observer`.
 pub fn observe(mut command: Command, mut observer: impl FnMut(&str)) -> Result<()> {
     let (reader, writer) = std::io::pipe()?;
-    command
-        .stdout(writer.try_clone()?)
-        .stderr(writer)
-        .env("CARGO_TERM_COLOR", "never");
+    command.stdout(writer.try_clone()?).stderr(writer).env("CARGO_TERM_COLOR", "never");
     let started = start(command)?;
     for line in BufReader::new(reader).split(b'\n') {
         observer(&String::from_utf8_lossy(&line?));
@@ -75,14 +63,9 @@ pub fn observe(mut command: Command, mut observer: impl FnMut(&str)) -> Result<(
 
 fn start(mut command: Command) -> Result<(String, Child)> {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
-    let line = words
-        .map(|word| word.to_string_lossy())
-        .collect::<Vec<_>>()
-        .join(" ");
+    let line = words.map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ");
     say(&format!("$ {line}"));
-    let child = command
-        .spawn()
-        .with_context(|| format!("failed to start `{line}`"))?;
+    let child = command.spawn().with_context(|| format!("failed to start `{line}`"))?;
     Ok((line, child))
 }
 
@@ -104,11 +87,7 @@ pub fn output(root: &Path, program: &str, arguments: &[&str]) -> Result<String> 
         .output()
         .with_context(|| format!("failed to start `{program}`"))?;
     if !output.status.success() {
-        bail!(
-            "`{program} {}` failed: {}",
-            arguments.join(" "),
-            String::from_utf8_lossy(&output.stderr)
-        );
+        bail!("`{program} {}` failed: {}", arguments.join(" "), String::from_utf8_lossy(&output.stderr));
     }
     String::from_utf8(output.stdout).with_context(|| format!("`{program}` did not print UTF-8"))
 }
@@ -129,32 +108,23 @@ pub fn require_tool(root: &Path, program: &str) -> Result<()> {
     }
     let printed = output(root, program, &["--version"])?;
     if !printed.split_whitespace().any(|word| word == wanted) {
-        bail!(
-            "`{program}` must be {wanted} but is {}: run `bash .ci/install`",
-            printed.trim()
-        );
+        bail!("`{program}` must be {wanted} but is {}: run `bash .ci/install`", printed.trim());
     }
     Ok(())
 }
 
 /// Returns the version of `program` in the text of `.ci/tools`: lines of name, version and package.
 fn pinned_version<'a>(pins: &'a str, program: &str) -> Option<&'a str> {
-    pins.lines()
-        .filter(|line| !line.starts_with('#'))
-        .find_map(|line| {
-            let (name, rest) = line.split_once(' ')?;
-            (name == program)
-                .then(|| rest.split_whitespace().next())
-                .flatten()
-        })
+    pins.lines().filter(|line| !line.starts_with('#')).find_map(|line| {
+        let (name, rest) = line.split_once(' ')?;
+        (name == program).then(|| rest.split_whitespace().next()).flatten()
+    })
 }
 
 /// Returns a search path on which the pinned tools take precedence.
 fn search_path() -> Result<OsString> {
     let mut directories = vec![tools_directory().join("bin")];
-    directories.extend(std::env::split_paths(
-        &std::env::var_os("PATH").unwrap_or_default(),
-    ));
+    directories.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
     Ok(std::env::join_paths(directories)?)
 }
 

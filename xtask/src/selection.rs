@@ -24,11 +24,7 @@ impl<'a> Selection<'a> {
     /// Selects by words, each of which is a crate, an integration-test binary or part of a test's name. Words of one kind
     /// add up, and those of different kinds narrow each other.
     pub fn named(repo: &'a Repo, words: &[&'a str]) -> Result<Self> {
-        let mut sources: Vec<_> = repo
-            .files
-            .iter()
-            .filter_map(|file| Source::of(repo, file))
-            .collect();
+        let mut sources: Vec<_> = repo.files.iter().filter_map(|file| Source::of(repo, file)).collect();
         let is_crate = |word: &&str| sources.iter().any(|source| source.package == *word);
         let (crates, words): (Vec<&str>, Vec<&str>) = words.iter().copied().partition(is_crate);
         sources.retain(|source| crates.is_empty() || crates.contains(&source.package));
@@ -37,10 +33,7 @@ impl<'a> Selection<'a> {
         sources.retain(|source| {
             binaries.is_empty() || source.binary.is_some_and(|name| binaries.contains(&name))
         });
-        if let Some(unknown) = tests
-            .iter()
-            .find(|test| !sources.iter().any(|source| source.mentions(test)))
-        {
+        if let Some(unknown) = tests.iter().find(|test| !sources.iter().any(|source| source.mentions(test))) {
             bail!("no crate, test binary or test matches `{unknown}`");
         }
         sources.retain(|source| tests.is_empty() || tests.iter().any(|test| source.mentions(test)));
@@ -59,9 +52,7 @@ impl<'a> Selection<'a> {
         };
         let names = repo.members().map(|member| member.name.as_str());
         Self {
-            packages: names
-                .filter(|name| paths.iter().any(|path| affects(path, name)))
-                .collect(),
+            packages: names.filter(|name| paths.iter().any(|path| affects(path, name))).collect(),
             ..Self::default()
         }
     }
@@ -86,18 +77,12 @@ impl<'a> Source<'a> {
         let module = file.path.strip_suffix(".rs")?;
         let owner = repo.owner(&file.path).filter(|owner| owner.is_member())?;
         let tests = format!("{}/tests/", owner.folder);
-        let binary = module
-            .strip_prefix(&tests)
-            .and_then(|rest| rest.split('/').next());
+        let binary = module.strip_prefix(&tests).and_then(|rest| rest.split('/').next());
         let has_root = |name: &&str| {
             let roots = [format!("{tests}{name}.rs"), format!("{tests}{name}/main.rs")];
             roots.iter().any(|root| repo.file(root).is_some())
         };
-        Some(Self {
-            file,
-            package: &owner.name,
-            binary: binary.filter(has_root),
-        })
+        Some(Self { file, package: &owner.name, binary: binary.filter(has_root) })
     }
 
     /// Returns whether the file may define a test or a module whose name contains the last segment of `test`.
@@ -124,10 +109,7 @@ mod tests {
     fn repo() -> Repo {
         crate::repo::fake(&[
             ("x/a/Cargo.toml", "package.name = 'a'"),
-            (
-                "x/a/src/lib.rs",
-                "fn reopens() {}\n#[cfg(test)]\nmod tests {\nfn parses() {}\n}",
-            ),
+            ("x/a/src/lib.rs", "fn reopens() {}\n#[cfg(test)]\nmod tests {\nfn parses() {}\n}"),
             ("x/a/tests/whole.rs", ""),
             ("x/a/b/Cargo.toml", "package.name = 'b'"),
             ("x/a/b/src/lib.rs", ""),
@@ -138,10 +120,7 @@ mod tests {
 
     fn shown(selection: &Selection<'_>) -> String {
         let words = [selection.targets(), selection.tests.clone()].concat();
-        words
-            .join(" ")
-            .replace("--package ", "")
-            .replace(" workspace-hack", "")
+        words.join(" ").replace("--package ", "").replace(" workspace-hack", "")
     }
 
     #[test]
@@ -163,10 +142,7 @@ mod tests {
     #[test]
     fn a_change_selects_the_innermost_crate() {
         let repo = repo();
-        assert_eq!(
-            shown(&Selection::changed(&repo, &["x/a/b/src/gone.rs", "README.md"])),
-            "b"
-        );
+        assert_eq!(shown(&Selection::changed(&repo, &["x/a/b/src/gone.rs", "README.md"])), "b");
         assert_eq!(shown(&Selection::changed(&repo, &["Cargo.toml"])), "a b");
     }
 }

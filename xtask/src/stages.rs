@@ -39,25 +39,13 @@ impl Outcome {
         let (result, times) = Times::of(|| run::observe(runner, observer));
         slowest.sort_by(|one, other| other.0.total_cmp(&one.0));
         slowest.truncate(SLOWEST_MAX);
-        Self {
-            name,
-            times,
-            slowest,
-            summary,
-            result,
-        }
+        Self { name, times, slowest, summary, result }
     }
 
     /// Runs a stage that has no tests.
     pub fn of_task(name: &'static str, task: impl FnOnce() -> Result<()>) -> Self {
         let (result, times) = Times::of(task);
-        Self {
-            name,
-            times,
-            slowest: Vec::new(),
-            summary: Vec::new(),
-            result,
-        }
+        Self { name, times, slowest: Vec::new(), summary: Vec::new(), result }
     }
 
     /// Returns whether the runner exited with zero.
@@ -70,33 +58,22 @@ impl Outcome {
 fn passed_test(line: &str) -> Option<(f64, String)> {
     let (seconds, name) = match line.trim_start().strip_prefix("PASS [") {
         Some(rest) => rest.split_once("s] ")?,
-        None => line
-            .split_once("s call ")
-            .or_else(|| line.split_once("s setup "))?,
+        None => line.split_once("s call ").or_else(|| line.split_once("s setup "))?,
     };
-    let name = name
-        .strip_prefix('(')
-        .and_then(|rest| rest.split_once(") "))
-        .map_or(name, |(_, name)| name);
+    let name = name.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map_or(name, |(_, name)| name);
     Some((seconds.trim().parse().ok()?, name.trim().to_owned()))
 }
 
 /// Prints the times, then repeats the summaries of all runners, and fails if one did.
 pub fn summarise(outcomes: Vec<Outcome>) -> Result<()> {
-    run::say(&format!(
-        "\n== stages and their slowest tests\n{}",
-        Times::HEADING
-    ));
+    run::say(&format!("\n== stages and their slowest tests\n{}", Times::HEADING));
     for outcome in &outcomes {
         run::say(&format!("{}  {}", outcome.times, outcome.name));
         for (seconds, test) in &outcome.slowest {
             run::say(&format!("{seconds:>22.0} s  {test}"));
         }
     }
-    let cpu: f64 = outcomes
-        .iter()
-        .map(|outcome| outcome.times.cpu.as_secs_f64())
-        .sum();
+    let cpu: f64 = outcomes.iter().map(|outcome| outcome.times.cpu.as_secs_f64()).sum();
     run::say(&format!("{cpu:>16.0} s  in all"));
     run::say("\n== summary");
     let mut failures = Vec::new();
@@ -104,11 +81,7 @@ pub fn summarise(outcomes: Vec<Outcome>) -> Result<()> {
         outcome.summary.iter().for_each(|line| run::say(line));
         failures.extend(outcome.result.err().map(|error| format!("{error:#}")));
     }
-    if failures.is_empty() {
-        Ok(())
-    } else {
-        bail!("{}", failures.join("\n"))
-    }
+    if failures.is_empty() { Ok(()) } else { bail!("{}", failures.join("\n")) }
 }
 
 #[cfg(test)]
@@ -118,10 +91,7 @@ mod tests {
     use super::*;
 
     fn outcome(script: &str) -> Outcome {
-        Outcome::of((
-            "stage",
-            run::command(Path::new("."), "sh", &["-c", script]).expect("a command"),
-        ))
+        Outcome::of(("stage", run::command(Path::new("."), "sh", &["-c", script]).expect("a command")))
     }
 
     #[test]
@@ -135,9 +105,6 @@ mod tests {
     fn slowest_tests_of_either_runner_come_first() {
         let outcome =
             outcome("echo '  PASS [   2.500s] ( 1/20) wal a::b'; echo '31.25s call     test_c.py::d'");
-        assert_eq!(
-            outcome.slowest,
-            [(31.25, "test_c.py::d".to_owned()), (2.5, "wal a::b".to_owned())]
-        );
+        assert_eq!(outcome.slowest, [(31.25, "test_c.py::d".to_owned()), (2.5, "wal a::b".to_owned())]);
     }
 }

@@ -34,22 +34,14 @@ impl Times {
         let spent = || SPENT.get() + of_this_thread();
         let before = spent();
         let result = stage();
-        let times = Self {
-            wall: start.elapsed(),
-            cpu: spent().saturating_sub(before),
-        };
+        let times = Self { wall: start.elapsed(), cpu: spent().saturating_sub(before) };
         (result, times)
     }
 }
 
 impl fmt::Display for Times {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            formatter,
-            "{:>6.0} s  {:>6.0} s",
-            self.wall.as_secs_f64(),
-            self.cpu.as_secs_f64()
-        )
+        write!(formatter, "{:>6.0} s  {:>6.0} s", self.wall.as_secs_f64(), self.cpu.as_secs_f64())
     }
 }
 
@@ -105,9 +97,7 @@ mod tests {
         let script = "(while read -r stat </proc/self/stat && set -- $stat && [ $((${14} + ${15})) -lt 50 ]; do :; done); true";
         let spin = || crate::run::run(Path::new("."), "sh", &["-c", script]);
         let ((), idle) = Times::of(|| {
-            let (result, busy) = std::thread::spawn(move || Times::of(spin))
-                .join()
-                .expect("no panic");
+            let (result, busy) = std::thread::spawn(move || Times::of(spin)).join().expect("no panic");
             assert!(result.is_ok() && busy.cpu >= TICK * 45, "{busy}");
         });
         assert!(idle.cpu < TICK * 45, "{idle}");

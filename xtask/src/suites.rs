@@ -152,12 +152,7 @@ pub fn quick(root: &Path) -> Result<()> {
 /// Returns a runner for the simulation's seeds that CI leaves out.
 pub fn campaign_seeds(root: &Path) -> Result<Command> {
     let mut command = nextest(root, &test_build::packages(["simulation"]), cpus())?;
-    command.args([
-        "--ignore-default-filter",
-        "--status-level=pass",
-        "-E",
-        "test(/^campaign::/)",
-    ]);
+    command.args(["--ignore-default-filter", "--status-level=pass", "-E", "test(/^campaign::/)"]);
     Ok(command)
 }
 
@@ -176,11 +171,7 @@ pub fn campaign_deployment(root: &Path) -> Result<Command> {
 
 /// Executes the pages of the manual and the runbooks.
 pub fn pages(root: &Path) -> Result<()> {
-    summarise(
-        page_stages(root, &system_test_servers(root)?)?
-            .map(Outcome::of)
-            .into(),
-    )
+    summarise(page_stages(root, &system_test_servers(root)?)?.map(Outcome::of).into())
 }
 
 /// Returns whether `.ci/install` has installed what the system tests need.
@@ -215,17 +206,12 @@ pub fn named(root: &Path, words: &[&str]) -> Result<()> {
 
 /// Runs the tests of the crates that differ from `commit`, including uncommitted changes.
 pub fn changed_since(root: &Path, commit: &str) -> Result<()> {
-    let paths = run::output(
-        root,
-        "git",
-        &["diff", "--name-only", "--no-renames", "-z", commit, "--"],
-    )? + &run::output(root, "git", &["ls-files", "-z", "--others", "--exclude-standard"])?;
+    let paths = run::output(root, "git", &["diff", "--name-only", "--no-renames", "-z", commit, "--"])?
+        + &run::output(root, "git", &["ls-files", "-z", "--others", "--exclude-standard"])?;
     let repo = Repo::read(root)?;
     let selection = Selection::changed(&repo, &paths.split('\0').collect::<Vec<_>>());
     if selection.packages.is_empty() {
-        run::say(&format!(
-            "no crate has changed since {commit}, so no test was run"
-        ));
+        run::say(&format!("no crate has changed since {commit}, so no test was run"));
         return Ok(());
     }
     selected(root, &selection)
@@ -263,11 +249,7 @@ pub fn deploy(root: &Path) -> Result<()> {
 
 /// Runs the tests that trigger alerts by real faults, which take too long for CI.
 pub fn alerts(root: &Path, options: &[&str]) -> Result<()> {
-    run::finish(pytest(
-        root,
-        &[&["-m", "long", "tests/deploy/monitoring"], options].concat(),
-        &[],
-    )?)
+    run::finish(pytest(root, &[&["-m", "long", "tests/deploy/monitoring"], options].concat(), &[])?)
 }
 
 /// Builds the docs of all libraries with warnings denied, and runs their examples.
@@ -313,18 +295,11 @@ fn system_test_servers(root: &Path) -> Result<[(&'static str, PathBuf); 2]> {
 }
 
 fn require_programs() -> Result<()> {
-    let missing: Vec<&str> = PROGRAMS
-        .iter()
-        .copied()
-        .filter(|program| !run::exists(program))
-        .collect();
+    let missing: Vec<&str> = PROGRAMS.iter().copied().filter(|program| !run::exists(program)).collect();
     if missing.is_empty() {
         Ok(())
     } else {
-        bail!(
-            "tests need {}: run `bash .ci/install` as root",
-            missing.join(", ")
-        )
+        bail!("tests need {}: run `bash .ci/install` as root", missing.join(", "))
     }
 }
 

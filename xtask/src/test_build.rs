@@ -27,11 +27,7 @@ pub fn is_set_up(root: &Path) -> bool {
 /// Runs this program again with CI's build settings, with which a first build is faster.
 pub fn with_ci_settings(root: &Path, arguments: &[&str]) -> Result<()> {
     let xtask = std::env::current_exe()?;
-    let script = [
-        "-c",
-        r#". .ci/build-settings && exec "$0" "$@""#,
-        &xtask.to_string_lossy(),
-    ];
+    let script = ["-c", r#". .ci/build-settings && exec "$0" "$@""#, &xtask.to_string_lossy()];
     run::run(root, "bash", &[&script, arguments].concat())
 }
 
@@ -43,11 +39,7 @@ pub fn packages<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
 
 /// Builds everything, and fails if the compiler or clippy has a warning. Cargo repeats those of unchanged crates.
 pub fn lint(root: &Path) -> Result<()> {
-    let build = cargo(
-        root,
-        &["build", "--all-targets", "--locked", "--keep-going"],
-        WORKSPACE,
-    )?;
+    let build = cargo(root, &["build", "--all-targets", "--locked", "--keep-going"], WORKSPACE)?;
     let mut counts = Vec::new();
     run::observe(build, |line| {
         run::say(line);
@@ -57,11 +49,7 @@ pub fn lint(root: &Path) -> Result<()> {
         }
     })
     .unwrap_or_else(|error| counts.push(format!("{error:#}")));
-    if counts.is_empty() {
-        Ok(())
-    } else {
-        bail!("{}", counts.join("\n"))
-    }
+    if counts.is_empty() { Ok(()) } else { bail!("{}", counts.join("\n")) }
 }
 
 /// Builds the server and its mock next version, and returns their paths.

@@ -39,11 +39,7 @@ pub struct Finding {
 
 impl Finding {
     pub fn new(path: impl Into<String>, line: usize, text: impl Into<String>) -> Self {
-        Self {
-            path: path.into(),
-            line,
-            text: text.into(),
-        }
+        Self { path: path.into(), line, text: text.into() }
     }
 }
 
@@ -103,9 +99,7 @@ pub fn check(root: &Path) -> Result<()> {
 fn report_stale(root: &Path) -> Result<usize> {
     let stale = crate::generated::stale(root)?;
     for path in &stale {
-        say(&format!(
-            "error[generated]: {path}: out of date; run `cargo xtask fix`"
-        ));
+        say(&format!("error[generated]: {path}: out of date; run `cargo xtask fix`"));
     }
     Ok(stale.len())
 }
@@ -118,22 +112,15 @@ fn expect(rule: Rule, files: &[(&str, &str)], expected: &[&str]) {
     let shown: Vec<String> = findings.iter().map(ToString::to_string).collect();
     assert_eq!(shown.len(), expected.len(), "{shown:#?}");
     for (shown, expected) in shown.iter().zip(expected) {
-        assert!(
-            shown.contains(expected),
-            "`{shown}` does not contain `{expected}`"
-        );
+        assert!(shown.contains(expected), "`{shown}` does not contain `{expected}`");
     }
 }
 
 /// Returns a manifest for the tests of the rules.
 #[cfg(test)]
 fn manifest(name: &str, dependencies: &[&str], dev_dependencies: &[&str]) -> String {
-    let table = |names: &[&str]| {
-        names
-            .iter()
-            .map(|name| format!("{name}.workspace = true\n"))
-            .collect::<String>()
-    };
+    let table =
+        |names: &[&str]| names.iter().map(|name| format!("{name}.workspace = true\n")).collect::<String>();
     format!(
         "[package]\nname = \"{name}\"\n[lints]\nworkspace = true\n[dependencies]\n{}[dev-dependencies]\n{}",
         table(dependencies),

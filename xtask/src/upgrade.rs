@@ -18,11 +18,7 @@ const TESTS: [&str; 5] = [
 /// Builds another revision in its own directory, which later calls reuse, and runs the tests with that binary as the old
 /// version and this one as the new.
 pub fn from(root: &Path, revision: &str) -> Result<()> {
-    let commit = run::output(
-        root,
-        "git",
-        &["rev-parse", "--verify", &format!("{revision}^{{commit}}")],
-    )?;
+    let commit = run::output(root, "git", &["rev-parse", "--verify", &format!("{revision}^{{commit}}")])?;
     let directory = run::target(root).join("upgrade").join(commit.trim());
     let source = directory.join("source");
     let folder = source.to_string_lossy();
@@ -36,23 +32,13 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         &source,
         "cargo",
         &build,
-        &[
-            ("CARGO_TARGET_DIR", &built.to_string_lossy()),
-            ("CARGO_INCREMENTAL", "0"),
-        ],
+        &[("CARGO_TARGET_DIR", &built.to_string_lossy()), ("CARGO_INCREMENTAL", "0")],
     )?;
     let [this, _] = test_build::servers(root)?;
     // The runner fails if it finds no test, so each gets a run of its own.
     for name in TESTS {
         let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
-        test.args([
-            "--test",
-            "cluster",
-            "--ignore-default-filter",
-            "--",
-            "--exact",
-            name,
-        ]);
+        test.args(["--test", "cluster", "--ignore-default-filter", "--", "--exact", name]);
         test.env("FACTEUR_BINARY", built.join("debug/facteur"));
         test.env("FACTEUR_NEXT_BINARY", &this).env("DEFAULT_ENGINE", "1");
         run::finish(test)?;

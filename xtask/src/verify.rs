@@ -21,103 +21,48 @@ const fn step(name: &'static str, about: &'static str, check: fn(&Path) -> Resul
 
 /// The static checks that need no build.
 pub const LINTS: &[Step] = &[
-    step(
-        "tidy",
-        "project-specific rules that no standard tool checks",
-        tidy::check,
-    ),
+    step("tidy", "project-specific rules that no standard tool checks", tidy::check),
     step("proto", "proto/ stays compatible with its baseline", proto::check),
-    step("fmt", "rustfmt", |root| {
-        run::run(root, "cargo", &["fmt", "--all", "--check"])
-    }),
+    step("fmt", "rustfmt", |root| run::run(root, "cargo", &["fmt", "--all", "--check"])),
     step("typos", "spelling", |root| tool(root, "typos", &[])),
-    step(
-        "python",
-        "format and lints of the Python under tests/ and deploy/",
-        |root| {
-            tool(root, "ruff", &["format", "--check", "tests", "deploy"])?;
-            tool(root, "ruff", &["check", "tests", "deploy"])
-        },
-    ),
-    step(
-        "mypy",
-        "types of the Python outside tests/; see mypy.ini",
-        |root| {
-            let files = run::output(
-                root,
-                "git",
-                &["ls-files", "-co", "--exclude-standard", "*.py", ":!tests/"],
-            )?;
-            tool(root, "mypy", &files.lines().collect::<Vec<_>>())
-        },
-    ),
-    step("manual", "the manual builds, and its links work", |root| {
-        manual::build(root).map(drop)
+    step("python", "format and lints of the Python under tests/ and deploy/", |root| {
+        tool(root, "ruff", &["format", "--check", "tests", "deploy"])?;
+        tool(root, "ruff", &["check", "tests", "deploy"])
     }),
+    step("mypy", "types of the Python outside tests/; see mypy.ini", |root| {
+        let files = run::output(root, "git", &["ls-files", "-co", "--exclude-standard", "*.py", ":!tests/"])?;
+        tool(root, "mypy", &files.lines().collect::<Vec<_>>())
+    }),
+    step("manual", "the manual builds, and its links work", |root| manual::build(root).map(drop)),
     step("shear", "unused dependencies", |root| {
-        tool(
-            root,
-            "cargo-shear",
-            &["--locked", "--exclude", crate::workspace_hack::NAME],
-        )
+        tool(root, "cargo-shear", &["--locked", "--exclude", crate::workspace_hack::NAME])
     }),
     step("deny", "licences, sources and banned dependencies", |root| {
         tool(
             root,
             "cargo-deny",
-            &[
-                "--all-features",
-                "check",
-                "--hide-inclusion-graph",
-                "bans",
-                "licenses",
-                "sources",
-            ],
+            &["--all-features", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"],
         )
     }),
 ];
 
-const CLIPPY: &[Step] = &[step(
-    "clippy",
-    "the test build, which has no warnings",
-    test_build::lint,
-)];
+const CLIPPY: &[Step] = &[step("clippy", "the test build, which has no warnings", test_build::lint)];
 
 /// The steps that run tests.
 pub const TESTS: &[Step] = &[
-    step(
-        "pages",
-        "the commands of the manual and the runbooks",
-        suites::pages,
-    ),
-    step(
-        "units",
-        "tests of crates/ and xtask/, except the simulation",
-        |root| suites::suite(root, suites::UNITS),
-    ),
-    step("simulation", "seeded simulations of whole nodes", |root| {
-        suites::suite(root, suites::SIMULATION)
+    step("pages", "the commands of the manual and the runbooks", suites::pages),
+    step("units", "tests of crates/ and xtask/, except the simulation", |root| {
+        suites::suite(root, suites::UNITS)
     }),
-    step(
-        "clients",
-        "mail clients, Postfix, Dovecot and the transcripts against the server",
-        |root| suites::suite(root, suites::CLIENTS),
-    ),
-    step(
-        "faults",
-        "crashes, power loss, corruption, full disks and lost nodes",
-        |root| suites::suite(root, suites::FAULTS),
-    ),
-    step(
-        "deploy",
-        "chart, packages, image, compose file, dashboards and alerts",
-        suites::deploy,
-    ),
-    step(
-        "docs",
-        "docs build, warnings denied, and their examples run",
-        suites::docs,
-    ),
+    step("simulation", "seeded simulations of whole nodes", |root| suites::suite(root, suites::SIMULATION)),
+    step("clients", "mail clients, Postfix, Dovecot and the transcripts against the server", |root| {
+        suites::suite(root, suites::CLIENTS)
+    }),
+    step("faults", "crashes, power loss, corruption, full disks and lost nodes", |root| {
+        suites::suite(root, suites::FAULTS)
+    }),
+    step("deploy", "chart, packages, image, compose file, dashboards and alerts", suites::deploy),
+    step("docs", "docs build, warnings denied, and their examples run", suites::docs),
 ];
 
 /// Prints the names of the steps.
@@ -148,11 +93,7 @@ pub fn lint(root: &Path) -> Result<()> {
 
 /// Runs the lints and the executed pages, then the tests of the crates that have changed since `commit`.
 pub fn check(root: &Path, commit: &str) -> Result<()> {
-    run::output(
-        root,
-        "git",
-        &["rev-parse", "--verify", &format!("{commit}^{{commit}}")],
-    )?;
+    run::output(root, "git", &["rev-parse", "--verify", &format!("{commit}^{{commit}}")])?;
     lint(root)?;
     if suites::has_system_packages(root) {
         suites::pages(root)?;
@@ -176,11 +117,7 @@ fn run_steps<'a>(root: &Path, steps: impl Iterator<Item = &'a Step>) -> Result<(
         }
     }
     say(&format!("\n{}", report.join("\n")));
-    if failed.is_empty() {
-        Ok(())
-    } else {
-        bail!("failed:\n{}", failed.join("\n"))
-    }
+    if failed.is_empty() { Ok(()) } else { bail!("failed:\n{}", failed.join("\n")) }
 }
 
 fn tool(root: &Path, program: &str, arguments: &[&str]) -> Result<()> {
@@ -201,11 +138,7 @@ mod tests {
     fn step_names_are_unique() {
         let steps: Vec<&Step> = LINTS.iter().chain(CLIPPY).chain(TESTS).collect();
         for (at, step) in steps.iter().enumerate() {
-            assert!(
-                steps.iter().skip(at + 1).all(|other| other.name != step.name),
-                "{}",
-                step.name
-            );
+            assert!(steps.iter().skip(at + 1).all(|other| other.name != step.name), "{}", step.name);
         }
     }
 }

@@ -47,9 +47,7 @@ pub fn manifest(repo: &Repo) -> Result<Generated> {
 /// Returns the libraries of the test build, with the features that members add to those in the root manifest.
 fn libraries(repo: &Repo) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let mut libraries = BTreeMap::<_, BTreeSet<_>>::new();
-    let manifests = repo
-        .members()
-        .filter_map(|member| repo.file(&format!("{}/Cargo.toml", member.folder)));
+    let manifests = repo.members().filter_map(|member| repo.file(&format!("{}/Cargo.toml", member.folder)));
     for manifest in manifests {
         let manifest: toml::Table = manifest.text.parse()?;
         let tables = ["dependencies", "dev-dependencies"].map(|table| manifest.get(table)?.as_table());
@@ -59,10 +57,7 @@ fn libraries(repo: &Repo) -> Result<BTreeMap<String, BTreeSet<String>>> {
             }
             let features = declared.get("features").and_then(toml::Value::as_array);
             let features = features.into_iter().flatten().filter_map(toml::Value::as_str);
-            libraries
-                .entry(name.clone())
-                .or_default()
-                .extend(features.map(str::to_owned));
+            libraries.entry(name.clone()).or_default().extend(features.map(str::to_owned));
         }
     }
     Ok(libraries)
@@ -79,10 +74,7 @@ mod tests {
                 "a/Cargo.toml",
                 "package.name = 'a'\n[dependencies]\nb = {}\nx.features = ['one']\ny.optional = true",
             ),
-            (
-                "b/Cargo.toml",
-                "package.name = 'b'\n[dev-dependencies]\nx.features = ['two']\nz = {}",
-            ),
+            ("b/Cargo.toml", "package.name = 'b'\n[dev-dependencies]\nx.features = ['two']\nz = {}"),
         ]);
         let found = libraries(&repo).expect("valid manifests");
         assert_eq!(format!("{found:?}"), r#"{"x": {"one", "two"}, "z": {}}"#);

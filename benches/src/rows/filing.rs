@@ -29,11 +29,7 @@ const fn filed(
     subject: &'static str,
     field: &'static str,
 ) -> Filed {
-    let topic = Topic {
-        sender,
-        subject,
-        field,
-    };
+    let topic = Topic { sender, subject, field };
     (topic, mailbox)
 }
 
@@ -44,9 +40,7 @@ mod tests {
     #[test]
     fn every_script_rule_has_a_topic() {
         let script = include_str!("../../filing.sieve");
-        let actions = script
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("fileinto "));
+        let actions = script.lines().filter_map(|line| line.trim().strip_prefix("fileinto "));
         let mailboxes: Vec<String> = actions.map(|name| name.replace(['"', ';'], "")).collect();
         let expected = BY_SCRIPT.iter().map(|(_, mailbox)| *mailbox);
         let expected: Vec<&str> = expected.filter(|mailbox| *mailbox != "INBOX").collect();

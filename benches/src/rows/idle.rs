@@ -72,11 +72,7 @@ pub async fn waiting(target: &Target, sessions: usize, wait: Wait) -> anyhow::Re
 /// Leaves the mailbox unselected: Dovecot reports changes to the selected mailbox only during a command or IDLE.
 async fn notified(target: &Target, number: usize) -> anyhow::Result<Imap> {
     let mut client = target.session_as(number, 0).await?;
-    client
-        .command(&format!(
-            "NOTIFY SET (mailboxes {SHARED} (MessageNew MessageExpunge))"
-        ))
-        .await?;
+    client.command(&format!("NOTIFY SET (mailboxes {SHARED} (MessageNew MessageExpunge))")).await?;
     Ok(client)
 }
 

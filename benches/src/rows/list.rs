@@ -44,11 +44,7 @@ pub async fn list(runs: &mut Runs<'_>, count: usize, listing: Listing) -> anyhow
             // Servers differ in whether the default mailboxes are subscribed.
             Listing::Subscribed => counts.listed.clamp(made, count),
         };
-        ensure!(
-            counts.listed == expected,
-            "{} of {expected} mailboxes were listed",
-            counts.listed
-        );
+        ensure!(counts.listed == expected, "{} of {expected} mailboxes were listed", counts.listed);
         ensure!(
             listing != Listing::Counted || counts.statuses >= made,
             "{} of {made} mailboxes were counted",
@@ -84,10 +80,7 @@ async fn complete(target: &Target, client: &mut Imap, count: usize) -> anyhow::R
 async fn make(target: Target, names: Vec<String>) -> anyhow::Result<()> {
     let mut client = target.session(last(&target)).await?;
     for verb in ["CREATE", "SUBSCRIBE"] {
-        let commands: Vec<Vec<u8>> = names
-            .iter()
-            .map(|name| format!("{verb} {name}").into_bytes())
-            .collect();
+        let commands: Vec<Vec<u8>> = names.iter().map(|name| format!("{verb} {name}").into_bytes()).collect();
         client.pipeline(commands.into_iter()).await?;
     }
     for (number, name) in names.iter().enumerate() {
@@ -117,12 +110,7 @@ mod tests {
     #[test]
     fn branch_starts_with_its_root() {
         let names = [0, 1, 99, 100].map(name);
-        let expected = [
-            "load-list-000",
-            "load-list-000/01",
-            "load-list-000/99",
-            "load-list-001",
-        ];
+        let expected = ["load-list-000", "load-list-000/01", "load-list-000/99", "load-list-001"];
         assert_eq!(names, expected);
     }
 }

@@ -21,8 +21,7 @@ pub async fn fill(runs: &mut Runs<'_>, count: usize, batch_size: usize) -> anyho
     );
     for _ in 0..runs.count() {
         client.recreate(SCRATCH).await?;
-        runs.rate(count, target.fill(&mut client, SCRATCH, count, batch_size))
-            .await?;
+        runs.rate(count, target.fill(&mut client, SCRATCH, count, batch_size)).await?;
     }
     client.logout().await
 }
@@ -36,34 +35,17 @@ pub async fn fetch(runs: &mut Runs<'_>, count: usize, items: &str) -> anyhow::Re
     let first = client.command(&command).await?;
     for _ in 0..runs.count() {
         let counts = runs.time(client.command(&command)).await?;
-        ensure!(
-            counts.fetched == count,
-            "{} of {count} messages were fetched",
-            counts.fetched
-        );
-        ensure!(
-            counts.literal_bytes == first.literal_bytes,
-            "the second response differs from the first"
-        );
+        ensure!(counts.fetched == count, "{} of {count} messages were fetched", counts.fetched);
+        ensure!(counts.literal_bytes == first.literal_bytes, "the second response differs from the first");
     }
     let bodies = items.contains("BODY.PEEK[]");
-    let expected = if bodies {
-        bytes_of(runs, count)
-    } else {
-        first.literal_bytes
-    };
-    ensure!(
-        first.literal_bytes == expected,
-        "received {} of {expected} bytes",
-        first.literal_bytes
-    );
+    let expected = if bodies { bytes_of(runs, count) } else { first.literal_bytes };
+    ensure!(first.literal_bytes == expected, "received {} of {expected} bytes", first.literal_bytes);
     client.logout().await
 }
 
 fn bytes_of(runs: &Runs<'_>, count: usize) -> usize {
-    (0..count)
-        .map(|number| runs.target.message_in_filled(number).len())
-        .sum()
+    (0..count).map(|number| runs.target.message_in_filled(number).len()).sum()
 }
 
 /// Each run fills a new mailbox, so that nothing is cached from an earlier FETCH.
@@ -78,14 +60,8 @@ pub async fn list_first(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()>
         runs.target.make_cold().await?;
         let mut client = runs.target.session(0).await?;
         client.select(SCRATCH).await?;
-        let counts = runs
-            .time(client.command(&format!("FETCH 1:* {LIST_ITEMS}")))
-            .await?;
-        ensure!(
-            counts.fetched == count,
-            "{} of {count} messages were fetched",
-            counts.fetched
-        );
+        let counts = runs.time(client.command(&format!("FETCH 1:* {LIST_ITEMS}"))).await?;
+        ensure!(counts.fetched == count, "{} of {count} messages were fetched", counts.fetched);
         client.logout().await?;
     }
     Ok(())
@@ -110,9 +86,7 @@ pub async fn store(runs: &mut Runs<'_>, count: usize, responses: StoreResponses)
     for run in 0..runs.count() {
         let adds = run.is_multiple_of(2);
         let sign = if adds { '+' } else { '-' };
-        let counts = runs
-            .time(client.command(&format!("STORE 1:* {sign}{item} (\\Flagged)")))
-            .await?;
+        let counts = runs.time(client.command(&format!("STORE 1:* {sign}{item} (\\Flagged)"))).await?;
         ensure!(
             counts.fetched == expected_responses,
             "received {} responses, expected {expected_responses}",
@@ -120,10 +94,7 @@ pub async fn store(runs: &mut Runs<'_>, count: usize, responses: StoreResponses)
         );
         let flagged = client.command("SEARCH FLAGGED").await?.found;
         let expected = if adds { count } else { 0 };
-        ensure!(
-            flagged == expected,
-            "{flagged} messages are flagged instead of {expected}"
-        );
+        ensure!(flagged == expected, "{flagged} messages are flagged instead of {expected}");
     }
     client.logout().await
 }
@@ -153,11 +124,7 @@ pub async fn move_all(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()> {
         client.command(&format!("COPY 1:* {SCRATCH_SOURCE}")).await?;
         client.select(SCRATCH_SOURCE).await?;
         let counts = runs.time(client.command(&format!("MOVE 1:* {SCRATCH}"))).await?;
-        ensure!(
-            counts.expunged == count,
-            "{} of {count} messages were expunged",
-            counts.expunged
-        );
+        ensure!(counts.expunged == count, "{} of {count} messages were expunged", counts.expunged);
         let there = client.messages(SCRATCH).await?;
         ensure!(there == Some(count), "{there:?} of {count} messages were moved");
     }
@@ -173,16 +140,10 @@ pub async fn search_from(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()
     let mut client = runs.target.session(0).await?;
     client.select(&mailbox).await?;
     for run in 0..runs.count() {
-        let expected = (0..count)
-            .filter(|number| number % CORRESPONDENTS == run % CORRESPONDENTS)
-            .count();
+        let expected = (0..count).filter(|number| number % CORRESPONDENTS == run % CORRESPONDENTS).count();
         let command = format!("SEARCH FROM {}", correspondent(run));
         let counts = runs.time(client.command(&command)).await?;
-        ensure!(
-            counts.found == expected,
-            "{} found instead of {expected}",
-            counts.found
-        );
+        ensure!(counts.found == expected, "{} found instead of {expected}", counts.found);
     }
     client.logout().await
 }
@@ -193,15 +154,9 @@ pub async fn search_text(runs: &mut Runs<'_>, count: usize) -> anyhow::Result<()
     let mut client = runs.target.session(0).await?;
     client.select(&mailbox).await?;
     for _ in 0..runs.count() {
-        let counts = runs
-            .time(client.command(&format!("SEARCH TEXT {RARE_WORD}")))
-            .await?;
+        let counts = runs.time(client.command(&format!("SEARCH TEXT {RARE_WORD}"))).await?;
         let expected = count.div_ceil(RARE_EVERY);
-        ensure!(
-            counts.found == expected,
-            "{} found instead of {expected}",
-            counts.found
-        );
+        ensure!(counts.found == expected, "{} found instead of {expected}", counts.found);
     }
     client.logout().await
 }
@@ -227,11 +182,7 @@ pub async fn listed(
     client.select(&mailbox).await?;
     for command in commands.iter().cycle().take(runs.count()) {
         let counts = runs.time(client.command(&format!("{command} UTF-8 ALL"))).await?;
-        ensure!(
-            counts.found == count,
-            "{} of {count} messages were listed",
-            counts.found
-        );
+        ensure!(counts.found == count, "{} of {count} messages were listed", counts.found);
     }
     client.logout().await
 }
@@ -265,14 +216,9 @@ pub async fn store_after_pause(runs: &mut Runs<'_>, count: usize) -> anyhow::Res
     let mailbox = runs.target.filled(count).await?;
     let mut client = runs.target.session(0).await?;
     client.select(&mailbox).await?;
-    client
-        .command(&format!("STORE {count} -FLAGS (\\Flagged)"))
-        .await?;
+    client.command(&format!("STORE {count} -FLAGS (\\Flagged)")).await?;
     for sign in ['+', '-'].into_iter().cycle().take(runs.count()) {
-        tokio::time::sleep(std::time::Duration::from_secs_f64(
-            runs.target.arguments.settle_seconds,
-        ))
-        .await;
+        tokio::time::sleep(std::time::Duration::from_secs_f64(runs.target.arguments.settle_seconds)).await;
         let command = format!("STORE {count} {sign}FLAGS (\\Flagged)");
         let counts = runs.time(client.command(&command)).await?;
         ensure!(counts.fetched == 1, "got {} responses", counts.fetched);

@@ -35,9 +35,7 @@ impl Worker for Device {
                 client.command("LIST \"\" *").await?;
                 client.select("INBOX").await?;
                 let flags = client.command("FETCH 1:* (FLAGS)").await?;
-                let headers = client
-                    .command(&format!("FETCH 1:{HEADERS} (BODY.PEEK[HEADER])"))
-                    .await?;
+                let headers = client.command(&format!("FETCH 1:{HEADERS} (BODY.PEEK[HEADER])")).await?;
                 ensure!(headers.fetched == HEADERS, "got {} headers", headers.fetched);
                 client.logout().await?;
                 flags.fetched
@@ -54,16 +52,10 @@ pub async fn poll(runs: &mut Runs<'_>, connections: usize, protocol: Protocol) -
         let mut client = target.session(account).await?;
         let missing = MESSAGES.saturating_sub(client.messages("INBOX").await?.unwrap_or(0));
         let message = |number| target.message(account * MESSAGES + number);
-        client
-            .fill("INBOX", missing, MESSAGES_PER_APPEND, message)
-            .await?;
+        client.fill("INBOX", missing, MESSAGES_PER_APPEND, message).await?;
         client.logout().await?;
     }
-    let device = |number| Device {
-        target: target.clone(),
-        number,
-        protocol,
-    };
+    let device = |number| Device { target: target.clone(), number, protocol };
     let mut workers: Vec<Device> = (0..connections).map(device).collect();
     for _ in 0..runs.count() {
         workers = runs.throughput(workers).await?;

@@ -31,19 +31,14 @@ struct Login {
 impl Worker for Login {
     async fn step(&mut self) -> anyhow::Result<()> {
         let mut client = self.target.connect(self.number).await?;
-        client
-            .login(&self.target.user(self.number), &self.target.arguments.password)
-            .await?;
+        client.login(&self.target.user(self.number), &self.target.arguments.password).await?;
         client.logout().await
     }
 }
 
 pub async fn login(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result<()> {
     let target = runs.target.clone();
-    let worker = |number| Login {
-        target: target.clone(),
-        number,
-    };
+    let worker = |number| Login { target: target.clone(), number };
     let mut workers: Vec<Login> = (0..connections).map(worker).collect();
     for _ in 0..runs.count() {
         workers = runs.throughput(workers).await?;
@@ -69,12 +64,7 @@ struct Messages {
 
 impl Messages {
     fn of_connection(target: &Target, number: usize, connections: usize) -> Self {
-        Self {
-            target: target.clone(),
-            next: number,
-            stride: connections,
-            done: 0,
-        }
+        Self { target: target.clone(), next: number, stride: connections, done: 0 }
     }
 
     fn next(&mut self, topic: Topic) -> Vec<u8> {
@@ -161,9 +151,7 @@ pub async fn populate(runs: &mut Runs<'_>, megabytes: usize) -> anyhow::Result<(
         anyhow::Ok(())
     };
     let all = async {
-        let tasks: JoinSet<_> = (0..POPULATING_MAX)
-            .map(|first| fill(target.clone(), first))
-            .collect();
+        let tasks: JoinSet<_> = (0..POPULATING_MAX).map(|first| fill(target.clone(), first)).collect();
         tasks.join_all().await.into_iter().collect()
     };
     runs.rate(count, all).await
@@ -177,18 +165,9 @@ struct Read {
 
 impl Worker for Read {
     async fn step(&mut self) -> anyhow::Result<()> {
-        let number = self
-            .numbers
-            .next()
-            .context("INBOX is empty; run populate first")?;
-        let counts = self
-            .client
-            .command(&format!("FETCH {number} BODY.PEEK[]"))
-            .await?;
-        ensure!(
-            counts.literal_bytes > 0,
-            "no body was returned for message {number}"
-        );
+        let number = self.numbers.next().context("INBOX is empty; run populate first")?;
+        let counts = self.client.command(&format!("FETCH {number} BODY.PEEK[]")).await?;
+        ensure!(counts.literal_bytes > 0, "no body was returned for message {number}");
         Ok(())
     }
 }
@@ -220,9 +199,7 @@ pub async fn download(runs: &mut Runs<'_>, connections: usize) -> anyhow::Result
         let numbers = (1..=client.select(&mailbox).await?).cycle();
         anyhow::Ok(Read { client, numbers })
     };
-    let opening: JoinSet<_> = (0..connections)
-        .map(|number| open(runs.target.clone(), number))
-        .collect();
+    let opening: JoinSet<_> = (0..connections).map(|number| open(runs.target.clone(), number)).collect();
     let mut workers = opening.join_all().await.into_iter().collect::<Result<_, _>>()?;
     for _ in 0..runs.count() {
         workers = runs.throughput(workers).await?;
@@ -242,20 +219,10 @@ impl Worker for Life {
     async fn step(&mut self) -> anyhow::Result<()> {
         let message = self.messages.next(Topic::default());
         self.mta.deliver(&self.recipient, &message).await?;
-        let number = self
-            .client
-            .command("NOOP")
-            .await?
-            .exists
-            .context("the delivery was not announced")?;
-        self.client
-            .command(&format!("FETCH {number} {LIST_ITEMS}"))
-            .await?;
+        let number = self.client.command("NOOP").await?.exists.context("the delivery was not announced")?;
+        self.client.command(&format!("FETCH {number} {LIST_ITEMS}")).await?;
         let body = self.client.command(&format!("FETCH {number} BODY[]")).await?;
-        ensure!(
-            body.literal_bytes >= message.len(),
-            "message {number} is incomplete"
-        );
+        ensure!(body.literal_bytes >= message.len(), "message {number} is incomplete");
         Ok(())
     }
 }
@@ -263,10 +230,7 @@ impl Worker for Life {
 /// Takes each message from its delivery to its reader.
 pub async fn life(runs: &mut Runs<'_>, accounts: usize) -> anyhow::Result<()> {
     let target = runs.target;
-    ensure!(
-        accounts <= target.arguments.accounts,
-        "this row needs --accounts {accounts}"
-    );
+    ensure!(accounts <= target.arguments.accounts, "this row needs --accounts {accounts}");
     let mut workers = Vec::new();
     for number in 0..accounts {
         let mut client = target.session(number).await?;
@@ -329,10 +293,7 @@ pub async fn deliver(runs: &mut Runs<'_>, connections: usize, kinds: &'static [F
         *expected.entry(*mailbox).or_default() += count;
     }
     let there = count_by_mailbox(target, kinds).await?;
-    ensure!(
-        there == expected,
-        "expected {expected:?} after the deliveries, found {there:?}"
-    );
+    ensure!(there == expected, "expected {expected:?} after the deliveries, found {there:?}");
     Ok(())
 }
 

@@ -43,15 +43,7 @@ impl<'a> Runs<'a> {
         let start = Instant::now();
         let done = operation.await?;
         let value = start.elapsed().as_secs_f64() * 1e3;
-        self.push(
-            Sample {
-                value,
-                operations: 1,
-                latency: None,
-            },
-            &used,
-            self.target.processes.cpu_times(),
-        );
+        self.push(Sample { value, operations: 1, latency: None }, &used, self.target.processes.cpu_times());
         Ok(done)
     }
 
@@ -66,15 +58,7 @@ impl<'a> Runs<'a> {
         all.await?;
         #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
         let value = operations as f64 / start.elapsed().as_secs_f64();
-        self.push(
-            Sample {
-                value,
-                operations,
-                latency: None,
-            },
-            &used,
-            self.target.processes.cpu_times(),
-        );
+        self.push(Sample { value, operations, latency: None }, &used, self.target.processes.cpu_times());
         Ok(())
     }
 
@@ -97,11 +81,7 @@ impl<'a> Runs<'a> {
 
     /// Records a value measured by the caller.
     pub fn value(&mut self, value: f64) {
-        self.samples.push(Sample {
-            value,
-            operations: 0,
-            latency: None,
-        });
+        self.samples.push(Sample { value, operations: 0, latency: None });
     }
 
     /// Records per-operation latencies in ms; the sample's value is their p99.
@@ -109,11 +89,7 @@ impl<'a> Runs<'a> {
         delays.sort_by(f64::total_cmp);
         let latency = quantile(&delays, 0.5).zip(quantile(&delays, 0.99));
         let (_, value) = latency.context("no latencies were recorded")?;
-        self.samples.push(Sample {
-            value,
-            operations: 0,
-            latency,
-        });
+        self.samples.push(Sample { value, operations: 0, latency });
         Ok(())
     }
 
@@ -143,12 +119,7 @@ impl<'a> Runs<'a> {
         let operations: usize = self.samples.iter().map(|sample| sample.operations).sum();
         #[expect(clippy::cast_precision_loss, reason = "an operation count fits in an f64")]
         let each = |time: &Duration| time.as_secs_f64() * 1e3 / operations as f64;
-        let by_process: Vec<f64> = self
-            .cpu_times
-            .iter()
-            .filter(|_| operations > 0)
-            .map(each)
-            .collect();
+        let by_process: Vec<f64> = self.cpu_times.iter().filter(|_| operations > 0).map(each).collect();
         Ok(RowResult {
             summary: Summary::of(&values).context("no run was measured")?,
             p50_ms: median(self.samples.iter().filter_map(|sample| Some(sample.latency?.0))),

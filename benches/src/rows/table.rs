@@ -59,23 +59,11 @@ pub struct Description {
 }
 
 const fn row(kind: Kind, name: &'static str, number: usize, unit: Unit, text: &'static str) -> Description {
-    Description {
-        kind,
-        name,
-        number,
-        unit,
-        text,
-    }
+    Description { kind, name, number, unit, text }
 }
 
 const ROWS: &[Description] = &[
-    row(
-        Kind::Login,
-        "login",
-        1,
-        PerSecond,
-        "connect, LOGIN, LOGOUT over N connections",
-    ),
+    row(Kind::Login, "login", 1, PerSecond, "connect, LOGIN, LOGOUT over N connections"),
     row(
         Kind::Check,
         "check",
@@ -83,34 +71,10 @@ const ROWS: &[Description] = &[
         PerSecond,
         "LOGIN, LIST, SELECT, all flags, five headers, LOGOUT over N connections",
     ),
-    row(
-        Kind::Poll,
-        "poll",
-        32,
-        PerSecond,
-        "POP3 login, STAT, UIDL, QUIT over N connections",
-    ),
-    row(
-        Kind::Append,
-        "append",
-        1,
-        PerSecond,
-        "APPEND over N connections, one mailbox each",
-    ),
-    row(
-        Kind::AppendShared,
-        "append-shared",
-        32,
-        PerSecond,
-        "APPEND over N connections to a single mailbox",
-    ),
-    row(
-        Kind::Deliver,
-        "lmtp",
-        1,
-        PerSecond,
-        "LMTP delivery over N connections",
-    ),
+    row(Kind::Poll, "poll", 32, PerSecond, "POP3 login, STAT, UIDL, QUIT over N connections"),
+    row(Kind::Append, "append", 1, PerSecond, "APPEND over N connections, one mailbox each"),
+    row(Kind::AppendShared, "append-shared", 32, PerSecond, "APPEND over N connections to a single mailbox"),
+    row(Kind::Deliver, "lmtp", 1, PerSecond, "LMTP delivery over N connections"),
     row(
         Kind::DeliverFiled,
         "lmtp-filed",
@@ -118,20 +82,8 @@ const ROWS: &[Description] = &[
         PerSecond,
         "the same, to accounts with the script benches/filing.sieve",
     ),
-    row(
-        Kind::Populate,
-        "populate",
-        100,
-        PerSecond,
-        "APPEND of N MB, spread over the INBOX of all accounts",
-    ),
-    row(
-        Kind::Read,
-        "read",
-        32,
-        PerSecond,
-        "FETCH of one body at a time over N connections, after populate",
-    ),
+    row(Kind::Populate, "populate", 100, PerSecond, "APPEND of N MB, spread over the INBOX of all accounts"),
+    row(Kind::Read, "read", 32, PerSecond, "FETCH of one body at a time over N connections, after populate"),
     row(
         Kind::Download,
         "download",
@@ -139,34 +91,10 @@ const ROWS: &[Description] = &[
         PerSecond,
         "FETCH of one body at a time over N connections, one mailbox each",
     ),
-    row(
-        Kind::Life,
-        "life",
-        32,
-        PerSecond,
-        "delivery, first listing and FETCH of a message, in N accounts",
-    ),
-    row(
-        Kind::Fill,
-        "fill",
-        10_000,
-        PerSecond,
-        "pipelined APPEND of N messages to an empty mailbox",
-    ),
-    row(
-        Kind::MultiAppend,
-        "multiappend",
-        10_000,
-        PerSecond,
-        "the same, with 100 messages per APPEND",
-    ),
-    row(
-        Kind::FetchFlags,
-        "fetch-flags",
-        10_000,
-        Milliseconds,
-        "FETCH 1:* FLAGS of N messages",
-    ),
+    row(Kind::Life, "life", 32, PerSecond, "delivery, first listing and FETCH of a message, in N accounts"),
+    row(Kind::Fill, "fill", 10_000, PerSecond, "pipelined APPEND of N messages to an empty mailbox"),
+    row(Kind::MultiAppend, "multiappend", 10_000, PerSecond, "the same, with 100 messages per APPEND"),
+    row(Kind::FetchFlags, "fetch-flags", 10_000, Milliseconds, "FETCH 1:* FLAGS of N messages"),
     row(
         Kind::FetchListFirst,
         "fetch-list-first",
@@ -181,27 +109,9 @@ const ROWS: &[Description] = &[
         Milliseconds,
         "repeated FETCH of the message list of N messages",
     ),
-    row(
-        Kind::FetchBodies,
-        "fetch-bodies",
-        1_000,
-        Milliseconds,
-        "BODY.PEEK[] of N messages",
-    ),
-    row(
-        Kind::Store,
-        "store",
-        10_000,
-        Milliseconds,
-        "STORE +FLAGS or -FLAGS on N messages",
-    ),
-    row(
-        Kind::StoreSilent,
-        "store-silent",
-        10_000,
-        Milliseconds,
-        "the same with .SILENT",
-    ),
+    row(Kind::FetchBodies, "fetch-bodies", 1_000, Milliseconds, "BODY.PEEK[] of N messages"),
+    row(Kind::Store, "store", 10_000, Milliseconds, "STORE +FLAGS or -FLAGS on N messages"),
+    row(Kind::StoreSilent, "store-silent", 10_000, Milliseconds, "the same with .SILENT"),
     row(
         Kind::StorePaused,
         "store-paused",
@@ -209,27 +119,9 @@ const ROWS: &[Description] = &[
         Milliseconds,
         "STORE on one of N messages, after --settle-seconds",
     ),
-    row(
-        Kind::Copy,
-        "copy",
-        10_000,
-        Milliseconds,
-        "COPY of N messages to an empty mailbox",
-    ),
-    row(
-        Kind::Move,
-        "move",
-        10_000,
-        Milliseconds,
-        "MOVE of N messages to an empty mailbox",
-    ),
-    row(
-        Kind::SearchFrom,
-        "search-from",
-        10_000,
-        Milliseconds,
-        "SEARCH FROM in N messages, 1 in 50 matching",
-    ),
+    row(Kind::Copy, "copy", 10_000, Milliseconds, "COPY of N messages to an empty mailbox"),
+    row(Kind::Move, "move", 10_000, Milliseconds, "MOVE of N messages to an empty mailbox"),
+    row(Kind::SearchFrom, "search-from", 10_000, Milliseconds, "SEARCH FROM in N messages, 1 in 50 matching"),
     row(
         Kind::SearchText,
         "search-text",
@@ -237,20 +129,8 @@ const ROWS: &[Description] = &[
         Milliseconds,
         "SEARCH TEXT in N distinct messages, 1 in 100 matching",
     ),
-    row(
-        Kind::Sort,
-        "sort",
-        10_000,
-        Milliseconds,
-        "SORT of N messages, by a different key each run",
-    ),
-    row(
-        Kind::Thread,
-        "thread",
-        10_000,
-        Milliseconds,
-        "THREAD REFERENCES of N messages, five per thread",
-    ),
+    row(Kind::Sort, "sort", 10_000, Milliseconds, "SORT of N messages, by a different key each run"),
+    row(Kind::Thread, "thread", 10_000, Milliseconds, "THREAD REFERENCES of N messages, five per thread"),
     row(
         Kind::ThreadTangled,
         "thread-tangled",
@@ -265,13 +145,7 @@ const ROWS: &[Description] = &[
         Milliseconds,
         "first SELECT of N messages in a new session",
     ),
-    row(
-        Kind::Select,
-        "select",
-        10_000,
-        Milliseconds,
-        "repeated SELECT of N messages in one session",
-    ),
+    row(Kind::Select, "select", 10_000, Milliseconds, "repeated SELECT of N messages in one session"),
     row(
         Kind::SelectMemory,
         "select-memory",
@@ -300,13 +174,7 @@ const ROWS: &[Description] = &[
         Milliseconds,
         "time from one APPEND until all N sessions in IDLE are notified",
     ),
-    row(
-        Kind::FanOutNotify,
-        "fan-out-notify",
-        100,
-        Milliseconds,
-        "the same, with NOTIFY instead of IDLE",
-    ),
+    row(Kind::FanOutNotify, "fan-out-notify", 100, Milliseconds, "the same, with NOTIFY instead of IDLE"),
     row(
         Kind::NotificationLatency,
         "told",
@@ -349,17 +217,12 @@ impl FromStr for Row {
         };
         let row = ROWS.iter().find(|row| row.name == name).ok_or("unknown row")?;
         let number = match number {
-            Some(number) => number
-                .parse()
-                .ok()
-                .filter(|number| *number > 0)
-                .ok_or("expected a positive integer")?,
+            Some(number) => {
+                number.parse().ok().filter(|number| *number > 0).ok_or("expected a positive integer")?
+            }
             None => row.number,
         };
-        Ok(Self {
-            kind: row.kind,
-            number,
-        })
+        Ok(Self { kind: row.kind, number })
     }
 }
 
@@ -374,9 +237,7 @@ impl Row {
     }
 
     pub fn description(self) -> anyhow::Result<&'static Description> {
-        ROWS.iter()
-            .find(|row| row.kind == self.kind)
-            .context("every kind has a row")
+        ROWS.iter().find(|row| row.kind == self.kind).context("every kind has a row")
     }
 }
 
@@ -398,27 +259,9 @@ mod tests {
     fn row_parses_with_or_without_number() {
         let check =
             |text: &str, expected: Option<Row>| assert_eq!(text.parse::<Row>().ok(), expected, "{text}");
-        check(
-            "append",
-            Some(Row {
-                kind: Kind::Append,
-                number: 1,
-            }),
-        );
-        check(
-            "append:32",
-            Some(Row {
-                kind: Kind::Append,
-                number: 32,
-            }),
-        );
-        check(
-            "select:100000",
-            Some(Row {
-                kind: Kind::Select,
-                number: 100_000,
-            }),
-        );
+        check("append", Some(Row { kind: Kind::Append, number: 1 }));
+        check("append:32", Some(Row { kind: Kind::Append, number: 32 }));
+        check("select:100000", Some(Row { kind: Kind::Select, number: 100_000 }));
         check("append:0", None);
         check("append:x", None);
         check("nothing", None);

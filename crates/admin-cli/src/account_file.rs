@@ -155,17 +155,11 @@ pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, A
     if lines.is_empty() {
         return Err(AccountFileError::Empty);
     }
-    let has_bare_hashes = lines
-        .iter()
-        .any(|line| matches!(line.account, Err(LineError::BareHash)));
+    let has_bare_hashes = lines.iter().any(|line| matches!(line.account, Err(LineError::BareHash)));
     let mut known: HashMap<Address, usize> = HashMap::new();
     for line in &mut lines {
         // One DES hash in 500 has no capitals, and passes for a password unless the other lines give it away.
-        let secret = line
-            .account
-            .as_ref()
-            .ok()
-            .and_then(|account| account.secret.as_ref());
+        let secret = line.account.as_ref().ok().and_then(|account| account.secret.as_ref());
         if has_bare_hashes
             && matches!(secret, Some(SecretChange::Password(text)) if looks_like_des_hash(text.trim()))
         {
@@ -178,11 +172,7 @@ pub(crate) fn read(bytes: &[u8], options: &FileOptions) -> Result<AccountFile, A
             }
         }
     }
-    Ok(AccountFile {
-        lines,
-        ignored_columns,
-        guessed,
-    })
+    Ok(AccountFile { lines, ignored_columns, guessed })
 }
 
 /// Parses a list of networks, as on the command line and in Dovecot's `allow_nets`.
@@ -196,17 +186,12 @@ pub(crate) fn networks(text: &str) -> Result<Vec<IpNet>, String> {
 
 /// Splits a list at any of the common separators.
 pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
-    text.split([' ', ',', ';', '|', '\t', '\u{a0}'])
-        .filter(|member| !member.is_empty())
+    text.split([' ', ',', ';', '|', '\t', '\u{a0}']).filter(|member| !member.is_empty())
 }
 
 impl Fields<'_> {
     fn line(&self, number: usize, options: &FileOptions) -> Line {
-        Line {
-            number,
-            name: self.printable_name(),
-            account: self.account(options),
-        }
+        Line { number, name: self.printable_name(), account: self.account(options) }
     }
 
     /// Returns the name, unless the line looks as if it has another delimiter or its columns in another order.
@@ -254,11 +239,7 @@ impl Fields<'_> {
     }
 
     fn secret(&self, options: &FileOptions) -> Result<Option<SecretChange>, LineError> {
-        let text = if self.hash.is_empty() {
-            self.password
-        } else {
-            self.hash
-        };
+        let text = if self.hash.is_empty() { self.password } else { self.hash };
         if text.is_empty() {
             return Err(LineError::NoPassword);
         }

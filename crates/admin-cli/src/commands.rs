@@ -54,18 +54,13 @@ fn read(file: &Path, console: &mut Console<'_>) -> Result<Vec<u8>, CliError> {
     } else {
         std::fs::read(file)
     };
-    content.map_err(|source| CliError::File {
-        path: file.to_owned(),
-        source,
-    })
+    content.map_err(|source| CliError::File { path: file.to_owned(), source })
 }
 
 /// Reads a text file in any common encoding, or standard input for `-`.
 fn read_text(file: &Path, console: &mut Console<'_>) -> Result<String, CliError> {
     let decoded = crate::account_file::text::decode(&read(file, console)?, None);
-    decoded
-        .map(|decoded| decoded.text)
-        .map_err(|error| invalid(format!("{}: {error}", file.display())))
+    decoded.map(|decoded| decoded.text).map_err(|error| invalid(format!("{}: {error}", file.display())))
 }
 
 /// Converts an error, and shows the reason of a refused request as it is.
@@ -77,10 +72,7 @@ fn refused(error: StoreError) -> CliError {
 }
 
 fn invalid(message: String) -> CliError {
-    CliError::Explained {
-        message,
-        exit: crate::Exit::Data,
-    }
+    CliError::Explained { message, exit: crate::Exit::Data }
 }
 
 /// Formats an account as it was given on the command line.

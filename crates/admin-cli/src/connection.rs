@@ -67,15 +67,9 @@ impl ConnectionArguments {
         // Probe first: a failed call would only report an unknown outcome.
         dialer.probe().await.map_err(|source| match self.server {
             Some(_) => CliError::Connection(source),
-            None => CliError::Socket {
-                path: self.socket.as_deref().unwrap_or(socket).to_owned(),
-                source,
-            },
+            None => CliError::Socket { path: self.socket.as_deref().unwrap_or(socket).to_owned(), source },
         })?;
-        Ok(Clients {
-            administration: AdminClient::new(&dialer),
-            cluster: RemoteCluster::new(&dialer),
-        })
+        Ok(Clients { administration: AdminClient::new(&dialer), cluster: RemoteCluster::new(&dialer) })
     }
 
     fn dialer(&self, socket: &Path) -> Result<Dialer, CliError> {
@@ -84,11 +78,8 @@ impl ConnectionArguments {
             return Ok(Dialer::unix(path.to_owned()));
         };
         let file = |file: &Option<PathBuf>| file.clone().ok_or(CliError::CertificateMissing);
-        let files = ClusterFiles {
-            authorities: file(&self.ca)?,
-            chain: file(&self.cert)?,
-            key: file(&self.key)?,
-        };
+        let files =
+            ClusterFiles { authorities: file(&self.ca)?, chain: file(&self.cert)?, key: file(&self.key)? };
         Ok(Dialer::administrator(server.clone(), files)?)
     }
 }

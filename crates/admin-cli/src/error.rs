@@ -492,19 +492,13 @@ mod tests {
     #[test]
     fn missing_backup_destination_names_the_setting() {
         let error = CliError::Store(StoreError::Unavailable(Outage::NoBackups));
-        assert_eq!(
-            error.line(),
-            "backups are not enabled: `backup.destination` is not set"
-        );
+        assert_eq!(error.line(), "backups are not enabled: `backup.destination` is not set");
         assert_eq!(error.exit(), Exit::Unavailable);
         let error = CliError::Account {
             account: "ada@example.org".to_owned(),
             source: StoreError::Unavailable(Outage::NoBackups),
         };
-        assert_eq!(
-            error.line(),
-            "ada@example.org: backups are not enabled: `backup.destination` is not set"
-        );
+        assert_eq!(error.line(), "ada@example.org: backups are not enabled: `backup.destination` is not set");
     }
 
     #[test]

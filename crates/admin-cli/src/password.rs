@@ -57,11 +57,7 @@ fn ask_twice(prompt: &mut dyn PasswordPrompt) -> Result<Zeroizing<String>, CliEr
     let mut ask = |message| prompt.ask(message).map(Zeroizing::new);
     let password = ask("New password: ").map_err(CliError::Prompt)?;
     let again = ask("New password again: ").map_err(CliError::Prompt)?;
-    if password == again {
-        Ok(password)
-    } else {
-        Err(CliError::PasswordsDiffer)
-    }
+    if password == again { Ok(password) } else { Err(CliError::PasswordsDiffer) }
 }
 
 /// Reads a line without its line ending.
@@ -147,11 +143,7 @@ impl EchoGuard {
 impl Read for EchoGuard {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.terminal.read(buffer)?;
-        let last = buffer
-            .iter()
-            .take(count)
-            .next_back()
-            .filter(|last| **last != NO_KEY);
+        let last = buffer.iter().take(count).next_back().filter(|last| **last != NO_KEY);
         for (key, signal, _) in SIGNAL_KEYS {
             if last == Some(&self.before.special_codes[key]) {
                 self.restore();

@@ -105,10 +105,7 @@ impl<'a> Subject<'a> {
 
     fn of_account_command(command: &'a AccountCommand) -> Self {
         match command {
-            AccountCommand::Add { address, .. } => Self {
-                address: address.as_ref(),
-                ..Self::default()
-            },
+            AccountCommand::Add { address, .. } => Self { address: address.as_ref(), ..Self::default() },
             AccountCommand::List(_) | AccountCommand::Migration(_) => Self::default(),
             AccountCommand::Show(account)
             | AccountCommand::Passwd { account, .. }
@@ -134,10 +131,7 @@ impl<'a> Subject<'a> {
     }
 
     pub(crate) fn account(account: impl Into<Option<&'a AccountSelector>>) -> Self {
-        Self {
-            account: account.into(),
-            ..Self::default()
-        }
+        Self { account: account.into(), ..Self::default() }
     }
 
     pub(crate) fn with_address(mut self, address: &'a Address) -> Self {
@@ -153,31 +147,17 @@ impl<'a> Subject<'a> {
     /// Explains a rejection, and returns any other error unchanged. A lookup that fails only costs detail.
     pub(crate) async fn explain(&self, error: CliError, service: &dyn Administration) -> CliError {
         let (CliError::Store(StoreError::Rejected(rejection))
-        | CliError::Account {
-            source: StoreError::Rejected(rejection),
-            ..
-        }) = &error
+        | CliError::Account { source: StoreError::Rejected(rejection), .. }) = &error
         else {
             return error;
         };
-        let is_about_address = matches!(
-            rejection,
-            Rejection::AddressTaken | Rejection::NoSuchAddress | Rejection::Domain(_)
-        );
-        let address = self
-            .address
-            .filter(|_| is_about_address || self.account.is_none());
+        let is_about_address =
+            matches!(rejection, Rejection::AddressTaken | Rejection::NoSuchAddress | Rejection::Domain(_));
+        let address = self.address.filter(|_| is_about_address || self.account.is_none());
         let (object, remedy) = match (address, self.account) {
-            (Some(address), _) => (
-                address.to_string(),
-                address_remedy(rejection, address, service).await,
-            ),
+            (Some(address), _) => (address.to_string(), address_remedy(rejection, address, service).await),
             (None, Some(account)) => {
-                let object = match self
-                    .item
-                    .as_ref()
-                    .filter(|_| *rejection != Rejection::NoSuchAccount)
-                {
+                let object = match self.item.as_ref().filter(|_| *rejection != Rejection::NoSuchAccount) {
                     Some(item) => format!("{item} of {}", named(account)),
                     None => named(account),
                 };
@@ -186,10 +166,7 @@ impl<'a> Subject<'a> {
             (None, None) => return error,
         };
         let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
-        CliError::Explained {
-            message: format!("{object}: {rejection}{remedy}"),
-            exit: error.exit(),
-        }
+        CliError::Explained { message: format!("{object}: {rejection}{remedy}"), exit: error.exit() }
     }
 }
 
@@ -232,10 +209,7 @@ async fn account_remedy(
                 && let Ok(owner) = service.address_owner(address).await
                 && owner.account.address != *address
             {
-                return Some(format!(
-                    "it is an alias of {}: use that address",
-                    owner.account.address
-                ));
+                return Some(format!("it is an alias of {}: use that address", owner.account.address));
             }
             "see `facteur account list`".to_owned()
         }

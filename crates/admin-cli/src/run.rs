@@ -71,9 +71,7 @@ pub async fn execute(
     let Err(error) = dispatch(command, services, &mut console).await else {
         return Ok(());
     };
-    Err(Subject::of_command(command)
-        .explain(error, services.administration)
-        .await)
+    Err(Subject::of_command(command).explain(error, services.administration).await)
 }
 
 async fn dispatch(

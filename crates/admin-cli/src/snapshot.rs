@@ -55,14 +55,8 @@ impl ClusterSnapshot {
 
     /// Returns the bytes on the newest standby of a group.
     pub(crate) fn standby_bytes(&self, group: GroupId) -> u64 {
-        let newest = self
-            .topology
-            .groups
-            .get(&group)
-            .and_then(|known| known.standbys.last_key_value());
-        newest
-            .and_then(|(replica, node)| self.replica(*node, *replica)?.content_bytes)
-            .unwrap_or(0)
+        let newest = self.topology.groups.get(&group).and_then(|known| known.standbys.last_key_value());
+        newest.and_then(|(replica, node)| self.replica(*node, *replica)?.content_bytes).unwrap_or(0)
     }
 
     /// Formats the size of a group for a table.

@@ -396,11 +396,8 @@ pub enum RepairPolicy {
 impl SettingsArguments {
     /// Returns the settings overrides from the global arguments.
     pub fn overrides(&self) -> Vec<Override> {
-        let mut overrides: Vec<_> = self
-            .assignments
-            .iter()
-            .map(|(key, value)| Override::new(key, value, "--set"))
-            .collect();
+        let mut overrides: Vec<_> =
+            self.assignments.iter().map(|(key, value)| Override::new(key, value, "--set")).collect();
         if let Some(directory) = &self.data_dir {
             let directory = directory.display().to_string();
             overrides.push(Override::new("server.data_dir", directory, "--data-dir"));
@@ -437,9 +434,7 @@ fn assignment(text: &str) -> Result<(String, String), String> {
 
 fn role(text: &str) -> Result<Role, String> {
     let found = Role::ALL.iter().find(|role| role.word() == text);
-    found
-        .copied()
-        .ok_or_else(|| "expected proxy, storage or lmtp".to_owned())
+    found.copied().ok_or_else(|| "expected proxy, storage or lmtp".to_owned())
 }
 
 fn protocol(text: &str) -> Result<&'static str, String> {
@@ -457,8 +452,7 @@ fn certificate_subject(text: &str) -> Result<CertificateSubject, String> {
 }
 
 fn node_name(text: &str) -> Result<tls::NodeName, String> {
-    text.parse()
-        .map_err(|_| "expected only lower-case letters, digits, hyphens and dots".to_owned())
+    text.parse().map_err(|_| "expected only lower-case letters, digits, hyphens and dots".to_owned())
 }
 
 fn mailbox_name(text: &str) -> Result<MailboxName, String> {
@@ -472,10 +466,8 @@ fn host_name(text: &str) -> Result<String, String> {
     if is_address || name.parse::<tls::NodeName>().is_ok() {
         Ok(name)
     } else {
-        Err(
-            "expected a host name, such as mail.example.org or xn--bcher-kva.example, or an IP address"
-                .to_owned(),
-        )
+        Err("expected a host name, such as mail.example.org or xn--bcher-kva.example, or an IP address"
+            .to_owned())
     }
 }
 

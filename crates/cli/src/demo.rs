@@ -52,11 +52,7 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
     let addresses = server.addresses();
     let pages = banner::Pages {
         status: addresses.metrics.first().copied(),
-        console: addresses
-            .api
-            .first()
-            .copied()
-            .filter(|_| context.settings.console.enabled),
+        console: addresses.api.first().copied().filter(|_| context.settings.console.enabled),
     };
     let token = staff_token::replace(addresses.admin_socket.as_deref(), pages).await;
     let banner = banner::Banner {
@@ -84,16 +80,9 @@ async fn populate(
     if marker.exists() {
         return Ok(false);
     }
-    mail::deliver(&mail::Destination {
-        admin,
-        delivery,
-        account,
-    })
-    .await?;
+    mail::deliver(&mail::Destination { admin, delivery, account }).await?;
     let stage = story::Stage::new(admin, delivery, password);
-    Box::pin(stage.tell())
-        .await
-        .or_exit(Exit::Unavailable, "the demo's customers")?;
+    Box::pin(stage.tell()).await.or_exit(Exit::Unavailable, "the demo's customers")?;
     durable_file::replace(&marker, b"").or_exit(Exit::CannotCreate, marker.display())?;
     Ok(true)
 }

@@ -52,11 +52,7 @@ fn without_credentials(mut error: clap::Error) -> clap::Error {
 fn report_parse_error(error: &clap::Error) -> ExitCode {
     // There is nowhere left to report a failed write.
     let _ = error.print();
-    if error.use_stderr() {
-        Exit::Usage.into()
-    } else {
-        ExitCode::SUCCESS
-    }
+    if error.use_stderr() { Exit::Usage.into() } else { ExitCode::SUCCESS }
 }
 
 #[cfg(test)]
@@ -67,17 +63,9 @@ mod tests {
 
     #[test]
     fn usage_error_hides_the_password_of_a_url() {
-        let words = [
-            "facteur",
-            "import",
-            "--from",
-            "imap://anna:s3cret@mail.example.org",
-        ];
+        let words = ["facteur", "import", "--from", "imap://anna:s3cret@mail.example.org"];
         let error = Arguments::try_parse_from(words).expect_err("a URL takes no credentials");
         let text = without_credentials(error).to_string();
-        assert!(
-            text.contains("imap://***@mail.example.org") && !text.contains("s3cret"),
-            "{text}"
-        );
+        assert!(text.contains("imap://***@mail.example.org") && !text.contains("s3cret"), "{text}");
     }
 }

@@ -16,11 +16,6 @@ fn main() -> io::Result<()> {
         }
     }
     members.sort();
-    let output = env::var_os("OUT_DIR")
-        .map(PathBuf::from)
-        .ok_or(io::ErrorKind::NotFound)?;
-    fs::write(
-        output.join("languages.json"),
-        format!("{{{}}}", members.join(",")),
-    )
+    let output = env::var_os("OUT_DIR").map(PathBuf::from).ok_or(io::ErrorKind::NotFound)?;
+    fs::write(output.join("languages.json"), format!("{{{}}}", members.join(",")))
 }

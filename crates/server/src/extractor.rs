@@ -47,9 +47,7 @@ impl TextExtractor for ChildExtractor {
     async fn extract(&self, document: Bytes, bytes_max: usize) -> Result<Extraction, ExtractorError> {
         let began = Instant::now();
         let ended = timeout(DEADLINE, run_child(&document, bytes_max)).await;
-        let (status, output) = ended
-            .map_err(|_| ExtractorError::Deadline)?
-            .map_err(ExtractorError::Start)?;
+        let (status, output) = ended.map_err(|_| ExtractorError::Deadline)?.map_err(ExtractorError::Start)?;
         extraction_of(status, &output, began.elapsed())
     }
 }
@@ -73,18 +71,13 @@ async fn run_child(document: &[u8], bytes_max: usize) -> io::Result<(ExitStatus,
     let _ = stdin.write_all(document).await;
     drop(stdin);
     let mut output = Vec::new();
-    stdout
-        .take((HEAD_BYTES_MAX + bytes_max) as u64)
-        .read_to_end(&mut output)
-        .await?;
+    stdout.take((HEAD_BYTES_MAX + bytes_max) as u64).read_to_end(&mut output).await?;
     Ok((child.wait().await?, output))
 }
 
 /// Decides whether a child has read its document, has failed because of it, or was interrupted.
 fn extraction_of(status: ExitStatus, output: &[u8], elapsed: Duration) -> Result<Extraction, ExtractorError> {
-    let output = output
-        .strip_prefix(READY)
-        .ok_or(ExtractorError::Interrupted(status))?;
+    let output = output.strip_prefix(READY).ok_or(ExtractorError::Interrupted(status))?;
     let output = String::from_utf8_lossy(output);
     let (milliseconds, text) = output.split_once('\n').unwrap_or_default();
     let text = match status.signal().map(Signal::from_named_raw) {
@@ -94,9 +87,7 @@ fn extraction_of(status: ExitStatus, output: &[u8], elapsed: Duration) -> Result
         Some(Some(Signal::ABORT | Signal::SEGV)) => Err("it needs too much memory".to_owned()),
         Some(_) => return Err(ExtractorError::Interrupted(status)),
     };
-    let cpu_time = milliseconds
-        .parse()
-        .map_or(elapsed.min(CPU_TIME_MAX), Duration::from_millis);
+    let cpu_time = milliseconds.parse().map_or(elapsed.min(CPU_TIME_MAX), Duration::from_millis);
     Ok(Extraction { text, cpu_time })
 }
 
@@ -121,18 +112,9 @@ fn serve_parent(extract: ExtractText, bytes_max: usize) -> io::Result<ExitCode> 
     document.shrink_to_fit();
     let text = extract(&document, bytes_max);
     let cpu_time = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
-    write!(
-        stdout,
-        "{}\n{}",
-        cpu_time.as_millis(),
-        text.as_deref().unwrap_or_default()
-    )?;
+    write!(stdout, "{}\n{}", cpu_time.as_millis(), text.as_deref().unwrap_or_default())?;
     stdout.flush()?;
-    Ok(if text.is_some() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(if text.is_some() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn limit_resources() -> io::Result<()> {
@@ -148,10 +130,7 @@ fn limit_resources() -> io::Result<()> {
         (Resource::Nofile, 0, 0),
     ] {
         let inherited = getrlimit(resource).maximum.unwrap_or(u64::MAX);
-        let limit = Rlimit {
-            current: Some(soft.min(inherited)),
-            maximum: Some(hard.min(inherited)),
-        };
+        let limit = Rlimit { current: Some(soft.min(inherited)), maximum: Some(hard.min(inherited)) };
         setrlimit(resource, limit)?;
     }
     Ok(())
@@ -178,9 +157,8 @@ mod tests {
             (exit(127), "", None),
         ] {
             let extraction = extraction_of(status, output.as_bytes(), DEADLINE).ok();
-            let found = extraction
-                .as_ref()
-                .map(|found| (found.text.as_deref().ok(), found.cpu_time.as_millis()));
+            let found =
+                extraction.as_ref().map(|found| (found.text.as_deref().ok(), found.cpu_time.as_millis()));
             assert_eq!(found, expected, "{status}");
         }
     }

@@ -59,9 +59,7 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
         problems.extend(failure.iter().flat_map(Failure::lines).cloned());
     }
     if let Err(error) = accounts::name_style(settings) {
-        problems.push(format!(
-            "settings: `imap.personal_prefix` and `imap.hierarchy_separator`: {error}"
-        ));
+        problems.push(format!("settings: `imap.personal_prefix` and `imap.hierarchy_separator`: {error}"));
     }
     if let Err(error) = storage::undelete_mailbox(settings) {
         problems.push(format!("settings: `undelete.mailbox`: {error}"));
@@ -69,20 +67,12 @@ pub fn check(settings: &Settings) -> Result<(), Failure> {
     if storage::message_bytes_max(settings) > settings.limits.spool_bytes_max.bytes() {
         problems.push("settings: `limits.spool_bytes_max` is too small for the largest message".to_owned());
     }
-    if problems.is_empty() {
-        Ok(())
-    } else {
-        Err(Failure::of_lines(Exit::Config, problems))
-    }
+    if problems.is_empty() { Ok(()) } else { Err(Failure::of_lines(Exit::Config, problems)) }
 }
 
 /// Returns whether the process needs the client-facing certificate.
 pub fn faces_clients(settings: &Settings) -> bool {
-    let has_frontend = settings
-        .server
-        .roles
-        .iter()
-        .any(|role| matches!(role, Role::Proxy | Role::Lmtp));
+    let has_frontend = settings.server.roles.iter().any(|role| matches!(role, Role::Proxy | Role::Lmtp));
     has_frontend || !settings.listen.api.is_empty()
 }
 
@@ -134,10 +124,7 @@ mod tests {
             std::fs::write(&file, bytes).expect("written");
             read_secret("secret", &file).map(|secret| secret.expose().clone())
         };
-        let wide: Vec<u8> = "\u{feff}sésame\r\n"
-            .encode_utf16()
-            .flat_map(u16::to_le_bytes)
-            .collect();
+        let wide: Vec<u8> = "\u{feff}sésame\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in ["sésame".as_bytes(), "\u{feff}sésame\r\n\r\n".as_bytes(), &wide] {
             assert_eq!(read(bytes).expect("read"), "sésame");
         }
@@ -173,61 +160,31 @@ mod tests {
         use mailstore::{address, flags, limits, name};
         let parts: &[(&str, u64)] = &[
             ("Mailboxes per account", limits::MAILBOXES_MAX as u64),
-            (
-                "Virtual mailboxes per account",
-                limits::VIRTUAL_MAILBOXES_MAX as u64,
-            ),
+            ("Virtual mailboxes per account", limits::VIRTUAL_MAILBOXES_MAX as u64),
             ("Subscriptions per account", limits::SUBSCRIPTIONS_MAX as u64),
             ("Mailbox name", name::NAME_BYTES_MAX as u64),
             ("Mailbox hierarchy depth", name::NAME_DEPTH_MAX as u64),
             ("Keywords in use per mailbox", flags::KEYWORDS_MAX as u64),
             ("Keyword", flags::KEYWORD_BYTES_MAX as u64),
             ("Account address length", address::ADDRESS_BYTES_MAX as u64),
-            (
-                "Queued outgoing Sieve messages per account",
-                limits::OUTGOING_MAX as u64,
-            ),
+            ("Queued outgoing Sieve messages per account", limits::OUTGOING_MAX as u64),
             ("Messages per APPEND", limits::APPEND_MESSAGES_MAX as u64),
-            (
-                "Messages per STORE, COPY or MOVE",
-                limits::COMMAND_MESSAGES_MAX as u64,
-            ),
-            (
-                "Messages per COPY to another account",
-                limits::TRANSFER_COPY_MESSAGES_MAX as u64,
-            ),
-            (
-                "Expunge log entries per mailbox",
-                limits::EXPUNGE_LOG_ROWS_MAX as u64,
-            ),
-            (
-                "Expunge log UID ranges per mailbox",
-                limits::EXPUNGE_LOG_RANGES_MAX as u64,
-            ),
+            ("Messages per STORE, COPY or MOVE", limits::COMMAND_MESSAGES_MAX as u64),
+            ("Messages per COPY to another account", limits::TRANSFER_COPY_MESSAGES_MAX as u64),
+            ("Expunge log entries per mailbox", limits::EXPUNGE_LOG_ROWS_MAX as u64),
+            ("Expunge log UID ranges per mailbox", limits::EXPUNGE_LOG_RANGES_MAX as u64),
             ("Session token lifetime", sasl::TOKEN_LIFETIME.as_secs()),
             ("Command tag length", imap_wire::types::TAG_BYTES_MAX as u64),
-            (
-                "Alternatives of nested ORs in SEARCH",
-                imap_wire::types::SEARCH_ALTERNATIVES_MAX as u64,
-            ),
+            ("Alternatives of nested ORs in SEARCH", imap_wire::types::SEARCH_ALTERNATIVES_MAX as u64),
             (
                 "Nesting depth in SEARCH, where 1024 alternatives count as 10",
                 imap_wire::types::SEARCH_DEPTH_MAX as u64,
             ),
-            (
-                "Wildcards per LIST pattern",
-                imap_wire::list_match::WILDCARDS_MAX as u64,
-            ),
-            (
-                "Size of a message that gets a summary",
-                message::MESSAGE_BYTES_MAX as u64,
-            ),
+            ("Wildcards per LIST pattern", imap_wire::list_match::WILDCARDS_MAX as u64),
+            ("Size of a message that gets a summary", message::MESSAGE_BYTES_MAX as u64),
             ("MIME nesting depth", message::DEPTH_MAX as u64),
             ("MIME parts per message", message::PARTS_MAX as u64),
-            (
-                "Header size parsed per part",
-                message::HEADER_PARSE_BYTES_MAX as u64,
-            ),
+            ("Header size parsed per part", message::HEADER_PARSE_BYTES_MAX as u64),
             ("Addresses per ENVELOPE field", message::ADDRESSES_MAX as u64),
             ("Parameters per MIME header field", message::PARAMETERS_MAX as u64),
         ];
@@ -243,9 +200,7 @@ mod tests {
     fn every_option_is_read() {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
         let readers = ["server", "cli", "auth/pki", "storage/data-dir", "support/host"];
-        let source = readers
-            .map(|reader| product_source(&crates.join(reader).join("src")))
-            .concat();
+        let source = readers.map(|reader| product_source(&crates.join(reader).join("src"))).concat();
         let unread: Vec<_> = Settings::default()
             .effective()
             .iter()

@@ -96,12 +96,7 @@ impl Probes {
         };
         let line = |text: &str| format!("smarthost {}:{}: {text}", client.host, client.port);
         let session = async {
-            client
-                .connect()
-                .await
-                .map_err(|error| with_causes(&error))?
-                .quit()
-                .await;
+            client.connect().await.map_err(|error| with_causes(&error))?.quit().await;
             Ok(())
         };
         let opened = tokio::time::timeout(SMARTHOST_TIMEOUT, session).await;
@@ -118,20 +113,12 @@ impl Probes {
     async fn rspamd(&self) -> Probed {
         let outcome = OptionFuture::from(self.clients.rspamd.as_ref().map(|filter| filter.0.probe())).await;
         let line = |text: &str| format!("rspamd: {text}");
-        probed(outcome.map(|outcome| {
-            outcome
-                .map(|()| vec![line("reachable")])
-                .map_err(|cause| line(&cause))
-        }))
+        probed(outcome.map(|outcome| outcome.map(|()| vec![line("reachable")]).map_err(|cause| line(&cause))))
     }
 
     async fn backends(&self) -> Probed {
-        let logins = OptionFuture::from(
-            self.clients
-                .backend_logins
-                .as_deref()
-                .map(TcpBackendConnector::probe),
-        );
+        let logins =
+            OptionFuture::from(self.clients.backend_logins.as_deref().map(TcpBackendConnector::probe));
         let mail = OptionFuture::from(self.clients.backend_mail.as_deref().map(BackendMailRelay::probe));
         let (logins, mail) = tokio::join!(logins, mail);
         Ok([probed(logins)?, probed(mail)?].concat())
@@ -144,7 +131,5 @@ impl Probes {
 
 /// `None` is a service that is not configured.
 fn probed(outcome: Option<Result<Vec<String>, String>>) -> Probed {
-    outcome
-        .unwrap_or(Ok(Vec::new()))
-        .map_err(|line| Failure::new(Exit::Unavailable, line))
+    outcome.unwrap_or(Ok(Vec::new())).map_err(|line| Failure::new(Exit::Unavailable, line))
 }

@@ -85,13 +85,7 @@ pub fn serve(inputs: &ServeOptions<'_>) -> Result<(), Failure> {
         std::mem::forget(runtime);
     }
     observability::flush_log();
-    outcome.map_err(|failure| {
-        if failure.restarts() {
-            restart(program, failure)
-        } else {
-            failure
-        }
-    })
+    outcome.map_err(|failure| if failure.restarts() { restart(program, failure) } else { failure })
 }
 
 /// Replaces this process with a new one. Returns only if that fails.
@@ -201,9 +195,7 @@ async fn start(
     let socket = compose::listeners::admin_socket(&context);
     socket_discovery::publish(inputs.settings_file, socket.as_deref());
     let launch = Launch {
-        settings_file: inputs
-            .settings_file
-            .and_then(|file| std::path::absolute(file).ok()),
+        settings_file: inputs.settings_file.and_then(|file| std::path::absolute(file).ok()),
         check_settings: inputs.check_settings.clone(),
     };
     // A node with an empty volume waits in its start for a cluster, and has no replica to close.
@@ -323,10 +315,7 @@ fn announce(inputs: &ServeOptions<'_>, server: &Server) {
         return;
     }
     if let Err(failure) = output::print(&addresses.lines()) {
-        tracing::warn!(
-            reason = failure.lines().join("; "),
-            "failed to print the listener addresses"
-        );
+        tracing::warn!(reason = failure.lines().join("; "), "failed to print the listener addresses");
     }
 }
 
@@ -381,9 +370,6 @@ mod tests {
         let failure = telemetry_failure(&settings, &error);
         let line = &failure.lines()[0];
         let expected = "settings: `log.auth_log_file` (/nonexistent/auth.log): not writable: No such file";
-        assert!(
-            line.starts_with(expected) && line.ends_with(file_diagnostics::LOG_HINT),
-            "{line}"
-        );
+        assert!(line.starts_with(expected) && line.ends_with(file_diagnostics::LOG_HINT), "{line}");
     }
 }

@@ -27,16 +27,10 @@ pub(crate) async fn wait_while_listed(settings: &Settings) -> Result<(), Failure
     let health = Health::new(|| State::Good, || State::Bad(reason.to_owned()), Vec::new);
     let router = &observability::router(None, health);
     let stop = &CancellationToken::new();
-    let sockets = bind_all(
-        "metrics",
-        &settings.listen.metrics,
-        settings.listen.backlog,
-        &ListenerStatus::default(),
-    )?;
+    let sockets =
+        bind_all("metrics", &settings.listen.metrics, settings.listen.backlog, &ListenerStatus::default())?;
     let probes = sockets.into_iter().map(|socket| async move {
-        observability::serve(socket.listener(stop).await?, router.clone(), stop.clone())
-            .await
-            .ok()
+        observability::serve(socket.listener(stop).await?, router.clone(), stop.clone()).await.ok()
     });
     let wait = async {
         until(settings, false).await;

@@ -73,10 +73,7 @@ pub struct Options {
 
 pub fn measure(options: &Options) {
     if let Some(engine) = &options.engine {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_time()
-            .start_paused(true)
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
         return runtime.expect("a runtime").block_on(age(options, engine));
     }
     let series = ["sled", "fjall"].map(|engine| {
@@ -132,36 +129,23 @@ async fn age(options: &Options, engine: &str) {
 
 async fn start(options: &Options, engine: &str, data: &Path) -> World {
     std::fs::create_dir(data).expect("a directory");
-    let mut world = World::new(&WorldOptions {
-        groups: 1,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 1, ..WorldOptions::single(1) });
     let machine = world.machine_mut(MACHINE);
     machine.real_disk = Some(Arc::new(RealDisk::open(data).expect("a disk")));
     machine.engine = Some(tables(engine, data.join("tables")));
-    machine.options.wal = wal::WalOptions {
-        segment_bytes: SEGMENT_BYTES,
-        ..Default::default()
-    };
+    machine.options.wal = wal::WalOptions { segment_bytes: SEGMENT_BYTES, ..Default::default() };
     machine.options.blobs.segment_bytes = SEGMENT_BYTES;
     machine.options.node.undelete.retention = Some(Duration::from_hours(14 * 24));
     // As on a large node, an account gets about one message between two snapshots.
     let snapshot_log_bytes = ((options.active * options.bytes) as u64).max(MIB);
-    machine.options.groups = GroupOptions {
-        snapshot_log_bytes,
-        ..GroupOptions::default()
-    };
+    machine.options.groups = GroupOptions { snapshot_log_bytes, ..GroupOptions::default() };
     world.boot_all().await.expect("the node starts");
     world
 }
 
 pub fn tables(engine: &str, directory: PathBuf) -> Arc<dyn Engine> {
     if engine == "fjall" {
-        let options = FjallOptions {
-            directory,
-            cache_bytes: CACHE_BYTES,
-            memtable_bytes: CACHE_BYTES / 4,
-        };
+        let options = FjallOptions { directory, cache_bytes: CACHE_BYTES, memtable_bytes: CACHE_BYTES / 4 };
         return buffered(FjallEngine::open(&options).expect("the tables"));
     }
     let options = SledOptions {

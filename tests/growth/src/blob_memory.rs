@@ -65,48 +65,26 @@ pub fn run_phase(phase: &str, directory: &Path, bodies: u64) {
         assert!(found.expect("a stored body") == body(number));
     }
     drop(store);
-    say(&format!(
-        "{} {}",
-        peak_memory_bytes(std::process::id()),
-        took.as_secs_f64()
-    ));
+    say(&format!("{} {}", peak_memory_bytes(std::process::id()), took.as_secs_f64()));
 }
 
 fn in_own_process(phase: &str, directory: &Path, bodies: u64) -> [f64; 2] {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    command
-        .args([PHASE_ARGUMENT, phase])
-        .arg(directory)
-        .arg(bodies.to_string());
+    command.args([PHASE_ARGUMENT, phase]).arg(directory).arg(bodies.to_string());
     let output = command.output().expect("a process");
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8_lossy(&output.stdout);
-    let mut numbers = text
-        .split_whitespace()
-        .map(|number| number.parse().expect("a number"));
+    let mut numbers = text.split_whitespace().map(|number| number.parse().expect("a number"));
     [(); 2].map(|()| numbers.next().expect("two numbers"))
 }
 
 fn put(store: &BlobStore, numbers: Range<u64>) {
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: vec![1; 400].into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: vec![1; 400].into() };
     let group = group(numbers.start);
-    let bodies = numbers.map(|number| {
-        (
-            PackedBlob::of(&body(number), blobstore::Packing::Zstd),
-            summary.clone(),
-        )
-    });
+    let bodies =
+        numbers.map(|number| (PackedBlob::of(&body(number), blobstore::Packing::Zstd), summary.clone()));
     let bodies: Vec<_> = bodies.collect();
-    store
-        .put_unsynced(group, &bodies, UnixSeconds(1_800_000_000))
-        .expect("free disk space");
+    store.put_unsynced(group, &bodies, UnixSeconds(1_800_000_000)).expect("free disk space");
 }
 
 fn group(number: u64) -> GroupId {

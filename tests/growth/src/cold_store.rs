@@ -46,11 +46,8 @@ pub fn measure(options: &Options) {
 
 fn measure_start(disk: &Disk, options: &Options) {
     let data = disk.path().join("data");
-    let mut server = Server::start_with(ServerOptions::default().data(&data).set(
-        "storage",
-        "engine",
-        "\"fjall\"",
-    ));
+    let mut server =
+        Server::start_with(ServerOptions::default().data(&data).set("storage", "engine", "\"fjall\""));
     Imap::login(server.access()).append_to_inbox(&mail::message("Kept", "Text"));
     server.stop();
     // Each segment takes several syncs, which cost nothing in memory.
@@ -58,16 +55,10 @@ fn measure_start(disk: &Disk, options: &Options) {
     copy_blobs(&data, memory.path());
     let store = open(memory.path(), 1024);
     for number in 0..options.segments {
-        store
-            .put(GROUP, &number.to_le_bytes(), UnixSeconds(1))
-            .expect("stored");
+        store.put(GROUP, &number.to_le_bytes(), UnixSeconds(1)).expect("stored");
     }
     drop(store);
-    let programs = options
-        .baseline
-        .as_deref()
-        .into_iter()
-        .chain([cluster_tests::binary::path()]);
+    let programs = options.baseline.as_deref().into_iter().chain([cluster_tests::binary::path()]);
     for program in programs {
         std::fs::remove_dir_all(data.join("blobs")).expect("removed");
         copy_blobs(memory.path(), &data);
@@ -98,9 +89,7 @@ fn measure_maintenance(disk: &Disk, messages: u64) {
     let blobs = fill(&cold(), 0..messages);
     for (step, state) in [(1, "all"), (3, "a third")] {
         let kept = std::collections::BTreeSet::from_iter(blobs.iter().step_by(step));
-        cold()
-            .sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2))
-            .expect("swept");
+        cold().sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2)).expect("swept");
         let store = cold();
         let (scrubbed, counts) = disk.count(|| store.scrub(None).step(u64::MAX).expect("scrubbed"));
         assert_eq!(scrubbed.intact, kept.len() as u64);
@@ -113,45 +102,29 @@ fn measure_maintenance(disk: &Disk, messages: u64) {
     store.seal().expect("sealed");
     let ((), counts) =
         disk.count(|| while store.compaction_step().expect("a step") != CompactionStep::Idle {});
-    say(&format!(
-        "compaction: {:.2} reads for each live message",
-        each(counts.reads, blobs.len() / 3)
-    ));
+    say(&format!("compaction: {:.2} reads for each live message", each(counts.reads, blobs.len() / 3)));
 }
 
 fn fill(store: &BlobStore, numbers: Range<u64>) -> Vec<BlobId> {
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: vec![1; SUMMARY_BYTES].into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: vec![1; SUMMARY_BYTES].into() };
     let put = |number| {
         let mut bytes = vec![0; BODY_BYTES];
         StdRng::seed_from_u64(number).fill_bytes(&mut bytes);
-        let blob = BlobWithSummary {
-            bytes: &bytes,
-            summary: &summary,
-        };
+        let blob = BlobWithSummary { bytes: &bytes, summary: &summary };
         store.put_all(GROUP, &[blob], UnixSeconds(1)).expect("stored")
     };
     numbers.flat_map(put).collect()
 }
 
 fn open(data: &Path, segment_bytes: u64) -> BlobStore {
-    let options = BlobStoreOptions {
-        segment_bytes,
-        reserve_bytes: 0,
-        ..BlobStoreOptions::default()
-    };
+    let options = BlobStoreOptions { segment_bytes, reserve_bytes: 0, ..BlobStoreOptions::default() };
     let disk = Arc::new(RealDisk::open(data).expect("a disk"));
     let (engine, _) = Engine::open(disk, DiskPath::new("blobs").expect("a path"), options).expect("a store");
     BlobStore::inline(engine)
 }
 
 fn copy_blobs(from: &Path, to: &Path) {
-    Program::new("cp")
-        .arguments(["-r"])
-        .arguments([&from.join("blobs"), to])
-        .succeed();
+    Program::new("cp").arguments(["-r"]).arguments([&from.join("blobs"), to]).succeed();
 }
 
 /// Empties the kernel's caches of the disk, including those of names and inodes.

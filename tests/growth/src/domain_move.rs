@@ -26,20 +26,13 @@ pub fn measure() -> Vec<Row> {
 }
 
 async fn longest_sign_up(accounts: usize) -> Duration {
-    let mut world = World::new(&WorldOptions {
-        groups: GROUPS,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world =
+        World::new(&WorldOptions { groups: GROUPS, has_topology: true, ..WorldOptions::single(1) });
     world.machine_mut(MACHINE).options.groups = consensus::GroupOptions::default();
     world.boot_all().await.expect("the node starts");
     let (router, began) = (world.router(), Instant::now());
     let added = stream::iter(0..accounts).map(|number| add(&router, number));
-    added
-        .buffer_unordered(256)
-        .try_collect::<()>()
-        .await
-        .expect("the accounts");
+    added.buffer_unordered(256).try_collect::<()>().await.expect("the accounts");
     log::info(&format!("added {accounts} accounts in {:.0?}", began.elapsed()));
 
     let slot = DomainName::parse("example.org").expect("a name").id().slot();
@@ -47,9 +40,7 @@ async fn longest_sign_up(accounts: usize) -> Duration {
     let to = GroupId(topology().slots.group_of(slot).0 % GROUPS + 1);
     let slots = [slot].into_iter().collect();
     let replicas = &world.first_running().replicas;
-    let begun = replicas
-        .change_topology(&Command::BeginSlotMove { slots, to })
-        .await;
+    let begun = replicas.change_topology(&Command::BeginSlotMove { slots, to }).await;
     let epoch = begun.expect("a leader").expect("a valid move").epoch;
     let (moving_since, mut longest) = (Instant::now(), Duration::ZERO);
     for number in accounts.. {

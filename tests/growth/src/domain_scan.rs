@@ -33,9 +33,7 @@ async fn scan(accounts: usize) -> Duration {
         .buffer_unordered(256)
         .try_collect::<()>();
     added.await.expect("the accounts");
-    let found = router
-        .look_up_domain(&DomainName::parse("example.org").expect("a name"))
-        .await;
+    let found = router.look_up_domain(&DomainName::parse("example.org").expect("a name")).await;
     let domain = found.expect("a lookup").domain.expect("the domain");
     let began = Instant::now();
     router.reconcile_domain(&domain).await.expect("the scan succeeds");

@@ -104,10 +104,7 @@ fn measure_events(names: &[String]) -> ExitCode {
 
 /// Runs a measurement on a multi-threaded runtime, like the server's.
 fn run(measured: impl Future<Output = Duration>) -> Duration {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(THREADS)
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(THREADS).enable_all().build();
     runtime.expect("threads").block_on(measured)
 }
 

@@ -41,10 +41,7 @@ pub fn measure() -> Vec<Row> {
 
 async fn longest_read(accounts: u64) -> Duration {
     let directory = Scratch::new();
-    let mut world = World::new(&WorldOptions {
-        groups: 1,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 1, ..WorldOptions::single(1) });
     let machine = world.machine_mut(MACHINE);
     machine.engine = Some(tables(&directory.join("tables")));
     machine.options.groups = GroupOptions::default();

@@ -40,11 +40,8 @@ fn removal(bodies: u64) -> Duration {
     let directory = Scratch::new();
     let disk = RealDisk::open(&directory.join("disk")).expect("a disk");
     let path = DiskPath::new("blobs").expect("a path");
-    let options = BlobStoreOptions {
-        segment_bytes: SEGMENT_BYTES,
-        reserve_bytes: 0,
-        ..BlobStoreOptions::default()
-    };
+    let options =
+        BlobStoreOptions { segment_bytes: SEGMENT_BYTES, reserve_bytes: 0, ..BlobStoreOptions::default() };
     let (engine, _) = Engine::open(Arc::new(disk), path, options).expect("an empty store");
     let store = BlobStore::spawn(engine).expect("a thread");
     fill(&store, GONE, 0..BODIES_GONE);
@@ -77,9 +74,6 @@ fn fill(store: &BlobStore, group: GroupId, numbers: Range<u64>) {
 fn body(number: u64) -> (PackedBlob, Summary) {
     let mut bytes = [0; BODY_BYTES];
     StdRng::seed_from_u64(number).fill_bytes(&mut bytes);
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: number.to_le_bytes().to_vec().into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: number.to_le_bytes().to_vec().into() };
     (PackedBlob::of(&bytes, blobstore::Packing::Zstd), summary)
 }

@@ -22,9 +22,7 @@ const CRASHES: usize = 3;
 pub fn measure() -> Vec<Row> {
     let metrics = ports::free_address();
     let mut server = Server::start_with(options(metrics));
-    let accounts: Vec<String> = (0..ACCOUNTS)
-        .map(|number| format!("user{number}@example.org"))
-        .collect();
+    let accounts: Vec<String> = (0..ACCOUNTS).map(|number| format!("user{number}@example.org")).collect();
     for account in &accounts {
         server.add_account(account, PASSWORD, &[]);
     }

@@ -25,11 +25,8 @@ pub fn measure() -> Vec<Row> {
 
 async fn longest_login(sessions: usize) -> Duration {
     let mut world = World::new(&WorldOptions::single(1));
-    world.machine_mut(MACHINE).options.node.sessions = SessionLimits {
-        per_account_and_peer: usize::MAX,
-        per_account: usize::MAX,
-        total: usize::MAX,
-    };
+    world.machine_mut(MACHINE).options.node.sessions =
+        SessionLimits { per_account_and_peer: usize::MAX, per_account: usize::MAX, total: usize::MAX };
     world.boot_all().await.expect("the node starts");
     let (router, node) = (world.router(), world.first_running().node.clone());
     let enter = async |user: &str| -> Login {

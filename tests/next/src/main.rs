@@ -42,11 +42,7 @@ impl FormatVersion for NextFormatVersion {
 
     fn encode_entry(&self, entry: &Entry, level: FeatureLevel) -> Bytes {
         let known = CurrentFormatVersion.encode_entry(entry, level);
-        if level >= LEVEL {
-            to_next_format(entry, known)
-        } else {
-            known
-        }
+        if level >= LEVEL { to_next_format(entry, known) } else { known }
     }
 
     fn decode_entry(&self, entry: Bytes) -> Result<Entry, DecodeError> {
@@ -136,9 +132,6 @@ mod tests {
         assert_eq!(NextFormatVersion.decode_entry(old), Ok(store()));
         let new = NextFormatVersion.encode_entry(&store(), LEVEL);
         assert_eq!(NextFormatVersion.decode_entry(new.clone()), Ok(store()));
-        assert_eq!(
-            CurrentFormatVersion.decode_entry(new),
-            Err(DecodeError::Unknown("command"))
-        );
+        assert_eq!(CurrentFormatVersion.decode_entry(new), Err(DecodeError::Unknown("command")));
     }
 }

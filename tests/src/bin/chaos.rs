@@ -31,11 +31,7 @@ fn main() -> ExitCode {
 
 fn conclude(summary: &str, is_clean: bool) -> ExitCode {
     say(summary);
-    if is_clean {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if is_clean { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Has Postfix deliver the given number of messages while leaders are killed.
@@ -62,12 +58,7 @@ fn show_defect(name: &str) -> ExitCode {
         return ExitCode::from(2);
     };
     let report = ScenarioRunner::start().play(defect, true);
-    say(&format!(
-        "{} operations, {:?} violates {:?}\n",
-        report.operations,
-        defect,
-        defect.breaks()
-    ));
+    say(&format!("{} operations, {:?} violates {:?}\n", report.operations, defect, defect.breaks()));
     for violation in &report.violations {
         say(&format!("  [{}] {}\n", violation.invariant, violation.why));
     }

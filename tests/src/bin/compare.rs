@@ -65,11 +65,7 @@ fn main() -> ExitCode {
     let mut comparison = Comparison::new(options(&arguments));
     let lines = comparison.run();
     let machine = machine::describe();
-    let format = if arguments.write_path {
-        table::by_process
-    } else {
-        table::text
-    };
+    let format = if arguments.write_path { table::by_process } else { table::text };
     say(&format!("{machine}\n\n{}", format(&lines)));
     let Some(path) = arguments.json else {
         return ExitCode::SUCCESS;
@@ -100,16 +96,7 @@ fn options(arguments: &Arguments) -> Options {
         baseline: arguments.baseline.clone(),
         over: interrupt_flag(),
     };
-    if arguments.quick {
-        Options {
-            runs: 1,
-            seconds: 0.5,
-            divisor: 10,
-            ..options
-        }
-    } else {
-        options
-    }
+    if arguments.quick { Options { runs: 1, seconds: 0.5, divisor: 10, ..options } } else { options }
 }
 
 /// Returns a flag that is set on SIGINT and SIGTERM. Exiting immediately would orphan the servers.

@@ -66,11 +66,8 @@ fn measure_named(names: &[String]) -> Result<(), String> {
         "telemetry",
         "fairness",
     ];
-    let chosen: Vec<&str> = if names.is_empty() {
-        all.to_vec()
-    } else {
-        names.iter().map(String::as_str).collect()
-    };
+    let chosen: Vec<&str> =
+        if names.is_empty() { all.to_vec() } else { names.iter().map(String::as_str).collect() };
     if let Some(unknown) = chosen.iter().find(|name| !all.contains(name)) {
         return Err(format!(
             "unknown benchmark {unknown}; usage: figures [{}], or figures background|backlog|capacity|cold|filling|jmap|large|offload|overload|portal|repair|scaling|sites|splits|stalls|support|wave|webhooks|writes [options]",

@@ -114,10 +114,7 @@ impl Client {
         }
         let extension = if self.resyncs { "QRESYNC" } else { "CONDSTORE" };
         // ENABLE is not an operation on mail, so it is not recorded.
-        let enabled = self
-            .connection
-            .as_mut()
-            .map(|imap| imap.run(format!("ENABLE {extension}")));
+        let enabled = self.connection.as_mut().map(|imap| imap.run(format!("ENABLE {extension}")));
         if enabled.is_none_or(|response| response.is_err()) {
             self.disconnect();
         }
@@ -158,11 +155,8 @@ impl Client {
         let response = tag.and_then(|tag| {
             loop {
                 let now = self.journal.now();
-                let left = if done {
-                    wait::LIMIT
-                } else {
-                    Duration::from_micros(end.saturating_sub(now).max(1000))
-                };
+                let left =
+                    if done { wait::LIMIT } else { Duration::from_micros(end.saturating_sub(now).max(1000)) };
                 match self.read_response(left) {
                     Ok(line) => {
                         if let Some(reply) = self.take(&mut record, &tag, &line) {
@@ -276,16 +270,11 @@ impl Client {
         };
         record.outcome = outcome;
         record.resp_code = Some(code.clone()).filter(|code| !code.is_empty());
-        let lines = record
-            .untagged
-            .iter()
-            .map(|untagged| untagged.line.clone())
-            .collect();
+        let lines = record.untagged.iter().map(|untagged| untagged.line.clone()).collect();
         self.journal.add(record);
         if let Some(view) = &mut self.view {
             view.resume.read_tagged(&format!("[{code}]"));
-            self.memory
-                .extend(view.resync().map(|known| (view.name.clone(), known)));
+            self.memory.extend(view.resync().map(|known| (view.name.clone(), known)));
         }
         Some(Reply { outcome, code, lines })
     }

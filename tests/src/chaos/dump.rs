@@ -35,26 +35,16 @@ fn read_all(client: &mut Client) -> Option<()> {
     for name in names.collect::<Vec<_>>() {
         let status = format!("STATUS {name} (MESSAGES UNSEEN UIDNEXT UIDVALIDITY HIGHESTMODSEQ)");
         client.run(Command::Status { name: name.clone() }, status)?;
-        client.view = Some(View {
-            name: name.clone(),
-            ..View::default()
-        });
+        client.view = Some(View { name: name.clone(), ..View::default() });
         let wire = format!("EXAMINE {name}");
-        let command = Command::Select {
-            name,
-            read_only: true,
-            resync: None,
-        };
+        let command = Command::Select { name, read_only: true, resync: None };
         let selected = client.run(command, wire)?;
         if selected.is_ok() && client.view.as_ref().is_some_and(|view| view.messages.is_empty()) {
             client.run(Command::Noop, "NOOP")?;
             continue;
         }
         let items = "UID FLAGS MODSEQ INTERNALDATE RFC822.SIZE EMAILID BODY.PEEK[]";
-        let command = Command::Fetch {
-            messages: Messages::All,
-            changed_since: None,
-        };
+        let command = Command::Fetch { messages: Messages::All, changed_since: None };
         client.run(command, format!("UID FETCH 1:* ({items})"))?;
     }
     client.disconnect();

@@ -34,42 +34,21 @@ impl ChaosCluster {
     /// that of the clients.
     pub fn start(accounts: usize, patient: bool) -> Self {
         let apart = rustix::process::geteuid().is_root();
-        let plan = Plan {
-            nodes: NODES,
-            proxies: PROXIES,
-            namespaced: apart,
-            ..Plan::default()
-        };
+        let plan = Plan { nodes: NODES, proxies: PROXIES, namespaced: apart, ..Plan::default() };
         let syncs = SyncFaults::build();
-        let cluster = Cluster::build(plan, |party, options| {
-            adjust(party, syncs.configure(party, options), patient)
-        });
-        let accounts: Vec<String> = (1..=accounts)
-            .map(|number| format!("user{number}@example.org"))
-            .collect();
+        let cluster =
+            Cluster::build(plan, |party, options| adjust(party, syncs.configure(party, options), patient));
+        let accounts: Vec<String> =
+            (1..=accounts).map(|number| format!("user{number}@example.org")).collect();
         for account in &accounts {
             let limits = ["--storage", "10GiB", "--messages", "1000000"];
-            cluster
-                .nodes
-                .first()
-                .expect("a storage node")
-                .add_account(account, PASSWORD, &limits);
+            cluster.nodes.first().expect("a storage node").add_account(account, PASSWORD, &limits);
         }
-        let proxies = cluster
-            .proxies
-            .iter()
-            .zip(1..)
-            .map(|(proxy, number)| ProxyAccess {
-                name: format!("proxy-{number}"),
-                access: proxy.access().clone(),
-            });
-        Self {
-            proxies: proxies.collect(),
-            accounts,
-            cluster,
-            apart,
-            syncs,
-        }
+        let proxies = cluster.proxies.iter().zip(1..).map(|(proxy, number)| ProxyAccess {
+            name: format!("proxy-{number}"),
+            access: proxy.access().clone(),
+        });
+        Self { proxies: proxies.collect(), accounts, cluster, apart, syncs }
     }
 
     /// Creates the shared mailboxes.
@@ -78,9 +57,7 @@ impl ChaosCluster {
             let mut client = Client::new(DUMP, account, &self.proxies, journal);
             wait::until("a proxy to serve", || client.connect(0).then_some(()));
             for name in HOT.iter().filter(|name| **name != "INBOX") {
-                let command = Command::Create {
-                    name: (*name).to_owned(),
-                };
+                let command = Command::Create { name: (*name).to_owned() };
                 client.run(command, format!("CREATE {name}"));
             }
         }
@@ -100,17 +77,11 @@ impl ChaosCluster {
     }
 
     pub fn node(&mut self, index: usize) -> &mut Server {
-        self.cluster
-            .nodes
-            .get_mut(index)
-            .expect("invariant: one of the nodes")
+        self.cluster.nodes.get_mut(index).expect("invariant: one of the nodes")
     }
 
     pub fn proxy(&mut self, index: usize) -> &mut Server {
-        self.cluster
-            .proxies
-            .get_mut(index)
-            .expect("invariant: one of the proxies")
+        self.cluster.proxies.get_mut(index).expect("invariant: one of the proxies")
     }
 }
 
@@ -128,10 +99,7 @@ fn is_recovered(status: &str, count: usize) -> bool {
         }
     }
     let level = |views: &Vec<(String, u64)>| {
-        let leader = views
-            .first()
-            .map(|(leader, _)| leader.as_str())
-            .unwrap_or_default();
+        let leader = views.first().map(|(leader, _)| leader.as_str()).unwrap_or_default();
         let applied = views.iter().map(|(_, applied)| *applied);
         let (least, most) = (applied.clone().min(), applied.max());
         let lag = most.zip(least).map_or(u64::MAX, |(most, least)| most - least);
@@ -144,18 +112,16 @@ fn is_recovered(status: &str, count: usize) -> bool {
 }
 
 fn adjust(party: Party, options: ServerOptions, patient: bool) -> ServerOptions {
-    let options = options
-        .set("limits", "connections_per_user_and_ip_max", "1000")
-        .set("limits", "preauth_connections_per_ip_max", "1000");
+    let options = options.set("limits", "connections_per_user_and_ip_max", "1000").set(
+        "limits",
+        "preauth_connections_per_ip_max",
+        "1000",
+    );
     let options = match party {
         Party::Node(_) => options.set("storage", "groups", "4"),
         Party::Proxy(_) | Party::Clients => options,
     };
-    if patient {
-        options.slow_elections()
-    } else {
-        options
-    }
+    if patient { options.slow_elections() } else { options }
 }
 
 /// Returns the record of a nemesis action that lasted from `begin` until now.

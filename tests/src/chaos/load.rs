@@ -20,13 +20,8 @@ const UNBOUNDED: u64 = 24 * 3600 * 1_000_000;
 const SIZES: &[usize] = &[200, 200, 2_000, 2_000, 40_000, 100_000];
 /// Expected rejections: other clients rename and remove what a client works on, and some mailboxes are opened
 /// read-only.
-const EXPECTED_REJECTIONS: [&str; 5] = [
-    "ALREADYEXISTS",
-    "NONEXISTENT",
-    "TRYCREATE",
-    "EXPUNGEISSUED",
-    "READ-ONLY",
-];
+const EXPECTED_REJECTIONS: [&str; 5] =
+    ["ALREADYEXISTS", "NONEXISTENT", "TRYCREATE", "EXPUNGEISSUED", "READ-ONLY"];
 
 /// Clients that modify one account, with their history and its checker.
 #[derive(Debug)]
@@ -58,23 +53,17 @@ impl CheckedLoad {
     /// If the mailboxes cannot be created.
     #[must_use]
     pub fn begin(servers: &[Access], connections: usize) -> Self {
-        let seed = std::env::var("FACTEUR_SEED")
-            .ok()
-            .and_then(|seed| seed.parse().ok());
+        let seed = std::env::var("FACTEUR_SEED").ok().and_then(|seed| seed.parse().ok());
         let seed = seed.unwrap_or_else(|| rand::rng().random_range(0..1_000_000));
         log::info(&format!("FACTEUR_SEED={seed}"));
-        let proxies = servers.iter().zip(1..).map(|(access, number)| ProxyAccess {
-            name: format!("proxy-{number}"),
-            access: access.clone(),
-        });
+        let proxies = servers
+            .iter()
+            .zip(1..)
+            .map(|(access, number)| ProxyAccess { name: format!("proxy-{number}"), access: access.clone() });
         let proxies: Vec<ProxyAccess> = proxies.collect();
         let accounts = [servers.first().expect("a server").user.clone()];
         let journal = Journal::begin();
-        let context = WorkerContext {
-            accounts: &accounts,
-            proxies: &proxies,
-            journal: &journal,
-        };
+        let context = WorkerContext { accounts: &accounts, proxies: &proxies, journal: &journal };
         let workers = (0..connections).map(|number| {
             let mut worker = Worker::new(number, seed, &context);
             worker.sizes = SIZES;
@@ -84,9 +73,7 @@ impl CheckedLoad {
         let [_, other] = HOT;
         let mut client = Client::new(DUMP, &accounts[0], &proxies, &journal);
         wait::until("the server to serve", || client.connect(0).then_some(()));
-        let command = Command::Create {
-            name: other.to_owned(),
-        };
+        let command = Command::Create { name: other.to_owned() };
         client.run(command, format!("CREATE {other}"));
         client.disconnect();
         let mut load = Self {
@@ -136,18 +123,13 @@ impl CheckedLoad {
                 scope.spawn(move || worker.run(&journal));
             }
             let _rest = PauseGuard(&journal);
-            wait::until("acknowledged writes", || {
-                (journal.acknowledged() >= enough).then_some(())
-            });
+            wait::until("acknowledged writes", || (journal.acknowledged() >= enough).then_some(()));
             let begin = journal.now();
             first_fault_at.get_or_insert(begin);
             inject_fault();
             for proxy in &self.proxies {
                 // The fault may have closed connections through this proxy.
-                let command = Command::Fault {
-                    kind: FaultKind::Kill,
-                    target: proxy.name.clone(),
-                };
+                let command = Command::Fault { kind: FaultKind::Kill, target: proxy.name.clone() };
                 journal.add(nemesis_record(&journal, command, begin));
             }
         });
@@ -161,9 +143,7 @@ impl CheckedLoad {
         dump(&self.accounts, &self.proxies, &self.journal);
         let records = self.journal.take();
         let first_fault_at = self.first_fault_at.take().unwrap_or(u64::MAX);
-        let refused = records
-            .iter()
-            .filter(|record| is_unexpected_rejection(record, first_fault_at));
+        let refused = records.iter().filter(|record| is_unexpected_rejection(record, first_fault_at));
         let refused =
             refused.map(|record| format!("unexpected rejection:\n{}", history_checker::write(record)));
         let report = self.checker.round(&records);
@@ -173,12 +153,7 @@ impl CheckedLoad {
             format!("{}: {}\n{named}", violation.invariant, violation.why)
         });
         let broken: Vec<String> = broken.chain(refused).collect();
-        assert!(
-            broken.is_empty(),
-            "seed {}, violations:\n{}",
-            self.seed,
-            broken.join("\n")
-        );
+        assert!(broken.is_empty(), "seed {}, violations:\n{}", self.seed, broken.join("\n"));
     }
 }
 

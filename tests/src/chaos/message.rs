@@ -20,11 +20,7 @@ impl Message {
              Date: Mon, 02 Mar 2026 10:00:00 +0000\r\nX-Chk: {token}\r\n\r\n{body}"
         );
         let bytes = bytes.into_bytes();
-        Self {
-            token: token.to_owned(),
-            content: identify(&bytes),
-            bytes,
-        }
+        Self { token: token.to_owned(), content: identify(&bytes), bytes }
     }
 }
 
@@ -34,11 +30,7 @@ pub fn identify(bytes: &[u8]) -> Content {
     let (header, body) = bytes.split_at(end.map_or(bytes.len(), |end| end + 4));
     let header = String::from_utf8_lossy(header);
     let token = header.lines().find_map(|line| line.strip_prefix("X-Chk: "));
-    let hash: String = Sha256::digest(body)
-        .iter()
-        .take(8)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let hash: String = Sha256::digest(body).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
     Content {
         token: token.unwrap_or_default().trim().to_owned(),
         size: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
@@ -63,16 +55,9 @@ pub fn recorded(line: &[u8]) -> String {
 fn literal(line: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     let end = line.windows(3).position(|three| three == b"}\r\n")?;
     let start = line.get(..end)?.iter().rposition(|byte| *byte == b'{')?;
-    let length: usize = std::str::from_utf8(line.get(start + 1..end)?)
-        .ok()?
-        .parse()
-        .ok()?;
+    let length: usize = std::str::from_utf8(line.get(start + 1..end)?).ok()?.parse().ok()?;
     let from = end + 3;
-    Some((
-        line.get(..start)?,
-        line.get(from..from + length)?,
-        line.get(from + length..)?,
-    ))
+    Some((line.get(..start)?, line.get(from..from + length)?, line.get(from + length..)?))
 }
 
 #[cfg(test)]

@@ -36,11 +36,7 @@ pub fn inject_faults(stage: &mut ChaosCluster, journal: &Journal, random: &mut S
         let node = Target::Node(random.random_range(0..stage.cluster.nodes.len()));
         let proxy = Target::Proxy(random.random_range(0..stage.cluster.proxies.len()));
         let mixed = random.random_bool(0.2);
-        let others = if mixed {
-            vec![(FaultKind::Kill, proxy)]
-        } else {
-            Vec::new()
-        };
+        let others = if mixed { vec![(FaultKind::Kill, proxy)] } else { Vec::new() };
         let faults = match random.random_range(0..14) {
             0..4 => [vec![(FaultKind::Kill, node)], others].concat(),
             4..6 => [vec![(FaultKind::Stop, node)], others].concat(),
@@ -72,10 +68,7 @@ fn inflict(stage: &mut ChaosCluster, journal: &Journal, faults: &[(FaultKind, Ta
     std::thread::sleep(duration);
     for (kind, target) in faults {
         stop(stage, *kind, *target);
-        let command = Command::Fault {
-            kind: *kind,
-            target: target.name(),
-        };
+        let command = Command::Fault { kind: *kind, target: target.name() };
         journal.add(nemesis_record(journal, command, begin));
     }
 }

@@ -33,16 +33,8 @@ impl Worker {
 
     pub fn append_to(&mut self, name: &str, moved_only: bool) -> Option<()> {
         let message = self.new_message(moved_only);
-        let flags = if self.random.random_bool(0.3) {
-            vec![self.any_flag()]
-        } else {
-            Vec::new()
-        };
-        let head = format!(
-            "APPEND {name} ({}) {{{}+}}\r\n",
-            flags.join(" "),
-            message.bytes.len()
-        );
+        let flags = if self.random.random_bool(0.3) { vec![self.any_flag()] } else { Vec::new() };
+        let head = format!("APPEND {name} ({}) {{{}+}}\r\n", flags.join(" "), message.bytes.len());
         let command = Command::Append {
             to: name.to_owned(),
             token: message.token.clone(),
@@ -50,14 +42,8 @@ impl Worker {
             size: message.content.size,
             flags,
         };
-        let reply = self
-            .client
-            .run(command, [head.as_bytes(), &message.bytes].concat())?;
-        let mut words = reply
-            .code
-            .strip_prefix("APPENDUID ")
-            .unwrap_or_default()
-            .split(' ');
+        let reply = self.client.run(command, [head.as_bytes(), &message.bytes].concat())?;
+        let mut words = reply.code.strip_prefix("APPENDUID ").unwrap_or_default().split(' ');
         let mut number = || words.next().and_then(|word| word.parse().ok());
         if let (Some(validity), Some(uid)) = (number(), number()) {
             self.tokens.insert((validity, uid), message.token);
@@ -85,19 +71,10 @@ impl Worker {
             10..19 => FlagChange::Remove,
             _ => FlagChange::Replace,
         };
-        let silent = if self.random.random_bool(0.3) {
-            ".SILENT"
-        } else {
-            ""
-        };
+        let silent = if self.random.random_bool(0.3) { ".SILENT" } else { "" };
         let (messages, target) = self.named(uid, by_number, "STORE")?;
         let wire = format!("{target} {}FLAGS{silent} ({})", sign(change), flags.join(" "));
-        let command = Command::Store {
-            messages,
-            change,
-            flags,
-            unchanged_since: None,
-        };
+        let command = Command::Store { messages, change, flags, unchanged_since: None };
         self.client.run(command, wire).map(drop)
     }
 
@@ -119,15 +96,8 @@ impl Worker {
             return self.fetch();
         };
         let flag = self.any_flag();
-        let change = if flags.contains(&flag) {
-            FlagChange::Remove
-        } else {
-            FlagChange::Add
-        };
-        let wire = format!(
-            "UID STORE {uid} (UNCHANGEDSINCE {modseq}) {}FLAGS ({flag})",
-            sign(change)
-        );
+        let change = if flags.contains(&flag) { FlagChange::Remove } else { FlagChange::Add };
+        let wire = format!("UID STORE {uid} (UNCHANGEDSINCE {modseq}) {}FLAGS ({flag})", sign(change));
         let command = Command::Store {
             messages: Messages::Uids(vec![uid]),
             change,
@@ -152,13 +122,9 @@ impl Worker {
             };
             (command, format!("UID STORE {uid} {}FLAGS ({flag})", sign(change)))
         };
-        let fetch = Command::Fetch {
-            messages: Messages::Uids(vec![uid]),
-            changed_since: None,
-        };
+        let fetch = Command::Fetch { messages: Messages::Uids(vec![uid]), changed_since: None };
         let poll = (fetch, format!("UID FETCH {uid} (FLAGS MODSEQ)"));
-        self.client
-            .pipeline(vec![store(FlagChange::Add), store(FlagChange::Remove), poll])
+        self.client.pipeline(vec![store(FlagChange::Add), store(FlagChange::Remove), poll])
     }
 
     pub fn fetch(&mut self) -> Option<()> {
@@ -171,41 +137,23 @@ impl Worker {
 
     /// Fetches a message, addressed by UID or by sequence number.
     pub fn fetch_one(&mut self, uid: u32, by_number: bool) -> Option<()> {
-        let body = if self.random.random_bool(0.1) {
-            " RFC822.SIZE BODY.PEEK[]"
-        } else {
-            ""
-        };
+        let body = if self.random.random_bool(0.1) { " RFC822.SIZE BODY.PEEK[]" } else { "" };
         let (messages, target) = self.named(uid, by_number, "FETCH")?;
-        let command = Command::Fetch {
-            messages,
-            changed_since: None,
-        };
-        self.client
-            .run(command, format!("{target} (UID FLAGS MODSEQ{body})"))
-            .map(drop)
+        let command = Command::Fetch { messages, changed_since: None };
+        self.client.run(command, format!("{target} (UID FLAGS MODSEQ{body})")).map(drop)
     }
 
     /// Fetches the tokens of messages that other clients added.
     pub fn fetch_tokens(&mut self) -> Option<()> {
         let view = self.view()?;
         let validity = view.validity;
-        let unknown = view
-            .uids()
-            .into_iter()
-            .filter(|uid| !self.tokens.contains_key(&(validity, *uid)));
+        let unknown = view.uids().into_iter().filter(|uid| !self.tokens.contains_key(&(validity, *uid)));
         let unknown: Vec<u32> = unknown.take(TOKENS_PER_FETCH_MAX).collect();
         if unknown.is_empty() {
             return self.fetch();
         }
-        let wire = format!(
-            "UID FETCH {} (UID BODY.PEEK[HEADER.FIELDS (X-CHK)])",
-            Numbers::text(&unknown)
-        );
-        let command = Command::Fetch {
-            messages: Messages::Uids(unknown),
-            changed_since: None,
-        };
+        let wire = format!("UID FETCH {} (UID BODY.PEEK[HEADER.FIELDS (X-CHK)])", Numbers::text(&unknown));
+        let command = Command::Fetch { messages: Messages::Uids(unknown), changed_since: None };
         let reply = self.client.run(command, wire)?;
         for line in &reply.lines {
             if let Response::Fetch(fetched) = Response::parse(line)
@@ -222,23 +170,14 @@ impl Worker {
         if view.messages.is_empty() || view.resume.modseq() == 0 {
             return self.noop();
         }
-        let modseq = view
-            .resume
-            .modseq()
-            .saturating_sub(self.random.random_range(0..30))
-            .max(1);
+        let modseq = view.resume.modseq().saturating_sub(self.random.random_range(0..30)).max(1);
         if self.random.random_bool(0.5) {
             let wire = format!("UID FETCH 1:* (UID FLAGS) (CHANGEDSINCE {modseq})");
-            let command = Command::Fetch {
-                messages: Messages::All,
-                changed_since: Some(modseq),
-            };
+            let command = Command::Fetch { messages: Messages::All, changed_since: Some(modseq) };
             return self.client.run(command, wire).map(drop);
         }
         let command = Command::Changed { modseq };
-        self.client
-            .run(command, format!("UID SEARCH MODSEQ {modseq}"))
-            .map(drop)
+        self.client.run(command, format!("UID SEARCH MODSEQ {modseq}")).map(drop)
     }
 
     pub fn search(&mut self) -> Option<()> {
@@ -250,9 +189,7 @@ impl Worker {
         ]
         .choose(&mut self.random)?;
         let flag = flag.to_owned();
-        self.client
-            .run(Command::Search { flag }, format!("UID SEARCH {key}"))
-            .map(drop)
+        self.client.run(Command::Search { flag }, format!("UID SEARCH {key}")).map(drop)
     }
 
     pub fn status(&mut self) -> Option<()> {
@@ -288,19 +225,9 @@ impl Worker {
         };
         let validity = self.view()?.validity;
         let reply = self.client.run(command, format!("UID {verb} {uid} {to}"))?;
-        let codes = reply
-            .lines
-            .iter()
-            .filter_map(|line| line.strip_prefix("OK [COPYUID "));
-        let words = reply
-            .code
-            .strip_prefix("COPYUID ")
-            .into_iter()
-            .chain(codes)
-            .next();
-        let words = words
-            .and_then(|words| words.split(']').next())
-            .unwrap_or_default();
+        let codes = reply.lines.iter().filter_map(|line| line.strip_prefix("OK [COPYUID "));
+        let words = reply.code.strip_prefix("COPYUID ").into_iter().chain(codes).next();
+        let words = words.and_then(|words| words.split(']').next()).unwrap_or_default();
         let numbers: Vec<u32> = words.split(' ').filter_map(|word| word.parse().ok()).collect();
         if let ([target, _, new], Some(token)) = (numbers.as_slice(), self.tokens.get(&(validity, uid))) {
             self.tokens.insert((*target, *new), token.clone());
@@ -320,17 +247,11 @@ impl Worker {
             flags: vec!["\\Deleted".to_owned()],
             unchanged_since: None,
         };
-        self.client
-            .run(command, format!("UID STORE {uid} +FLAGS.SILENT (\\Deleted)"))?;
+        self.client.run(command, format!("UID STORE {uid} +FLAGS.SILENT (\\Deleted)"))?;
         if self.random.random_bool(0.1) {
-            return self
-                .client
-                .run(Command::Expunge { uids: None }, "EXPUNGE")
-                .map(drop);
+            return self.client.run(Command::Expunge { uids: None }, "EXPUNGE").map(drop);
         }
-        let command = Command::Expunge {
-            uids: Some(vec![uid]),
-        };
+        let command = Command::Expunge { uids: Some(vec![uid]) };
         self.client.run(command, format!("UID EXPUNGE {uid}")).map(drop)
     }
 }

@@ -20,11 +20,7 @@ pub struct PrivateMailboxes {
 
 impl PrivateMailboxes {
     pub fn new(owner: &str) -> Self {
-        Self {
-            root: format!("cold-{owner}"),
-            made: 0,
-            mailboxes: Vec::new(),
-        }
+        Self { root: format!("cold-{owner}"), made: 0, mailboxes: Vec::new() }
     }
 }
 
@@ -117,10 +113,7 @@ impl Worker {
         }
         self.cold.made += 1;
         let to = format!("{}-r{}", self.cold.root, self.cold.made);
-        let command = Command::Rename {
-            from: from.clone(),
-            to: to.clone(),
-        };
+        let command = Command::Rename { from: from.clone(), to: to.clone() };
         self.cold.mailboxes.remove(at);
         // Without a response it may have either name, so it is abandoned.
         let reply = self.client.run(command, format!("RENAME {from} {to}"))?;
@@ -140,9 +133,7 @@ impl Worker {
         let subscribed = self.random.random_bool(0.5);
         let verb = if subscribed { "SUBSCRIBE" } else { "UNSUBSCRIBE" };
         let wire = format!("{verb} {name}");
-        self.client
-            .run(Command::Subscribe { name, subscribed }, wire)
-            .map(drop)
+        self.client.run(Command::Subscribe { name, subscribed }, wire).map(drop)
     }
 
     fn fill(&mut self) -> Option<()> {

@@ -68,11 +68,7 @@ impl Options {
     /// Returns the same options, adjusted for a heavily loaded machine.
     #[must_use]
     pub fn patient(self) -> Self {
-        Self {
-            patient: true,
-            bounds: Bounds::lenient(),
-            ..self
-        }
+        Self { patient: true, bounds: Bounds::lenient(), ..self }
     }
 }
 
@@ -206,21 +202,14 @@ struct ClientSet {
 
 impl ClientSet {
     fn new(stage: &ChaosCluster, options: &Options, journal: &Journal) -> Self {
-        let context = WorkerContext {
-            accounts: &stage.accounts,
-            proxies: &stage.proxies,
-            journal,
-        };
+        let context = WorkerContext { accounts: &stage.accounts, proxies: &stage.proxies, journal };
         let workers = (0..options.sessions).map(|number| Worker::new(number, options.seed, &context));
         let watchers = stage.accounts.iter().enumerate().map(|(number, account)| {
             let client = Client::new(&format!("i{number}"), account, &stage.proxies, journal);
             let mailbox = HOT.get(number % HOT.len()).copied().unwrap_or("INBOX");
             (client, mailbox.to_owned())
         });
-        Self {
-            workers: workers.collect(),
-            watchers: watchers.collect(),
-        }
+        Self { workers: workers.collect(), watchers: watchers.collect() }
     }
 }
 
@@ -259,10 +248,7 @@ fn check(
 /// Logs the records that the violations refer to.
 fn explain(records: &[Record], report: &Report) {
     for violation in &report.violations {
-        log::info(&format!(
-            "violation of invariant {}: {}",
-            violation.invariant, violation.why
-        ));
+        log::info(&format!("violation of invariant {}: {}", violation.invariant, violation.why));
         for record in violation.records.iter().filter_map(|at| records.get(*at)) {
             let mut line = history_checker::write(record);
             line.truncate(600);

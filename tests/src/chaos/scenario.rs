@@ -30,10 +30,7 @@ impl ScenarioRunner {
     /// If it does not come up.
     #[must_use]
     pub fn start() -> Self {
-        Self {
-            server: Server::start(),
-            scenarios: 0,
-        }
+        Self { server: Server::start(), scenarios: 0 }
     }
 
     /// Runs a defect's scenario, with or without the defect, and returns the checker's report.
@@ -46,16 +43,9 @@ impl ScenarioRunner {
         let account = format!("scene-{}@example.org", self.scenarios);
         self.server.add_account(&account, PASSWORD, &[]);
         let journal = Journal::begin();
-        let proxy = ProxyAccess {
-            name: "proxy-1".to_owned(),
-            access: self.server.access().clone(),
-        };
+        let proxy = ProxyAccess { name: "proxy-1".to_owned(), access: self.server.access().clone() };
         let (proxies, accounts) = ([proxy], [account]);
-        let context = WorkerContext {
-            accounts: &accounts,
-            proxies: &proxies,
-            journal: &journal,
-        };
+        let context = WorkerContext { accounts: &accounts, proxies: &proxies, journal: &journal };
         let [mut first, mut second] = [0, 1].map(|number| Worker::new(number, self.scenarios, &context));
         let mut checker = Checker::new(Bounds::lenient());
         let made = prepare(&mut first, &mut second);
@@ -79,9 +69,7 @@ fn prepare(first: &mut Worker, second: &mut Worker) -> Option<()> {
         worker.client.resyncs = true;
         worker.client.connect(0).then_some(())?;
     }
-    let command = Command::Create {
-        name: MAILBOX.to_owned(),
-    };
+    let command = Command::Create { name: MAILBOX.to_owned() };
     first.client.run(command, format!("CREATE {MAILBOX}")).map(drop)
 }
 

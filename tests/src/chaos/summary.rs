@@ -56,24 +56,11 @@ impl fmt::Display for Summary {
             report.ended(Outcome::Bad),
             percent(unknown, report.operations),
         )?;
-        let faults: Vec<String> = report
-            .faults
-            .iter()
-            .map(|(name, count)| format!("{count} {name}"))
-            .collect();
-        writeln!(
-            formatter,
-            "faults: {} ({})",
-            report.faults.values().sum::<u64>(),
-            faults.join(", ")
-        )?;
-        let least = report
-            .fault_commands_min
-            .map_or("none".to_owned(), |least| least.to_string());
-        writeln!(
-            formatter,
-            "fewest acknowledged commands during one fault: {least}"
-        )?;
+        let faults: Vec<String> =
+            report.faults.iter().map(|(name, count)| format!("{count} {name}")).collect();
+        writeln!(formatter, "faults: {} ({})", report.faults.values().sum::<u64>(), faults.join(", "))?;
+        let least = report.fault_commands_min.map_or("none".to_owned(), |least| least.to_string());
+        writeln!(formatter, "fewest acknowledged commands during one fault: {least}")?;
         let median = milliseconds(report.fault_writes_percentile(50));
         let p99 = milliseconds(report.fault_writes_percentile(99));
         writeln!(

@@ -56,9 +56,7 @@ impl View {
     }
 
     fn fetched(&mut self, fetched: Fetched) {
-        let index = usize::try_from(fetched.number)
-            .unwrap_or_default()
-            .wrapping_sub(1);
+        let index = usize::try_from(fetched.number).unwrap_or_default().wrapping_sub(1);
         let Some(known) = self.messages.get_mut(index) else {
             return;
         };

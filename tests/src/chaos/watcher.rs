@@ -28,24 +28,14 @@ fn round(client: &mut Client, mailbox: &str) -> Option<()> {
         }
     }
     if client.view.is_none() {
-        client.view = Some(View {
-            name: mailbox.to_owned(),
-            ..View::default()
-        });
-        let command = Command::Select {
-            name: mailbox.to_owned(),
-            read_only: false,
-            resync: None,
-        };
+        client.view = Some(View { name: mailbox.to_owned(), ..View::default() });
+        let command = Command::Select { name: mailbox.to_owned(), read_only: false, resync: None };
         if !client.run(command, format!("SELECT {mailbox}"))?.is_ok() {
             client.view = None;
             return Some(());
         }
     }
-    let poll = Command::Fetch {
-        messages: Messages::All,
-        changed_since: None,
-    };
+    let poll = Command::Fetch { messages: Messages::All, changed_since: None };
     if client.view.as_ref().is_some_and(|view| !view.messages.is_empty()) {
         client.run(poll, "UID FETCH 1:* (UID FLAGS MODSEQ)")?;
     }

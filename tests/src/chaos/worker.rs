@@ -48,12 +48,8 @@ impl Worker {
     pub fn new(number: usize, seed: u64, context: &WorkerContext<'_>) -> Self {
         let name = format!("w{number}");
         let account = context.accounts.get(number % context.accounts.len().max(1));
-        let mut client = Client::new(
-            &name,
-            account.map_or("", String::as_str),
-            context.proxies,
-            context.journal,
-        );
+        let mut client =
+            Client::new(&name, account.map_or("", String::as_str), context.proxies, context.journal);
         client.resyncs = number % 4 < 2;
         let number = u64::try_from(number).unwrap_or_default();
         Self {
@@ -174,9 +170,7 @@ impl Worker {
         let view = self.client.view.as_ref()?;
         let token = |uid: &u32| self.tokens.get(&(view.validity, *uid));
         let uids = view.uids().into_iter();
-        let fitting: Vec<u32> = uids
-            .filter(|uid| token(uid).is_some_and(|token| wanted(token)))
-            .collect();
+        let fitting: Vec<u32> = uids.filter(|uid| token(uid).is_some_and(|token| wanted(token))).collect();
         fitting.choose(&mut self.random).copied()
     }
 
@@ -187,22 +181,12 @@ impl Worker {
         let read_only = self.random.random_bool(0.05);
         let verb = if read_only { "EXAMINE" } else { "SELECT" };
         let wire = match resync {
-            Some(known) => format!(
-                "{verb} {name} (QRESYNC ({} {}))",
-                known.uid_validity, known.modseq
-            ),
+            Some(known) => format!("{verb} {name} (QRESYNC ({} {}))", known.uid_validity, known.modseq),
             None if self.random.random_bool(0.5) => format!("{verb} {name} (CONDSTORE)"),
             None => format!("{verb} {name}"),
         };
-        self.client.view = Some(View {
-            name: name.to_owned(),
-            ..View::default()
-        });
-        let command = Command::Select {
-            name: name.to_owned(),
-            read_only,
-            resync,
-        };
+        self.client.view = Some(View { name: name.to_owned(), ..View::default() });
+        let command = Command::Select { name: name.to_owned(), read_only, resync };
         let reply = self.client.run(command, wire)?;
         if !reply.is_ok() {
             self.client.view = None;
@@ -213,10 +197,7 @@ impl Worker {
 
     /// Fetches the flags of all messages.
     pub fn fetch_all(&mut self) -> Option<()> {
-        let command = Command::Fetch {
-            messages: Messages::All,
-            changed_since: None,
-        };
+        let command = Command::Fetch { messages: Messages::All, changed_since: None };
         if self.view()?.messages.is_empty() {
             self.remember(true);
             return self.noop();
@@ -235,9 +216,7 @@ impl Worker {
     fn remember(&mut self, is_fetched: bool) {
         let Some(view) = &mut self.client.view else { return };
         view.is_synced |= is_fetched;
-        self.client
-            .memory
-            .extend(view.resync().map(|known| (view.name.clone(), known)));
+        self.client.memory.extend(view.resync().map(|known| (view.name.clone(), known)));
     }
 
     /// Drops the tokens of expunged messages.
@@ -245,7 +224,6 @@ impl Worker {
         let Some(view) = &self.client.view else { return };
         let there: std::collections::BTreeSet<u32> = view.uids().into_iter().collect();
         let validity = view.validity;
-        self.tokens
-            .retain(|(known, uid), _| *known != validity || there.contains(uid));
+        self.tokens.retain(|(known, uid), _| *known != validity || there.contains(uid));
     }
 }

@@ -37,10 +37,7 @@ impl BalancedCluster {
         let certificates = Certificates::make(&scratch);
         let quoted = |path: &Path| format!("{path:?}");
         let each = [(); 2].map(|()| Services::choose());
-        let plan = Plan {
-            proxies: each.len(),
-            ..Plan::default()
-        };
+        let plan = Plan { proxies: each.len(), ..Plan::default() };
         let cluster = Cluster::build(plan, |party, options| {
             let options = options.slow_elections().set("storage", "groups", "1");
             let options = match party {
@@ -73,12 +70,7 @@ impl BalancedCluster {
                 sasl: service_address(|services| services.mta_listeners.sasl),
             },
         };
-        Self {
-            cluster,
-            access,
-            services,
-            _scratch: scratch,
-        }
+        Self { cluster, access, services, _scratch: scratch }
     }
 
     /// Returns a process that serves admin commands.
@@ -98,10 +90,7 @@ impl BalancedCluster {
     pub fn user(&self, name: &str) -> Access {
         let user = format!("{name}@example.org");
         self.administrator().add_account(&user, PASSWORD, &[]);
-        Access {
-            user,
-            ..self.access.clone()
-        }
+        Access { user, ..self.access.clone() }
     }
 }
 

@@ -25,12 +25,7 @@ pub struct Plan {
 
 impl Default for Plan {
     fn default() -> Self {
-        Self {
-            nodes: 3,
-            proxies: 1,
-            namespaced: false,
-            spare_hosts: 0,
-        }
+        Self { nodes: 3, proxies: 1, namespaced: false, spare_hosts: 0 }
     }
 }
 
@@ -69,11 +64,8 @@ fn name(party: Party) -> String {
 }
 
 pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOptions {
-    let listed: Vec<String> = nodes
-        .iter()
-        .zip(1..)
-        .map(|(address, number)| format!("\"{number}={address}\""))
-        .collect();
+    let listed: Vec<String> =
+        nodes.iter().zip(1..).map(|(address, number)| format!("\"{number}={address}\"")).collect();
     let options = ServerOptions::default()
         .set("cluster", "nodes", &format!("[{}]", listed.join(", ")))
         .set("server", "host_name", &format!("{:?}", name(party)))
@@ -87,9 +79,7 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
                 .set("listen", "rpc", &own.unwrap_or_default())
         }
         Party::Proxy(_) | Party::Clients => {
-            options
-                .set("server", "roles", "[\"proxy\", \"lmtp\"]")
-                .set("imap", "idle_keepalive", "\"2s\"")
+            options.set("server", "roles", "[\"proxy\", \"lmtp\"]").set("imap", "idle_keepalive", "\"2s\"")
         }
     }
 }

@@ -56,9 +56,7 @@ impl ClusterStatus {
     pub fn only_leader(&self) -> Option<usize> {
         assert!(self.groups.len() <= 1, "expected a single group");
         let views = self.groups.values().next()?;
-        let last = views
-            .iter()
-            .max_by_key(|view| (view.term, view.leader.is_some()))?;
+        let last = views.iter().max_by_key(|view| (view.term, view.leader.is_some()))?;
         let number = last.leader.as_deref()?.strip_prefix("node-")?;
         number.parse::<usize>().ok()?.checked_sub(1)
     }

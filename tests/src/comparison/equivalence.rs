@@ -93,11 +93,9 @@ impl EquivalenceCheck {
                 deliver(access, "Your invoice", "Invoices")
             }
             Self::Flags => fetch_in(&mut client, &mailbox, "(FLAGS)"),
-            Self::List => fetch_in(
-                &mut client,
-                &mailbox,
-                "(ENVELOPE BODYSTRUCTURE FLAGS INTERNALDATE RFC822.SIZE)",
-            ),
+            Self::List => {
+                fetch_in(&mut client, &mailbox, "(ENVELOPE BODYSTRUCTURE FLAGS INTERNALDATE RFC822.SIZE)")
+            }
             Self::Bodies => fetch_in(&mut client, &mailbox, "(BODY.PEEK[])"),
             Self::Store => store(&mut client, &mailbox),
             Self::Copy => copy(&mut client, &mailbox),
@@ -106,11 +104,7 @@ impl EquivalenceCheck {
             Self::Select => {
                 let response = run(&mut client, &format!("SELECT {mailbox}"))?;
                 let codes = ["READ-WRITE", "UIDNEXT"].map(|code| format!("{code} {:?}", response.code(code)));
-                Ok([
-                    vec![format!("EXISTS {:?}", response.number("EXISTS"))],
-                    codes.to_vec(),
-                ]
-                .concat())
+                Ok([vec![format!("EXISTS {:?}", response.number("EXISTS"))], codes.to_vec()].concat())
             }
             Self::Idle => idle(&mut client, access),
             Self::Notify => notify(&mut client, access),
@@ -130,10 +124,7 @@ pub fn difference(one: &Responses, other: &Responses) -> Option<(String, String)
     let none = String::new();
     (0..one.len().max(other.len())).find_map(|line| {
         let (one, other) = (one.get(line).unwrap_or(&none), other.get(line).unwrap_or(&none));
-        let same = one
-            .chars()
-            .zip(other.chars())
-            .take_while(|(one, other)| one == other);
+        let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other);
         let start = same.count().saturating_sub(SHOWN / 4);
         let shown = |text: &str| text.chars().skip(start).take(SHOWN).collect();
         (one != other).then(|| (shown(one), shown(other)))
@@ -166,10 +157,7 @@ fn deliver(access: &Access, subject: &str, mailbox: &str) -> Responses {
     let mut client = log_in(access, 1)?;
     run(&mut client, &format!("SELECT {mailbox}"))?;
     let response = run(&mut client, "FETCH * (BODY.PEEK[])")?;
-    let bodies = response
-        .fetched()
-        .into_iter()
-        .map(|fetched| without_trace(&fetched.body));
+    let bodies = response.fetched().into_iter().map(|fetched| without_trace(&fetched.body));
     let codes = replies.iter().map(|reply| reply.chars().take(3).collect());
     Ok(codes.chain(bodies).collect())
 }
@@ -195,10 +183,7 @@ fn without_trace(message: &[u8]) -> String {
 fn store(client: &mut Imap, mailbox: &str) -> Responses {
     run(client, &format!("SELECT {mailbox}"))?;
     let mut lines = Vec::new();
-    for command in [
-        "STORE 1:* +FLAGS (\\Flagged)",
-        "STORE 1:* -FLAGS.SILENT (\\Flagged)",
-    ] {
+    for command in ["STORE 1:* +FLAGS (\\Flagged)", "STORE 1:* -FLAGS.SILENT (\\Flagged)"] {
         lines.extend(fetched(&run(client, command)?));
     }
     lines.extend(fetch(client, "(FLAGS)")?);
@@ -214,28 +199,15 @@ fn copy(client: &mut Imap, mailbox: &str) -> Responses {
     run(client, &format!("COPY 1:* {one}"))?;
     let copied = fetch_in(client, one, "(UID FLAGS RFC822.SIZE)")?;
     let response = run(client, &format!("MOVE 1:* {two}"))?;
-    let gone = response
-        .lines()
-        .iter()
-        .filter(|line| line.ends_with(" EXPUNGE"))
-        .count();
+    let gone = response.lines().iter().filter(|line| line.ends_with(" EXPUNGE")).count();
     let moved = fetch_in(client, two, "(UID FLAGS RFC822.SIZE)")?;
     Ok([copied, vec![format!("{gone} EXPUNGE")], moved].concat())
 }
 
 fn search(client: &mut Imap, mailbox: &str) -> Responses {
     run(client, &format!("SELECT {mailbox}"))?;
-    let keys = [
-        "FROM correspondent-07@sender.example",
-        "FROM nobody@sender.example",
-        "TEXT quixotiquement",
-    ];
-    let search = |key| {
-        Ok(format!(
-            "{key}: {:?}",
-            run(client, &format!("SEARCH {key}"))?.found()
-        ))
-    };
+    let keys = ["FROM correspondent-07@sender.example", "FROM nobody@sender.example", "TEXT quixotiquement"];
+    let search = |key| Ok(format!("{key}: {:?}", run(client, &format!("SEARCH {key}"))?.found()));
     keys.into_iter().map(search).collect()
 }
 
@@ -252,12 +224,7 @@ fn order(client: &mut Imap, mailbox: &str) -> Responses {
         "THREAD ORDEREDSUBJECT",
     ] {
         let response = run(client, &format!("{command} UTF-8 ALL"))?;
-        lines.extend(
-            response
-                .lines()
-                .into_iter()
-                .map(|line| format!("{command}: {line}")),
-        );
+        lines.extend(response.lines().into_iter().map(|line| format!("{command}: {line}")));
     }
     Ok(lines)
 }
@@ -268,9 +235,7 @@ fn idle(client: &mut Imap, access: &Access) -> Responses {
     run(client, &format!("SELECT {mailbox}"))?;
     let mut other = log_in(access, 0)?;
     let mut idle = client.idle();
-    let response = other
-        .append(mailbox, "", &mail::message("News", "in a line"))
-        .map_err(text)?;
+    let response = other.append(mailbox, "", &mail::message("News", "in a line")).map_err(text)?;
     expect_ok("APPEND", response)?;
     let notification = idle.wait_for(" EXISTS");
     idle.done();
@@ -281,22 +246,15 @@ fn idle(client: &mut Imap, access: &Access) -> Responses {
 fn notify(client: &mut Imap, access: &Access) -> Responses {
     let mailbox = SCRATCH[0];
     fresh(client, mailbox)?;
-    run(
-        client,
-        &format!("NOTIFY SET (mailboxes {mailbox} (MessageNew MessageExpunge))"),
-    )?;
+    run(client, &format!("NOTIFY SET (mailboxes {mailbox} (MessageNew MessageExpunge))"))?;
     let mut other = log_in(access, 0)?;
-    let response = other
-        .append(mailbox, "", &mail::message("News", "in a line"))
-        .map_err(text)?;
+    let response = other.append(mailbox, "", &mail::message("News", "in a line")).map_err(text)?;
     expect_ok("APPEND", response)?;
     let notification = client.read_response(wait::LIMIT).map_err(text)?;
     let notification = String::from_utf8_lossy(&notification).into_owned();
     let mut words = notification.split([' ', '(', ')']);
     let count = words.find(|word| *word == "MESSAGES").and_then(|_| words.next());
-    Ok(vec![count.map_or(notification.clone(), |count| {
-        format!("MESSAGES {count}")
-    })])
+    Ok(vec![count.map_or(notification.clone(), |count| format!("MESSAGES {count}"))])
 }
 
 fn mailboxes(client: &mut Imap) -> Responses {
@@ -311,11 +269,7 @@ fn mailboxes(client: &mut Imap) -> Responses {
         "LIST \"\" \"compare-*\" RETURN (STATUS (MESSAGES UNSEEN))",
     ] {
         let response = run(client, command)?;
-        let mut names: Vec<String> = response
-            .lines()
-            .iter()
-            .map(|line| without_attributes(line))
-            .collect();
+        let mut names: Vec<String> = response.lines().iter().map(|line| without_attributes(line)).collect();
         names.sort();
         lines.extend(names);
     }
@@ -434,10 +388,7 @@ mod tests {
         let expected = ("2: UID 8".to_owned(), "2: UID 9".to_owned());
         assert_eq!(difference(&one, &other), Some(expected));
         let fewer = lines(&["1 FETCH (UID 7)"]);
-        assert_eq!(
-            difference(&one, &fewer),
-            Some(("2: UID 8".to_owned(), String::new()))
-        );
+        assert_eq!(difference(&one, &fewer), Some(("2: UID 8".to_owned(), String::new())));
         let failed = difference(&one, &Err("refused".to_owned()));
         assert_eq!(failed, Some(("answers".to_owned(), "refused".to_owned())));
     }
@@ -447,18 +398,12 @@ mod tests {
         let check = |line: &str, expected: &str| assert_eq!(without_attributes(line), expected);
         check("LIST (\\HasNoChildren \\Marked) \"/\" one", "LIST one");
         check("LSUB () \"/\" one", "LSUB one");
-        check(
-            "STATUS one (MESSAGES 1 UNSEEN 1)",
-            "STATUS one (MESSAGES 1 UNSEEN 1)",
-        );
+        check("STATUS one (MESSAGES 1 UNSEEN 1)", "STATUS one (MESSAGES 1 UNSEEN 1)");
     }
 
     #[test]
     fn trace_fields_are_stripped() {
         let message = "Return-Path: <a@b>\r\nReceived: from x\r\n\tby y; today\r\nFrom: c\r\nReceived: old\r\n\r\nd\r\n";
-        assert_eq!(
-            without_trace(message.as_bytes()),
-            "From: c\r\nReceived: old\r\n\r\nd\r\n"
-        );
+        assert_eq!(without_trace(message.as_bytes()), "From: c\r\nReceived: old\r\n\r\nd\r\n");
     }
 }

@@ -38,11 +38,7 @@ pub struct RunSpec<'a> {
 impl RunSpec<'_> {
     /// Rows that write use a new seed for each run, since a server may deduplicate messages.
     fn seed(&self) -> usize {
-        if self.row.writes {
-            SEED + 1 + self.run + 1000 * self.row.number_in_table()
-        } else {
-            SEED
-        }
+        if self.row.writes { SEED + 1 + self.run + 1000 * self.row.number_in_table() } else { SEED }
     }
 }
 
@@ -57,10 +53,7 @@ impl Load {
     /// Returns a handle to the load generator at this path.
     #[must_use]
     pub fn new(program: &Path) -> Self {
-        Self {
-            program: program.to_owned(),
-            scratch: Scratch::new(),
-        }
+        Self { program: program.to_owned(), scratch: Scratch::new() }
     }
 
     /// Measures one run against a server.
@@ -75,10 +68,7 @@ impl Load {
         let measurement = self.run((server, call.row.tls), arguments, RUN_TIMEOUT)?;
         server.check_copies()?;
         let number = |name: &str| measurement.get(name).and_then(Value::as_f64);
-        let unit = measurement
-            .get("unit")
-            .and_then(Value::as_str)
-            .and_then(Unit::named);
+        let unit = measurement.get("unit").and_then(Value::as_str).and_then(Unit::named);
         let unit = unit.ok_or("the report has no unit")?;
         let values = match unit {
             // A memory row has one run, so its spread is that of the repetitions.
@@ -130,8 +120,7 @@ impl Load {
         let mut all: Vec<_> = arguments.iter().map(ToString::to_string).collect();
         all.push(format!("--accounts={accounts}"));
         all.extend(cluster.nodes.iter().map(|node| format!("--pid={}", node.pid())));
-        self.execute((cluster, false), all, PREPARATION_TIMEOUT)
-            .unwrap_or_else(|reason| log::fail(&reason))
+        self.execute((cluster, false), all, PREPARATION_TIMEOUT).unwrap_or_else(|reason| log::fail(&reason))
     }
 
     fn run(
@@ -164,12 +153,7 @@ impl Load {
             all.push(format!("--port={}", imap.port()));
             all.push(format!("--lmtp-port={}", access.lmtp.port()));
         }
-        all.extend(
-            server
-                .pop3_ports()
-                .iter()
-                .map(|port| format!("--pop3-port={port}")),
-        );
+        all.extend(server.pop3_ports().iter().map(|port| format!("--pop3-port={port}")));
         all.extend(arguments);
         let ended = Program::new(&self.program).arguments(all).within(timeout).run();
         if !ended.status.success() {

@@ -11,15 +11,8 @@ pub fn describe() -> String {
         field("/proc/meminfo", "MemTotal").and_then(|text| text.split(' ').next()?.parse::<u64>().ok());
     let gibibytes = memory.unwrap_or_default() / (1 << 20);
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
-    let dovecot = crate::Program::new("dovecot")
-        .arguments(["--version"])
-        .run()
-        .text();
-    format!(
-        "{processors} × {model}, {gibibytes} GiB, Linux {}, Dovecot {}",
-        kernel.trim(),
-        dovecot.trim()
-    )
+    let dovecot = crate::Program::new("dovecot").arguments(["--version"]).run().text();
+    format!("{processors} × {model}, {gibibytes} GiB, Linux {}, Dovecot {}", kernel.trim(), dovecot.trim())
 }
 
 fn field(file: &str, name: &str) -> Option<String> {

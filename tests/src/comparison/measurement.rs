@@ -93,10 +93,7 @@ impl Measurement {
     /// Returns the server CPU time per operation, in milliseconds.
     #[must_use]
     pub fn processor_ms(&self) -> Option<f64> {
-        let timed = self
-            .samples
-            .iter()
-            .filter(|sample| !sample.processor_ms.is_empty());
+        let timed = self.samples.iter().filter(|sample| !sample.processor_ms.is_empty());
         median(timed.map(|sample| sample.processor_ms.iter().sum()))
     }
 
@@ -104,11 +101,7 @@ impl Measurement {
     #[must_use]
     pub fn processor_ms_by_process(&self) -> Vec<f64> {
         let of = |process| {
-            median(
-                self.samples
-                    .iter()
-                    .filter_map(|sample| sample.processor_ms.get(process).copied()),
-            )
+            median(self.samples.iter().filter_map(|sample| sample.processor_ms.get(process).copied()))
         };
         (0..).map_while(|process: usize| of(process)).collect()
     }
@@ -116,18 +109,8 @@ impl Measurement {
     /// Returns the same for each serial thread of one node.
     #[must_use]
     pub fn processor_ms_by_thread(&self) -> BTreeMap<&String, f64> {
-        let names = self
-            .samples
-            .iter()
-            .take(1)
-            .flat_map(|sample| sample.thread_ms.keys());
-        let of = |name| {
-            median(
-                self.samples
-                    .iter()
-                    .filter_map(|sample| sample.thread_ms.get(name).copied()),
-            )
-        };
+        let names = self.samples.iter().take(1).flat_map(|sample| sample.thread_ms.keys());
+        let of = |name| median(self.samples.iter().filter_map(|sample| sample.thread_ms.get(name).copied()));
         names.filter_map(|name| Some((name, of(name)?))).collect()
     }
 

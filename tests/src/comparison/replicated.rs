@@ -69,11 +69,7 @@ impl ReplicatedDovecot {
             accounts: Vec::new(),
             ..dovecot_options(free_address(), &settings)
         });
-        Self {
-            proxy,
-            backends,
-            _routes: routes,
-        }
+        Self { proxy, backends, _routes: routes }
     }
 }
 
@@ -83,11 +79,7 @@ impl Contender for ReplicatedDovecot {
     }
 
     fn pids(&self) -> Vec<u32> {
-        self.backends
-            .iter()
-            .chain([&self.proxy])
-            .map(Dovecot::pid)
-            .collect()
+        self.backends.iter().chain([&self.proxy]).map(Dovecot::pid).collect()
     }
 
     fn restart(&mut self) {
@@ -114,10 +106,7 @@ impl Contender for ReplicatedDovecot {
 fn backend(name: &'static str, own: SocketAddr, peer: SocketAddr) -> Dovecot {
     let settings = BACKEND.replace("OWN_PORT", &own.port().to_string());
     let settings = settings.replace("PEER_PORT", &peer.port().to_string());
-    Dovecot::start(&DovecotOptions {
-        host_name: Some(name),
-        ..dovecot_options(free_address(), &settings)
-    })
+    Dovecot::start(&DovecotOptions { host_name: Some(name), ..dovecot_options(free_address(), &settings) })
 }
 
 /// Returns a password file that sends the accounts to the backends in turn.

@@ -170,10 +170,7 @@ impl Row {
     /// A search over enough messages to justify an index. They are short, because Dovecot's Xapian plugin takes a tenth
     /// of a second for one of 8 KiB.
     const fn searches_many(self) -> Self {
-        self.prepare(Preparation::Indexed)
-            .message_bytes(1536)
-            .repeats(10)
-            .on_request()
+        self.prepare(Preparation::Indexed).message_bytes(1536).repeats(10).on_request()
     }
 
     /// A listing of so many mailboxes that they need special setup. The fsync mode does not affect it.
@@ -208,11 +205,7 @@ impl Row {
     /// Returns its title, with the actual number if it was scaled down.
     #[must_use]
     pub fn title(&self) -> String {
-        if self.scaled {
-            format!("{} (here {})", self.text, self.number)
-        } else {
-            self.text.to_owned()
-        }
+        if self.scaled { format!("{} (here {})", self.text, self.number) } else { self.text.to_owned() }
     }
 
     /// Returns the number in its name: of connections, messages, mailboxes or sessions.
@@ -234,12 +227,7 @@ impl Row {
         let (dovecot, facteur) = self.sides;
         let optimized = self.optimized.then_some(ServerVariant::DovecotOptimized);
         let zstd = (self.optimized && self.size_mix).then_some(ServerVariant::DovecotZstd);
-        dovecot
-            .into_iter()
-            .chain(optimized)
-            .chain(zstd)
-            .chain([facteur])
-            .collect()
+        dovecot.into_iter().chain(optimized).chain(zstd).chain([facteur]).collect()
     }
 
     /// Returns whether it applies to the cluster, which has default settings and no Sieve scripts.
@@ -284,11 +272,7 @@ pub fn chosen(words: &[String]) -> Vec<&'static [Row]> {
     let is_full_name = |word: &String| GROUPS.iter().copied().flatten().any(|row| row.name() == *word);
     let is_chosen = |row: &Row| {
         words.iter().any(|word| {
-            if is_full_name(word) {
-                row.name() == *word
-            } else {
-                row.name().starts_with(word.as_str())
-            }
+            if is_full_name(word) { row.name() == *word } else { row.name().starts_with(word.as_str()) }
         })
     };
     let groups = GROUPS.iter().copied();
@@ -326,11 +310,7 @@ mod tests {
 
     #[test]
     fn rows_with_other_settings_skip_the_cluster() {
-        let skipped = GROUPS
-            .iter()
-            .copied()
-            .flatten()
-            .filter(|row| !row.suits_cluster());
+        let skipped = GROUPS.iter().copied().flatten().filter(|row| !row.suits_cluster());
         let names: Vec<String> = skipped.map(Row::name).collect();
         assert_eq!(names, ["login:32+no-cache", "lmtp-filed:32"]);
     }

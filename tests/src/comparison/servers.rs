@@ -22,14 +22,7 @@ impl Servers {
     /// Returns an empty set.
     #[must_use]
     pub fn new(load: Load, baseline: Option<PathBuf>) -> Self {
-        Self {
-            load,
-            running: Running {
-                baseline,
-                servers: BTreeMap::new(),
-            },
-            responses: BTreeMap::new(),
-        }
+        Self { load, running: Running { baseline, servers: BTreeMap::new() }, responses: BTreeMap::new() }
     }
 
     /// Returns a server.

@@ -37,10 +37,7 @@ impl RowResult {
     /// Returns how many times better `one` is than `other`, or `None` if their responses differ.
     #[must_use]
     pub fn ratio(&self, one: ServerVariant, other: ServerVariant) -> Option<f64> {
-        if [one, other]
-            .iter()
-            .any(|variant| self.differences.contains_key(variant))
-        {
+        if [one, other].iter().any(|variant| self.differences.contains_key(variant)) {
             return None;
         }
         let (one, other) = (self.median(one)?, self.median(other)?);
@@ -55,10 +52,7 @@ impl RowResult {
     pub fn ratios(&self) -> [Option<f64>; 2] {
         let (dovecot, facteur) = self.row.sides();
         let optimized = self.optimized().and_then(|variant| self.ratio(facteur, variant));
-        [
-            dovecot.and_then(|variant| self.ratio(facteur, variant)),
-            optimized,
-        ]
+        [dovecot.and_then(|variant| self.ratio(facteur, variant)), optimized]
     }
 
     /// Returns the Dovecot of the second column, or `None` if it is already in the first.
@@ -69,14 +63,9 @@ impl RowResult {
 
     fn json(&self) -> Value {
         let name = |variant: &ServerVariant| variant.name().to_owned();
-        let measurements = self
-            .measurements
-            .iter()
-            .map(|(variant, measurement)| (name(variant), measurement.json()));
-        let differences = self
-            .differences
-            .iter()
-            .map(|(variant, text)| (name(variant), text.clone()));
+        let measurements =
+            self.measurements.iter().map(|(variant, measurement)| (name(variant), measurement.json()));
+        let differences = self.differences.iter().map(|(variant, text)| (name(variant), text.clone()));
         json!({
             "name": self.row.name(),
             "text": self.row.text,
@@ -109,12 +98,7 @@ pub fn json(lines: &[RowResult]) -> Value {
 #[must_use]
 pub fn text(lines: &[RowResult]) -> String {
     let notes: Vec<String> = lines.iter().flat_map(notes).collect();
-    format!(
-        "{}\n\n{}\n\n{}\n",
-        speeds(lines),
-        cpu_times(lines),
-        notes.join("\n")
-    )
+    format!("{}\n\n{}\n\n{}\n", speeds(lines), cpu_times(lines), notes.join("\n"))
 }
 
 fn speeds(lines: &[RowResult]) -> String {
@@ -192,12 +176,7 @@ pub fn by_process(lines: &[RowResult]) -> String {
     let rows = lines.iter().flat_map(|line| {
         line.measurements.iter().map(move |(variant, measurement)| {
             let parts = measurement.processor_ms_by_process();
-            let parts: Vec<_> = parts
-                .iter()
-                .filter(|_| parts.len() > 1)
-                .copied()
-                .map(micros)
-                .collect();
+            let parts: Vec<_> = parts.iter().filter(|_| parts.len() > 1).copied().map(micros).collect();
             let threads = measurement
                 .processor_ms_by_thread()
                 .into_iter()
@@ -266,18 +245,12 @@ fn notes(line: &RowResult) -> Vec<String> {
     let is_regression = matches!(line.row.sides().0, Some(ServerVariant::Baseline(_)))
         && line.ratios()[0].is_some_and(|ratio| ratio < BASELINE_RATIO_MIN);
     let regression = is_regression.then(|| format!("{name}: more than 5 % worse than the baseline"));
-    failures
-        .chain(differences)
-        .chain(noisy)
-        .chain(regression)
-        .collect()
+    failures.chain(differences).chain(noisy).chain(regression).collect()
 }
 
 /// Formats the median and the spread.
 fn cell(measurement: &Measurement) -> String {
-    let spread = measurement
-        .spread()
-        .map(|spread| format!(" ±{:.0} %", spread * 50.0));
+    let spread = measurement.spread().map(|spread| format!(" ±{:.0} %", spread * 50.0));
     match measurement.median() {
         Some(median) => digits(median) + &spread.unwrap_or_default(),
         None => "failed".to_owned(),
@@ -307,10 +280,7 @@ mod tests {
 
     fn line(name: &str, unit: Unit, dovecot: f64, facteur: f64) -> RowResult {
         let group = rows::chosen(&[name.to_owned()])[0];
-        let row = group
-            .iter()
-            .find(|row| row.name() == name)
-            .expect("a row of that name");
+        let row = group.iter().find(|row| row.name() == name).expect("a row of that name");
         let measurement = |value| {
             let mut measurement = Measurement::default();
             measurement.add(Ok(vec![Sample {
@@ -366,8 +336,7 @@ mod tests {
     #[test]
     fn differing_responses_have_no_ratio() {
         let mut copy = line("copy:10000", Unit::Milliseconds, 200.0, 10.0);
-        copy.differences
-            .insert(ServerVariant::DovecotAlways, "UID 1\nUID 2".to_owned());
+        copy.differences.insert(ServerVariant::DovecotAlways, "UID 1\nUID 2".to_owned());
         assert_eq!(copy.ratios(), [None, Some(40.0)]);
         let text = text(&[copy]);
         assert!(text.contains("the responses differ\nUID 1"), "{text}");

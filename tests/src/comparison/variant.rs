@@ -340,10 +340,7 @@ impl Contender for Server {
             wait::pass(INDEX_POLL_INTERVAL);
             None
         });
-        assert!(
-            whole.is_some(),
-            "timed out after {INDEX_TIMEOUT:?} waiting for the full-text index"
-        );
+        assert!(whole.is_some(), "timed out after {INDEX_TIMEOUT:?} waiting for the full-text index");
     }
 }
 
@@ -381,16 +378,11 @@ fn indexed(server: &Server, messages: usize) -> Option<u64> {
     let shown = server.administer(&["group", "show-text-index", "-o", "json"], "");
     let shown: Value = serde_json::from_str(&shown.text()).ok()?;
     let indexes = shown.as_array()?;
-    if indexes
-        .iter()
-        .all(|index| index.get("state").is_some_and(|state| state == "off"))
-    {
+    if indexes.iter().all(|index| index.get("state").is_some_and(|state| state == "off")) {
         return Some(0);
     }
     let number = |name: &str| {
-        let numbers = indexes
-            .iter()
-            .filter_map(move |index| index.get(name).and_then(Value::as_u64));
+        let numbers = indexes.iter().filter_map(move |index| index.get(name).and_then(Value::as_u64));
         numbers.max().unwrap_or_default()
     };
     let known = number("messages");
@@ -414,10 +406,7 @@ fn listed(number: usize) -> String {
 
 fn dovecot(settings: &str, script: Option<&'static str>) -> Box<dyn Contender> {
     let pop3 = free_address();
-    let options = DovecotOptions {
-        script,
-        ..dovecot_options(pop3, settings)
-    };
+    let options = DovecotOptions { script, ..dovecot_options(pop3, settings) };
     Box::new(WithPop3(Dovecot::start(&options), vec![pop3]))
 }
 
@@ -451,19 +440,14 @@ fn facteur_filing(options: ServerOptions) -> Box<dyn Contender> {
 }
 
 fn cluster(binary: Option<&Path>) -> Box<dyn Contender> {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     let pop3 = vec![free_address(), free_address()];
     let cluster = Cluster::build(plan, |party, options| {
         let options = match party {
             Party::Proxy(index) => options.set("listen", "pop3", &format!("[\"{}\"]", pop3[index])),
             Party::Node(_) | Party::Clients => options,
         };
-        binary
-            .into_iter()
-            .fold(lift_limits(options), ServerOptions::program)
+        binary.into_iter().fold(lift_limits(options), ServerOptions::program)
     });
     add_accounts(cluster.nodes.first().expect("invariant: planned"));
     Box::new(WithPop3(cluster, pop3))

@@ -12,9 +12,7 @@ use crate::{Imap, mail, wait};
 const DRAIN_MAX: Duration = Duration::from_secs(15);
 
 /// The subjects that the script distinguishes.
-const KINDS: [&str; 8] = [
-    "Relayed", "Unknown", "Twice", "Copied", "Busy", "Mixed", "Shared", "Denied",
-];
+const KINDS: [&str; 8] = ["Relayed", "Unknown", "Twice", "Copied", "Busy", "Mixed", "Shared", "Denied"];
 
 /// Returns a message for the account.
 pub(super) fn message(number: usize) -> Vec<u8> {
@@ -54,10 +52,7 @@ impl Scripted {
         let mut client = Imap::login(owner);
         client.ok("CREATE Team");
         client.ok(format!("SETACL Team {} lrswip", user.user));
-        Self {
-            user,
-            owner: owner.clone(),
-        }
+        Self { user, owner: owner.clone() }
     }
 
     pub(super) fn address(&self) -> &str {

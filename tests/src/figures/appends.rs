@@ -30,17 +30,11 @@ pub fn measure(load: &Path) -> Vec<BenchmarkResult> {
     let mut measured = [Measured::default(), Measured::default()];
     for run in 0..RUNS {
         for (server, measured) in servers.iter().zip(&mut measured) {
-            let call = RunSpec {
-                row,
-                seconds: SECONDS,
-                run,
-            };
+            let call = RunSpec { row, seconds: SECONDS, run };
             measured.add(load.measure(&**server, &call));
         }
     }
-    let rates = measured
-        .each_ref()
-        .map(|turns| turns.median().expect("all messages are accepted"));
+    let rates = measured.each_ref().map(|turns| turns.median().expect("all messages are accepted"));
     let processor = measured.map(|turns| turns.processor_ms().unwrap_or(f64::NAN));
     let result = |name: &str, value: String, aim| BenchmarkResult {
         name: format!("{}, {name}", row.text),

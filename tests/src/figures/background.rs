@@ -58,17 +58,11 @@ struct Site {
 /// # Errors
 /// If the disk cannot be limited.
 pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
-    for program in options
-        .baseline
-        .as_deref()
-        .into_iter()
-        .chain([crate::binary::path()])
-    {
+    for program in options.baseline.as_deref().into_iter().chain([crate::binary::path()]) {
         report(&format!("\n{}", program.display()));
         let backups = Scratch::new();
         let mut site = Site::fill(options, program)?;
-        site.measure(&backups, Report(report))
-            .map_err(|error| error.to_string())?;
+        site.measure(&backups, Report(report)).map_err(|error| error.to_string())?;
     }
     Ok(())
 }
@@ -78,10 +72,7 @@ impl Site {
         let disk = Disk::make(FileSystem::Ext4, 16 * 1024);
         disk.limit_read_ahead();
         let cluster = Cluster::build(Plan::default(), |party, server| {
-            let server = lift_limits(server)
-                .program(program)
-                .slow_elections()
-                .set("storage", "groups", "1");
+            let server = lift_limits(server).program(program).slow_elections().set("storage", "groups", "1");
             match party {
                 Party::Node(index) if index != THIRD => server.data(&disk.path().join(index.to_string())),
                 Party::Node(_) | Party::Proxy(_) | Party::Clients => server,
@@ -114,11 +105,7 @@ impl Site {
             // The job notices within seconds that the user has left.
             wait::pass(Duration::from_secs(3));
             let (_, reads) = site.sample(false)?;
-            report.figure(
-                format!("reads a second of {job} without the user"),
-                reads.to_string(),
-                "",
-            );
+            report.figure(format!("reads a second of {job} without the user"), reads.to_string(), "");
             io::Result::Ok(())
         };
 
@@ -134,9 +121,7 @@ impl Site {
         }
         third.restart();
         wait::until("the refill to begin", || {
-            let ((), counts) = self
-                .disk
-                .count(|| self.cold(|| wait::pass(Duration::from_secs(1))));
+            let ((), counts) = self.disk.count(|| self.cold(|| wait::pass(Duration::from_secs(1))));
             (counts.reads > 200).then_some(())
         });
         compare(self, "a refill")?;
@@ -145,9 +130,7 @@ impl Site {
         let destination = format!("{:?}", backups.join("backups"));
         self.restart(|node| node.reconfigure(|options| options.set("backup", "destination", &destination)))?;
         wait::until("the backup to begin", || {
-            let ((), counts) = self
-                .disk
-                .count(|| self.cold(|| wait::pass(Duration::from_secs(1))));
+            let ((), counts) = self.disk.count(|| self.cold(|| wait::pass(Duration::from_secs(1))));
             (counts.reads > 200).then_some(())
         });
         compare(self, "a first backup")
@@ -176,10 +159,7 @@ impl Site {
         let mut random = StdRng::seed_from_u64(1);
         let mut fetch = || {
             let uids = (0..MESSAGES_PER_FETCH).map(|_| random.random_range(1..=self.messages).to_string());
-            client.ok(format!(
-                "UID FETCH {} (BODY.PEEK[])",
-                Vec::from_iter(uids).join(",")
-            ));
+            client.ok(format!("UID FETCH {} (BODY.PEEK[])", Vec::from_iter(uids).join(",")));
         };
         evict(self.disk.path())?;
         let (began, mut fetches) = (Instant::now(), 0);
@@ -192,10 +172,7 @@ impl Site {
                 wait::pass(SAMPLE_TIME.saturating_sub(began.elapsed()));
             });
         });
-        Ok((
-            began.elapsed() / fetches.max(1),
-            counts.reads / began.elapsed().as_secs(),
-        ))
+        Ok((began.elapsed() / fetches.max(1), counts.reads / began.elapsed().as_secs()))
     }
 
     /// Runs `work` while the bodies are evicted again and again.

@@ -55,9 +55,8 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
 fn measure_one(options: &Options, program: &Path, report: Report<'_>) -> Result<(), String> {
     report.text(&format!("\n{}", program.display()));
     // Declared before the cluster, so that they outlive its processes.
-    let cgroups: Vec<_> = (0..3)
-        .map(|number| Cgroup::with_cpu(number, options.millicores))
-        .collect::<Result<_, _>>()?;
+    let cgroups: Vec<_> =
+        (0..3).map(|number| Cgroup::with_cpu(number, options.millicores)).collect::<Result<_, _>>()?;
     let most = options.processes.iter().max().map_or(1, |most| most.get());
     let cluster = checks::start_proxies(program, RECIPIENTS, 1 + most, Duration::ZERO, |options| {
         options.set("storage", "groups", "6")
@@ -102,19 +101,11 @@ fn measure_checks(access: &Access, rate: f64, phase: Duration, report: Report<'_
         visits.iter().map(|(outcome, _)| outcome),
         "at most 5 %",
     );
-    let mut times = Vec::from_iter(
-        visits
-            .iter()
-            .filter(|(outcome, _)| outcome.is_ok())
-            .map(|(_, time)| *time),
-    );
+    let mut times =
+        Vec::from_iter(visits.iter().filter(|(outcome, _)| outcome.is_ok()).map(|(_, time)| *time));
     times.sort_unstable();
     if !times.is_empty() {
-        report.figure(
-            "median time of a served check",
-            format!("{:.1?}", percentile(&times, 50)),
-            "",
-        );
+        report.figure("median time of a served check", format!("{:.1?}", percentile(&times, 50)), "");
     }
 }
 
@@ -132,11 +123,8 @@ fn deliveries(receivers: &[SocketAddr], options: &Options) -> f64 {
             while session
                 .deliver(
                     &recipient,
-                    &[
-                        format!("Message-ID: <{number}.{delivered}@example.net>\r\n").as_bytes(),
-                        &message,
-                    ]
-                    .concat(),
+                    &[format!("Message-ID: <{number}.{delivered}@example.net>\r\n").as_bytes(), &message]
+                        .concat(),
                 )
                 .is_ok()
                 && start.elapsed() < time
@@ -153,12 +141,8 @@ fn deliveries(receivers: &[SocketAddr], options: &Options) -> f64 {
 fn rate_of_few_clients(access: &Access, end: Instant) -> Result<f64, String> {
     let start = Instant::now();
     let served = checks::open_loop(&[start; FEW_CLIENTS], |first, _| {
-        let numbers = (first..)
-            .step_by(FEW_CLIENTS)
-            .take_while(|_| Instant::now() < end);
-        numbers
-            .filter(|number| checks::check(access, *number, end).is_ok())
-            .count()
+        let numbers = (first..).step_by(FEW_CLIENTS).take_while(|_| Instant::now() < end);
+        numbers.filter(|number| checks::check(access, *number, end).is_ok()).count()
     });
     match served.iter().sum::<usize>() {
         0 => Err("no check succeeded; raise --millicores".to_owned()),

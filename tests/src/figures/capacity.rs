@@ -30,10 +30,7 @@ const START_TIME_MAX: Duration = Duration::from_secs(1800);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures capacity",
-    about = "Measure the memory, disk use and start times of one node"
-)]
+#[command(name = "figures capacity", about = "Measure the memory, disk use and start times of one node")]
 pub struct Options {
     /// Number of messages of 0.9 KB; with a list, the node is measured at each size.
     #[arg(long, value_delimiter = ',', default_value = "20000")]
@@ -70,9 +67,7 @@ impl Options {
             return Err("--accounts and --messages must be in ascending order".to_owned());
         }
         let sizes = self.accounts.iter().cycle().zip(&self.messages);
-        Ok(sizes
-            .map(|(&accounts, &messages)| Size { accounts, messages })
-            .collect())
+        Ok(sizes.map(|(&accounts, &messages)| Size { accounts, messages }).collect())
     }
 }
 
@@ -129,9 +124,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     };
     for size in sizes {
         benchmark.grow_to(size);
-        Outage::ALL
-            .into_iter()
-            .for_each(|outage| benchmark.restart(outage));
+        Outage::ALL.into_iter().for_each(|outage| benchmark.restart(outage));
     }
     Ok(())
 }
@@ -148,12 +141,8 @@ fn check_machine(image_bytes: u64) -> Result<(), String> {
     }
     let directory = std::env::temp_dir();
     let space = rustix::fs::statvfs(&directory);
-    let space = space.map_err(|error| {
-        format!(
-            "failed to read the free space of {}: {error}",
-            directory.display()
-        )
-    })?;
+    let space = space
+        .map_err(|error| format!("failed to read the free space of {}: {error}", directory.display()))?;
     let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
     if free_bytes >= image_bytes {
         Ok(())
@@ -173,20 +162,10 @@ fn launcher(scratch: &Scratch, limit: Option<&Cgroup>, settings: &[String]) -> P
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let path = |path: &Path| quote(&path.to_string_lossy());
     let mut lines = vec!["#!/bin/sh -e".to_owned()];
-    let pid_files = limit
-        .map(Cgroup::processes)
-        .into_iter()
-        .chain([scratch.join("pid")]);
+    let pid_files = limit.map(Cgroup::processes).into_iter().chain([scratch.join("pid")]);
     lines.extend(pid_files.map(|file| format!("echo $$ > {}", path(&file))));
-    let settings: Vec<_> = settings
-        .iter()
-        .map(|setting| format!("--set {}", quote(setting)))
-        .collect();
-    lines.push(format!(
-        "exec {} \"$@\" {}\n",
-        path(binary::path()),
-        settings.join(" ")
-    ));
+    let settings: Vec<_> = settings.iter().map(|setting| format!("--set {}", quote(setting))).collect();
+    lines.push(format!("exec {} \"$@\" {}\n", path(binary::path()), settings.join(" ")));
     let script = scratch.file("serve", lines.join("\n"));
     fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).expect("an executable script");
     script
@@ -204,10 +183,7 @@ struct Benchmark<'a> {
 impl Benchmark<'_> {
     fn grow_to(&mut self, size: Size) {
         let before = self.population.size();
-        self.say(
-            &format!("== {} accounts, {} messages", size.accounts, size.messages),
-            "",
-        );
+        self.say(&format!("== {} accounts, {} messages", size.accounts, size.messages), "");
         self.memory.reset_peak();
         let ((), took) = timed(|| self.population.add_accounts(&self.server, size.accounts));
         self.say_rate("accounts added", size.accounts - before.accounts, took);
@@ -219,23 +195,13 @@ impl Benchmark<'_> {
         self.population.verify(self.server.access());
         self.say_memory();
         let descriptors = fs::read_dir(format!("/proc/{}/fd", self.server.pid()));
-        self.say(
-            "  open descriptors",
-            &descriptors.expect("a running server").count().to_string(),
-        );
-        let entries = fs::read_dir(self.server.data())
-            .expect("the data directory")
-            .flatten();
-        let mut directories: Vec<_> = entries
-            .map(|entry| entry.path())
-            .filter(|path| path.is_dir())
-            .collect();
+        self.say("  open descriptors", &descriptors.expect("a running server").count().to_string());
+        let entries = fs::read_dir(self.server.data()).expect("the data directory").flatten();
+        let mut directories: Vec<_> =
+            entries.map(|entry| entry.path()).filter(|path| path.is_dir()).collect();
         directories.sort();
         for directory in directories {
-            let (name, bytes) = (
-                directory.file_name().unwrap_or_default(),
-                allocated_bytes(&directory),
-            );
+            let (name, bytes) = (directory.file_name().unwrap_or_default(), allocated_bytes(&directory));
             if bytes >= 1 << 20 {
                 self.say(&format!("  disk use of {}", name.display()), &mebibytes(bytes));
             }
@@ -284,10 +250,7 @@ impl Benchmark<'_> {
 
     fn stop(&mut self) {
         let (status, took) = timed(|| self.server.stop());
-        assert!(
-            status.is_some_and(|status| status.success()),
-            "the server stopped with {status:?}"
-        );
+        assert!(status.is_some_and(|status| status.success()), "the server stopped with {status:?}");
         self.say("a clean stop takes", &seconds(took));
     }
 
@@ -301,19 +264,12 @@ impl Benchmark<'_> {
     fn say_rate(&self, name: &str, count: u64, took: Duration) {
         if count > 0 {
             let rate = count as f64 / took.as_secs_f64();
-            self.say(
-                &format!("{count} {name} in {}", seconds(took)),
-                &format!("{rate:.0} /s"),
-            );
+            self.say(&format!("{count} {name} in {}", seconds(took)), &format!("{rate:.0} /s"));
         }
     }
 
     fn say(&self, name: &str, value: &str) {
-        (self.report)(BenchmarkResult {
-            name: name.to_owned(),
-            value: value.to_owned(),
-            aim: "",
-        });
+        (self.report)(BenchmarkResult { name: name.to_owned(), value: value.to_owned(), aim: "" });
     }
 }
 

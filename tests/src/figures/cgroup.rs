@@ -19,10 +19,7 @@ impl Cgroup {
     /// Creates one with a memory limit and no swap.
     pub(super) fn with_memory(mebibytes: u32) -> Result<Self, String> {
         let created = Self::create("memory", 0)?;
-        created.set(
-            ["memory.limit_in_bytes", "memory.max"],
-            u64::from(mebibytes) << 20,
-        )?;
+        created.set(["memory.limit_in_bytes", "memory.max"], u64::from(mebibytes) << 20)?;
         let swap = ["memory.swappiness", "memory.swap.max"];
         // The file is missing if the kernel does not account for swap.
         if created.file(swap).exists() {
@@ -34,10 +31,7 @@ impl Cgroup {
     /// Creates one with a CPU quota. `number` distinguishes those that exist at the same time.
     pub(super) fn with_cpu(number: usize, millicores: u32) -> Result<Self, String> {
         let created = Self::create("cpu", number)?;
-        created.set(
-            ["cpu.cfs_quota_us", "cpu.max"],
-            PERIOD_MICROSECONDS * u64::from(millicores) / 1000,
-        )?;
+        created.set(["cpu.cfs_quota_us", "cpu.max"], PERIOD_MICROSECONDS * u64::from(millicores) / 1000)?;
         Ok(created)
     }
 
@@ -45,10 +39,7 @@ impl Cgroup {
     pub(super) fn with_reads(device: &str, reads: u32) -> Result<Self, String> {
         let created = Self::create("blkio", reads as usize)?;
         let key = if created.is_version_1 { "" } else { "riops=" };
-        created.set(
-            ["blkio.throttle.read_iops_device", "io.max"],
-            format!("{device} {key}{reads}"),
-        )?;
+        created.set(["blkio.throttle.read_iops_device", "io.max"], format!("{device} {key}{reads}"))?;
         Ok(created)
     }
 
@@ -70,20 +61,13 @@ impl Cgroup {
         };
         let directory = parent.join(format!("facteur-figures-{}-{number}", std::process::id()));
         fs::create_dir(&directory).map_err(|error| {
-            format!(
-                "failed to create a {controller} cgroup in {}: {error}",
-                parent.display()
-            )
+            format!("failed to create a {controller} cgroup in {}: {error}", parent.display())
         })?;
-        Ok(Self {
-            directory,
-            is_version_1: version_1.is_some(),
-        })
+        Ok(Self { directory, is_version_1: version_1.is_some() })
     }
 
     fn file(&self, [version_1, version_2]: [&str; 2]) -> PathBuf {
-        self.directory
-            .join(if self.is_version_1 { version_1 } else { version_2 })
+        self.directory.join(if self.is_version_1 { version_1 } else { version_2 })
     }
 
     fn set(&self, names: [&str; 2], value: impl std::fmt::Display) -> Result<(), String> {

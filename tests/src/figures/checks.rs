@@ -68,12 +68,7 @@ pub fn start_proxies(
 ) -> Cluster {
     raise_file_limit();
     log::timed("starting and filling a cluster", || {
-        let plan = Plan {
-            nodes: 3,
-            proxies,
-            namespaced: !distance.is_zero(),
-            ..Plan::default()
-        };
+        let plan = Plan { nodes: 3, proxies, namespaced: !distance.is_zero(), ..Plan::default() };
         let mut cluster = Cluster::build(plan, |_, options| {
             // A throttled node is paused most of the time, which must not cause elections.
             let options = lift_limits(options).slow_elections().program(program);
@@ -87,11 +82,7 @@ pub fn start_proxies(
             Imap::login_as(cluster.access(), &account(number)).append_all("INBOX", &messages);
         }
         if !distance.is_zero() {
-            drop(
-                cluster
-                    .network()
-                    .separate(&[Party::Proxy(0)], &[0, 1, 2].map(Party::Node), distance),
-            );
+            drop(cluster.network().separate(&[Party::Proxy(0)], &[0, 1, 2].map(Party::Node), distance));
             cluster.proxies[0].restart();
         }
         cluster.await_health();
@@ -102,20 +93,11 @@ pub fn start_proxies(
 /// Waits until the storage nodes have finished their work: no node uses more than 5 % of a core for a while.
 pub fn await_idle(cluster: &Cluster) {
     const PERIOD: Duration = Duration::from_secs(4);
-    let cpu_times = || -> Vec<_> {
-        cluster
-            .nodes
-            .iter()
-            .map(|node| usage::cpu_time(node.pid()))
-            .collect()
-    };
+    let cpu_times = || -> Vec<_> { cluster.nodes.iter().map(|node| usage::cpu_time(node.pid())).collect() };
     let idle = wait::within(wait::LIMIT, || {
         let before = cpu_times();
         wait::pass(PERIOD);
-        let mut used = cpu_times()
-            .into_iter()
-            .zip(before)
-            .map(|(after, before)| after - before);
+        let mut used = cpu_times().into_iter().zip(before).map(|(after, before)| after - before);
         used.all(|time| time <= PERIOD / 20).then_some(())
     });
     if idle.is_none() {
@@ -178,12 +160,8 @@ pub fn doctor(program: &Path, node: &Server) -> String {
         .arguments(["doctor"])
         .run();
     let text = ended.text() + &ended.errors;
-    let is_news = |line: &&str| {
-        !matches!(
-            line.split_whitespace().last(),
-            None | Some("ok" | "unused" | "STATE")
-        )
-    };
+    let is_news =
+        |line: &&str| !matches!(line.split_whitespace().last(), None | Some("ok" | "unused" | "STATE"));
     let lines: Vec<_> = text.lines().filter(is_news).collect();
     format!("facteur doctor, {}:\n  {}", ended.status, lines.join("\n  "))
 }

@@ -25,30 +25,16 @@ const VOLUME_READS: u32 = 3_000;
 const RAID_READS: u32 = 600;
 /// Twenty sessions of a day. This is an estimate, since no provider publishes its mix: clients check twice for each delivery, and
 /// under half of the mail is opened.
-const MIX: [(Visit, usize); 5] = [
-    (Visit::Check, 10),
-    (Visit::Delivery, 5),
-    (Visit::Read, 2),
-    (Visit::FirstPage, 2),
-    (Visit::Search, 1),
-];
+const MIX: [(Visit, usize); 5] =
+    [(Visit::Check, 10), (Visit::Delivery, 5), (Visit::Read, 2), (Visit::FirstPage, 2), (Visit::Search, 1)];
 const MIX_ROUNDS: usize = 4;
 /// Each has an account of its own. The next is that of the slow SORT, and all others form the crowd.
-const ROWS: [Visit; 6] = [
-    Visit::Check,
-    Visit::FirstPage,
-    Visit::Search,
-    Visit::Read,
-    Visit::Download,
-    Visit::Jmap,
-];
+const ROWS: [Visit; 6] =
+    [Visit::Check, Visit::FirstPage, Visit::Search, Visit::Read, Visit::Download, Visit::Jmap];
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures cold",
-    about = "Count the disk operations of cold accounts; needs root"
-)]
+#[command(name = "figures cold", about = "Count the disk operations of cold accounts; needs root")]
 pub struct Options {
     /// Measure this server binary first, with the first engine.
     #[arg(long, value_name = "BINARY")]
@@ -116,11 +102,7 @@ fn measure_site(site: &mut Site, options: &Options, report: Report<'_>) -> io::R
         site.set_reads(Reads::Slow);
         let (_, time) = timed(|| client.ok(visits::SORT));
         site.set_reads(Reads::Normal);
-        report.figure(
-            "first SORT with 5 ms more for each read",
-            format!("{time:.2?}"),
-            "1.5 s for 1,000",
-        );
+        report.figure("first SORT with 5 ms more for each read", format!("{time:.2?}"), "1.5 s for 1,000");
     }
     if accounts >= 25 {
         measure_crowd(site, ROWS.len() + 1..accounts, report)?;
@@ -155,11 +137,7 @@ fn measure_row(site: &mut Site, visit: Visit, account: usize, report: Report<'_>
         let (done, time) = timed(|| visit.run(site, account));
         fastest = done.map(|()| fastest.min(time))?;
     }
-    report.figure(
-        format!("{}: warm, the best of 25", visit.name()),
-        format!("{fastest:.1?}"),
-        "",
-    );
+    report.figure(format!("{}: warm, the best of 25", visit.name()), format!("{fastest:.1?}"), "");
     Ok(())
 }
 
@@ -183,10 +161,7 @@ fn measure_crowd(site: &mut Site, crowd: std::ops::Range<usize>, report: Report<
         let (read, reading) = timed(|| Visit::Read.run(site, 3));
         read.map(|()| [reading, timed(|| sorter.ok("UID SORT (ARRIVAL) UTF-8 ALL")).1])
     })?;
-    for (name, time) in ["a login and a small read", "SORT by arrival"]
-        .into_iter()
-        .zip(times)
-    {
+    for (name, time) in ["a login and a small read", "SORT by arrival"].into_iter().zip(times) {
         report.figure(
             format!("{name} beside {} first visits", crowd.len()),
             format!("{time:.2?}"),
@@ -196,30 +171,20 @@ fn measure_crowd(site: &mut Site, crowd: std::ops::Range<usize>, report: Report<
     drop((waiting, sorter));
     site.cool(None)?;
     let growth = site.used_bytes().saturating_sub(stored) / messages;
-    report.figure(
-        "disk space that those visits add for each message",
-        format!("{growth} B"),
-        "",
-    );
+    report.figure("disk space that those visits add for each message", format!("{growth} B"), "");
     Ok(())
 }
 
 fn open_folder(client: &mut Imap, command: &str) {
     let tag = client.begin(command).expect("a connection");
     // The crowd may take longer than a client of the tests waits.
-    while !client
-        .read_response(Duration::from_mins(10))
-        .expect("a response")
-        .starts_with(tag.as_bytes())
-    {}
+    while !client.read_response(Duration::from_mins(10)).expect("a response").starts_with(tag.as_bytes()) {}
 }
 
 /// Runs the mix, with another cold account for each session, after every account has been used.
 fn measure_mix(site: &mut Site, accounts: usize, report: Report<'_>) -> io::Result<()> {
     for account in 0..accounts {
-        [Visit::FirstPage, Visit::Search]
-            .into_iter()
-            .try_for_each(|visit| visit.run(site, account))?;
+        [Visit::FirstPage, Visit::Search].into_iter().try_for_each(|visit| visit.run(site, account))?;
     }
     let mix = Vec::from_iter(MIX.into_iter().flat_map(|(visit, count)| vec![visit; count]));
     let (mut time, mut reads) = (Duration::ZERO, 0);
@@ -233,16 +198,8 @@ fn measure_mix(site: &mut Site, accounts: usize, report: Report<'_>) -> io::Resu
         (time, reads) = (time + taken, reads + counts.reads);
     }
     let sessions = (mix.len() * MIX_ROUNDS) as f64;
-    report.figure(
-        "the mix: reads for each session",
-        format!("{:.1}", reads as f64 / sessions),
-        "",
-    );
+    report.figure("the mix: reads for each session", format!("{:.1}", reads as f64 / sessions), "");
     let rate = format!("{:.0}", sessions / time.as_secs_f64());
-    report.figure(
-        "the mix: sessions a second at 3,000 reads a second",
-        rate,
-        "twice Dovecot's",
-    );
+    report.figure("the mix: sessions a second at 3,000 reads a second", rate, "twice Dovecot's");
     Ok(())
 }

@@ -29,9 +29,7 @@ pub fn measure() -> Vec<BenchmarkResult> {
         let messages = (0..20).map(|number| mail::message(&format!("{batch}-{number}"), &text));
         sessions[0].append_all("INBOX", &messages.collect::<Vec<_>>());
     }
-    sessions
-        .iter_mut()
-        .for_each(|session| drop(session.ok("SELECT INBOX")));
+    sessions.iter_mut().for_each(|session| drop(session.ok("SELECT INBOX")));
     let (_, search) = timed(|| sessions[0].ok(SEARCH));
     // The fill leaves background work, which would inflate the baseline.
     wait::pass(Duration::from_secs(30));
@@ -64,21 +62,14 @@ fn quiet_p99(access: &Access, phase: &str) -> Duration {
             wait::pass(PAUSE);
             let message = mail::message(&format!("{phase}-{number}-{round}"), "Hello");
             let (uid, append) = timed(|| client.append_to_inbox(&message));
-            [
-                append,
-                timed(|| client.ok(format!("UID FETCH {uid} BODY.PEEK[]"))).1,
-            ]
+            [append, timed(|| client.ok(format!("UID FETCH {uid} BODY.PEEK[]"))).1]
         };
         (0..ROUNDS).flat_map(round).collect::<Vec<_>>()
     };
     let mut times: Vec<_> = std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..QUIET_SESSIONS)
-            .map(|number| scope.spawn(move || session(number)))
-            .collect();
-        threads
-            .into_iter()
-            .flat_map(|thread| thread.join().expect("no failed command"))
-            .collect()
+        let threads: Vec<_> =
+            (0..QUIET_SESSIONS).map(|number| scope.spawn(move || session(number))).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("no failed command")).collect()
     });
     times.sort_unstable();
     times[times.len() * 99 / 100]

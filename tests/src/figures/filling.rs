@@ -42,10 +42,8 @@ pub fn measure(options: &Options, say: &dyn Fn(&str)) -> Result<(), String> {
     });
     let plan = || cluster.nodes[2].admin_json(&["layout", "plan"]);
     log::timed("adding accounts", || add_accounts(&cluster, ACCOUNTS));
-    log::timed("balancing", || {
-        wait::within(5 * wait::LIMIT, || is_done(&plan()).then_some(()))
-    })
-    .ok_or("the empty cluster did not come to rest")?;
+    log::timed("balancing", || wait::within(5 * wait::LIMIT, || is_done(&plan()).then_some(())))
+        .ok_or("the empty cluster did not come to rest")?;
 
     let mut session = lmtp::Session::connect(cluster.access().lmtp).map_err(|error| error.to_string())?;
     let began = Instant::now();
@@ -64,14 +62,8 @@ pub fn measure(options: &Options, say: &dyn Fn(&str)) -> Result<(), String> {
     let used = |left: u64, empty: u64| 100 * (empty - left) / empty;
     let all = used(left.iter().sum(), empty.iter().sum());
     let each = Vec::from_iter(left.into_iter().zip(empty).map(|(left, empty)| used(left, empty)));
-    say(&format!(
-        "{accepted} messages in {:.0?}, then: {}",
-        began.elapsed(),
-        refusal.trim_end()
-    ));
-    say(&format!(
-        "used space above the reserves: {all} % (target: 85 %); of each disk: {each:?}"
-    ));
+    say(&format!("{accepted} messages in {:.0?}, then: {}", began.elapsed(), refusal.trim_end()));
+    say(&format!("used space above the reserves: {all} % (target: 85 %); of each disk: {each:?}"));
     say(&format!("shares without garbage: {:?}", shares(&plan())));
     Ok(())
 }

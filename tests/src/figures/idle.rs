@@ -41,13 +41,8 @@ pub fn measure() -> Vec<BenchmarkResult> {
 
 /// Returns the memory of all storage nodes in bytes, and their CPU use as a fraction of one core.
 fn cost_of(groups: u32) -> (u64, f64) {
-    let plan = Plan {
-        proxies: 0,
-        ..Plan::default()
-    };
-    let cluster = Cluster::build(plan, |_, options| {
-        options.set("storage", "groups", &groups.to_string())
-    });
+    let plan = Plan { proxies: 0, ..Plan::default() };
+    let cluster = Cluster::build(plan, |_, options| options.set("storage", "groups", &groups.to_string()));
     let all = f64::from(groups);
     let at_rest = wait::within(QUIESCED_WITHIN, || {
         // The topology has its own group.
@@ -55,19 +50,12 @@ fn cost_of(groups: u32) -> (u64, f64) {
             |node: &Server| watch::metric(node, "facteur_groups_parked").is_some_and(|count| count >= all);
         cluster.nodes.iter().all(quiesced).then_some(())
     });
-    assert!(
-        at_rest.is_some(),
-        "groups are not quiesced after {QUIESCED_WITHIN:?}"
-    );
+    assert!(at_rest.is_some(), "groups are not quiesced after {QUIESCED_WITHIN:?}");
     wait::pass(SETTLED_WITHIN);
     let used = || -> Duration { cluster.nodes.iter().map(|node| usage::cpu_time(node.pid())).sum() };
     let before = used();
     let ((), watched) = timed(|| wait::pass(WATCHED));
     let busy = used().saturating_sub(before);
-    let memory = cluster
-        .nodes
-        .iter()
-        .map(|node| usage::memory_bytes(node.pid()))
-        .sum();
+    let memory = cluster.nodes.iter().map(|node| usage::memory_bytes(node.pid())).sum();
     (memory, busy.as_secs_f64() / watched.as_secs_f64())
 }

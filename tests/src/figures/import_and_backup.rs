@@ -21,12 +21,8 @@ const KIB: usize = 1024;
 /// which compress as poorly as attachments.
 fn fill(access: &Access, count: usize, size: usize) -> usize {
     let mut random = StdRng::seed_from_u64(1);
-    let mut line = || {
-        (0..76)
-            .map(|_| char::from(random.sample(Alphanumeric)))
-            .chain(['\n'])
-            .collect::<String>()
-    };
+    let mut line =
+        || (0..76).map(|_| char::from(random.sample(Alphanumeric))).chain(['\n']).collect::<String>();
     let (mut client, mut bytes, numbers) = (Imap::login(access), 0, Vec::from_iter(0..count));
     for numbers in numbers.chunks((BATCH_BYTES / size).max(1)) {
         let mut message = |number| {
@@ -58,10 +54,7 @@ pub fn import() -> Vec<BenchmarkResult> {
     let (old, scratch, server) = (dovecot.access(), Scratch::new(), Server::start());
     fill(old, MESSAGES, 8 * KIB);
     let from = format!("imaps://localhost:{}", old.imaps.port());
-    let (password, state) = (
-        text(&scratch.file("password", PASSWORD)),
-        text(&scratch.join("state")),
-    );
+    let (password, state) = (text(&scratch.file("password", PASSWORD)), text(&scratch.join("state")));
     let trust = text(&old.certificates.ca);
     let import = [
         "import",
@@ -93,18 +86,12 @@ pub fn import() -> Vec<BenchmarkResult> {
 pub fn accounts() -> Vec<BenchmarkResult> {
     const COUNT: usize = 2_000;
     let (scratch, server) = (Scratch::new(), Server::start());
-    let hash = Program::new("doveadm")
-        .arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD])
-        .succeed();
-    let lines: Vec<String> = (1..=COUNT)
-        .map(|number| format!("user{number}@example.org:{hash}"))
-        .collect();
+    let hash =
+        Program::new("doveadm").arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD]).succeed();
+    let lines: Vec<String> = (1..=COUNT).map(|number| format!("user{number}@example.org:{hash}")).collect();
     let file = text(&scratch.file("users", lines.concat()));
     let (_, took) = timed(|| server.admin_ok(&["account", "add", "--file", &file]));
-    drop(Imap::login_as(
-        server.access(),
-        &format!("user{COUNT}@example.org"),
-    ));
+    drop(Imap::login_as(server.access(), &format!("user{COUNT}@example.org")));
     vec![BenchmarkResult {
         name: "2,000 accounts with imported hashes".to_owned(),
         value: seconds(took),
@@ -119,24 +106,15 @@ pub fn accounts() -> Vec<BenchmarkResult> {
 #[must_use]
 pub fn backup() -> Vec<BenchmarkResult> {
     let mut results = Vec::new();
-    for (count, size, name) in [
-        (10_000, 75 * KIB, "10,000 messages of 75 KiB"),
-        (100_000, 8 * KIB, "100,000 messages of 8 KiB"),
-    ] {
+    for (count, size, name) in
+        [(10_000, 75 * KIB, "10,000 messages of 75 KiB"), (100_000, 8 * KIB, "100,000 messages of 8 KiB")]
+    {
         let (bytes, saved, restored) = save_and_restore(count, size);
         let speed = |took: Duration| format!("{:.0} MB/s", bytes as f64 / 1e6 / took.as_secs_f64());
-        let result = |what: &str, value, aim| BenchmarkResult {
-            name: format!("{name}, {what}"),
-            value,
-            aim,
-        };
+        let result = |what: &str, value, aim| BenchmarkResult { name: format!("{name}, {what}"), value, aim };
         results.push(result("backup", speed(saved), "at least 100"));
         results.push(result("restore", speed(restored), "at least 100"));
-        results.push(result(
-            "restore to a point in time",
-            seconds(restored),
-            "under 60 s",
-        ));
+        results.push(result("restore to a point in time", seconds(restored), "under 60 s"));
     }
     results
 }
@@ -149,36 +127,21 @@ fn save_and_restore(count: usize, size: usize) -> (usize, Duration, Duration) {
     server.reconfigure(|options: ServerOptions| {
         options
             .set("backup", "place", &format!("{:?}", scratch.join("backups")))
-            .set(
-                "backup",
-                "key_file",
-                &format!("{:?}", scratch.file("key", "0123456789abcdef".repeat(2))),
-            )
+            .set("backup", "key_file", &format!("{:?}", scratch.file("key", "0123456789abcdef".repeat(2))))
             .set("backup", "log_interval", "\"1s\"")
             .set("backup", "bytes_per_second_max", "\"16GiB\"")
     });
     Program::new("sync").succeed();
     server.restart();
     // The first backup run starts with the server.
-    let is_saved = || {
-        server
-            .administer(&["backup", "list", alice], "")
-            .status
-            .success()
-            .then_some(())
-    };
+    let is_saved = || server.administer(&["backup", "list", alice], "").status.success().then_some(());
     let ((), saved) = timed(|| wait::until("the first backup run", || is_saved().or_else(pause)));
     // Make changes that the restore must replay from the log.
     let mut client = Imap::login(server.access());
     client.ok("SELECT INBOX");
     client.ok("STORE 1:* +FLAGS.SILENT (\\Seen)");
     client.ok("CREATE Saved");
-    wait::until("the log", || {
-        server
-            .admin_ok(&["backup", "show", alice])
-            .contains("Saved")
-            .then_some(())
-    });
+    wait::until("the log", || server.admin_ok(&["backup", "show", alice]).contains("Saved").then_some(()));
     let (_, restored) =
         timed(|| server.admin_ok(&["restore", alice, "--at", "0s", "--to", "copy@example.org"]));
     let hash = format!("{{PLAIN}}{}", crate::server::PASSWORD);

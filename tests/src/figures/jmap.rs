@@ -66,9 +66,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
         "http",
         &format!("[\"{address}\"]"),
     ));
-    log::timed("storing mail", || {
-        fill(&server, &server.access().user, options.messages)
-    });
+    log::timed("storing mail", || fill(&server, &server.access().user, options.messages));
     let measured = run(&mut server, address, &report_time)
         .and_then(|()| webmail::sorted_pages(&server, address, report))
         .and_then(|()| edits::measure(server.access(), address, report))
@@ -84,11 +82,7 @@ fn run(
     let connect = |server: &Server| Jmap::connect(address, &server.access().user);
     let (mut imap, mut client) = (Imap::login(server.access()), connect(server)?);
     imap.ok("SELECT INBOX");
-    report(
-        "STORE of all messages, before JMAP",
-        store_all(&mut imap, "\\Seen"),
-        "",
-    );
+    report("STORE of all messages, before JMAP", store_all(&mut imap, "\\Seen"), "");
     let first_use = || wait::until("the index", || client.call("Mailbox/get", json!({})).ok());
     report("first use", timed(first_use).1, "10 s");
     report(
@@ -100,11 +94,7 @@ fn run(
     report("the next JMAP call", time, "");
 
     let mailboxes = mailboxes?;
-    let inbox = mailboxes["list"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .find(|mailbox| mailbox["role"] == "inbox");
+    let inbox = mailboxes["list"].as_array().into_iter().flatten().find(|mailbox| mailbox["role"] == "inbox");
     let query = json!({
         "filter": { "inMailbox": inbox.map(|inbox| &inbox["id"]) }, "collapseThreads": true, "limit": 50,
         "sort": [{ "property": "receivedAt", "isAscending": false }],
@@ -130,11 +120,7 @@ fn run(
         stored.elapsed()
     }));
     delays.sort();
-    report(
-        "from a stored message to its event, median",
-        percentile(&delays, 50),
-        "20 ms",
-    );
+    report("from a stored message to its event, median", percentile(&delays, 50), "20 ms");
 
     drop((imap, client, events));
     server.stop();
@@ -149,17 +135,10 @@ fn fill(server: &Server, user: &str, count: usize) {
     let mut imap = Imap::login_as(server.access(), user);
     let message = |number: usize| {
         let thread = format!("References: <{}@example.net>\r\n", number / THREAD_MESSAGES);
-        [
-            thread.into_bytes(),
-            mail::message(&format!("Message {number}"), "Some text."),
-        ]
-        .concat()
+        [thread.into_bytes(), mail::message(&format!("Message {number}"), "Some text.")].concat()
     };
     for first in (0..count).step_by(BATCH_MESSAGES) {
-        imap.append_all(
-            "INBOX",
-            &Vec::from_iter((first..count.min(first + BATCH_MESSAGES)).map(message)),
-        );
+        imap.append_all("INBOX", &Vec::from_iter((first..count.min(first + BATCH_MESSAGES)).map(message)));
     }
 }
 

@@ -69,13 +69,8 @@ pub struct Options {
 /// # Panics
 /// If a server does not come up, or rejects a command.
 pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let report = |name: &str, value: String| {
-        report(BenchmarkResult {
-            name: name.to_owned(),
-            value,
-            aim: "",
-        })
-    };
+    let report =
+        |name: &str, value: String| report(BenchmarkResult { name: name.to_owned(), value, aim: "" });
     let period = Duration::from_secs(options.seconds);
     let backups = Scratch::new();
     let api = free_address();
@@ -83,17 +78,10 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     await_rest(&cluster.nodes[0])?;
     fill(&cluster, options, &report)?;
     await_rest(&cluster.nodes[0])?;
-    report(
-        "CPU of an idle node, in cores",
-        format!("{:.4}", idle_cores(&cluster)),
-    );
+    report("CPU of an idle node, in cores", format!("{:.4}", idle_cores(&cluster)));
     report("drain of one node", drain_one(&cluster.nodes[0])?);
 
-    let load = Load {
-        accounts: options.accounts,
-        clients: 8,
-        message,
-    };
+    let load = Load { accounts: options.accounts, clients: 8, message };
     let ledger = Ledger::begin(&cluster.proxies, load);
     wait::pass(period);
     report("without a fault", ledger.take_figures());
@@ -104,44 +92,27 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     cluster.revive_nodes();
     await_rest(&cluster.nodes[0])?;
     report("return of the node", ledger.take_figures());
-    cluster
-        .nodes
-        .iter_mut()
-        .skip(1)
-        .step_by(ZONES)
-        .for_each(Server::kill);
+    cluster.nodes.iter_mut().skip(1).step_by(ZONES).for_each(Server::kill);
     wait::pass(period);
     report("without a zone", ledger.take_figures());
     let began = Instant::now();
     cluster.revive_nodes();
     await_rest(&cluster.nodes[0])?;
-    report(
-        &format!("return of the zone, {} s", began.elapsed().as_secs()),
-        ledger.take_figures(),
-    );
+    report(&format!("return of the zone, {} s", began.elapsed().as_secs()), ledger.take_figures());
     let before = quiet_leaders(&cluster.nodes[0])?;
     let began = Instant::now();
     restart_each(&mut cluster, options.drain)?;
-    report(
-        &format!("rolling restart, {} s", began.elapsed().as_secs()),
-        ledger.take_figures(),
-    );
+    report(&format!("rolling restart, {} s", began.elapsed().as_secs()), ledger.take_figures());
     let moves = quiet_leaders(&cluster.nodes[0])?.moves_since(&before);
     let most = moves.values().max().unwrap_or(&0);
     let all: u64 = moves.values().sum();
     report("moves of leaders", format!("{all}; at most {most} of one"));
 
-    report(
-        "highest memory use of a node since its restart",
-        peak_memory(&cluster),
-    );
+    report("highest memory use of a node since its restart", peak_memory(&cluster));
     await_rest(&cluster.nodes[0])?;
     time_operator(&cluster.nodes[0], api, &report)?;
     report("beside those", ledger.take_figures());
-    report(
-        "acknowledged messages, all found unchanged",
-        ledger.end().compare(cluster.access())?.to_string(),
-    );
+    report("acknowledged messages, all found unchanged", ledger.end().compare(cluster.access())?.to_string());
     Ok(())
 }
 
@@ -189,19 +160,12 @@ fn time_operator(node: &Server, api: SocketAddr, report: &dyn Fn(&str, String)) 
 }
 
 fn peak_memory(cluster: &Cluster) -> String {
-    let peaks = cluster
-        .nodes
-        .iter()
-        .map(|node| usage::peak_memory_bytes(node.pid()));
+    let peaks = cluster.nodes.iter().map(|node| usage::peak_memory_bytes(node.pid()));
     format!("{} MiB", peaks.max().unwrap_or(0) >> 20)
 }
 
 fn start(options: &Options, backups: &Scratch, api: SocketAddr) -> Cluster {
-    let plan = Plan {
-        nodes: options.nodes,
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: options.nodes, proxies: 2, ..Plan::default() };
     // All processes share the CPUs, which must not cause elections.
     Cluster::build(plan, |party, server| {
         let server = lift_limits(server)
@@ -250,22 +214,13 @@ fn restart_each(cluster: &mut Cluster, drains: bool) -> Result<(), String> {
         let name = format!("node-{number}");
         if drains {
             // It is refused while the previous node is catching up.
-            let drain = || {
-                node.administer(&["node", "drain", &name], "")
-                    .status
-                    .success()
-                    .then_some(())
-            };
+            let drain = || node.administer(&["node", "drain", &name], "").status.success().then_some(());
             wait::within(STEP_TIME_MAX, drain).ok_or("a node could not be drained")?;
         }
         node.stop();
         node.restart();
         let metrics = watch::address(node);
-        let is_ready = || {
-            watch::get_from(metrics, "/readyz")
-                .ok()
-                .filter(|response| response.status == 200)
-        };
+        let is_ready = || watch::get_from(metrics, "/readyz").ok().filter(|response| response.status == 200);
         wait::within(STEP_TIME_MAX, is_ready).ok_or("a restarted node did not become ready")?;
         if drains {
             node.admin_ok(&["node", "uncordon", &name]);
@@ -288,9 +243,7 @@ fn quiet_leaders(node: &Server) -> Result<Leaders, &'static str> {
 fn await_rest(node: &Server) -> Result<(), String> {
     let mut shown = String::new();
     let rested = wait::within(STEP_TIME_MAX, || {
-        shown = node
-            .administer(&["cluster", "status", "--output", "json"], "")
-            .text();
+        shown = node.administer(&["cluster", "status", "--output", "json"], "").text();
         let status: serde_json::Value = serde_json::from_str(&shown).ok()?;
         let is_at_rest = status["balancing"] == false && status["changes"] == 0;
         (is_at_rest && status["problems"].as_array()?.is_empty()).then_some(())
@@ -301,13 +254,7 @@ fn await_rest(node: &Server) -> Result<(), String> {
 /// Returns the mean over all nodes, once their groups have quiesced.
 fn idle_cores(cluster: &Cluster) -> f64 {
     const TIME: Duration = Duration::from_secs(15);
-    let used = || {
-        cluster
-            .nodes
-            .iter()
-            .map(|node| usage::cpu_time(node.pid()))
-            .sum::<Duration>()
-    };
+    let used = || cluster.nodes.iter().map(|node| usage::cpu_time(node.pid())).sum::<Duration>();
     wait::pass(TIME);
     let before = used();
     wait::pass(TIME);

@@ -23,10 +23,7 @@ pub enum Change {
 /// If a command fails, a connection is lost, or an acknowledged message is missing.
 #[must_use]
 pub fn measure(change: Change, times: usize) -> Vec<BenchmarkResult> {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |_, options| options.set("storage", "groups", "1"));
     let [writer, reader] = [0, 1].map(|index| cluster.proxies[index].access().clone());
     let probe = Probe::begin(&writer);
@@ -43,10 +40,7 @@ pub fn measure(change: Change, times: usize) -> Vec<BenchmarkResult> {
             probe.wait_for_writes(WRITES);
         });
         let report = probe.conclude(&writer);
-        assert!(
-            report.violations.is_empty() && report.lost == 0 && report.unknown == 0,
-            "{report:?}"
-        );
+        assert!(report.violations.is_empty() && report.lost == 0 && report.unknown == 0, "{report:?}");
         longest.push(report.longest);
         cluster.revive_nodes();
     }

@@ -31,10 +31,7 @@ const SWEEP_TIME_MAX: Duration = Duration::from_secs(400);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures offload",
-    about = "Measure disk use, cold reads and the cost of offloading"
-)]
+#[command(name = "figures offload", about = "Measure disk use, cold reads and the cost of offloading")]
 pub struct Options {
     /// Address of an S3 server without TLS that has an empty bucket `mail`, and accepts the key `tests` with the secret `any`.
     #[arg(long)]
@@ -52,17 +49,9 @@ pub struct Options {
 /// # Panics
 /// If a server does not come up, or rejects a command.
 pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let report = |name: &str, value, aim| {
-        report(BenchmarkResult {
-            name: name.to_owned(),
-            value,
-            aim,
-        })
-    };
-    let (delay, scratch) = (
-        Delay::start(options.s3, Duration::from_millis(options.latency_ms)),
-        Scratch::new(),
-    );
+    let report = |name: &str, value, aim| report(BenchmarkResult { name: name.to_owned(), value, aim });
+    let (delay, scratch) =
+        (Delay::start(options.s3, Duration::from_millis(options.latency_ms)), Scratch::new());
     let mut cluster = Cluster::start_with(1, |server| {
         S3::configure_offload(lift_limits(server), &delay.url(), &scratch)
             // Groups are swept in turns over the retention.
@@ -71,10 +60,7 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
             .set("offload", "after", "\"36500d\"")
     });
     let populate = |cluster: &Cluster, megabytes: usize| {
-        let (seed, row) = (
-            format!("--seed={megabytes}"),
-            format!("populate:{}", megabytes * ACCOUNTS),
-        );
+        let (seed, row) = (format!("--seed={megabytes}"), format!("populate:{}", megabytes * ACCOUNTS));
         Load::new(load).run_on_cluster(cluster, ACCOUNTS, &["--size-mix", &seed, &row]);
         cluster.nodes[0].admin_ok(&["backup"]);
     };
@@ -89,9 +75,8 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
     let before = disk_use(&cluster);
     restart(&mut cluster, "36500d", Duration::from_hours(3));
     log::timed("waiting for the sweep", || await_sweep(&cluster, before[0]))?;
-    for (name, (before, after)) in ["message files", "data directory"]
-        .into_iter()
-        .zip(before.into_iter().zip(disk_use(&cluster)))
+    for (name, (before, after)) in
+        ["message files", "data directory"].into_iter().zip(before.into_iter().zip(disk_use(&cluster)))
     {
         report(
             &format!("{name}, {after:.0} MB of {before:.0} MB"),
@@ -107,19 +92,11 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
 fn measure_offloading(cluster: &Cluster, delay: &Delay, report: &dyn Fn(&str, String, &'static str)) {
     let (quiet, ()) = append_p99(cluster, || wait::pass(Duration::from_secs(15)));
     let started = Instant::now();
-    let (busy, done) = append_p99(cluster, || {
-        cluster.nodes[0].admin_ok(&["offload", "run", "--output", "json"])
-    });
+    let (busy, done) =
+        append_p99(cluster, || cluster.nodes[0].admin_ok(&["offload", "run", "--output", "json"]));
     let done: Value = serde_json::from_str(&done).expect("JSON");
     let number = |key: &str| done[key].as_f64().expect("a number");
-    report(
-        "offloading",
-        format!(
-            "{:.0} MB/s",
-            number("bytes") / 1e6 / started.elapsed().as_secs_f64()
-        ),
-        "",
-    );
+    report("offloading", format!("{:.0} MB/s", number("bytes") / 1e6 / started.elapsed().as_secs_f64()), "");
     report(
         &format!("p99 of APPEND meanwhile, {busy:.1} ms against {quiet:.1} ms"),
         format!("{:.2}", busy / quiet),
@@ -127,10 +104,7 @@ fn measure_offloading(cluster: &Cluster, delay: &Delay, report: &dyn Fn(&str, St
     );
     report(
         "messages in an object",
-        format!(
-            "{:.0}",
-            number("offloaded_messages") / f64::from(delay.pack_writes())
-        ),
+        format!("{:.0}", number("offloaded_messages") / f64::from(delay.pack_writes())),
         "at least 100",
     );
 }
@@ -141,9 +115,7 @@ fn measure_reads(cluster: &Cluster, delay: &Delay, old: &[u64], report: &dyn Fn(
     for (account, messages) in old.iter().enumerate().skip(1) {
         let mut client = client(cluster, account);
         times.extend(
-            (1..=*messages)
-                .step_by(STRIDE)
-                .map(|number| fetch(&mut client, &number.to_string()).0 * 1e3),
+            (1..=*messages).step_by(STRIDE).map(|number| fetch(&mut client, &number.to_string()).0 * 1e3),
         );
     }
     let each =
@@ -155,17 +127,9 @@ fn measure_reads(cluster: &Cluster, delay: &Delay, old: &[u64], report: &dyn Fn(
     );
     let before = delay.pack_bytes_read();
     let (seconds, bytes) = fetch(&mut client(cluster, 0), &format!("1:{}", old[0]));
-    report(
-        "download of a cold mailbox",
-        format!("{:.0} MB/s", bytes / 1e6 / seconds),
-        "at least 50",
-    );
+    report("download of a cold mailbox", format!("{:.0} MB/s", bytes / 1e6 / seconds), "at least 50");
     let stored_share = f64::from(delay.pack_bytes_read() - before) / bytes;
-    report(
-        "bytes from the bucket for each of its bytes",
-        format!("{stored_share:.2}"),
-        "at most 1.5",
-    );
+    report("bytes from the bucket for each of its bytes", format!("{stored_share:.2}"), "at most 1.5");
     for (account, order) in [(1, "forwards"), (2, "backwards"), (3, "at random")] {
         let mut numbers = Vec::from_iter(1..=old[account]);
         match account {
@@ -174,15 +138,10 @@ fn measure_reads(cluster: &Cluster, delay: &Delay, old: &[u64], report: &dyn Fn(
             _ => numbers.shuffle(&mut StdRng::seed_from_u64(1)),
         }
         let (mut client, before) = (client(cluster, account), delay.pack_bytes_read());
-        let each = numbers
-            .iter()
-            .map(|number| fetch(&mut client, &number.to_string()));
+        let each = numbers.iter().map(|number| fetch(&mut client, &number.to_string()));
         let (seconds, bytes) = each.fold((0.0, 0.0), |all, one| (all.0 + one.0, all.1 + one.1));
         report(
-            &format!(
-                "likewise, one message at a time {order}, at {:.1} MB/s",
-                bytes / 1e6 / seconds
-            ),
+            &format!("likewise, one message at a time {order}, at {:.1} MB/s", bytes / 1e6 / seconds),
             format!("{:.2}", f64::from(delay.pack_bytes_read() - before) / bytes),
             "at most 1.5",
         );
@@ -212,10 +171,8 @@ fn append_p99<R: Send>(cluster: &Cluster, act: impl FnOnce() -> R + Send) -> (f6
     std::thread::scope(|scope| {
         let acting = scope.spawn(act);
         while !acting.is_finished() {
-            let (message, started) = (
-                mail::large_message(&format!("{:?}", Instant::now()), 8192),
-                Instant::now(),
-            );
+            let (message, started) =
+                (mail::large_message(&format!("{:?}", Instant::now()), 8192), Instant::now());
             client.append_all("Junk", &[message]);
             times.push(started.elapsed().as_secs_f64() * 1e3);
             wait::pass(Duration::from_millis(10));
@@ -228,10 +185,7 @@ fn append_p99<R: Send>(cluster: &Cluster, act: impl FnOnce() -> R + Send) -> (f6
 fn fetch(client: &mut Imap, set: &str) -> (f64, f64) {
     let started = Instant::now();
     let response = client.ok(format!("FETCH {set} BODY.PEEK[]"));
-    let bytes = response
-        .untagged
-        .iter()
-        .map(|line| f64::from(u32::try_from(line.len()).unwrap_or(u32::MAX)));
+    let bytes = response.untagged.iter().map(|line| f64::from(u32::try_from(line.len()).unwrap_or(u32::MAX)));
     (started.elapsed().as_secs_f64(), bytes.sum())
 }
 
@@ -239,15 +193,9 @@ fn fetch(client: &mut Imap, set: &str) -> (f64, f64) {
 fn disk_use(cluster: &Cluster) -> [f64; 2] {
     let data = cluster.nodes[0].data();
     [data.join("blobs"), data].map(|path| {
-        let line = Program::new("du")
-            .arguments(["--summarize", "--block-size=1MB"])
-            .arguments([path])
-            .run()
-            .text();
-        line.split_whitespace()
-            .next()
-            .and_then(|size| size.parse().ok())
-            .expect("a size")
+        let line =
+            Program::new("du").arguments(["--summarize", "--block-size=1MB"]).arguments([path]).run().text();
+        line.split_whitespace().next().and_then(|size| size.parse().ok()).expect("a size")
     })
 }
 

@@ -113,11 +113,7 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
 }
 
 fn start_cluster(options: &Options, bottleneck: Bottleneck, program: &Path) -> Cluster {
-    let groups = if bottleneck == Bottleneck::Storage {
-        "1"
-    } else {
-        "6"
-    };
+    let groups = if bottleneck == Bottleneck::Storage { "1" } else { "6" };
     checks::start_apart(program, 0, Duration::from_millis(options.distance), |options| {
         options.set("storage", "groups", groups)
     })
@@ -141,9 +137,7 @@ fn measure_one(
     let node_cgroups = node_cgroups.collect::<Result<Vec<_>, _>>()?;
     let mut cluster = start_cluster(options, bottleneck, program);
     let leader = (bottleneck == Bottleneck::Storage).then(|| cluster.leader());
-    let pid = leader
-        .map_or(cluster.front(), |leader| &cluster.nodes[leader])
-        .pid();
+    let pid = leader.map_or(cluster.front(), |leader| &cluster.nodes[leader]).pid();
     let access = cluster.access();
     // The first checks fill the caches.
     (0..checks::ACCOUNTS).try_for_each(|number| checks::check(access, number, Instant::now() + TIMEOUT))?;
@@ -206,8 +200,7 @@ impl Stage<'_> {
         let end = start + CAPACITY_STEP * 3;
         let (capacity, _) = self.beside_others(end, || {
             checks::pass_until(start);
-            self.runtime
-                .block_on(crowd.rate(clients, start + CAPACITY_STEP, end))
+            self.runtime.block_on(crowd.rate(clients, start + CAPACITY_STEP, end))
         });
         capacity
     }
@@ -226,28 +219,15 @@ impl Stage<'_> {
                 ("health checks", scope.spawn(|| probes(health, now, end))),
             ];
             let result = work();
-            (
-                result,
-                others.map(|(name, thread)| (name, thread.join().expect("no panic"))),
-            )
+            (result, others.map(|(name, thread)| (name, thread.join().expect("no panic"))))
         })
     }
 
     /// Offers `load` times the capacity and then a low load, beside sessions, deliveries and health checks.
     fn overload(&self, crowd: &Crowd, capacity: f64, load: f64) {
-        let Self {
-            program,
-            unthrottled,
-            phase,
-            report,
-            ..
-        } = *self;
+        let Self { program, unthrottled, phase, report, .. } = *self;
         let start = Instant::now() + HEAD_START;
-        let phases = Phases {
-            start,
-            fall: start + phase,
-            end: start + phase * 2,
-        };
+        let phases = Phases { start, fall: start + phase, end: start + phase * 2 };
         let Phases { fall, end, .. } = phases;
         let mut times = checks::arrivals(capacity * load, start, fall);
         times.extend(checks::arrivals(capacity * LOW_LOAD, fall, end));
@@ -280,15 +260,13 @@ fn session(access: &Access, number: usize, end: Instant) -> (Duration, Result<()
         let mut client = Client::login(access, &account(number), Instant::now() + TIMEOUT)?;
         client.run("SELECT INBOX")?;
         let commands = SESSION_COMMANDS.iter().cycle().skip(number);
-        commands
-            .take_while(|_| Instant::now() < end)
-            .try_for_each(|command| {
-                wait::pass(SESSION_PAUSE);
-                client.deadline = Instant::now() + TIMEOUT;
-                let (outcome, time) = timed(|| client.run(command));
-                slowest = slowest.max(time);
-                outcome
-            })
+        commands.take_while(|_| Instant::now() < end).try_for_each(|command| {
+            wait::pass(SESSION_PAUSE);
+            client.deadline = Instant::now() + TIMEOUT;
+            let (outcome, time) = timed(|| client.run(command));
+            slowest = slowest.max(time);
+            outcome
+        })
     };
     let outcome = run();
     (slowest, outcome)
@@ -296,20 +274,17 @@ fn session(access: &Access, number: usize, end: Instant) -> (Duration, Result<()
 
 /// Delivers each message over a new connection. Returns their times and outcomes.
 fn deliveries(access: &Access, start: Instant, end: Instant) -> Vec<(Duration, Result<(), String>)> {
-    checks::open_loop(
-        &checks::arrivals(DELIVERIES_PER_SECOND, start, end),
-        |number, arrival| {
-            let message = mail::large_message(&format!("Delivery {number}"), 8 << 10);
-            let session = lmtp::Session::connect(access.lmtp);
-            let outcome = session.and_then(|mut session| session.deliver(&access.user, &message));
-            // A reply is counted by its basic and enhanced status codes.
-            let outcome = outcome.map_err(|error| match error.get_ref() {
-                Some(reply) => reply.to_string().chars().take("451 4.3.0".len()).collect(),
-                None => format!("connection: {}", error.kind()),
-            });
-            (arrival.elapsed(), outcome)
-        },
-    )
+    checks::open_loop(&checks::arrivals(DELIVERIES_PER_SECOND, start, end), |number, arrival| {
+        let message = mail::large_message(&format!("Delivery {number}"), 8 << 10);
+        let session = lmtp::Session::connect(access.lmtp);
+        let outcome = session.and_then(|mut session| session.deliver(&access.user, &message));
+        // A reply is counted by its basic and enhanced status codes.
+        let outcome = outcome.map_err(|error| match error.get_ref() {
+            Some(reply) => reply.to_string().chars().take("451 4.3.0".len()).collect(),
+            None => format!("connection: {}", error.kind()),
+        });
+        (arrival.elapsed(), outcome)
+    })
 }
 
 /// Asks for the proxy's readiness as a load balancer does. Returns the times and outcomes.

@@ -36,10 +36,7 @@ const CONSOLE_PAGE: &Page = &[
     ("site", None),
     ("domains/example.org", None),
     ("domains/example.org/accounts?order=address&limit=10", Some(10)),
-    (
-        "domains/example.org/accounts?order=address&prefix=load9&limit=1",
-        Some(1),
-    ),
+    ("domains/example.org/accounts?order=address&prefix=load9&limit=1", Some(1)),
 ];
 
 /// The options of the benchmark.
@@ -74,10 +71,9 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let report = |name, value, aim| report(BenchmarkResult { name, value, aim });
     let sizes = [options.small, options.large];
     let sites = sizes.map(|accounts| log::timed("adding accounts", || Site::start(accounts)));
-    for (name, page) in [
-        ("a portal's small domain", PORTAL_PAGE),
-        ("the console's large domain", CONSOLE_PAGE),
-    ] {
+    for (name, page) in
+        [("a portal's small domain", PORTAL_PAGE), ("the console's large domain", CONSOLE_PAGE)]
+    {
         let medians = median_page_times(&sites, page, options.pages)
             .map_err(|error| format!("failed to read the page: {error}"))?;
         for (accounts, median) in sizes.into_iter().zip(medians) {
@@ -85,11 +81,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
             report(name, format!("{:.2} ms", median.as_secs_f64() * 1e3), "");
         }
         let ratio = medians[1].div_duration_f64(medians[0]);
-        report(
-            "the large site against the small one".to_owned(),
-            format!("{ratio:.2} times"),
-            "about 1",
-        );
+        report("the large site against the small one".to_owned(), format!("{ratio:.2} times"), "about 1");
     }
 
     let server = &sites[0].server;
@@ -117,9 +109,11 @@ impl Site {
     fn start(other_accounts: usize) -> Self {
         let api = free_address();
         let server = Server::start_with(
-            lift_limits(ServerOptions::default())
-                .set("listen", "api", &format!("[\"{api}\"]"))
-                .set("limits", "api_requests_per_second_max", "10000"),
+            lift_limits(ServerOptions::default()).set("listen", "api", &format!("[\"{api}\"]")).set(
+                "limits",
+                "api_requests_per_second_max",
+                "10000",
+            ),
         );
         add_accounts(&server, other_accounts);
         for number in 0..ACCOUNTS + REMOVED {
@@ -132,11 +126,7 @@ impl Site {
             };
         }
         let token = server.admin_ok(&["token", "add", "portal", "--role", "read-only"]);
-        Self {
-            server,
-            api,
-            token: token.trim().to_owned(),
-        }
+        Self { server, api, token: token.trim().to_owned() }
     }
 }
 
@@ -176,8 +166,5 @@ fn log_entries(server: &Server) -> u64 {
     let status: Value =
         serde_json::from_str(&server.admin_ok(&["status", "--output", "json"])).expect("JSON");
     let groups = status[0]["groups"].as_array().expect("the groups of the node");
-    groups
-        .iter()
-        .map(|group| group["applied_index"].as_u64().expect("an index"))
-        .sum()
+    groups.iter().map(|group| group["applied_index"].as_u64().expect("an index")).sum()
 }

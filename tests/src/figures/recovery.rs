@@ -36,12 +36,9 @@ pub fn measure() -> Vec<BenchmarkResult> {
 
 /// Adds accounts with the names that the load generator uses.
 pub(super) fn add_accounts(server: &Server, count: usize) {
-    let hash = Program::new("doveadm")
-        .arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD])
-        .succeed();
-    let lines: Vec<_> = (0..count)
-        .map(|number| format!("{}:{hash}", account(number)))
-        .collect();
+    let hash =
+        Program::new("doveadm").arguments(["-O", "pw", "-s", "SHA512-CRYPT", "-p", PASSWORD]).succeed();
+    let lines: Vec<_> = (0..count).map(|number| format!("{}:{hash}", account(number))).collect();
     let scratch = Scratch::new();
     for batch in lines.chunks(BATCH) {
         server.admin_ok(&[

@@ -18,10 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures repair",
-    about = "Measure how fast a replaced storage node is refilled"
-)]
+#[command(name = "figures repair", about = "Measure how fast a replaced storage node is refilled")]
 pub struct Options {
     /// Amount of mail in the size mix, in MB; 0 skips this measurement.
     #[arg(long, default_value_t = 1000)]
@@ -45,20 +42,11 @@ pub struct Options {
 /// # Panics
 /// If a server does not come up, or rejects a command.
 pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let Options {
-        megabytes,
-        accounts,
-        empty_accounts,
-        rate_mib,
-    } = *options;
+    let Options { megabytes, accounts, empty_accounts, rate_mib } = *options;
     let report = |name, value| report(BenchmarkResult { name, value, aim: "" });
     if megabytes > 0 {
         let cluster = Cluster::start_with(3, |server| {
-            lift_limits(server).set(
-                "storage",
-                "repair_bytes_per_second_max",
-                &format!("\"{rate_mib}MiB\""),
-            )
+            lift_limits(server).set("storage", "repair_bytes_per_second_max", &format!("\"{rate_mib}MiB\""))
         });
         log::timed("adding mail", || {
             add_accounts(&cluster.nodes[0], accounts);
@@ -77,13 +65,9 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(BenchmarkResult))
     if empty_accounts > 0 {
         // The log is compacted early, so that the new replica needs a snapshot.
         let cluster = Cluster::start_with(3, |server| {
-            server
-                .set("storage", "groups", "1")
-                .set("storage", "snapshot_log_bytes", "\"256KiB\"")
+            server.set("storage", "groups", "1").set("storage", "snapshot_log_bytes", "\"256KiB\"")
         });
-        log::timed("adding accounts", || {
-            add_accounts(&cluster.nodes[0], empty_accounts)
-        });
+        log::timed("adding accounts", || add_accounts(&cluster.nodes[0], empty_accounts));
         report(
             format!("refill of {empty_accounts} empty accounts in one group"),
             format!("{:.1} s", refill(cluster)?.as_secs_f64()),
@@ -118,15 +102,10 @@ fn refill(mut cluster: Cluster) -> Result<Duration, String> {
     // Guards against a change in what readiness means.
     let status = node.admin_ok(&["status", "--output", "json"]);
     let nodes: Vec<serde_json::Value> = serde_json::from_str(&status).expect("a list of nodes");
-    let mut sizes: Vec<_> = nodes
-        .iter()
-        .filter_map(|node| node["blob_bytes"].as_u64())
-        .collect();
+    let mut sizes: Vec<_> = nodes.iter().filter_map(|node| node["blob_bytes"].as_u64()).collect();
     sizes.sort_unstable();
     match sizes[..] {
         [least, middle, _] if middle - least <= middle / 20 + HEADER_BYTES_MAX => Ok(time),
-        _ => Err(format!(
-            "the new node was ready without all bodies; the nodes have {sizes:?} bytes"
-        )),
+        _ => Err(format!("the new node was ready without all bodies; the nodes have {sizes:?} bytes")),
     }
 }

@@ -18,10 +18,7 @@ const OPERATIONS: [(&str, &str); 3] = [("FETCH", "read"), ("APPEND", "append"), 
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures scaling",
-    about = "Measure throughput by number of storage nodes; needs root"
-)]
+#[command(name = "figures scaling", about = "Measure throughput by number of storage nodes; needs root")]
 pub struct Options {
     /// Numbers of storage nodes.
     #[arg(long, value_delimiter = ',', default_value = "3,6,9", value_parser = clap::value_parser!(u8).range(3..))]
@@ -74,9 +71,7 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(&str)) -> Result<
         let cgroups = (0..nodes.into())
             .map(|number| Cgroup::with_cpu(number, options.millicores))
             .collect::<Result<Vec<_>, _>>()?;
-        let cluster = log::timed(&format!("starting {nodes} nodes"), || {
-            start(options, &load, nodes)
-        });
+        let cluster = log::timed(&format!("starting {nodes} nodes"), || start(options, &load, nodes));
         for (cgroup, node) in cgroups.iter().zip(&cluster.nodes) {
             std::fs::write(cgroup.processes(), node.pid().to_string())
                 .map_err(|error| format!("failed to move a node into its cgroup: {error}"))?;
@@ -89,9 +84,7 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(&str)) -> Result<
                 &format!("--seed={}", index + 2),
                 &format!("{row}:{}", options.connections),
             ];
-            let result = log::timed(title, || {
-                load.run_on_cluster(&cluster, options.connections, &arguments)
-            });
+            let result = log::timed(title, || load.run_on_cluster(&cluster, options.connections, &arguments));
             let number = |name| result[name].as_f64().expect("a number in the report");
             series[index].1.push(Point {
                 nodes: nodes.into(),
@@ -114,9 +107,7 @@ pub fn measure(options: &Options, load: &Path, report: &dyn Fn(&str)) -> Result<
 fn start(options: &Options, load: &Load, nodes: u8) -> Cluster {
     // A throttled node is paused most of the time, which must not cause elections.
     let cluster = Cluster::start_with(nodes.into(), |server| {
-        lift_limits(server)
-            .slow_elections()
-            .set("storage", "groups", &options.groups.to_string())
+        lift_limits(server).slow_elections().set("storage", "groups", &options.groups.to_string())
     });
     add_accounts(&cluster.nodes[0], options.connections);
     let row = format!("populate:{}", options.connections.div_ceil(10));
@@ -126,14 +117,7 @@ fn start(options: &Options, load: &Load, nodes: u8) -> Cluster {
 }
 
 fn format_table(series: &[Series], cores: f64) -> String {
-    let header = [
-        "Operation",
-        "Storage nodes",
-        "Per second",
-        "Speedup",
-        "CPU quota used",
-        "Idle cores",
-    ];
+    let header = ["Operation", "Storage nodes", "Per second", "Speedup", "CPU quota used", "Idle cores"];
     let rows = series.iter().flat_map(|(title, points)| {
         points.iter().map(move |point| {
             let spread = (point.max - point.min) / point.median;

@@ -52,22 +52,12 @@ struct Appends {
 /// # Panics
 /// If a server does not come up, or a command fails.
 pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
-    let report = |name: &str, value, aim| {
-        report(BenchmarkResult {
-            name: name.to_owned(),
-            value,
-            aim,
-        })
-    };
+    let report = |name: &str, value, aim| report(BenchmarkResult { name: name.to_owned(), value, aim });
     if let Some(accounts) = options.takeover {
         show_takeover(accounts, &report);
         return Ok(());
     }
-    let plan = Plan {
-        namespaced: true,
-        spare_hosts: 3,
-        ..Plan::default()
-    };
+    let plan = Plan { namespaced: true, spare_hosts: 3, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |_, options| adjust(options));
     let link = cluster.network().separate(&MAIN, &SECOND, ROUND_TRIP);
     cluster.start_second_site(adjust);
@@ -76,11 +66,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     add_accounts(node, CONNECTIONS);
 
     let rate = append(&cluster, time, Duration::ZERO).appends.len() as f64 / time.as_secs_f64();
-    report(
-        "capacity with both sites on this machine",
-        format!("{rate:.0} APPEND/s"),
-        "",
-    );
+    report("capacity with both sites on this machine", format!("{rate:.0} APPEND/s"), "");
     let pause = Duration::from_secs_f64(2.0 * CONNECTIONS as f64 / rate);
     await_standbys(node);
     let sent = link.load(Ordering::Relaxed);
@@ -91,19 +77,11 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let ages = ages.ok_or("`site status` shows no recovery point")?;
     for (name, share, aim) in [("median", 50, ""), ("oldest", 100, "under 3 s")] {
         let age = percentile(&ages, share).as_secs_f64();
-        report(
-            &format!("recovery point at half the capacity, {name}"),
-            format!("{age:.1} s"),
-            aim,
-        );
+        report(&format!("recovery point at half the capacity, {name}"), format!("{age:.1} s"), aim);
     }
     await_standbys(node);
     let crossed = (link.load(Ordering::Relaxed) - sent) as f64 / working.bytes as f64;
-    report(
-        "bytes on the link for each byte of mail",
-        format!("{crossed:.2}"),
-        "about 1",
-    );
+    report("bytes on the link for each byte of mail", format!("{crossed:.2}"), "about 1");
 
     let show = |state: &str, round: &Appends| show_round(&cluster, state, round, &report);
     show("working link", &working);
@@ -114,11 +92,7 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     cluster.network().heal();
     let healed = Instant::now();
     await_standbys(node);
-    report(
-        "catching up",
-        format!("{:.1} s", healed.elapsed().as_secs_f64()),
-        "",
-    );
+    report("catching up", format!("{:.1} s", healed.elapsed().as_secs_f64()), "");
     Ok(())
 }
 
@@ -128,11 +102,7 @@ fn adjust(options: ServerOptions) -> ServerOptions {
 
 fn show_takeover(accounts: usize, report: &dyn Fn(&str, String, &'static str)) {
     let [served, ended] = take_over(accounts).map(|time| format!("{:.1} s", time.as_secs_f64()));
-    report(
-        &format!("takeover with {accounts} accounts: mail is served"),
-        served,
-        "under 60 s",
-    );
+    report(&format!("takeover with {accounts} accounts: mail is served"), served, "under 60 s");
     report("the command ends, with all addresses checked", ended, "");
 }
 
@@ -143,17 +113,11 @@ fn take_over(accounts: usize) -> [Duration; 2] {
     let mut cluster = Cluster::start_with(3, adjust);
     add_accounts(&cluster.nodes[0], accounts);
     cluster.start_second_site(adjust);
-    patiently(
-        &cluster.nodes[0],
-        &["site", "add", SECOND_SITE, "--standbys", "1"],
-    );
+    patiently(&cluster.nodes[0], &["site", "add", SECOND_SITE, "--standbys", "1"]);
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     let node = &cluster.nodes[3];
     wait::until("a plan", || {
-        node.administer(&["site", "takeover", SECOND_SITE, "--dry-run"], "")
-            .status
-            .success()
-            .then_some(())
+        node.administer(&["site", "takeover", SECOND_SITE, "--dry-run"], "").status.success().then_some(())
     });
     let began = Instant::now();
     std::thread::scope(|scope| {
@@ -175,16 +139,9 @@ fn show_round(cluster: &Cluster, state: &str, round: &Appends, report: &dyn Fn(&
     let p99 = percentile(&round.appends, 99).as_secs_f64() * 1e3;
     report(&format!("{state}: APPEND, p99"), format!("{p99:.1} ms"), "");
     let most = |size: fn(&Server) -> u64| {
-        format!(
-            "{:.0} MiB",
-            primary.iter().map(size).max().unwrap_or(0) as f64 / MIB
-        )
+        format!("{:.0} MiB", primary.iter().map(size).max().unwrap_or(0) as f64 / MIB)
     };
-    report(
-        &format!("{state}: memory of a primary node"),
-        most(|node| usage::memory_bytes(node.pid())),
-        "",
-    );
+    report(&format!("{state}: memory of a primary node"), most(|node| usage::memory_bytes(node.pid())), "");
     report(&format!("{state}: its log"), most(log_bytes), "");
 }
 
@@ -196,12 +153,7 @@ fn append(cluster: &Cluster, time: Duration, interval: Duration) -> Appends {
     let client = move |number: usize| {
         let (mut client, mut appends) = (Imap::login_as(access, &account(number)), Vec::new());
         let mut due = Instant::now() + interval.mul_f64(number as f64 / CONNECTIONS as f64);
-        for body in bodies
-            .iter()
-            .cycle()
-            .skip(number)
-            .take_while(|_| began.elapsed() < time)
-        {
+        for body in bodies.iter().cycle().skip(number).take_while(|_| began.elapsed() < time) {
             let header = format!("X-Number: {}\r\n", NUMBER.fetch_add(1, Ordering::Relaxed));
             let message = [header.as_bytes(), body].concat();
             wait::pass(due.saturating_duration_since(Instant::now()));
@@ -214,25 +166,17 @@ fn append(cluster: &Cluster, time: Duration, interval: Duration) -> Appends {
     };
     let all: Vec<_> = std::thread::scope(|scope| {
         let threads = Vec::from_iter((0..CONNECTIONS).map(|number| scope.spawn(move || client(number))));
-        threads
-            .into_iter()
-            .flat_map(|thread| thread.join().expect("a client"))
-            .collect()
+        threads.into_iter().flat_map(|thread| thread.join().expect("a client")).collect()
     });
     let mut appends = Vec::from_iter(all.iter().map(|(took, _)| *took));
     appends.sort_unstable();
-    Appends {
-        appends,
-        bytes: all.iter().map(|(_, bytes)| bytes).sum(),
-    }
+    Appends { appends, bytes: all.iter().map(|(_, bytes)| bytes).sum() }
 }
 
 fn age(node: &Server) -> Option<Duration> {
     let shown = node.administer(&["site", "status", "--output", "json"], "");
     let status: serde_json::Value = serde_json::from_str(&shown.text()).ok()?;
-    status["recovery_point_age_seconds"]
-        .as_f64()
-        .map(Duration::from_secs_f64)
+    status["recovery_point_age_seconds"].as_f64().map(Duration::from_secs_f64)
 }
 
 /// Returns the sorted ages of the recovery point during some time.
@@ -258,9 +202,5 @@ fn await_standbys(node: &Server) {
 fn log_bytes(node: &Server) -> u64 {
     let mut files = damage::files(&node.data());
     files.retain(|file| file.extension().is_some_and(|end| end == "wal"));
-    files
-        .iter()
-        .filter_map(|file| file.metadata().ok())
-        .map(|metadata| metadata.len())
-        .sum()
+    files.iter().filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
 }

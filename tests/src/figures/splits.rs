@@ -21,21 +21,15 @@ const GROUP_MIB_MAX: u64 = 6;
 const DISK_MIB: u64 = 160;
 /// A node is added whenever the cluster has this many messages for each.
 const MESSAGES_PER_NODE: usize = 150;
-const LOAD: Load = Load {
-    accounts: 300,
-    clients: 3,
-    message: |subject, _| mail::incompressible_message(subject, 70_000),
-};
+const LOAD: Load =
+    Load { accounts: 300, clients: 3, message: |subject, _| mail::incompressible_message(subject, 70_000) };
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 /// A step that takes longer counts as a hang.
 const STEP_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures splits",
-    about = "Grow a cluster under load, only by adding storage nodes"
-)]
+#[command(name = "figures splits", about = "Grow a cluster under load, only by adding storage nodes")]
 pub struct Options {
     /// Final number of storage nodes.
     #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u8).range(3..))]
@@ -74,11 +68,7 @@ pub fn measure(options: &Options, say: &dyn Fn(&str)) -> Result<(), String> {
     let mut cluster = cluster_on(&disks[..FOUNDERS], adjust);
     add_accounts(&cluster, LOAD.accounts);
     let ledger = Ledger::begin(&cluster.proxies, LOAD);
-    let mut history = History {
-        began: Instant::now(),
-        samples: Vec::new(),
-        copied_bytes: BTreeMap::new(),
-    };
+    let mut history = History { began: Instant::now(), samples: Vec::new(), copied_bytes: BTreeMap::new() };
     for count in FOUNDERS..=disks.len() {
         history.record_until(&cluster.nodes[0], |_| ledger.count() >= count * MESSAGES_PER_NODE)?;
         say(&format!("{count} nodes: {}", ledger.take_figures()));
@@ -113,9 +103,7 @@ pub fn measure(options: &Options, say: &dyn Fn(&str)) -> Result<(), String> {
     let count = outcome.compare(cluster.access())?;
     let restored = log::timed("restoring", || restore_elsewhere(cluster, &scratch, count));
     outcome.compare(restored.access())?;
-    say(&format!(
-        "all {count} messages are unchanged, also after a restore"
-    ));
+    say(&format!("all {count} messages are unchanged, also after a restore"));
     if outcome.failed > 0 {
         return Err(format!("{} operations failed", outcome.failed));
     }
@@ -132,16 +120,8 @@ impl History {
         let deadline = Instant::now() + STEP_TIME_MAX;
         loop {
             let plan = node.admin_json(&["layout", "plan"]);
-            self.samples.push(Sample {
-                seconds: self.began.elapsed().as_secs(),
-                shares: shares(&plan),
-            });
-            for group in node
-                .admin_json(&["group", "list"])
-                .as_array()
-                .into_iter()
-                .flatten()
-            {
+            self.samples.push(Sample { seconds: self.began.elapsed().as_secs(), shares: shares(&plan) });
+            for group in node.admin_json(&["group", "list"]).as_array().into_iter().flatten() {
                 if let Some(id) = group["group"].as_u64().filter(|id| *id > FIRST_GROUPS)
                     && let Some(bytes) = group["content_bytes"].as_u64()
                     && group["slots"] != 0

@@ -17,9 +17,8 @@ const LARGE_BYTES: usize = 12_000_000;
 const SLOW_BYTES_PER_SECOND: f64 = 60_000.0;
 const DOWNLOAD: &str = "FETCH 1:* BODY.PEEK[]";
 /// The mailbox of ordinary messages has each of these sizes equally often.
-const ORDINARY_BYTES: [usize; 10] = [
-    2_000, 3_000, 4_000, 6_000, 8_000, 12_000, 20_000, 40_000, 80_000, 300_000,
-];
+const ORDINARY_BYTES: [usize; 10] =
+    [2_000, 3_000, 4_000, 6_000, 8_000, 12_000, 20_000, 40_000, 80_000, 300_000];
 const ORDINARY_MESSAGES: usize = 500;
 const FAST_RUNS: usize = 21;
 /// Number of stalled downloads that are resumed at the end.
@@ -31,10 +30,7 @@ const SETTLE: Duration = Duration::from_secs(22);
 
 /// The options of the benchmark.
 #[derive(Clone, Debug, clap::Parser)]
-#[command(
-    name = "figures stalls",
-    about = "Measure mail checks beside stalled and slow downloads"
-)]
+#[command(name = "figures stalls", about = "Measure mail checks beside stalled and slow downloads")]
 pub struct Options {
     /// Measure this server binary first.
     #[arg(long, value_name = "BINARY")]
@@ -84,20 +80,11 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
                 aim,
             );
         }
-        for (name, checks) in [
-            ("failed checks alone", &alone),
-            ("failed checks beside downloads", &beside),
-        ] {
+        for (name, checks) in [("failed checks alone", &alone), ("failed checks beside downloads", &beside)] {
             report.failures(name, checks.iter().map(|(_, outcome)| outcome), "none");
         }
-        for (name, servers) in [
-            ("the proxy", &cluster.proxies),
-            ("a storage node", &cluster.nodes),
-        ] {
-            let peak = servers
-                .iter()
-                .map(|server| usage::peak_memory_bytes(server.pid()))
-                .max();
+        for (name, servers) in [("the proxy", &cluster.proxies), ("a storage node", &cluster.nodes)] {
+            let peak = servers.iter().map(|server| usage::peak_memory_bytes(server.pid())).max();
             report.figure(
                 format!("peak RSS of {name}, with a budget of {} MiB", options.memory_mib),
                 format!("{} MiB", peak.unwrap_or_default() >> 20),
@@ -123,13 +110,9 @@ fn start(program: &Path, memory_mib: u64) -> Cluster {
         }
         let ordinary = ORDINARY_BYTES.map(|bytes| mail::incompressible_message("Ordinary", bytes));
         let messages = ordinary.iter().cycle().take(ORDINARY_MESSAGES).enumerate();
-        let messages: Vec<_> = messages
-            .map(|(number, message)| distinct(number, message))
-            .collect();
+        let messages: Vec<_> = messages.map(|(number, message)| distinct(number, message)).collect();
         let mut client = Imap::login_as(cluster.access(), &downloader(0));
-        messages
-            .chunks(50)
-            .for_each(|batch| client.append_all("Archive", batch));
+        messages.chunks(50).for_each(|batch| client.append_all("Archive", batch));
         checks::await_idle(&cluster);
     });
     cluster
@@ -161,21 +144,13 @@ fn fast_download(cluster: &Cluster, (name, mailbox): (&str, &str), report: Repor
         format!("{median:.0} MB/s"),
         "at least the baseline's",
     );
-    report.figure(
-        "  CPU time of the servers",
-        format!("{:.2} ms/MB", cpu_ms / megabytes),
-        "",
-    );
+    report.figure("  CPU time of the servers", format!("{:.2} ms/MB", cpu_ms / megabytes), "");
     Ok(())
 }
 
 fn run_checks(access: &Access, options: &Options) -> Checks {
     let start = Instant::now();
-    let times = checks::arrivals(
-        options.rate.into(),
-        start,
-        start + Duration::from_secs(options.seconds),
-    );
+    let times = checks::arrivals(options.rate.into(), start, start + Duration::from_secs(options.seconds));
     checks::open_loop(&times, |number, arrival| {
         let outcome = checks::check(access, number, arrival + TIMEOUT);
         (arrival.elapsed(), outcome)
@@ -184,9 +159,7 @@ fn run_checks(access: &Access, options: &Options) -> Checks {
 
 /// Returns a percentile in which a failed check counts as a timeout, so that quick refusals do not improve it.
 fn latency(checks: &Checks, share: usize) -> Duration {
-    let times = checks
-        .iter()
-        .map(|(time, outcome)| if outcome.is_ok() { *time } else { TIMEOUT });
+    let times = checks.iter().map(|(time, outcome)| if outcome.is_ok() { *time } else { TIMEOUT });
     let mut times: Vec<_> = times.collect();
     times.sort_unstable();
     percentile(&times, share)
@@ -205,9 +178,7 @@ fn beside_downloads(
             let mut client = Client::login_from_phone(access, &downloader(number), Instant::now() + TIMEOUT)?;
             client.run("SELECT INBOX").map(|()| client)
         };
-        (0..options.slow + options.stalled)
-            .map(open)
-            .collect::<Result<Vec<_>, String>>()
+        (0..options.slow + options.stalled).map(open).collect::<Result<Vec<_>, String>>()
     })?;
     let mut stalled = slow.split_off(options.slow);
     for server in cluster.nodes.iter().chain(&cluster.proxies) {
@@ -216,9 +187,7 @@ fn beside_downloads(
             .map_err(|error| format!("failed to reset the peak memory of a server: {error}"))?;
     }
     stalled.iter_mut().try_for_each(|client| client.begin(DOWNLOAD))?;
-    log::timed("filling the buffers of the stalled downloads", || {
-        checks::await_idle(cluster)
-    });
+    log::timed("filling the buffers of the stalled downloads", || checks::await_idle(cluster));
     let duration = SETTLE + Duration::from_secs(options.seconds);
     let end = Instant::now() + duration;
     let started = AtomicU32::new(0);
@@ -231,20 +200,12 @@ fn beside_downloads(
         });
         wait::pass(SETTLE);
         let checks = log::timed("checks beside downloads", || run_checks(access, options));
-        (
-            checks,
-            doctor.join().expect("the doctor"),
-            slow.join().expect("the downloads"),
-        )
+        (checks, doctor.join().expect("the doctor"), slow.join().expect("the downloads"))
     });
     let bytes: usize = slow.iter().map(|client| client.literal_bytes).sum();
     let rate =
         bytes as f64 / options.slow.max(1) as f64 / duration.saturating_sub(STAGGER * 50).as_secs_f64();
-    report.figure(
-        "mean speed of the slow downloads",
-        format!("{:.0} kB/s", rate / 1e3),
-        "60 kB/s",
-    );
+    report.figure("mean speed of the slow downloads", format!("{:.0} kB/s", rate / 1e3), "60 kB/s");
     report.failures("failed slow downloads", slow_outcomes.iter(), "none");
     drop(slow);
     stalled.truncate(RESUMED);
@@ -279,13 +240,7 @@ fn download_slowly(client: &mut Client, end: Instant, started: &AtomicU32) -> Re
 fn each<T: Send>(clients: &mut [Client], act: impl Fn(&mut Client) -> T + Sync) -> Vec<T> {
     std::thread::scope(|scope| {
         let act = &act;
-        let threads: Vec<_> = clients
-            .iter_mut()
-            .map(|client| scope.spawn(move || act(client)))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().expect("a client"))
-            .collect()
+        let threads: Vec<_> = clients.iter_mut().map(|client| scope.spawn(move || act(client))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("a client")).collect()
     })
 }

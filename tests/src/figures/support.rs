@@ -38,11 +38,7 @@ pub struct Options {
 pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<(), String> {
     let sizes = [options.accounts as usize / 10, options.accounts as usize];
     history(options.rounds, report)
-        .and_then(|()| {
-            sizes
-                .into_iter()
-                .try_for_each(|accounts| removal(accounts).map(report))
-        })
+        .and_then(|()| sizes.into_iter().try_for_each(|accounts| removal(accounts).map(report)))
         .map_err(|error| format!("failed to deliver a message: {error}"))
 }
 
@@ -58,22 +54,14 @@ fn history(rounds: u32, report: &dyn Fn(BenchmarkResult)) -> io::Result<()> {
     };
     let before = servers.each_ref().map(used);
     for round in 0..rounds {
-        servers
-            .iter()
-            .try_for_each(|server| deliver_round(server, round, ROUND_MESSAGES).map(drop))?;
+        servers.iter().try_for_each(|server| deliver_round(server, round, ROUND_MESSAGES).map(drop))?;
     }
     let after = servers.each_ref().map(used);
-    for (cost, (name, aim)) in [("CPU time", "under 105 %"), ("log entries", "100 %")]
-        .into_iter()
-        .enumerate()
+    for (cost, (name, aim)) in [("CPU time", "under 105 %"), ("log entries", "100 %")].into_iter().enumerate()
     {
         let [without, with] = [0, 1].map(|server| after[server][cost] - before[server][cost]);
         let value = format!("{:.1} %", with / without * 100.0);
-        report(BenchmarkResult {
-            name: format!("{name} of deliveries with a history"),
-            value,
-            aim,
-        });
+        report(BenchmarkResult { name: format!("{name} of deliveries with a history"), value, aim });
     }
     Ok(())
 }
@@ -95,12 +83,7 @@ fn removal(accounts: usize) -> io::Result<BenchmarkResult> {
         &expected,
     ]);
     let (output, time) = timed(|| command.within(REMOVAL_TIMEOUT).succeed());
-    assert!(
-        output
-            .replace(',', "")
-            .starts_with(&format!("Removed {accounts} ")),
-        "{output}"
-    );
+    assert!(output.replace(',', "").starts_with(&format!("Removed {accounts} ")), "{output}");
     let growth = usage::peak_memory_bytes(server.pid()).saturating_sub(before) >> 20;
     Ok(BenchmarkResult {
         name: format!("removal from {accounts} accounts"),

@@ -42,9 +42,7 @@ pub struct Options {
 
 impl Options {
     fn accounts(&self) -> usize {
-        (self.sessions * self.proxies)
-            .div_ceil(SESSIONS_PER_ACCOUNT)
-            .min(self.sessions)
+        (self.sessions * self.proxies).div_ceil(SESSIONS_PER_ACCOUNT).min(self.sessions)
     }
 }
 
@@ -71,11 +69,7 @@ impl Holder {
     }
 
     fn await_line(&mut self) -> Result<(), String> {
-        let line = self
-            .0
-            .stdout
-            .as_mut()
-            .and_then(|output| BufReader::new(output).lines().next()?.ok());
+        let line = self.0.stdout.as_mut().and_then(|output| BufReader::new(output).lines().next()?.ok());
         line.map(drop).ok_or_else(|| "a session has failed".to_owned())
     }
 }
@@ -103,22 +97,14 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
         options.accounts(),
         options.proxies,
         Duration::ZERO,
-        |options| {
-            options
-                .set("auth", "argon2_memory", "\"1MiB\"")
-                .set("auth", "argon2_passes", "1")
-        },
+        |options| options.set("auth", "argon2_memory", "\"1MiB\"").set("auth", "argon2_passes", "1"),
     );
     let mut holders = Vec::from_iter(cluster.proxies.iter().map(|proxy| Holder::start(options, proxy)));
     holders.iter_mut().try_for_each(Holder::await_line)?;
     let before = cores(&cluster, OUTAGE / 2);
     cluster.nodes.iter_mut().for_each(Server::kill);
     let added = cores(&cluster, OUTAGE) - before;
-    report.figure(
-        "cores that the outage adds to a proxy",
-        format!("{added:.3}"),
-        "under 0.1",
-    );
+    report.figure("cores that the outage adds to a proxy", format!("{added:.3}"), "under 0.1");
 
     cluster.nodes.iter_mut().for_each(Server::restart_without_waiting);
     let access = cluster.access();
@@ -131,20 +117,13 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
     std::thread::scope(|scope| {
         let arrivals = checks::arrivals(CHECK_RATE, back, back + CHECK_TIME);
         let visits = scope.spawn(move || {
-            checks::open_loop(&arrivals, |number, at| {
-                checks::check(access, number, at + TIMEOUT)
-            })
+            checks::open_loop(&arrivals, |number, at| checks::check(access, number, at + TIMEOUT))
         });
         let recipients = options.accounts().div_ceil(RECIPIENT_STEP) - 1;
         let delivered = checks::open_loop(&vec![back; recipients.min(50)], |first, _| {
-            (first..recipients)
-                .step_by(50)
-                .try_for_each(|index| deliver((index + 1) * RECIPIENT_STEP))
+            (first..recipients).step_by(50).try_for_each(|index| deliver((index + 1) * RECIPIENT_STEP))
         });
-        delivered
-            .into_iter()
-            .collect::<Result<(), _>>()
-            .map_err(|error| error.to_string())?;
+        delivered.into_iter().collect::<Result<(), _>>().map_err(|error| error.to_string())?;
         holders.iter_mut().try_for_each(Holder::await_line)?;
         report.figure(
             "time from the first leader until all changes have arrived",
@@ -183,10 +162,7 @@ fn hold(options: &Options, proxy: SocketAddr, report: Report<'_>) -> std::io::Re
     });
     let mut sessions: Vec<_> = sessions.into_iter().flatten().collect::<Result<_, _>>()?;
     report.text("idle");
-    for (_, reader) in sessions
-        .iter_mut()
-        .filter(|(number, _)| number % RECIPIENT_STEP == 0)
-    {
+    for (_, reader) in sessions.iter_mut().filter(|(number, _)| number % RECIPIENT_STEP == 0) {
         read_until(reader, "* 1 EXISTS")?;
     }
     report.text("notified");

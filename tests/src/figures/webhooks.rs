@@ -45,15 +45,12 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let failed = |error| format!("failed to deliver a message: {error}");
     let report = |name, value, aim| report(BenchmarkResult { name, value, aim });
     let receiver = WebhookReceiver::start();
-    let [without, with] = [
-        ServerOptions::default(),
-        receiver.configure(ServerOptions::default()),
-    ]
-    .map(|options| {
-        let server = Server::start_with(options);
-        add_accounts(&server, CONNECTIONS);
-        server
-    });
+    let [without, with] =
+        [ServerOptions::default(), receiver.configure(ServerOptions::default())].map(|options| {
+            let server = Server::start_with(options);
+            add_accounts(&server, CONNECTIONS);
+            server
+        });
 
     let delays = delays(&with, &receiver, options.samples).map_err(failed)?;
     for (name, percent, aim) in [("median", 50, "under 20 ms"), ("p99", 99, "")] {
@@ -80,19 +77,11 @@ pub fn measure(options: &Options, report: &dyn Fn(BenchmarkResult)) -> Result<()
     let rate = |took: Duration| per_round as f64 * f64::from(options.rounds) / took.as_secs_f64();
     let share = |took| format!("{:.0} %", off.div_duration_f64(took) * 100.0);
     report(
-        format!(
-            "LMTP rate with webhooks, {:.0}/s against {:.0}/s",
-            rate(on),
-            rate(off)
-        ),
+        format!("LMTP rate with webhooks, {:.0}/s against {:.0}/s", rate(on), rate(off)),
         share(on),
         "at least 75 %",
     );
-    report(
-        "the same, until the receiver has every event".to_owned(),
-        share(on + draining),
-        "",
-    );
+    report("the same, until the receiver has every event".to_owned(), share(on + draining), "");
     Ok(())
 }
 
@@ -107,9 +96,8 @@ fn delays(server: &Server, receiver: &WebhookReceiver, samples: u32) -> io::Resu
         await_events(receiver, replies.len());
     }
     let requests = receiver.requests().into_iter().zip(replies);
-    let mut delays: Vec<_> = requests
-        .map(|(request, reply)| request.arrived.saturating_duration_since(reply))
-        .collect();
+    let mut delays: Vec<_> =
+        requests.map(|(request, reply)| request.arrived.saturating_duration_since(reply)).collect();
     delays.sort_unstable();
     Ok(delays)
 }
@@ -129,12 +117,9 @@ pub(super) fn deliver_round(server: &Server, round: u32, messages: u32) -> io::R
         })
     };
     std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..CONNECTIONS)
-            .map(|connection| scope.spawn(move || deliver(connection)))
-            .collect();
-        threads
-            .into_iter()
-            .try_for_each(|thread| thread.join().expect("a client"))
+        let threads: Vec<_> =
+            (0..CONNECTIONS).map(|connection| scope.spawn(move || deliver(connection))).collect();
+        threads.into_iter().try_for_each(|thread| thread.join().expect("a client"))
     })?;
     Ok(started.elapsed())
 }

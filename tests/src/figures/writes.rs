@@ -64,16 +64,12 @@ pub fn measure(options: &Options, report: &dyn Fn(&str)) -> Result<(), String> {
         }
         Ok(())
     };
-    checks::programs(options.baseline.as_ref())
-        .try_for_each(measure)
-        .map_err(|error| error.to_string())
+    checks::programs(options.baseline.as_ref()).try_for_each(measure).map_err(|error| error.to_string())
 }
 
 fn bytes_per_delivery(options: ServerOptions, messages: u64) -> std::io::Result<u64> {
     // The bound of the log causes the snapshots, as on a real node. Large snapshots would postpone those of `snapshot_log_bytes`.
-    let options = options
-        .set("storage", "groups", "1")
-        .set("storage", "wal_bytes_max", "\"1MiB\"");
+    let options = options.set("storage", "groups", "1").set("storage", "wal_bytes_max", "\"1MiB\"");
     let server = Server::start_with(options);
     add_accounts(&server, ACCOUNTS);
     for number in 0..ACCOUNTS {
@@ -97,9 +93,7 @@ fn bytes_per_delivery(options: ServerOptions, messages: u64) -> std::io::Result<
             (0..ACCOUNTS).try_for_each(|number| session.deliver(&account(number), &message))?;
             wait::pass(FLUSH_TIME);
             if snapshot_files(&server)? == snapshots {
-                return Err(std::io::Error::other(
-                    "a round of deliveries has caused no snapshot",
-                ));
+                return Err(std::io::Error::other("a round of deliveries has caused no snapshot"));
             }
         }
         Ok(usage::written_bytes(server.pid()))
@@ -134,10 +128,7 @@ fn start_with_full_log(options: ServerOptions, report: Report<'_>) -> std::io::R
         Ok(())
     });
     sent.into_iter().collect::<std::io::Result<()>>()?;
-    for (name, loses_tables, aim) in [
-        ("a kill", false, "under 10 s"),
-        ("the loss of the tables", true, ""),
-    ] {
+    for (name, loses_tables, aim) in [("a kill", false, "under 10 s"), ("the loss of the tables", true, "")] {
         server.kill();
         if loses_tables {
             std::fs::remove_dir_all(server.data().join("tables"))?;
@@ -146,11 +137,7 @@ fn start_with_full_log(options: ServerOptions, report: Report<'_>) -> std::io::R
             server.restart();
             Imap::login(server.access()).append_to_inbox(&message)
         });
-        report.figure(
-            format!("first APPEND after {name}, with a log of 1 GiB"),
-            format!("{time:.1?}"),
-            aim,
-        );
+        report.figure(format!("first APPEND after {name}, with a log of 1 GiB"), format!("{time:.1?}"), aim);
     }
     Ok(())
 }

@@ -44,13 +44,11 @@ impl ImapResponse {
     #[must_use]
     pub fn code(&self, name: &str) -> Option<String> {
         let lines = self.lines();
-        std::iter::once(self.text.as_str())
-            .chain(lines.iter().map(String::as_str))
-            .find_map(|line| {
-                let (_, rest) = line.split_once(&format!("[{name}"))?;
-                let (words, _) = rest.split_once(']')?;
-                (words.is_empty() || words.starts_with(' ')).then(|| words.trim().to_owned())
-            })
+        std::iter::once(self.text.as_str()).chain(lines.iter().map(String::as_str)).find_map(|line| {
+            let (_, rest) = line.split_once(&format!("[{name}"))?;
+            let (words, _) = rest.split_once(']')?;
+            (words.is_empty() || words.starts_with(' ')).then(|| words.trim().to_owned())
+        })
     }
 
     /// Returns the numeric arguments of a response code, if any.
@@ -63,10 +61,7 @@ impl ImapResponse {
     /// Returns the FETCH responses.
     #[must_use]
     pub fn fetched(&self) -> Vec<Fetched> {
-        self.untagged
-            .iter()
-            .filter_map(|line| Fetched::read(line))
-            .collect()
+        self.untagged.iter().filter_map(|line| Fetched::read(line)).collect()
     }
 
     /// Returns the numbers of a SEARCH response in ascending order.
@@ -74,9 +69,8 @@ impl ImapResponse {
     pub fn found(&self) -> Vec<u64> {
         let lines = self.lines();
         let numbers = lines.iter().filter_map(|line| line.strip_prefix("SEARCH"));
-        let mut found: Vec<u64> = numbers
-            .flat_map(|line| line.split(' ').filter_map(|word| word.parse().ok()))
-            .collect();
+        let mut found: Vec<u64> =
+            numbers.flat_map(|line| line.split(' ').filter_map(|word| word.parse().ok())).collect();
         found.sort_unstable();
         found
     }
@@ -99,9 +93,7 @@ impl Fetched {
         let text = String::from_utf8_lossy(&head).into_owned();
         let (_, items) = text.split_once(" FETCH (")?;
         Some(Self {
-            uid: word_after(items, "UID ")
-                .and_then(|uid| uid.parse().ok())
-                .unwrap_or_default(),
+            uid: word_after(items, "UID ").and_then(|uid| uid.parse().ok()).unwrap_or_default(),
             flags: flags(items),
             body,
         })
@@ -116,15 +108,10 @@ fn word_after<'a>(items: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn flags(items: &str) -> Vec<String> {
-    let inner = items
-        .split_once("FLAGS (")
-        .and_then(|(_, rest)| rest.split_once(')'));
+    let inner = items.split_once("FLAGS (").and_then(|(_, rest)| rest.split_once(')'));
     let words = inner.map(|(words, _)| words).unwrap_or_default();
-    let mut flags: Vec<String> = words
-        .split(' ')
-        .filter(|flag| !flag.is_empty() && *flag != "\\Recent")
-        .map(str::to_owned)
-        .collect();
+    let mut flags: Vec<String> =
+        words.split(' ').filter(|flag| !flag.is_empty() && *flag != "\\Recent").map(str::to_owned).collect();
     flags.sort();
     flags
 }
@@ -140,16 +127,11 @@ fn split_literal(line: &[u8]) -> (Vec<u8>, Vec<u8>) {
         return none();
     };
     let digits = head.get(start + 1..).unwrap_or_default();
-    let length = std::str::from_utf8(digits)
-        .ok()
-        .and_then(|digits| digits.parse::<usize>().ok());
+    let length = std::str::from_utf8(digits).ok().and_then(|digits| digits.parse::<usize>().ok());
     let Some(length) = length else { return none() };
     let body = line.get(end + 3..end + 3 + length).unwrap_or_default();
     let rest = line.get(end + 3 + length..).unwrap_or_default();
-    (
-        [head.get(..start).unwrap_or_default(), rest].concat(),
-        body.to_owned(),
-    )
+    ([head.get(..start).unwrap_or_default(), rest].concat(), body.to_owned())
 }
 
 #[cfg(test)]

@@ -111,11 +111,7 @@ fn atom(bytes: &[u8]) -> (Value, &[u8]) {
     let end = bytes.iter().position(ends).unwrap_or(bytes.len());
     let (name, behind) = bytes.split_at(end);
     let name = String::from_utf8_lossy(name).into_owned();
-    let value = if name.eq_ignore_ascii_case("NIL") {
-        Value::Nil
-    } else {
-        Value::Atom(name)
-    };
+    let value = if name.eq_ignore_ascii_case("NIL") { Value::Nil } else { Value::Atom(name) };
     (value, behind)
 }
 
@@ -128,9 +124,6 @@ fn quoted_strings_and_literals_are_the_same_value() {
     let [_, (name, body)] = quoted.as_slice() else {
         panic!("two items: {quoted:?}");
     };
-    assert_eq!(
-        (name.as_str(), body.to_string().as_str()),
-        ("BODY", r#"(("a\x22b" NIL) ("c" 3) "mixed")"#)
-    );
+    assert_eq!((name.as_str(), body.to_string().as_str()), ("BODY", r#"(("a\x22b" NIL) ("c" 3) "mixed")"#));
     assert_eq!(fetched(b"3 EXISTS"), None);
 }

@@ -22,10 +22,7 @@ impl Network {
     #[must_use]
     pub fn separate(&self, one: &[Party], other: &[Party], round_trip: Duration) -> Arc<AtomicU64> {
         let bytes = Arc::<AtomicU64>::default();
-        let receivers = one
-            .iter()
-            .map(|to| (to, other))
-            .chain(other.iter().map(|to| (to, one)));
+        let receivers = one.iter().map(|to| (to, other)).chain(other.iter().map(|to| (to, one)));
         for (to, senders) in receivers {
             let (host, address, bytes) = (self.host(*to), to.address(), Arc::clone(&bytes));
             let port = host.within(move || {
@@ -60,10 +57,7 @@ fn delay(from: &TcpStream, to: &TcpStream, latency: Duration, bytes: Arc<AtomicU
         let mut buffer = vec![0; PIECE_BYTES];
         while let Ok(length @ 1..) = from.read(&mut buffer) {
             bytes.fetch_add(length as u64, Ordering::Relaxed);
-            if sender
-                .send((Instant::now() + latency, buffer[..length].to_vec()))
-                .is_err()
-            {
+            if sender.send((Instant::now() + latency, buffer[..length].to_vec())).is_err() {
                 break;
             }
         }

@@ -93,26 +93,19 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 fn serve(mut client: &TcpStream, upstream: SocketAddr, state: &Mutex<State>) -> io::Result<()> {
     let (mut reader, mut head) = (BufReader::new(client), String::new());
     while reader.read_line(&mut head)? > 2 {}
-    let length = head
-        .lines()
-        .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     reader.read_exact(&mut body)?;
     let (is_denied, is_stalled) = {
         let mut state = lock(state);
         state.requests.push(head.clone());
         let is_denied = state.denied.is_some_and(|start| head.starts_with(start));
-        (
-            is_denied,
-            state.stalled.take_if(|text| head.contains(*text)).is_some(),
-        )
+        (is_denied, state.stalled.take_if(|text| head.contains(*text)).is_some())
     };
     if is_stalled {
         return io::copy(&mut reader, &mut io::sink()).map(drop);
     }
-    let own = is_denied
-        .then(|| error(403, "AccessDenied"))
-        .or_else(|| answer(&head));
+    let own = is_denied.then(|| error(403, "AccessDenied")).or_else(|| answer(&head));
     if let Some((status, text)) = own {
         let length = text.len();
         return write!(
@@ -159,8 +152,5 @@ fn answer(head: &str) -> Option<(u16, String)> {
 }
 
 fn error(status: u16, code: &str) -> (u16, String) {
-    (
-        status,
-        format!("<Error><Code>{code}</Code><Message>Refused by the mock.</Message></Error>"),
-    )
+    (status, format!("<Error><Code>{code}</Code><Message>Refused by the mock.</Message></Error>"))
 }

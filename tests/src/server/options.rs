@@ -145,7 +145,5 @@ pub(crate) fn test_engine(node: usize) -> Option<&'static str> {
 fn test_name() -> Option<String> {
     let thread = std::thread::current();
     let test = thread.name().filter(|name| name.contains("::"))?;
-    std::env::var_os("DEFAULT_ENGINE")
-        .is_none()
-        .then(|| test.to_owned())
+    std::env::var_os("DEFAULT_ENGINE").is_none().then(|| test.to_owned())
 }

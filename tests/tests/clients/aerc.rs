@@ -43,9 +43,7 @@ fn restart_under_aerc() -> bool {
         .variable("CERTIFICATE_KEY", &certificates.key);
     std::thread::scope(|scope| {
         scope.spawn(|| script.succeed());
-        wait::until("a list of messages", || {
-            home.join("listed").exists().then_some(())
-        });
+        wait::until("a list of messages", || home.join("listed").exists().then_some(()));
         server.stop();
         server.restart();
         Imap::login(server.access()).append_to_inbox(&mail::message("Pears", "after a start"));

@@ -37,18 +37,13 @@ fn await_index(server: &Server, client: &mut Imap) {
     wait::until("the index", || {
         client.ok("SEARCH BODY absent");
         let indexes = server.admin_json(&["group", "show-text-index"]);
-        let counts = indexes
-            .as_array()?
-            .iter()
-            .filter_map(|index| index["messages"].as_u64());
+        let counts = indexes.as_array()?.iter().filter_map(|index| index["messages"].as_u64());
         (counts.sum::<u64>() == messages).then_some(())
     });
 }
 
 fn fillers() -> Vec<Vec<u8>> {
-    (0..500)
-        .map(|number| format!("Subject: Other\r\n\r\n{number}\r\n").into_bytes())
-        .collect()
+    (0..500).map(|number| format!("Subject: Other\r\n\r\n{number}\r\n").into_bytes()).collect()
 }
 
 #[test]
@@ -68,24 +63,14 @@ fn hostile_documents_cost_their_own_search_some_seconds_once() {
     let tag = victim.begin("SEARCH BODY 4711").expect("sent");
 
     deliver(&access.other_user, pdf("Receipt 815"));
-    assert_eq!(
-        search(&mut in_inbox(&server, &access.other_user), "BODY", "815"),
-        [1]
-    );
+    assert_eq!(search(&mut in_inbox(&server, &access.other_user), "BODY", "815"), [1]);
 
     assert_eq!(victim.end(&tag).expect("a response").found(), [5]);
     for reason in ["too much CPU time", "too much memory", "damaged"] {
-        wait::until(reason, || {
-            server
-                .has_logged(&["an attachment is unreadable", reason])
-                .then_some(())
-        });
+        wait::until(reason, || server.has_logged(&["an attachment is unreadable", reason]).then_some(()));
     }
     assert_eq!(search(&mut victim, "BODY", "4711"), [5]);
-    assert_eq!(
-        extractions(&server, "extracted") + extractions(&server, "unreadable"),
-        6.0
-    );
+    assert_eq!(extractions(&server, "extracted") + extractions(&server, "unreadable"), 6.0);
     assert_eq!(extractions(&server, "interrupted"), 0.0);
 }
 
@@ -98,24 +83,13 @@ fn words_are_found_in_every_format_with_and_without_the_index() {
     let forwarded = b"Subject: Fwd\r\nContent-Type: message/rfc822\r\n\r\n".to_vec();
     let messages = [
         with_pdf(pdf("Facture réglée")),
-        office(
-            "application/octet-stream",
-            "word/document.xml",
-            "<p><t>Kündigung</t></p>",
-        ),
+        office("application/octet-stream", "word/document.xml", "<p><t>Kündigung</t></p>"),
         office("image/png", "xl/sharedStrings.xml", "<si><t>Итого</t></si>"),
         office("text/plain", "ppt/slides/slide1.xml", "<p><t>Stratégie</t></p>"),
         office("application/zip", "content.xml", "<p>Presupuesto año</p>"),
         [forwarded, with_pdf(pdf("Quittung"))].concat(),
     ];
-    let words = [
-        "facture RÉGLÉE",
-        "kündigung",
-        "итого",
-        "stratégie",
-        "año",
-        "quittung",
-    ];
+    let words = ["facture RÉGLÉE", "kündigung", "итого", "stratégie", "año", "quittung"];
     let mut client = in_inbox(&server, &user);
     client.append_all("INBOX", &messages);
     client.ok("CREATE Saved");
@@ -129,17 +103,11 @@ fn words_are_found_in_every_format_with_and_without_the_index() {
             assert_eq!(search(&mut client, "BODY", word), [number], "{word}");
             assert_eq!(search(&mut client, "TEXT", word), [number], "{word}");
             let query = json!({ "filter": { "text": word }, "calculateTotal": true });
-            assert_eq!(
-                jmap.call("Email/query", query).expect("a result")["total"],
-                1,
-                "{word}"
-            );
+            assert_eq!(jmap.call("Email/query", query).expect("a result")["total"], 1, "{word}");
         }
         // A saved search is the same on every replica, whatever its setting.
         let saved = if is_indexed { "BODY ung" } else { "BODY quittung" };
-        client.ok(format!(
-            "SETMETADATA Saved (/private/vendor/facteur/search \"{saved}\")"
-        ));
+        client.ok(format!("SETMETADATA Saved (/private/vendor/facteur/search \"{saved}\")"));
         assert_eq!(client.count("Saved"), 0);
     }
     assert_eq!(extractions(&server, "extracted"), 6.0);
@@ -161,18 +129,9 @@ fn extracts_are_encrypted_with_the_keys_of_the_node() {
     const WORD: &str = "UnmistakableMarker";
     let scratch = Scratch::new();
     let keys = scratch.join("encryption.keys");
-    std::fs::write(
-        &keys,
-        Program::new(binary::path())
-            .arguments(["encryption", "key"])
-            .succeed(),
-    )
-    .expect("a keys file");
-    let encrypted = enabled().set(
-        "encryption",
-        "keys_file",
-        &format!("{:?}", keys.to_string_lossy()),
-    );
+    std::fs::write(&keys, Program::new(binary::path()).arguments(["encryption", "key"]).succeed())
+        .expect("a keys file");
+    let encrypted = enabled().set("encryption", "keys_file", &format!("{:?}", keys.to_string_lossy()));
     for (options, is_readable) in [(enabled(), true), (encrypted, false)] {
         let mut server = Server::start_with(options);
         let mut client = in_inbox(&server, &server.access().user);

@@ -34,11 +34,7 @@ fn succeed(access: &Access, path: &str, arguments: &[&str]) -> String {
 fn lists_mailboxes() {
     let target = Target::start();
     let list = succeed(target.access(), "", &[]);
-    assert!(
-        list.lines()
-            .any(|line| line.starts_with("* LIST (") && line.ends_with(" INBOX")),
-        "{list}"
-    );
+    assert!(list.lines().any(|line| line.starts_with("* LIST (") && line.ends_with(" INBOX")), "{list}");
 }
 
 #[test]
@@ -54,10 +50,7 @@ fn uploaded_message_round_trips() {
     let subject = succeed(access, "INBOX;UID=1;SECTION=HEADER.FIELDS%20(SUBJECT)", &[]);
     assert_eq!(subject, "Subject: Bytes\r\n\r\n");
     let expected = message.get(6..16).map(<[u8]>::to_vec);
-    assert_eq!(
-        Some(curl(access, "INBOX;UID=1/;PARTIAL=6.10", &[]).output),
-        expected
-    );
+    assert_eq!(Some(curl(access, "INBOX;UID=1/;PARTIAL=6.10", &[]).output), expected);
 }
 
 #[test]
@@ -69,12 +62,7 @@ fn uploads_a_large_message() {
     let file = scratch.file("message", &message);
     succeed(access, "INBOX", &["--upload-file", &file.to_string_lossy()]);
     let back = curl(access, "INBOX;UID=1", &[]).output;
-    assert!(
-        back == message,
-        "{} of {} bytes came back",
-        back.len(),
-        message.len()
-    );
+    assert!(back == message, "{} of {} bytes came back", back.len(), message.len());
 }
 
 #[test]
@@ -85,19 +73,12 @@ fn searches_and_marks() {
     for subject in ["Apples", "Pears", "Apples and pears"] {
         client.append_to_inbox(&mail::message(subject, "fruit"));
     }
-    assert_eq!(
-        succeed(access, "INBOX?SUBJECT%20apples", &[]).trim(),
-        "* SEARCH 1 3"
-    );
+    assert_eq!(succeed(access, "INBOX?SUBJECT%20apples", &[]).trim(), "* SEARCH 1 3");
     let stored = succeed(access, "INBOX", &["--request", "STORE 1:2 +FLAGS (\\Flagged)"]);
     assert_eq!(stored.matches("\\Flagged").count(), 2, "{stored}");
     assert_eq!(succeed(access, "INBOX?FLAGGED", &[]).trim(), "* SEARCH 1 2");
     assert_eq!(succeed(access, "INBOX?NEW", &[]).trim(), "* SEARCH");
-    succeed(
-        access,
-        "INBOX",
-        &["--request", "UID STORE 2 +FLAGS.SILENT (\\Deleted)"],
-    );
+    succeed(access, "INBOX", &["--request", "UID STORE 2 +FLAGS.SILENT (\\Deleted)"]);
     let expunged = succeed(access, "INBOX", &["--request", "EXPUNGE"]);
     assert_eq!(expunged.trim(), "* 2 EXPUNGE");
 }

@@ -18,10 +18,7 @@ impl Demo {
         let process = Process::start(&mut command, &scratch.join(log));
         wait::until("the demo's output", || {
             let output = process.output();
-            ["password: ", "curl ", "mutt "]
-                .iter()
-                .all(|word| output.contains(word))
-                .then_some(())
+            ["password: ", "curl ", "mutt "].iter().all(|word| output.contains(word)).then_some(())
         });
         Self { process }
     }
@@ -76,19 +73,13 @@ fn demo_examples_work_and_survive_restart() {
     );
     let mail = shell(&scratch, &demo.line("curl "));
     assert!(!mail.trim().is_empty(), "curl printed nothing");
-    let search = demo
-        .line("curl ")
-        .replace("INBOX;MAILINDEX=1", "Archive?BODY%20INV-20417");
+    let search = demo.line("curl ").replace("INBOX;MAILINDEX=1", "Archive?BODY%20INV-20417");
     assert_eq!(shell(&scratch, &search).trim(), "* SEARCH 1", "{search}");
     let link = demo.line("console: https://");
     assert_eq!(whoami(&scratch, &data, &link), "200");
     demo.stop();
     let demo = Demo::start(&scratch, &["serve", "--demo"], &data, "second.log");
-    assert_eq!(
-        whoami(&scratch, &data, &link),
-        "401",
-        "each start replaces the token"
-    );
+    assert_eq!(whoami(&scratch, &data, &link), "401", "each start replaces the token");
     assert_eq!(whoami(&scratch, &data, &demo.line("console: https://")), "200");
     assert_eq!(demo.lines(), first);
     assert_eq!(shell(&scratch, &demo.line("curl ")), mail);
@@ -98,19 +89,11 @@ fn demo_examples_work_and_survive_restart() {
 /// Returns the status of a request with the token in the console's link.
 fn whoami(scratch: &Scratch, data: &Path, line: &str) -> String {
     let link = line.trim_start_matches("console: ");
-    let (origin, token) = link
-        .split_once("/console#/staff?token=")
-        .expect("a link with a token");
+    let (origin, token) = link.split_once("/console#/staff?token=").expect("a link with a token");
     let options = format!("--cacert '{}/tls/ca.pem' --oauth2-bearer {token}", data.display());
-    shell(
-        scratch,
-        &format!("curl -s -o /dev/null -w '%{{http_code}}' {options} {origin}/v1/whoami"),
-    )
+    shell(scratch, &format!("curl -s -o /dev/null -w '%{{http_code}}' {options} {origin}/v1/whoami"))
 }
 
 fn shell(scratch: &Scratch, line: &str) -> String {
-    Program::new("sh")
-        .home(scratch.path())
-        .arguments(["-c", line])
-        .succeed()
+    Program::new("sh").home(scratch.path()).arguments(["-c", line]).succeed()
 }

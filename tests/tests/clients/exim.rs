@@ -48,11 +48,7 @@ fn exim(scratch: &Scratch, access: &Access, sasl: SocketAddr) -> (Process, Socke
         assert!(text.contains(pattern), "no {pattern} in {text}");
         text.replace(pattern, &other)
     };
-    let authenticators = substitute(
-        AUTHENTICATORS,
-        "127.0.0.1 7725",
-        format!("127.0.0.1 {}", sasl.port()),
-    );
+    let authenticators = substitute(AUTHENTICATORS, "127.0.0.1 7725", format!("127.0.0.1 {}", sasl.port()));
     let transports = substitute(TRANSPORTS, "port = 24", format!("port = {}", access.lmtp.port()));
     assert!(ROUTERS.contains(VERIFICATION), "{ROUTERS}");
     let rules = format!(
@@ -89,10 +85,7 @@ fn log_in(exim: SocketAddr, access: &Access, mechanism: &str, password: &str) ->
 fn check_submission(exim: SocketAddr, access: &Access) {
     for mechanism in ["PLAIN", "LOGIN"] {
         let transcript = log_in(exim, access, mechanism, PASSWORD);
-        assert!(
-            transcript.contains("<~  235 ") && transcript.contains("<~  250 Accepted"),
-            "{transcript}"
-        );
+        assert!(transcript.contains("<~  235 ") && transcript.contains("<~  250 Accepted"), "{transcript}");
         let transcript = log_in(exim, access, mechanism, "wrong");
         assert!(transcript.contains("<~* 535 "), "{transcript}");
     }

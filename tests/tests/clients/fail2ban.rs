@@ -7,19 +7,14 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use cluster_tests::server::{Access, ServerOptions};
 use cluster_tests::{Imap, Program, Scratch, Server, wait};
 
-const FILTER: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../deploy/fail2ban/filter.d/facteur.conf"
-);
+const FILTER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/fail2ban/filter.d/facteur.conf");
 /// The expression of version 0.5.0, of which sites have installed copies.
 const RELEASED_EXPRESSION: &str = r#"^(?:[^\s"]+ facteur\[\d+\]: )?(?:[^\s"]* )?facteur auth: result=failed protocol=\S+ mechanism=(?!token )\S+ address=<HOST> tls=\S+ reason=(?:credentials|malformed) (?:account="(?:[^"\\]|\\.)*" )?user="#;
 
 fn fail_scram(access: &Access) {
     let mut client = Imap::connect(access).expect("a greeting");
     let first = BASE64_STANDARD.encode(format!("n,,n={},r=nonce", access.user));
-    let tag = client
-        .begin(format!("AUTHENTICATE SCRAM-SHA-256 {first}"))
-        .expect("sent");
+    let tag = client.begin(format!("AUTHENTICATE SCRAM-SHA-256 {first}")).expect("sent");
     let line = client.read_response(wait::LIMIT).expect("a challenge");
     let challenge =
         String::from_utf8(BASE64_STANDARD.decode(line[1..].trim_ascii()).expect("Base64")).expect("text");
@@ -43,9 +38,7 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
         client.refused(format!("LOGIN \"{user}\" wrong"));
     }
     // A phone that repeats an old password must not get its address banned.
-    Imap::connect(access)
-        .expect("a greeting")
-        .refused(format!("LOGIN {} wrong", access.user));
+    Imap::connect(access).expect("a greeting").refused(format!("LOGIN {} wrong", access.user));
     for _ in 0..3 {
         fail_scram(access);
     }
@@ -57,10 +50,7 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
     let filter = std::fs::read_to_string(FILTER).expect("the filter");
     assert!(filter.contains(&format!("\nfailregex = {RELEASED_EXPRESSION}\n")));
     let with_port: Vec<_> = attempts.lines().filter(|line| line.contains(" port=")).collect();
-    assert!(
-        matches!(with_port[..], [line] if line.contains("result=ok")),
-        "{attempts}"
-    );
+    assert!(matches!(with_port[..], [line] if line.contains("result=ok")), "{attempts}");
     let found = |zone: &str| {
         Program::new("fail2ban-regex")
             .variable("TZ", zone)
@@ -76,27 +66,21 @@ fn filter_matches_failed_logins_and_ignores_injected_address() {
 
 #[test]
 fn login_is_logged_with_the_port_of_the_client_or_of_the_user_of_a_webmail() {
-    let options = ServerOptions::default()
-        .set("imap", "plaintext_on_loopback", "true")
-        .set("imap", "client_address_from", "[\"127.0.0.1\"]");
+    let options = ServerOptions::default().set("imap", "plaintext_on_loopback", "true").set(
+        "imap",
+        "client_address_from",
+        "[\"127.0.0.1\"]",
+    );
     let server = Server::start_with(options);
     let access = server.access();
     let login = format!("a LOGIN {} \"{}\"\r\n", access.user, access.password);
     let id = "i ID (\"x-originating-ip\" \"192.0.2.7\" \"x-originating-port\" \"50123\")\r\n";
     for first in ["", id] {
         let mut client = TcpStream::connect(access.imap).expect("a connection");
-        client
-            .write_all([first, &login].concat().as_bytes())
-            .expect("sent");
+        client.write_all([first, &login].concat().as_bytes()).expect("sent");
         let own = client.local_addr().expect("an address").port();
-        let (address, port) = if first.is_empty() {
-            ("127.0.0.1", own)
-        } else {
-            ("192.0.2.7", 50123)
-        };
+        let (address, port) = if first.is_empty() { ("127.0.0.1", own) } else { ("192.0.2.7", 50123) };
         let fields = [format!(" address={address} "), format!(" port={port} user=")];
-        wait::until("the login in the log", || {
-            server.has_logged(&[&fields[0], &fields[1]]).then_some(())
-        });
+        wait::until("the login in the log", || server.has_logged(&[&fields[0], &fields[1]]).then_some(()));
     }
 }

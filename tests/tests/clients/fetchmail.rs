@@ -74,11 +74,7 @@ fn keeps_and_fetches_once(access: &Access, protocol: (&str, u16)) {
     assert!(ended.status.success(), "{ended}");
     assert_eq!(fetchmail.taken(), ["One", "Two"]);
     let dump = Imap::login(access).dump("INBOX");
-    assert!(
-        dump.iter()
-            .all(|message| message.flags.contains(&"\\Seen".to_owned())),
-        "{dump:?}"
-    );
+    assert!(dump.iter().all(|message| message.flags.contains(&"\\Seen".to_owned())), "{dump:?}");
     assert_eq!(fetchmail.run().status.code(), Some(1));
     append_to_inbox(access, &["Three"]);
     let ended = fetchmail.run();

@@ -80,10 +80,7 @@ impl<'a> Dkim<'a> {
             "genrsa -traditional -out private.pem 2048",
             "rsa -in private.pem -pubout -outform DER -out public.der",
         ] {
-            Program::new("openssl")
-                .home(keys.path())
-                .arguments(arguments.split(' '))
-                .succeed();
+            Program::new("openssl").home(keys.path()).arguments(arguments.split(' ')).succeed();
         }
         Self { keys, access }
     }
@@ -136,15 +133,9 @@ fn forwards_and_team_copies_keep_dkim_signatures_valid() {
     ] {
         assert!(dkim.verifies(&copy), "{copy}");
         // Only external copies pass through the smarthost.
-        assert_eq!(
-            copy.matches("by mx.example.org (Postfix)").count(),
-            postfix_hops,
-            "{copy}"
-        );
+        assert_eq!(copy.matches("by mx.example.org (Postfix)").count(), postfix_hops, "{copy}");
     }
-    let rewritten = site
-        .relayed(EXTERNAL_FORWARD)
-        .replace("Cc: colleague", "Cc: colleague@mx.example.org");
+    let rewritten = site.relayed(EXTERNAL_FORWARD).replace("Cc: colleague", "Cc: colleague@mx.example.org");
     assert!(!dkim.verifies(&rewritten), "{rewritten}");
 
     // Postfix still completes the header of mail that is submitted from its own machine.
@@ -168,18 +159,12 @@ fn team_queues_mail_for_a_full_member_and_refuses_it_without_members() {
     let waiting = || watch::metric(server, "facteur_outgoing_waiting").expect("the metric");
 
     site.receive(TEAM, &String::from_utf8_lossy(&message));
-    wait::until("Postfix to hand over its mail", || {
-        site.postfix.is_idle().then_some(())
-    });
-    wait::until("the waiting copy in the metric", || {
-        (waiting() >= 1.0).then_some(())
-    });
+    wait::until("Postfix to hand over its mail", || site.postfix.is_idle().then_some(()));
+    wait::until("the waiting copy in the metric", || (waiting() >= 1.0).then_some(()));
     assert_eq!(Imap::login_as(access, CAROL).count("INBOX"), 0);
     server.admin_ok(&["quota", "set", CAROL, "--messages", "none"]);
     arrived(access, CAROL, "Subject: Patience");
-    wait::until("no waiting copy in the metric", || {
-        (waiting() < 1.0).then_some(())
-    });
+    wait::until("no waiting copy in the metric", || (waiting() < 1.0).then_some(()));
 
     server.admin_ok(&["account", "remove", CAROL, "--yes"]);
     let replies = lmtp::deliver(access.lmtp, &[TEAM.to_owned()], &message).expect("replies");

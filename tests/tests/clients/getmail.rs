@@ -33,10 +33,7 @@ pub fn fetches_mail(access: &Access, services: Services) {
     assert_eq!(getmail("read_all = false"), ["One", "Two"]);
     append_to_inbox(access, &["Three"]);
     assert_eq!(getmail("read_all = false"), ["One", "Two", "Three"]);
-    assert_eq!(
-        getmail("delete = true"),
-        ["One", "Two", "Three", "One", "Two", "Three"]
-    );
+    assert_eq!(getmail("delete = true"), ["One", "Two", "Three", "One", "Two", "Three"]);
     assert_eq!(Imap::login(access).count("INBOX"), 0);
 }
 

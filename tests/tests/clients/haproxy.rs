@@ -44,13 +44,9 @@ fn log_has_client_address() {
     let scratch = Scratch::new();
     for (count, option) in ["send-proxy", "send-proxy-v2"].into_iter().enumerate() {
         let (_process, address) = balancer(&scratch, server.access(), option);
-        wait::until("a login through HAProxy", || {
-            list(server.access(), address).then_some(())
-        });
+        wait::until("a login through HAProxy", || list(server.access(), address).then_some(()));
         let logged = server.output();
-        let logins = logged
-            .lines()
-            .filter(|line| line.contains("result=ok protocol=imaps"));
+        let logins = logged.lines().filter(|line| line.contains("result=ok protocol=imaps"));
         let of_client = logins.filter(|line| line.contains(&format!(" address={CLIENT} ")));
         assert!(of_client.count() > count, "{option}: {logged}");
     }

@@ -71,12 +71,7 @@ fn slapd(scratch: &Scratch, certificates: &Certificates) -> (Process, SocketAddr
     let config = scratch.file("slapd.conf", config);
     let people = scratch.file("people.ldif", PEOPLE);
     Program::new("/usr/sbin/slapadd")
-        .arguments([
-            "-f".as_ref(),
-            config.as_os_str(),
-            "-l".as_ref(),
-            people.as_os_str(),
-        ])
+        .arguments(["-f".as_ref(), config.as_os_str(), "-l".as_ref(), people.as_os_str()])
         .succeed();
     let address = free_address();
     let mut command = Command::new("/usr/sbin/slapd");
@@ -103,17 +98,11 @@ fn messages_of(server: &Server, name: &str, password: &str) -> u64 {
 /// Returns `OK` or the response code of a login.
 fn login(server: &Server, name: &str, password: &str) -> String {
     let mut client = Imap::connect(server.access()).expect("a greeting");
-    let response = client
-        .run(format!("LOGIN {{{}+}}\r\n{name} \"{password}\"", name.len()))
-        .expect("an answer");
+    let response =
+        client.run(format!("LOGIN {{{}+}}\r\n{name} \"{password}\"", name.len())).expect("an answer");
     match response.status {
         cluster_tests::imap::Status::Ok => "OK".to_owned(),
-        _ => response
-            .text
-            .split(['[', ']'])
-            .nth(1)
-            .unwrap_or(&response.text)
-            .to_owned(),
+        _ => response.text.split(['[', ']']).nth(1).unwrap_or(&response.text).to_owned(),
     }
 }
 
@@ -130,9 +119,7 @@ fn with_source(source: &str) -> ServerOptions {
 
 fn add_app_password(server: &Server, account: &str) -> String {
     let added = server.admin_ok(&["account", "app-password", "add", account, "Phone"]);
-    let password = added
-        .split_whitespace()
-        .find(|word| word.len() == 19 && word.matches('-').count() == 3);
+    let password = added.split_whitespace().find(|word| word.len() == 19 && word.matches('-').count() == 3);
     password.expect("an app password").to_owned()
 }
 
@@ -167,11 +154,7 @@ fn ldap_user_receives_mail_and_logs_in() {
     let mut client = Imap::connect(server.access()).expect("a greeting");
     for (name, password) in [("jdoe", "pen"), ("*", "pencil")] {
         let refusal = client.refused(format!("LOGIN \"{name}\" \"{password}\""));
-        assert!(
-            refusal.text.starts_with("[AUTHENTICATIONFAILED]"),
-            "{}",
-            refusal.text
-        );
+        assert!(refusal.text.starts_with("[AUTHENTICATIONFAILED]"), "{}", refusal.text);
     }
     client.ok("LOGIN jdoe pencil");
     let quota = client.ok("GETQUOTAROOT INBOX").lines().join("\n");
@@ -192,16 +175,9 @@ fn postgresql_command(name: &str) -> Vec<String> {
     let versions = std::fs::read_dir("/usr/lib/postgresql").expect("PostgreSQL; run `bash .ci/install`");
     let newest = versions.map(|version| version.expect("a version").path()).max();
     let program = newest.expect("a version").join("bin").join(name);
-    let user = [
-        "setpriv",
-        "--reuid=postgres",
-        "--regid=postgres",
-        "--clear-groups",
-    ];
+    let user = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups"];
     let user = user.iter().filter(|_| rustix::process::geteuid().is_root());
-    user.map(|word| (*word).to_owned())
-        .chain([path_string(&program)])
-        .collect()
+    user.map(|word| (*word).to_owned()).chain([path_string(&program)]).collect()
 }
 
 /// Runs a PostgreSQL program to completion.
@@ -220,10 +196,7 @@ fn postgresql(scratch: &Scratch) -> (Process, SocketAddr) {
     if rustix::process::geteuid().is_root() {
         Program::new("chown").arguments(["postgres", &data]).succeed();
     }
-    let password = format!(
-        "--pwfile={}",
-        path_string(&scratch.file("owner", DATABASE_PASSWORD))
-    );
+    let password = format!("--pwfile={}", path_string(&scratch.file("owner", DATABASE_PASSWORD)));
     let owner = ["--username=facteur", "--auth=scram-sha-256", &password];
     let location = ["--no-sync", "--locale=C", "--encoding=UTF8", "-D", &data];
     run_postgresql("initdb", &[&owner[..], &location[..]].concat(), "");
@@ -236,16 +209,9 @@ fn postgresql(scratch: &Scratch) -> (Process, SocketAddr) {
     let words = postgresql_command("postgres");
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).args(["-D", &data, "-k", &data]);
-    command.args([
-        "-c",
-        "listen_addresses=127.0.0.1",
-        "-p",
-        &address.port().to_string(),
-    ]);
+    command.args(["-c", "listen_addresses=127.0.0.1", "-p", &address.port().to_string()]);
     let process = Process::start(&mut command, &scratch.join("postgresql.log"));
-    wait::until("PostgreSQL", || {
-        process.output().contains("ready to accept").then_some(())
-    });
+    wait::until("PostgreSQL", || process.output().contains("ready to accept").then_some(()));
     (process, address)
 }
 
@@ -258,11 +224,7 @@ fn sql_user_receives_mail_and_logs_in() {
         "SELECT username AS user, password, quota FROM mailbox WHERE username = '%u' AND active = '1'";
     let options = ServerOptions::default()
         .set("identity", "sources", "[\"accounts\", \"sql\"]")
-        .set(
-            "sql",
-            "url",
-            &format!("\"postgresql://facteur@{address}/postgres\""),
-        )
+        .set("sql", "url", &format!("\"postgresql://facteur@{address}/postgres\""))
         .set("sql", "password_file", &quoted(&password))
         .set("sql", "query", &format!("\"{query}\""));
     let server = Server::start_with(options);
@@ -272,11 +234,7 @@ fn sql_user_receives_mail_and_logs_in() {
     let mut client = Imap::connect(server.access()).expect("a greeting");
     for name in ["bob@example.net", "x'OR'1'='1"] {
         let refusal = client.refused(format!("LOGIN \"{name}\" \"Hello world!\""));
-        assert!(
-            refusal.text.starts_with("[AUTHENTICATIONFAILED]"),
-            "{}",
-            refusal.text
-        );
+        assert!(refusal.text.starts_with("[AUTHENTICATIONFAILED]"), "{}", refusal.text);
     }
     assert!(deliver(&server, "bob@example.net").starts_with("550"));
 }

@@ -43,9 +43,11 @@ fn jmapc_files_the_mail_of_another_user() {
 #[test]
 fn submission_passes_postfix_without_bcc() {
     let (jmap, smtp, listeners) = (free_address(), free_address(), MtaListeners::choose());
-    let options = serving_jmap(jmap)
-        .set("submission", "smarthost", &format!("\"{smtp}\""))
-        .set("submission", "tls", "\"none\"");
+    let options = serving_jmap(jmap).set("submission", "smarthost", &format!("\"{smtp}\"")).set(
+        "submission",
+        "tls",
+        "\"none\"",
+    );
     let server = Server::start_with(listeners.enable(options));
     let access = server.access();
     // By default Postfix removes Bcc itself, which would hide a leak.
@@ -97,9 +99,7 @@ fn users_who_send_large_messages_at_once_all_succeed() {
             });
         }
     });
-    wait::until("all messages", || {
-        (smarthost.accepted().len() == USERS).then_some(())
-    });
+    wait::until("all messages", || (smarthost.accepted().len() == USERS).then_some(()));
 }
 
 #[test]
@@ -123,10 +123,8 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
             ("needle", 1),
             ("\"and thread\"", 1),
         ] {
-            let found = client.call(
-                "Email/query",
-                json!({ "filter": { "text": text }, "calculateTotal": true }),
-            );
+            let found =
+                client.call("Email/query", json!({ "filter": { "text": text }, "calculateTotal": true }));
             assert_eq!(found.expect("a result")["total"], total, "{text}");
         }
         // Only larger mailboxes are searched with the index.
@@ -134,10 +132,8 @@ fn search_finds_what_a_reader_sees_with_and_without_the_index() {
         imap.ok("SELECT INBOX");
         wait::until("the index", || {
             imap.ok("SEARCH BODY needle");
-            let searches = watch::metric(
-                &server,
-                "facteur_text_search_duration_seconds_count{index=\"used\"}",
-            )?;
+            let searches =
+                watch::metric(&server, "facteur_text_search_duration_seconds_count{index=\"used\"}")?;
             (searches > 0.0 && watch::metric(&server, "facteur_text_index_waiting")? < 1.0).then_some(())
         });
     }

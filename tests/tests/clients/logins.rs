@@ -59,11 +59,7 @@ impl LoggedServer {
         let scratch = Scratch::new();
         let log = scratch.join("logins.log");
         let options_with_log = ServerOptions::default().set("log", "auth_log_file", &quoted(&log));
-        Self {
-            server: Server::start_with(options(&scratch, options_with_log)),
-            log,
-            _scratch: scratch,
-        }
+        Self { server: Server::start_with(options(&scratch, options_with_log)), log, _scratch: scratch }
     }
 
     /// Waits for a log line that contains all of `parts`.
@@ -71,9 +67,7 @@ impl LoggedServer {
         wait::until("a line in the authentication log", || {
             let text = std::fs::read_to_string(&self.log).unwrap_or_default();
             let mut lines = text.lines();
-            lines
-                .find(|line| parts.iter().all(|part| line.contains(part)))
-                .map(drop)
+            lines.find(|line| parts.iter().all(|part| line.contains(part))).map(drop)
         });
     }
 }
@@ -99,16 +93,8 @@ fn valid_token_logs_in() {
     logged.server.assert_check_passes("token_issuer");
     for token in [signed.as_str(), OPAQUE_TOKEN] {
         let ended = curl(access, ALICE, "OAUTHBEARER", &["--oauth2-bearer", token]);
-        assert!(
-            ended.status.success() && ended.text().contains("INBOX"),
-            "{ended}"
-        );
-        let ended = curl(
-            access,
-            BOB,
-            "OAUTHBEARER",
-            &["--oauth2-bearer", token, "--sasl-ir"],
-        );
+        assert!(ended.status.success() && ended.text().contains("INBOX"), "{ended}");
+        let ended = curl(access, BOB, "OAUTHBEARER", &["--oauth2-bearer", token, "--sasl-ir"]);
         assert_eq!(ended.status.code(), DENIED, "{ended}");
         let mut client = Imap::connect(access).expect("a greeting");
         client.ok(xoauth2(ALICE, token));
@@ -168,20 +154,12 @@ fn aborted_login_is_logged() {
     client.send(b"*\r\n").expect("a connection to send on");
     let response = client.end(&tag).expect("an answer");
     assert_eq!(response.status, Status::Bad, "{}", response.text);
-    logged.wait_for(&[
-        "result=failed",
-        "mechanism=LOGIN",
-        "reason=aborted",
-        "user=\"alice@example.org\"",
-    ]);
+    logged.wait_for(&["result=failed", "mechanism=LOGIN", "reason=aborted", "user=\"alice@example.org\""]);
 }
 
 #[test]
 fn client_certificate_logs_in() {
-    let validity = Validity {
-        issued: Clock::system().now(),
-        lasts: Duration::from_secs(86_400),
-    };
+    let validity = Validity { issued: Clock::system().now(), lasts: Duration::from_secs(86_400) };
     let ca = CertificateAuthority::create("Test client CA", validity).expect("a CA");
     let logged = LoggedServer::start(|scratch, options| {
         let file = scratch.file("clients.pem", ca.certificate_pem());
@@ -195,18 +173,12 @@ fn client_certificate_logs_in() {
     let (certificate, key) = (certificate.to_string_lossy(), key.to_string_lossy());
     let shown = ["--cert", &*certificate, "--key", &*key];
     let ended = curl(access, &format!("{ALICE}:"), "EXTERNAL", &shown);
-    assert!(
-        ended.status.success() && ended.text().contains("INBOX"),
-        "{ended}"
-    );
+    assert!(ended.status.success() && ended.text().contains("INBOX"), "{ended}");
     logged.wait_for(&["result=ok", "mechanism=EXTERNAL", "user=\"alice@example.org\""]);
     let starttls = [&["--ssl-reqd"][..], &shown].concat();
     let url = format!("imap://{}/", access.imap);
     let ended = curl_at(&url, access, (&format!("{ALICE}:"), "EXTERNAL"), &starttls);
-    assert!(
-        ended.status.success() && ended.text().contains("INBOX"),
-        "{ended}"
-    );
+    assert!(ended.status.success() && ended.text().contains("INBOX"), "{ended}");
     let ended = curl(access, &format!("{BOB}:"), "EXTERNAL", &shown);
     assert_eq!(ended.status.code(), DENIED, "{ended}");
     logged.wait_for(&["result=failed", "mechanism=EXTERNAL", "reason=certificate"]);
@@ -234,10 +206,7 @@ fn master_user_logs_in_as_another_user() {
     ]);
     let mut client = Imap::connect(access).expect("a greeting");
     client.refused(format!("LOGIN \"{BOB}*{ALICE}\" \"{PASSWORD}\""));
-    logged.wait_for(&[
-        "result=failed",
-        "account=\"bob@example.org\" user=\"alice@example.org\"",
-    ]);
+    logged.wait_for(&["result=failed", "account=\"bob@example.org\" user=\"alice@example.org\""]);
     client.ok(format!("LOGIN \"{ALICE}*{BOB}\" \"{PASSWORD}\""));
     // RFC 9208 §4.1.3, as admin tools for Cyrus send it.
     let response = client.ok("SETQUOTA \"\" (MAILBOX 6)");
@@ -253,23 +222,16 @@ fn master_separator_is_refused_in_new_accounts_only() {
     server.add_account(existing, PASSWORD, &[]);
     server.stop();
     server.reconfigure(|options| {
-        options
-            .set("auth", "master_users", &format!("[{}]", quoted(BOB)))
-            .set("auth", "master_separator", "\"*\"")
+        options.set("auth", "master_users", &format!("[{}]", quoted(BOB))).set(
+            "auth",
+            "master_separator",
+            "\"*\"",
+        )
     });
     server.restart();
-    let ended = server.administer(
-        &["account", "add", "c*d@example.org", "--password-stdin"],
-        PASSWORD,
-    );
-    assert!(
-        !ended.status.success() && ended.errors.contains("auth.master_separator"),
-        "{ended}"
-    );
+    let ended = server.administer(&["account", "add", "c*d@example.org", "--password-stdin"], PASSWORD);
+    assert!(!ended.status.success() && ended.errors.contains("auth.master_separator"), "{ended}");
     let bob = format!("{BOB}:{PASSWORD}");
     let ended = curl(server.access(), &bob, "PLAIN", &["--sasl-authzid", existing]);
-    assert!(
-        ended.status.success() && ended.text().contains("INBOX"),
-        "{ended}"
-    );
+    assert!(ended.status.success() && ended.text().contains("INBOX"), "{ended}");
 }

@@ -8,9 +8,7 @@ use cluster_tests::{Imap, mail};
 
 /// Returns a STATUS line that changes whenever the mailbox does.
 fn far_state(client: &mut Imap, mailbox: &str) -> Option<String> {
-    let status = client.ok(format!(
-        "STATUS {mailbox} (MESSAGES UIDNEXT UIDVALIDITY HIGHESTMODSEQ)"
-    ));
+    let status = client.ok(format!("STATUS {mailbox} (MESSAGES UIDNEXT UIDVALIDITY HIGHESTMODSEQ)"));
     status.lines().into_iter().find(|line| line.starts_with("STATUS"))
 }
 
@@ -56,23 +54,11 @@ fn changes_sync_in_both_directions() {
     let flags: BTreeMap<String, Vec<String>> = client
         .dump("INBOX")
         .into_iter()
-        .map(|message| {
-            (
-                mail::header(&message.body, "Subject").unwrap_or_default(),
-                message.flags,
-            )
-        })
+        .map(|message| (mail::header(&message.body, "Subject").unwrap_or_default(), message.flags))
         .collect();
     assert_eq!(flags.keys().collect::<Vec<_>>(), ["Five", "One", "Six", "Three"]);
-    assert_eq!(
-        flags.get("One").map(Vec::as_slice),
-        Some(&["\\Flagged".to_owned(), "\\Seen".to_owned()][..])
-    );
-    let three = mbsync
-        .messages("INBOX")
-        .get("Three")
-        .map(|(path, _)| path.clone())
-        .unwrap_or_default();
+    assert_eq!(flags.get("One").map(Vec::as_slice), Some(&["\\Flagged".to_owned(), "\\Seen".to_owned()][..]));
+    let three = mbsync.messages("INBOX").get("Three").map(|(path, _)| path.clone()).unwrap_or_default();
     assert!(three.to_string_lossy().ends_with(":2,R"), "{three:?}");
     let (near, far) = (snapshot(&mbsync.near()), far_state(&mut client, "INBOX"));
     mbsync.run();
@@ -87,18 +73,13 @@ fn mailboxes_sync_in_both_directions() {
     let mut client = Imap::login(access);
     client.ok("CREATE Far/Below");
     let message = mail::message("Deep", "in a mailbox below another");
-    client
-        .append("Far/Below", "\\Seen $Label", &message)
-        .expect("an answer");
+    client.append("Far/Below", "\\Seen $Label", &message).expect("an answer");
     let mbsync = Mbsync::new(access);
     mbsync.add_local("Near", "Shallow");
     mbsync.run();
     assert_eq!(mbsync.subjects("Far/Below"), ["Deep"]);
     assert_eq!(client.count("Near"), 1);
     let dump = client.dump("Near");
-    let body = dump
-        .first()
-        .map(|message| message.body.clone())
-        .unwrap_or_default();
+    let body = dump.first().map(|message| message.body.clone()).unwrap_or_default();
     assert_eq!(mail::header(&body, "Subject").as_deref(), Some("Shallow"));
 }

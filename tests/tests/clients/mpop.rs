@@ -16,10 +16,7 @@ pub fn fetches_mail(access: &Access, services: Services) {
         let rules = scratch.file("mpoprc", rules(access, services, scratch.path(), option));
         let private = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(&rules, private).expect("permissions that mpop accepts");
-        Program::new("mpop")
-            .home(scratch.path())
-            .arguments(["--file".as_ref(), rules.as_os_str()])
-            .succeed();
+        Program::new("mpop").home(scratch.path()).arguments(["--file".as_ref(), rules.as_os_str()]).succeed();
         taken(&scratch.join("taken"))
     };
     append_to_inbox(access, &["One", "Two"]);

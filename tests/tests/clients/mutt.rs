@@ -46,10 +46,7 @@ impl Mutt {
             .home(self.scratch.path())
             .variable("TERM", "xterm")
             .arguments(["--quiet", "--return", "--command"])
-            .arguments([format!(
-                "stty cols 120 rows 40; {command} -n -F {}",
-                rules.display()
-            )])
+            .arguments([format!("stty cols 120 rows 40; {command} -n -F {}", rules.display())])
             .arguments(["/dev/null"])
             .run();
         assert!(ended.status.success(), "{ended}");
@@ -75,9 +72,7 @@ fn filled(subjects: &[&str]) -> (Target, Imap) {
 
 fn subjects(client: &mut Imap, mailbox: &str) -> Vec<String> {
     let dump = client.dump(mailbox);
-    dump.iter()
-        .filter_map(|message| mail::header(&message.body, "Subject"))
-        .collect()
+    dump.iter().filter_map(|message| mail::header(&message.body, "Subject")).collect()
 }
 
 #[test]
@@ -175,11 +170,12 @@ fn logs_in_with_an_imported_hash() {
 
 #[test]
 fn neomutt_opens_names_with_dots_at_a_courier_style_site() {
-    let server = Server::start_with(
-        ServerOptions::default()
-            .set("imap", "personal_prefix", "\"INBOX.\"")
-            .set("imap", "hierarchy_separator", "\".\""),
-    );
+    let server =
+        Server::start_with(ServerOptions::default().set("imap", "personal_prefix", "\"INBOX.\"").set(
+            "imap",
+            "hierarchy_separator",
+            "\".\"",
+        ));
     let access = server.access();
     let mut owner = Imap::login_as(access, &access.other_user);
     // With U+2024, as a client of an earlier version has stored it.

@@ -16,10 +16,7 @@ fn name_with_special_characters_logs_in_and_receives_mail() {
     let recipients = ["R&D@example.org", "r&d+trash@example.org"].map(str::to_owned);
     let replies = lmtp::deliver(access.lmtp, &recipients, &mail::message("Signs", "hello"));
     let replies = replies.expect("a reply for each recipient");
-    assert!(
-        replies.iter().all(|reply| reply.starts_with("250")),
-        "{replies:?}"
-    );
+    assert!(replies.iter().all(|reply| reply.starts_with("250")), "{replies:?}");
     let mut client = Imap::login_as(access, "r&d@example.org");
     assert_eq!([client.count("INBOX"), client.count("Trash")], [1, 1]);
 }
@@ -28,11 +25,7 @@ fn name_with_special_characters_logs_in_and_receives_mail() {
 fn equivalent_names_resolve_to_one_account() {
     let server = Server::start();
     // Upper case, a soft hyphen, and a fullwidth letter.
-    for name in [
-        "ALICE@example.org",
-        "al\u{ad}ice@example.org",
-        "\u{ff41}lice@example.org",
-    ] {
+    for name in ["ALICE@example.org", "al\u{ad}ice@example.org", "\u{ff41}lice@example.org"] {
         let added = server.administer(&["account", "add", name, "--password-stdin"], "another\n");
         assert!(added.errors.contains("address is taken"), "{added}");
         let shown = server.administer(&["account", "show", name], "");

@@ -46,10 +46,7 @@ fn whole_stack_works_with_three_storage_nodes_and_two_proxies() {
         Party::Clients => options,
     });
     let services = server.services;
-    let milter = format!(
-        "smtpd_milters = inet:{}\nmilter_default_action = tempfail\n",
-        examining.address
-    );
+    let milter = format!("smtpd_milters = inet:{}\nmilter_default_action = tempfail\n", examining.address);
     let postfix = Postfix::start_with(free_address(), &server.access, services.mta_listeners, &milter);
 
     postfix::finds_recipients(&postfix, services.mta_listeners.lookup, server.administrator());

@@ -15,11 +15,7 @@ fn in_front_of(old: &Dovecot) -> Server {
         .set("forwarding", "imap_port", &access.imaps.port().to_string())
         .set("forwarding", "mail_port", &access.lmtp.port().to_string())
         .set("forwarding", "mail_tls", "\"none\"")
-        .set(
-            "forwarding",
-            "authority_file",
-            &format!("{:?}", access.certificates.ca),
-        );
+        .set("forwarding", "authority_file", &format!("{:?}", access.certificates.ca));
     Server::start_process(options)
 }
 
@@ -27,10 +23,7 @@ fn deliver(server: &Server, recipients: &[&str], subject: &str) {
     let recipients: Vec<String> = recipients.iter().map(|name| (*name).to_owned()).collect();
     let message = mail::message(subject, "on its way");
     let replies = lmtp::deliver(server.access().lmtp, &recipients, &message).expect("replies");
-    assert!(
-        replies.iter().all(|reply| reply.starts_with("250")),
-        "{replies:?}"
-    );
+    assert!(replies.iter().all(|reply| reply.starts_with("250")), "{replies:?}");
 }
 
 fn administer(server: &Server, arguments: &[&str], input: &str) -> String {
@@ -54,9 +47,7 @@ fn client_loses_no_mail_across_cutover_and_rollback() {
     };
 
     // Neither user has an account here. A new server takes a moment to enable passthrough.
-    wait::until("passthrough logins to work", || {
-        Imap::try_login(access, alice).ok()
-    });
+    wait::until("passthrough logins to work", || Imap::try_login(access, alice).ok());
     server.assert_check_passes("backends");
     deliver(&server, &[alice, bob], "One");
     fetch(&["One"]);
@@ -71,16 +62,10 @@ fn client_loses_no_mail_across_cutover_and_rollback() {
     assert!(sessions.contains("localhost"), "{sessions}");
 
     let password = format!("{PASSWORD}\n");
-    administer(
-        &server,
-        &["account", "passwd", alice, "--password-stdin"],
-        &password,
-    );
+    administer(&server, &["account", "passwd", alice, "--password-stdin"], &password);
     let mut session = Imap::login(access);
     administer(&server, &["account", "cutover", alice], "");
-    wait::until("the end of the session", || {
-        session.run("NOOP").is_err().then_some(())
-    });
+    wait::until("the end of the session", || session.run("NOOP").is_err().then_some(()));
     deliver(&server, &[alice, bob], "Three");
     fetch(&["One", "Two", "Three"]);
     assert_eq!(Imap::login(old.access()).count("INBOX"), 2);

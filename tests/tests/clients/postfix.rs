@@ -27,11 +27,7 @@ impl Deployment {
     fn start_with(options: ServerOptions) -> Self {
         let mta_services = MtaListeners::choose();
         let server = Server::start_with(mta_services.enable(options));
-        Self {
-            postfix: Postfix::start(server.access(), mta_services),
-            server,
-            mta_services,
-        }
+        Self { postfix: Postfix::start(server.access(), mta_services), server, mta_services }
     }
 
     pub fn access(&self) -> &Access {
@@ -42,12 +38,7 @@ impl Deployment {
 /// Sends a message from an external address.
 pub fn swaks(server: SocketAddr, sender: &str, recipient: &str, arguments: &[&str]) -> ProgramOutput {
     Program::new("swaks")
-        .arguments([
-            "--server",
-            &server.to_string(),
-            "--local-interface",
-            EXTERNAL_ADDRESS,
-        ])
+        .arguments(["--server", &server.to_string(), "--local-interface", EXTERNAL_ADDRESS])
         .arguments(["--from", sender, "--to", recipient])
         .arguments(arguments)
         .run()
@@ -58,20 +49,14 @@ pub fn arrived(access: &Access, user: &str, subject: &str) -> String {
     let mut client = Imap::login_as(access, user);
     wait::until(&format!("mail about {subject}"), || {
         let dump = client.dump("INBOX");
-        let bodies = dump
-            .iter()
-            .map(|message| String::from_utf8_lossy(&message.body).into_owned());
+        let bodies = dump.iter().map(|message| String::from_utf8_lossy(&message.body).into_owned());
         bodies.into_iter().find(|body| body.contains(subject))
     })
 }
 
 /// Checks delivery of mail submitted locally and over the network.
 pub fn delivers(access: &Access, postfix: &Postfix) {
-    postfix.send(
-        "ada@example.net",
-        &[&access.user, &access.other_user],
-        &mail::message("Local", "hello"),
-    );
+    postfix.send("ada@example.net", &[&access.user, &access.other_user], &mail::message("Local", "hello"));
     let text = arrived(access, &access.user, "Subject: Local");
     assert!(text.starts_with("Return-Path: <ada@example.net>\r\n"), "{text}");
     arrived(access, &access.other_user, "Subject: Local");
@@ -100,32 +85,18 @@ fn accepted_mail_is_not_bounced_for_its_form() {
     assert!(arrived(access, &access.user, "Subject: Zero").ends_with("end\u{fffd}\r\n"));
     let mut client = Imap::login(access);
     client.ok("SELECT INBOX");
-    let mut fetch = |items: &str| {
-        client
-            .ok(format!("FETCH 1 ({items})"))
-            .untagged
-            .concat()
-            .escape_ascii()
-            .to_string()
-    };
+    let mut fetch =
+        |items: &str| client.ok(format!("FETCH 1 ({items})")).untagged.concat().escape_ascii().to_string();
     let plain =
         fetch("ENVELOPE BODYSTRUCTURE PREVIEW BODY[] BODY[1] BODY[HEADER] BODY[HEADER.FIELDS (X-Odd)]");
-    assert_eq!(
-        [r"\x00", r"a\x80b", r"c\x80d"].map(|part| plain.matches(part).count()),
-        [0, 3, 2],
-        "{plain}"
-    );
+    assert_eq!([r"\x00", r"a\x80b", r"c\x80d"].map(|part| plain.matches(part).count()), [0, 3, 2], "{plain}");
     for binary in ["BINARY[]", "BINARY[1]", "BINARY[1]<1.2>"].map(fetch) {
         assert!(binary.contains(" ~{") && binary.contains(r"\x00d"), "{binary}");
     }
 
     let long = format!("{}@example.net", "a".repeat(300));
     for (sender, subject, return_path) in [
-        (
-            "jörg@example.net",
-            "Subject: Umlaut",
-            "Return-Path: <jörg@example.net>",
-        ),
+        ("jörg@example.net", "Subject: Umlaut", "Return-Path: <jörg@example.net>"),
         (&long, "Subject: Long", "Return-Path: <>"),
     ] {
         swaks(postfix.smtp, sender, &access.user, &["--header", subject]);
@@ -152,13 +123,7 @@ fn message_is_traceable_from_postfix_to_mailbox() {
         log.lines().find(|line| line.contains(&mark)).map(str::to_owned)
     });
     let recipient = format!("recipient={}", access.user);
-    for part in [
-        "sender=ada@example.net",
-        &recipient,
-        "bytes=",
-        "elapsed_ms=",
-        "result=delivered",
-    ] {
+    for part in ["sender=ada@example.net", &recipient, "bytes=", "elapsed_ms=", "result=delivered"] {
         assert!(line.contains(part), "no {part} in {line}");
     }
     let mut client = Imap::login(access);
@@ -190,11 +155,7 @@ fn log_has_xforward_client_and_queue_id() {
 fn mail_to_unknown_user_bounces() {
     let deployment = Deployment::start();
     let (access, postfix) = (deployment.access(), &deployment.postfix);
-    postfix.send(
-        &access.user,
-        &["nobody@example.org", &access.other_user],
-        &mail::message("Lost", "hello"),
-    );
+    postfix.send(&access.user, &["nobody@example.org", &access.other_user], &mail::message("Lost", "hello"));
     arrived(access, &access.other_user, "Subject: Lost");
     let bounce = arrived(access, &access.user, "Undelivered Mail");
     assert!(bounce.starts_with("Return-Path: <>\r\n"), "{bounce}");
@@ -206,12 +167,8 @@ fn mail_is_deferred_while_server_is_down() {
     let mut deployment = Deployment::start();
     deployment.server.kill();
     let message = mail::message("Patience", "hello");
-    deployment
-        .postfix
-        .send("ada@example.net", &[&deployment.access().user], &message);
-    let _line = deployment
-        .postfix
-        .logged(&["status=deferred", "alice@example.org"]);
+    deployment.postfix.send("ada@example.net", &[&deployment.access().user], &message);
+    let _line = deployment.postfix.logged(&["status=deferred", "alice@example.org"]);
     deployment.server.restart();
     deployment.postfix.flush();
     let access = deployment.access();
@@ -242,16 +199,10 @@ pub fn finds_recipients(postfix: &Postfix, lookup: SocketAddr, administrator: &S
         let added = administrator.administer(&["alias", "add", ACCOUNTS[0], alias], "");
         assert!(added.status.success(), "{added}");
     }
-    for table in [
-        format!("socketmap:inet:{lookup}:recipients"),
-        format!("tcp:{lookup}"),
-    ] {
-        for recipient in [
-            "alice@example.org",
-            "alice+lists@example.org",
-            "info@example.org",
-            "anybody@example.com",
-        ] {
+    for table in [format!("socketmap:inet:{lookup}:recipients"), format!("tcp:{lookup}")] {
+        for recipient in
+            ["alice@example.org", "alice+lists@example.org", "info@example.org", "anybody@example.com"]
+        {
             let found = postfix.look_up(&table, recipient);
             assert_eq!(found.text().trim_end(), recipient, "{found}");
         }
@@ -263,11 +214,7 @@ pub fn finds_recipients(postfix: &Postfix, lookup: SocketAddr, administrator: &S
 #[test]
 fn lookup_tables_resolve_all_addresses() {
     let deployment = Deployment::start();
-    finds_recipients(
-        &deployment.postfix,
-        deployment.mta_services.lookup,
-        &deployment.server,
-    );
+    finds_recipients(&deployment.postfix, deployment.mta_services.lookup, &deployment.server);
 }
 
 /// Checks that mail to a full mailbox is rejected at RCPT when `lmtp.over_quota` is "refuse".
@@ -293,15 +240,7 @@ fn password_guessing_does_not_block_other_senders() {
     let deployment = Deployment::start_with(limits);
     let access = deployment.access();
     let send = |user: &str, password: &str| {
-        let login = [
-            "--auth",
-            "PLAIN",
-            "--auth-user",
-            user,
-            "--auth-password",
-            password,
-            "--tls",
-        ];
+        let login = ["--auth", "PLAIN", "--auth-user", user, "--auth-password", password, "--tls"];
         swaks(deployment.postfix.submission, user, &access.user, &login)
     };
     for (password, reply) in [("wrong", "<~* 535 "), ("another", "<~* 454 ")] {
@@ -314,32 +253,19 @@ fn password_guessing_does_not_block_other_senders() {
 
 /// Submits a message from an authenticated user to themselves.
 fn submit(access: &Access, server: SocketAddr, mechanism: &str, password: &str, tls: &str) -> ProgramOutput {
-    let login = [
-        "--auth",
-        mechanism,
-        "--auth-user",
-        &access.user,
-        "--auth-password",
-        password,
-        tls,
-    ];
+    let login = ["--auth", mechanism, "--auth-user", &access.user, "--auth-password", password, tls];
     swaks(server, &access.user, &access.user, &login)
 }
 
 /// Checks that a user with an empty INBOX can submit with their password, and with no other.
 pub fn check_submission(access: &Access, postfix: &Postfix) {
     for mechanism in ["PLAIN", "LOGIN"] {
-        for (server, tls) in [
-            (postfix.submission, "--tls"),
-            (postfix.submissions, "--tls-on-connect"),
-        ] {
+        for (server, tls) in [(postfix.submission, "--tls"), (postfix.submissions, "--tls-on-connect")] {
             let sent = submit(access, server, mechanism, PASSWORD, tls);
             assert!(sent.status.success(), "{sent}");
         }
     }
-    wait::until("four messages", || {
-        (Imap::login(access).count("INBOX") == 4).then_some(())
-    });
+    wait::until("four messages", || (Imap::login(access).count("INBOX") == 4).then_some(()));
     let refused = submit(access, postfix.submission, "PLAIN", "wrong", "--tls");
     assert!(refused.text().contains("<~* 535 5.7.8"), "{refused}");
 }
@@ -351,9 +277,7 @@ fn submission_accepts_imap_password() {
     check_submission(&access, &deployment.postfix);
     let line =
         format!("result=failed protocol=submission mechanism=PLAIN address={EXTERNAL_ADDRESS} tls=true ");
-    wait::until("the attempt in the log", || {
-        deployment.server.output().contains(&line).then_some(())
-    });
+    wait::until("the attempt in the log", || deployment.server.output().contains(&line).then_some(()));
     // A server outage is a temporary failure, so clients do not prompt for a new password.
     deployment.server.kill();
     let refused = submit(&access, deployment.postfix.submission, "PLAIN", PASSWORD, "--tls");
@@ -366,20 +290,11 @@ fn domain_from_the_api_receives_mail_at_once_and_forged_senders_are_refused() {
     let deployment =
         Deployment::start_with(ServerOptions::default().set("listen", "api", &format!("[\"{api}\"]")));
     let (access, postfix) = (deployment.access(), &deployment.postfix);
-    let token = deployment
-        .server
-        .admin_ok(&["token", "add", "portal", "--role", "site-admin"]);
+    let token = deployment.server.admin_ok(&["token", "add", "portal", "--role", "site-admin"]);
     let request = |method: &str, path: &str, body: &str| {
         Program::new("curl")
             .arguments(["--silent", "--show-error", "--fail-with-body", "--insecure"])
-            .arguments([
-                "--oauth2-bearer",
-                token.trim(),
-                "--request",
-                method,
-                "--json",
-                body,
-            ])
+            .arguments(["--oauth2-bearer", token.trim(), "--request", method, "--json", body])
             .arguments([format!("https://{api}/v1/{path}")])
             .succeed()
     };
@@ -388,36 +303,15 @@ fn domain_from_the_api_receives_mail_at_once_and_forged_senders_are_refused() {
 
     let user = "anna@acme.example";
     request("POST", "domains", r#"{"name": "acme.example"}"#);
-    request(
-        "POST",
-        "accounts",
-        &format!(r#"{{"address": "{user}", "password": "{PASSWORD}"}}"#),
-    );
+    request("POST", "accounts", &format!(r#"{{"address": "{user}", "password": "{PASSWORD}"}}"#));
     for alias in ["sales", "*"] {
-        request(
-            "PUT",
-            &format!("accounts/{user}/aliases/{alias}@acme.example"),
-            "{}",
-        );
+        request("PUT", &format!("accounts/{user}/aliases/{alias}@acme.example"), "{}");
     }
-    let taken = swaks(
-        postfix.smtp,
-        "ada@example.net",
-        user,
-        &["--header", "Subject: Welcome"],
-    );
+    let taken = swaks(postfix.smtp, "ada@example.net", user, &["--header", "Subject: Welcome"]);
     assert!(taken.status.success(), "{taken}");
     arrived(access, user, "Subject: Welcome");
 
-    let login = [
-        "--auth",
-        "PLAIN",
-        "--auth-user",
-        user,
-        "--auth-password",
-        PASSWORD,
-        "--tls",
-    ];
+    let login = ["--auth", "PLAIN", "--auth-user", user, "--auth-password", PASSWORD, "--tls"];
     for own in [user, "Anna+lists@acme.example", "sales@acme.example", "<>"] {
         let sent = swaks(postfix.submission, own, &access.user, &login);
         assert!(sent.status.success(), "{sent}");
@@ -446,15 +340,7 @@ fn members_share_one_inbox_and_send_as_it() {
     }
 
     let answer = |member| {
-        let login = [
-            "--auth",
-            "PLAIN",
-            "--auth-user",
-            member,
-            "--auth-password",
-            PASSWORD,
-            "--tls",
-        ];
+        let login = ["--auth", "PLAIN", "--auth-user", member, "--auth-password", PASSWORD, "--tls"];
         swaks(postfix.submission, support, ACCOUNTS[0], &login)
     };
     for member in ACCOUNTS {

@@ -21,11 +21,7 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        Self {
-            api: free_address(),
-            home: Scratch::new(),
-            smarthost: Smarthost::start(),
-        }
+        Self { api: free_address(), home: Scratch::new(), smarthost: Smarthost::start() }
     }
 
     fn common(&self, options: ServerOptions) -> ServerOptions {
@@ -88,21 +84,9 @@ fn provisions_in_a_cluster() {
 
     // A token that is revoked while the node is down fails from the first request after its restart.
     let request = Program::new("curl")
-        .arguments([
-            "--silent",
-            "--retry",
-            "60",
-            "--retry-delay",
-            "1",
-            "--retry-connrefused",
-            "--cacert",
-        ])
+        .arguments(["--silent", "--retry", "60", "--retry-delay", "1", "--retry-connrefused", "--cacert"])
         .arguments([&cluster.nodes[1].certificates().ca])
-        .arguments([
-            "--oauth2-bearer",
-            token.trim(),
-            &format!("https://{}/v1/domains", site.api),
-        ]);
+        .arguments(["--oauth2-bearer", token.trim(), &format!("https://{}/v1/domains", site.api)]);
     cluster.nodes[1].stop();
     wait::until("the token to be revoked", || {
         let _ = cluster.nodes[0].administer(&["token", "revoke", "old"], "");

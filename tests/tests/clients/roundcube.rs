@@ -38,9 +38,7 @@ fn shares_mailboxes_and_shows_quotas() {
     let ended = server.administer(&["quota", "set", &access.user, "--storage", &limit], "");
     assert!(ended.status.success(), "{ended}");
     let home = Scratch::new();
-    script("roundcube_sharing.py", access, &home)
-        .variable("QUOTA_KIB", QUOTA)
-        .succeed();
+    script("roundcube_sharing.py", access, &home).variable("QUOTA_KIB", QUOTA).succeed();
 }
 
 /// Creates a filter over ManageSieve and checks that it files the next message.
@@ -63,9 +61,11 @@ fn writes_filters_and_reads_them_back() {
 /// Roundcube's address is not in a trusted network.
 #[test]
 fn works_while_many_users_mistype_passwords() {
-    let options = ServerOptions::default()
-        .set("limits", "trusted_networks", "[]")
-        .set("auth", "failure_delay", "\"2s\"");
+    let options = ServerOptions::default().set("limits", "trusted_networks", "[]").set(
+        "auth",
+        "failure_delay",
+        "\"2s\"",
+    );
     let server = Server::start_with(options);
     script("roundcube_crowd.py", server.access(), &Scratch::new()).succeed();
 }
@@ -79,7 +79,5 @@ fn forwards_browser_address() {
         .variable("CLIENT", "198.51.100.7")
         .succeed();
     let login = "result=ok protocol=imaps mechanism=PLAIN address=198.51.100.7 ";
-    wait::until("the login in the log", || {
-        server.output().contains(login).then_some(())
-    });
+    wait::until("the login in the log", || server.output().contains(login).then_some(()));
 }

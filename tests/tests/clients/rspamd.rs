@@ -58,27 +58,18 @@ impl Rspamd {
         command.arg(scratch.file("rspamd.conf", config));
         let process = Process::start(&mut command, &scratch.join("rspamd.log"));
         wait::until("rspamd", || TcpStream::connect(address).ok());
-        Self {
-            address,
-            process,
-            _scratch: scratch,
-        }
+        Self { address, process, _scratch: scratch }
     }
 
     /// Moves a message into Junk and back, and checks that rspamd learns from both moves.
     pub fn learns_from(&self, access: &Access) {
         let mut client = Imap::login(access);
-        client.append_to_inbox(&mail::message(
-            "Offer",
-            "Watches as good as new, and cheaper than ever.",
-        ));
+        client.append_to_inbox(&mail::message("Offer", "Watches as good as new, and cheaper than ever."));
         for (from, to, class) in [("INBOX", "Junk", "spam"), ("Junk", "INBOX", "ham")] {
             client.ok(format!("SELECT {from}"));
             client.ok(format!("MOVE 1 {to}"));
             let learned = format!("learned message as {class}: Offer@example.net");
-            wait::until(&learned, || {
-                self.process.output().contains(&learned).then_some(())
-            });
+            wait::until(&learned, || self.process.output().contains(&learned).then_some(()));
         }
         let stats = Program::new("curl")
             .arguments(["--silent", "--header", &format!("Password: {PASSWORD}")])
@@ -94,10 +85,11 @@ pub fn with_training(scratch: &Scratch, controller: SocketAddr) -> impl Fn(Serve
     let password = format!("{:?}", scratch.file("password", PASSWORD));
     let ca = format!("{:?}", Certificates::make(scratch).ca);
     move |options: ServerOptions| {
-        options
-            .set("rspamd", "url", &url)
-            .set("rspamd", "password_file", &password)
-            .set("rspamd", "authority_file", &ca)
+        options.set("rspamd", "url", &url).set("rspamd", "password_file", &password).set(
+            "rspamd",
+            "authority_file",
+            &ca,
+        )
     }
 }
 

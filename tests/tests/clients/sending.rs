@@ -64,11 +64,7 @@ fn postfix_replies_per_recipient_and_receives_message_intact() {
     let deployment = Deployment::start();
     let access = deployment.access();
     let message = mail::message("Redirected", ".one dot\n..two, and an ü\n.\nthe end");
-    let recipients = [
-        access.user.as_str(),
-        "nobody@example.org",
-        access.other_user.as_str(),
-    ];
+    let recipients = [access.user.as_str(), "nobody@example.org", access.other_user.as_str()];
     let replies = runtime().block_on(async {
         let mut connection = client(&deployment).connect().await.expect("a connection");
         let replies = send(&mut *connection, &recipients, &message).await;
@@ -82,10 +78,7 @@ fn postfix_replies_per_recipient_and_receives_message_intact() {
     assert_eq!((first, &*refusal.status, last), (&taken, "5.1.1", &taken));
     for user in [&access.user, &access.other_user] {
         let arrived = arrived(access, user, "Subject: Redirected");
-        assert!(
-            arrived.ends_with(&*String::from_utf8_lossy(&message)),
-            "{arrived}"
-        );
+        assert!(arrived.ends_with(&*String::from_utf8_lossy(&message)), "{arrived}");
     }
 }
 

@@ -30,21 +30,13 @@ fn rejected_client_gets_reason_and_log_names_setting() {
     let server = Server::start_with(options().set("limits", "preauth_connections_per_ip_max", "1"));
     let access = server.access();
     let _waiting = Imap::connect(access).expect("a greeting");
-    for (protocol, refused) in [
-        ("imap", Imap::connect_plain(access)),
-        ("imaps", Imap::connect(access)),
-    ] {
+    for (protocol, refused) in [("imap", Imap::connect_plain(access)), ("imaps", Imap::connect(access))] {
         let error = refused.expect_err("the limit is one connection").to_string();
-        assert!(
-            error.contains("Too many connections from your address"),
-            "{error}"
-        );
+        assert!(error.contains("Too many connections from your address"), "{error}");
         let line = format!(
             "result=refused protocol={protocol} mechanism=- address=127.0.0.1 tls=false reason=limit \
              limit=limits.preauth_connections_per_ip_max"
         );
-        wait::until("the limit in the log", || {
-            server.output().contains(&line).then_some(())
-        });
+        wait::until("the limit in the log", || server.output().contains(&line).then_some(()));
     }
 }

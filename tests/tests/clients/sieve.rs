@@ -14,10 +14,7 @@ const FILED: &str = "require [\"fileinto\", \"mailbox\", \"imap4flags\"];\n\
 #[test]
 fn global_scripts_take_effect_without_restart() {
     let scratch = Scratch::new();
-    let (before, after) = (
-        scratch.folder("before"),
-        scratch.folder("domains/example.org/after"),
-    );
+    let (before, after) = (scratch.folder("before"), scratch.folder("domains/example.org/after"));
     fs::write(after.join("lists.sieve"), FILED).expect("written");
     let folder = format!("{:?}", scratch.path().display().to_string());
     let server = Server::start_with(ServerOptions::default().set("sieve", "scripts_dir", &folder));
@@ -39,10 +36,7 @@ fn global_scripts_take_effect_without_restart() {
     let refusal = wait::until("the new script to run", || {
         Some(reply("Another offer")).filter(|reply| !reply.starts_with("250 "))
     });
-    assert!(
-        refusal.starts_with("550 5.7.1 ") && refusal.ends_with("No offers, please.\r\n"),
-        "{refusal}"
-    );
+    assert!(refusal.starts_with("550 5.7.1 ") && refusal.ends_with("No offers, please.\r\n"), "{refusal}");
 }
 
 #[test]
@@ -54,19 +48,11 @@ fn script_errors_are_reported_before_running() {
     let server = Server::start_with(ServerOptions::default().set("sieve", "scripts_dir", &folder));
     let position = format!("{}:2:3: ", wrong.display());
     let checked = server.administer(&["config", "check"], "");
-    assert!(
-        !checked.status.success() && checked.to_string().contains(&position),
-        "{checked}"
-    );
-    let (script, message) = (
-        scratch.file("good.sieve", REFUSED),
-        scratch.file("message", mail::message("An offer", "text")),
-    );
+    assert!(!checked.status.success() && checked.to_string().contains(&position), "{checked}");
+    let (script, message) =
+        (scratch.file("good.sieve", REFUSED), scratch.file("message", mail::message("An offer", "text")));
     let paths = [&script, &message].map(|path| path.display().to_string());
     let tried = server.administer(&["sieve", "test", &paths[0], &paths[1]], "");
     assert!(tried.status.success(), "{tried}");
-    assert!(
-        tried.text().starts_with("refuse: No offers, please.\n"),
-        "{tried}"
-    );
+    assert!(tried.text().starts_with("refuse: No offers, please.\n"), "{tried}");
 }

@@ -41,12 +41,7 @@ pub fn writes_scripts(access: &Access, services: Services) {
     assert!(replies.expect("a reply").concat().starts_with("250 "));
     assert_eq!(Imap::login(access).count("Lists"), 1);
 
-    let ended = run(
-        access,
-        services,
-        &home,
-        "deactivate\ndelete \"Summer rules\"\nlist\n",
-    );
+    let ended = run(access, services, &home, "deactivate\ndelete \"Summer rules\"\nlist\n");
     assert!(ended.status.success(), "{ended}");
     assert_eq!(ended.text().trim_end(), "\"keep\"");
 }

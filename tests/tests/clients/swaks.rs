@@ -33,12 +33,7 @@ fn replies_after_dot(ended: &ProgramOutput) -> Vec<String> {
 fn delivers_to_one_recipient() {
     let target = Target::start();
     let access = target.access();
-    let ended = swaks(
-        access,
-        &[&access.user],
-        &mail::message("One", "line\n.dot\n..dots\n"),
-        &[],
-    );
+    let ended = swaks(access, &[&access.user], &mail::message("One", "line\n.dot\n..dots\n"), &[]);
     assert!(ended.status.success(), "{ended}");
     let dump = Imap::login(access).dump("INBOX");
     assert_eq!(dump.len(), 1);
@@ -65,12 +60,7 @@ fn unknown_recipient_does_not_affect_others() {
     let target = Target::start();
     let access = target.access();
     let recipients = [access.user.as_str(), "nobody@example.org"];
-    let ended = swaks(
-        access,
-        &recipients,
-        &mail::message("Mixed", "for one"),
-        &["--silent", "0"],
-    );
+    let ended = swaks(access, &recipients, &mail::message("Mixed", "for one"), &["--silent", "0"]);
     let text = ended.text();
     assert!(text.contains("<** 550 5.1.1"), "{ended}");
     assert_eq!(replies_after_dot(&ended), ["250"], "{ended}");
@@ -86,15 +76,9 @@ fn eight_bit_mail_arrives_intact() {
     assert!(ended.status.success(), "{ended}");
     assert!(ended.text().contains("8BITMIME"), "{ended}");
     let dump = Imap::login(access).dump("INBOX");
-    let body = dump
-        .first()
-        .map(|message| message.body.clone())
-        .unwrap_or_default();
+    let body = dump.first().map(|message| message.body.clone()).unwrap_or_default();
     let text = String::from_utf8_lossy(&body).into_owned();
-    assert!(
-        text.contains("\r\n\r\nZo\u{eb} \u{2192} na\u{ef}ve \u{1f4ee}\r\n"),
-        "{text}"
-    );
+    assert!(text.contains("\r\n\r\nZo\u{eb} \u{2192} na\u{ef}ve \u{1f4ee}\r\n"), "{text}");
 }
 
 #[test]
@@ -102,12 +86,7 @@ fn commands_can_be_pipelined() {
     let target = Target::start();
     let access = target.access();
     let recipients = [access.user.as_str(), &access.other_user];
-    let ended = swaks(
-        access,
-        &recipients,
-        &mail::message("Pipeline", "fast"),
-        &["--pipeline"],
-    );
+    let ended = swaks(access, &recipients, &mail::message("Pipeline", "fast"), &["--pipeline"]);
     assert!(ended.status.success(), "{ended}");
     assert_eq!(replies_after_dot(&ended), ["250", "250"], "{ended}");
 }
@@ -116,12 +95,7 @@ fn commands_can_be_pipelined() {
 fn oversized_message_is_rejected() {
     let server = Server::start_with(ServerOptions::default().set("lmtp", "message_bytes_max", "\"64KiB\""));
     let access = server.access();
-    let ended = swaks(
-        access,
-        &[&access.user],
-        &mail::large_message("Large", 100 << 10),
-        &[],
-    );
+    let ended = swaks(access, &[&access.user], &mail::large_message("Large", 100 << 10), &[]);
     assert!(ended.text().contains("250-SIZE 6"), "{ended}");
     assert_eq!(replies_after_dot(&ended), ["552"], "{ended}");
     assert_eq!(Imap::login(access).count("INBOX"), 0);

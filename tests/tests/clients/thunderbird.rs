@@ -15,24 +15,16 @@ const LIMIT: Duration = Duration::from_secs(170);
 fn follows_reads_tidies_and_writes_mail() {
     let target = Target::start();
     let home = Scratch::new();
-    python_script("thunderbird_tour.py", target.access(), &home)
-        .within(LIMIT)
-        .succeed();
+    python_script("thunderbird_tour.py", target.access(), &home).within(LIMIT).succeed();
 }
 
 #[test]
 fn downloads_nothing_again_after_migration_from_dovecot() {
-    let (dovecot, server, home) = (
-        Dovecot::start(&DovecotOptions::default()),
-        Server::start(),
-        Scratch::new(),
-    );
+    let (dovecot, server, home) =
+        (Dovecot::start(&DovecotOptions::default()), Server::start(), Scratch::new());
     let (old, new) = (dovecot.access(), server.access());
     let mut client = Imap::login(old);
-    client.append_all(
-        "INBOX",
-        &["Gone", "Apples", "Pears"].map(|subject| mail::message(subject, "text")),
-    );
+    client.append_all("INBOX", &["Gone", "Apples", "Pears"].map(|subject| mail::message(subject, "text")));
     client.ok("SELECT INBOX");
     client.ok("STORE 2 +FLAGS.SILENT (\\Seen \\Flagged)");
     client.ok("STORE 1 +FLAGS.SILENT (\\Deleted)");

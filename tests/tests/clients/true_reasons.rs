@@ -26,38 +26,18 @@ fn each_bounce_is_in_the_history() {
 fn commands_name_the_scripts_that_go_on() {
     let server = Server::start();
     let scratch = Scratch::new();
-    let script = scratch.file(
-        "script",
-        "require \"vacation\"; if true { redirect \"a@example.net\"; vacation \"away\"; }",
-    );
-    server.admin_ok(&[
-        "sieve",
-        "put",
-        ALICE,
-        "webmail",
-        &script.to_string_lossy(),
-        "--yes",
-    ]);
+    let script = scratch
+        .file("script", "require \"vacation\"; if true { redirect \"a@example.net\"; vacation \"away\"; }");
+    server.admin_ok(&["sieve", "put", ALICE, "webmail", &script.to_string_lossy(), "--yes"]);
     server.admin_ok(&["sieve", "activate", ALICE, "webmail"]);
     for subject in ["forward", "vacation"] {
         for action in ["show", "remove"] {
-            assert!(
-                server.admin_ok(&[subject, action, ALICE]).contains(": webmail."),
-                "{subject} {action}"
-            );
+            assert!(server.admin_ok(&[subject, action, ALICE]).contains(": webmail."), "{subject} {action}");
         }
     }
-    assert!(
-        !server
-            .admin_ok(&["sieve", "deactivate", ALICE])
-            .contains("webmail")
-    );
+    assert!(!server.admin_ok(&["sieve", "deactivate", ALICE]).contains("webmail"));
     Imap::login(server.access()).ok("SETMETADATA INBOX (/shared/imapsieve/script \"webmail\")");
-    assert!(
-        server
-            .admin_ok(&["sieve", "deactivate", ALICE])
-            .contains("IMAPSIEVE: webmail.")
-    );
+    assert!(server.admin_ok(&["sieve", "deactivate", ALICE]).contains("IMAPSIEVE: webmail."));
     assert!(server.admin_ok(&["sieve", "list", ALICE]).contains("imapsieve"));
 }
 
@@ -79,7 +59,5 @@ fn jmap_follows_a_password_in_a_file() {
     set(&server.access().password);
     wait::until("the login", || Jmap::connect(address, "carol@example.org").ok());
     set("another");
-    wait::until("the refusal", || {
-        Jmap::connect(address, "carol@example.org").err()
-    });
+    wait::until("the refusal", || Jmap::connect(address, "carol@example.org").err());
 }

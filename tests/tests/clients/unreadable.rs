@@ -29,9 +29,7 @@ struct Clients {
 fn files(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten();
     let paths = entries.map(|entry| entry.expect("an entry").path());
-    paths
-        .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
-        .collect()
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
 impl Site {
@@ -48,10 +46,7 @@ impl Site {
         let old =
             String::from_utf8(mail::message("Two", &"A line of old mail\r\n".repeat(LINES))).expect("text");
         client.append_to_inbox(&mail::message("One", "new"));
-        client.ok(format!(
-            "APPEND INBOX \"01-Jan-2020 00:00:00 +0000\" {{{}+}}\r\n{old}",
-            old.len()
-        ));
+        client.ok(format!("APPEND INBOX \"01-Jan-2020 00:00:00 +0000\" {{{}+}}\r\n{old}", old.len()));
         client.append_to_inbox(&mail::message("Three", "new"));
         wait::until("the message to be offloaded", || {
             let ended = server.administer(&["offload", "run"], "");
@@ -69,11 +64,7 @@ impl Site {
             .arguments(["--output=avail", "--block-size=1M"])
             .arguments([server.data()])
             .succeed();
-        let free: u64 = free
-            .split_whitespace()
-            .last()
-            .and_then(|free| free.parse().ok())
-            .expect("a size");
+        let free: u64 = free.split_whitespace().last().and_then(|free| free.parse().ok()).expect("a size");
         for (reserve, is_short) in [(free * 3 / 4, true), (16, false)] {
             server.stop();
             server
@@ -120,16 +111,10 @@ impl Clients {
     fn run(&self) -> [Vec<String>; 3] {
         let home = self.offlineimap.path();
         self.mbsync.command().run();
-        Program::new("offlineimap")
-            .home(home)
-            .arguments(["-o", "-f", "INBOX", "-c", "rules"])
-            .run();
+        Program::new("offlineimap").home(home).arguments(["-o", "-f", "INBOX", "-c", "rules"]).run();
         self.fetchmail.run();
         let subject = |file| mail::header(&fs::read(file).expect("a message"), "Subject");
-        let offline = files(&home.join("near"))
-            .into_iter()
-            .filter_map(subject)
-            .collect();
+        let offline = files(&home.join("near")).into_iter().filter_map(subject).collect();
         let mut all = [self.mbsync.subjects("INBOX"), offline, self.fetchmail.taken()];
         all.iter_mut().for_each(|subjects| subjects.sort());
         all
@@ -140,9 +125,7 @@ impl Clients {
 fn clients_get_the_message_once_the_bucket_is_refilled() {
     let site = Site::new();
     let clients = Clients::new(site.server.access());
-    site.objects()
-        .iter()
-        .for_each(|object| fs::remove_file(object).expect("removed"));
+    site.objects().iter().for_each(|object| fs::remove_file(object).expect("removed"));
     for _ in 0..2 {
         let [mbsync, offlineimap, _] = clients.run();
         assert_eq!(mbsync, ["One"]);
@@ -157,10 +140,7 @@ fn clients_get_the_message_once_the_bucket_is_refilled() {
         subjects.dedup();
         assert_eq!(subjects, ["One", "Three", "Two"]);
     }
-    assert_eq!(
-        clients.fetchmail.text().matches("A line of old mail").count(),
-        LINES
-    );
+    assert_eq!(clients.fetchmail.text().matches("A line of old mail").count(), LINES);
 }
 
 #[test]
@@ -170,24 +150,14 @@ fn clients_get_past_a_lost_message() {
     packs.for_each(|object| fs::remove_file(object).expect("removed"));
     let mut saved = files(&site.scratch.join("backup"));
     saved.retain(|file| file.to_string_lossy().contains("/packs/"));
-    saved.sort_by_key(|file| {
-        fs::metadata(file)
-            .and_then(|file| file.modified())
-            .expect("a time")
-    });
+    saved.sort_by_key(|file| fs::metadata(file).and_then(|file| file.modified()).expect("a time"));
     // The first one has the account's rows.
-    saved[1..]
-        .iter()
-        .for_each(|file| fs::remove_file(file).expect("removed"));
+    saved[1..].iter().for_each(|file| fs::remove_file(file).expect("removed"));
     let clients = Clients::new(site.server.access());
     let [mbsync, offlineimap, fetchmail] = clients.run();
     assert_eq!([mbsync, offlineimap], [["One", "Three"]; 2]);
     assert_eq!(fetchmail, ["One", "Three", "Two"]);
-    assert_eq!(
-        clients.fetchmail.run().status.code(),
-        Some(1),
-        "there is no new mail"
-    );
+    assert_eq!(clients.fetchmail.run().status.code(), Some(1), "there is no new mail");
     let mut client = Imap::login(site.server.access());
     client.ok("SELECT INBOX");
     let refused = client.run("FETCH 1:3 BODY[]").expect("a tagged response");
@@ -197,9 +167,7 @@ fn clients_get_past_a_lost_message() {
 #[test]
 fn the_full_text_index_answers_without_the_bucket() {
     let site = Site::new();
-    site.objects()
-        .iter()
-        .for_each(|object| fs::remove_file(object).expect("removed"));
+    site.objects().iter().for_each(|object| fs::remove_file(object).expect("removed"));
     let mut client = Imap::login(site.server.access());
     client.ok("SELECT INBOX");
     assert_eq!(client.ok("SEARCH BODY new").lines()[0], "SEARCH 1 3");

@@ -10,14 +10,9 @@ pub(super) fn patient(options: ServerOptions) -> ServerOptions {
 
 /// Returns each node's replica count, ordered by node ID.
 fn replicas(node: &Server) -> Vec<String> {
-    let members = node
-        .administer(&["cluster", "members", "--output", "json"], "")
-        .text();
+    let members = node.administer(&["cluster", "members", "--output", "json"], "").text();
     let counts = members.split("\"replicas\":").skip(1);
-    counts
-        .filter_map(|rest| rest.split([',', '}']).next())
-        .map(str::to_owned)
-        .collect()
+    counts.filter_map(|rest| rest.split([',', '}']).next()).map(str::to_owned).collect()
 }
 
 #[test]
@@ -66,7 +61,5 @@ fn fourth_node_takes_replicas_and_first_is_decommissioned() {
     std::fs::remove_dir_all(left.data()).expect("emptied");
     left.restart();
     let node = cluster.nodes.get(1).expect("a node");
-    wait::until("the first node again", || {
-        (replicas(node).len() == 4).then_some(())
-    });
+    wait::until("the first node again", || (replicas(node).len() == 4).then_some(()));
 }

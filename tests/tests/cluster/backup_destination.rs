@@ -60,13 +60,7 @@ fn lose_cluster(directory: &Path) -> String {
 
 fn await_predecessor(server: &Server, cluster: &str) {
     let fix = format!("restore --all --from {cluster}");
-    wait::until(&fix, || {
-        server
-            .administer(&["doctor"], "")
-            .text()
-            .contains(&fix)
-            .then_some(())
-    });
+    wait::until(&fix, || server.administer(&["doctor"], "").text().contains(&fix).then_some(()));
 }
 
 fn change_destination(server: &mut Server, directory: &Path) {
@@ -91,9 +85,11 @@ fn new_installation_waits_until_another_destination_works_and_has_no_accounts() 
     let [first, second, empty] = ["first", "second", "empty"].map(|name| scratch.join(name));
     let [at_first, at_second] = [&first, &second].map(|directory| lose_cluster(directory));
     let users = scratch.file("users", format!("{ALICE}:{{PLAIN}}{PASSWORD}\n"));
-    let options = ServerOptions::default()
-        .set("identity", "sources", "[\"accounts\", \"passwd-file\"]")
-        .set("identity", "passwd_file", &format!("{users:?}"));
+    let options = ServerOptions::default().set("identity", "sources", "[\"accounts\", \"passwd-file\"]").set(
+        "identity",
+        "passwd_file",
+        &format!("{users:?}"),
+    );
     let mut server = Server::start_process(saving_to(options, &first));
     await_predecessor(&server, &at_first);
     let refusal = Imap::try_login(server.access(), ALICE).expect_err("a refusal");
@@ -127,15 +123,9 @@ fn nodes_report_unshared_destination() {
         _ => saving_to(options.slow_elections(), &share),
     });
     let node = &cluster.nodes[0];
-    await_status(
-        node,
-        "PROBLEM: node-3: the backup destination is not shared with node-1, node-2",
-    );
+    await_status(node, "PROBLEM: node-3: the backup destination is not shared with node-1, node-2");
     assert_fails(&node.administer(&["backup"], ""), "not shared with node-3");
-    assert_fails(
-        &node.administer(&["backup", "list"], ""),
-        "the list is incomplete",
-    );
+    assert_fails(&node.administer(&["backup", "list"], ""), "the list is incomplete");
     assert!(node.output().contains("not shared with node-3"));
     assert_eq!(watch::metric(node, "facteur_backup_healthy"), Some(0.0));
 
@@ -163,20 +153,13 @@ fn vanished_share_is_reported_and_not_recreated_locally() {
     server.stop();
     server.restart();
     assert_fails(&server.administer(&["backup"], ""), "mount the share");
-    assert_fails(
-        &server.administer(&["config", "check", "--connect"], ""),
-        "mount the share",
-    );
+    assert_fails(&server.administer(&["config", "check", "--connect"], ""), "mount the share");
     assert!(!share.exists());
 
     fs::rename(&elsewhere, &share).expect("mounted");
     server.admin_ok(&["backup"]);
     await_status(&server, "All is well");
-    assert!(
-        server
-            .admin_ok(&["backup", "show", ALICE, "--mailbox", "INBOX"])
-            .contains("Meanwhile")
-    );
+    assert!(server.admin_ok(&["backup", "show", ALICE, "--mailbox", "INBOX"]).contains("Meanwhile"));
 }
 
 #[test]
@@ -242,15 +225,10 @@ fn config_check_uses_only_the_selected_credentials_and_names_each_failure() {
              [backup]\nplace = \"s3://{bucket}/us\"\ns3_endpoint = \"{url}\"\ns3_credentials = \"{source}\"\n"
         );
         let program = Program::new(binary::path())
-            .arguments([
-                "--config".as_ref(),
-                scratch.file("facteur.toml", settings).as_os_str(),
-            ])
+            .arguments(["--config".as_ref(), scratch.file("facteur.toml", settings).as_os_str()])
             .arguments(["config", "check", "--connect"]);
         let environment = aws_environment(&gateway, &token).into_iter();
-        environment
-            .fold(program, |program, (name, value)| program.variable(name, value))
-            .run()
+        environment.fold(program, |program, (name, value)| program.variable(name, value)).run()
     };
     for (source, key_id, requests_for_credentials) in [
         ("access-key", "STATIC", 0),
@@ -259,36 +237,21 @@ fn config_check_uses_only_the_selected_credentials_and_names_each_failure() {
         ("instance-role", "IMDS", 3),
     ] {
         let checked = check("mail", source);
-        assert!(
-            checked.status.success() && checked.text().contains("list and delete work"),
-            "{checked}"
-        );
+        assert!(checked.status.success() && checked.text().contains("list and delete work"), "{checked}");
         let requests = gateway.take_requests().into_iter();
         let (to_s3, others): (Vec<_>, Vec<_>) = requests.partition(|head| head.contains(" /mail"));
-        assert!(
-            to_s3
-                .iter()
-                .all(|head| head.contains(&format!("Credential={key_id}/"))),
-            "{to_s3:?}"
-        );
+        assert!(to_s3.iter().all(|head| head.contains(&format!("Credential={key_id}/"))), "{to_s3:?}");
         assert_eq!(others.len(), requests_for_credentials, "{others:?}");
     }
     assert_fails(&check("absent", "access-key"), "NoSuchBucket");
-    for (request, step) in [
-        ("PUT", "write"),
-        ("GET /mail/us/clusters/probe", "read"),
-        ("DELETE", "delete"),
-    ] {
+    for (request, step) in [("PUT", "write"), ("GET /mail/us/clusters/probe", "read"), ("DELETE", "delete")] {
         gateway.deny(Some(request));
         let checked = check("mail", "access-key");
         assert_fails(&checked, &format!("failed to {step}"));
         assert_fails(&checked, "AccessDenied");
     }
     gateway.deny(None);
-    assert!(
-        check("mail", "access-key").status.success(),
-        "a leftover probe file is harmless"
-    );
+    assert!(check("mail", "access-key").status.success(), "a leftover probe file is harmless");
     fs::write(&token, "expired-token").expect("written");
     let checked = check("mail", "web-identity");
     assert_fails(&checked, "InvalidIdentityToken");
@@ -300,9 +263,8 @@ fn backups_work_with_object_lock_a_stalled_upload_and_no_bulk_delete() {
     let (scratch, s3) = (Scratch::new(), S3::start());
     let gateway = Gateway::start(&s3);
     let environment = aws_environment(&gateway, &scratch.file("token", Gateway::TOKEN)).into_iter();
-    let options = environment.fold(ServerOptions::default(), |options, (name, value)| {
-        options.variable(name, value)
-    });
+    let options =
+        environment.fold(ServerOptions::default(), |options, (name, value)| options.variable(name, value));
     let options = ["keep_daily", "keep_weekly", "keep_monthly"]
         .into_iter()
         .fold(options, |options, kept| options.set("backup", kept, "0"));
@@ -324,9 +286,7 @@ fn backups_work_with_object_lock_a_stalled_upload_and_no_bulk_delete() {
     server.restart();
     server.admin_ok(&["backup"]);
     let is_pruning = |head: &String| head.starts_with("DELETE") && head.contains("/runs/");
-    wait::until("an old run to be deleted", || {
-        gateway.take_requests().iter().any(is_pruning).then_some(())
-    });
+    wait::until("an old run to be deleted", || gateway.take_requests().iter().any(is_pruning).then_some(()));
     await_status(&server, "All is well");
 
     gateway.deny(Some("PUT"));
@@ -353,11 +313,7 @@ fn bucket_is_in_the_host_or_in_the_path() {
                 .set("backup", "s3_endpoint", &format!("\"http://{host}:{port}/\"")),
         );
         let (stream, _) = wait::until("a request", || listener.accept().ok());
-        let request = BufReader::new(stream)
-            .lines()
-            .next()
-            .expect("a request")
-            .expect("a line");
+        let request = BufReader::new(stream).lines().next().expect("a request").expect("a line");
         assert_eq!(request.contains(" /127"), is_in_path, "{request}");
     }
 }

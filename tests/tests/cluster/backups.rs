@@ -44,14 +44,8 @@ fn open_copy(server: &Server) -> Imap {
 /// Runs a restore, and returns the numbers of restored and already present messages.
 fn restore(server: &Server, arguments: &[&str]) -> (u64, u64) {
     let accounts = json(server, &[&["restore"], arguments].concat());
-    let sum = |field: &str| {
-        accounts
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(|one| one[field].as_u64())
-            .sum()
-    };
+    let sum =
+        |field: &str| accounts.as_array().into_iter().flatten().filter_map(|one| one[field].as_u64()).sum();
     (sum("restored"), sum("present"))
 }
 
@@ -71,11 +65,7 @@ fn mark_time() -> String {
 fn await_saved(server: &Server, account: &str, client: &mut Imap) {
     client.ok("CREATE Saved");
     wait::until("changes to be saved", || {
-        server
-            .administer(&["backup", "show", account], "")
-            .text()
-            .contains("Saved")
-            .then_some(())
+        server.administer(&["backup", "show", account], "").text().contains("Saved").then_some(())
     });
 }
 
@@ -98,10 +88,7 @@ fn expunge(client: &mut Imap, uid: u32) {
 }
 
 fn without_uids(messages: Vec<Fetched>) -> Vec<Fetched> {
-    messages
-        .into_iter()
-        .map(|message| Fetched { uid: 0, ..message })
-        .collect()
+    messages.into_iter().map(|message| Fetched { uid: 0, ..message }).collect()
 }
 
 /// Returns UIDVALIDITY, UIDNEXT and HIGHESTMODSEQ of a mailbox.
@@ -111,12 +98,8 @@ fn numbers(client: &mut Imap, mailbox: &str) -> [u64; 3] {
 }
 
 fn deliver(access: &Access, recipient: &str, subject: &str) {
-    let replies = lmtp::deliver(
-        access.lmtp,
-        &[recipient.to_owned()],
-        &mail::message(subject, "text"),
-    )
-    .expect("replies");
+    let replies = lmtp::deliver(access.lmtp, &[recipient.to_owned()], &mail::message(subject, "text"))
+        .expect("replies");
     assert!(replies[0].starts_with("250"), "{replies:?}");
 }
 
@@ -138,40 +121,15 @@ fn message_mailbox_and_account_are_restored_to_point_in_time() {
 
     let shown = server.admin_ok(&["backup", "show", ALICE, "--at", &then, "--mailbox", "INBOX"]);
     assert!(shown.contains("INBOX-2") && !shown.contains("Late"), "{shown}");
-    let message = [
-        ALICE,
-        "--at",
-        &then,
-        "--mailbox",
-        "INBOX",
-        "--uid",
-        "3",
-        "--in-place",
-    ];
-    assert_eq!(
-        [restore(&server, &message), restore(&server, &message)],
-        [(1, 0), (0, 1)]
-    );
+    let message = [ALICE, "--at", &then, "--mailbox", "INBOX", "--uid", "3", "--in-place"];
+    assert_eq!([restore(&server, &message), restore(&server, &message)], [(1, 0), (0, 1)]);
     let back = client.dump("INBOX").pop().expect("a message");
-    assert_eq!(
-        back,
-        Fetched {
-            uid: 8,
-            ..inbox[1].clone()
-        },
-        "the UID is above all that clients have seen"
-    );
+    assert_eq!(back, Fetched { uid: 8, ..inbox[1].clone() }, "the UID is above all that clients have seen");
 
-    assert_eq!(
-        restore(&server, &[ALICE, "--at", &then, "--mailbox", "Work"]),
-        (4, 0)
-    );
+    assert_eq!(restore(&server, &[ALICE, "--at", &then, "--mailbox", "Work"]), (4, 0));
     assert!(without_uids(client.dump("Restored/Work")) == without_uids(work.clone()));
 
-    assert_eq!(
-        restore(&server, &[ALICE, "--at", &then, "--to", "copy@example.org"]),
-        (9, 0)
-    );
+    assert_eq!(restore(&server, &[ALICE, "--at", &then, "--to", "copy@example.org"]), (9, 0));
     let mut copy = open_copy(&server);
     assert!(copy.dump("INBOX") == inbox && copy.dump("Work") == work);
     assert_eq!(restore(&server, &["--all"]), (0, 0), "no account is missing");
@@ -191,26 +149,17 @@ fn restore_keeps_uidvalidity_unless_expunged_messages_return() {
     client.append_to_inbox(&mail::message("Late", "behind that time"));
     await_saved(&server, ALICE, &mut client);
     let seen = ["INBOX", "Work"].map(|mailbox| numbers(&mut client, mailbox));
-    let lost = json(&server, &["backup", "list"])["cluster"]
-        .as_str()
-        .expect("an id")
-        .to_owned();
+    let lost = json(&server, &["backup", "list"])["cluster"].as_str().expect("an id").to_owned();
     server.kill();
 
     for wanted in [ALICE, "--all"] {
         let server = Server::start_process(saving_to(&scratch));
         server.admin_ok(&["backup"]);
-        assert_eq!(
-            restore(&server, &[wanted, "--from", &lost, "--at", &then]),
-            (8, 0)
-        );
+        assert_eq!(restore(&server, &[wanted, "--from", &lost, "--at", &then]), (8, 0));
         let mut client = Imap::login(server.access());
         assert!(client.dump("INBOX") == inbox && client.dump("Work") == work);
         let [validity, next, modseq] = numbers(&mut client, "INBOX");
-        assert!(
-            validity == seen[0][0] && next > seen[0][1] && modseq > seen[0][2],
-            "{wanted}"
-        );
+        assert!(validity == seen[0][0] && next > seen[0][1] && modseq > seen[0][2], "{wanted}");
         assert!(numbers(&mut client, "Work")[0] > seen[1][0], "{wanted}");
     }
 }
@@ -239,30 +188,16 @@ fn damage_is_reported_and_rest_is_restored() {
     let mut client = Imap::login(server.access());
     client.append_all(
         "INBOX",
-        &[
-            mail::message("Small", "text"),
-            mail::incompressible_message("Large", 500_000),
-        ],
+        &[mail::message("Small", "text"), mail::incompressible_message("Large", 500_000)],
     );
     server.admin_ok(&["backup"]);
     let size = |file: &std::path::PathBuf| file.metadata().expect("a file").len();
-    let pack = damage::files(&scratch.join("backups"))
-        .into_iter()
-        .max_by_key(size)
-        .expect("a pack");
+    let pack = damage::files(&scratch.join("backups")).into_iter().max_by_key(size).expect("a pack");
     damage::overwrite(&pack, size(&pack) / 2, b"damage");
     let verified = server.administer(&["backup", "verify"], "");
-    let name = pack
-        .strip_prefix(scratch.join("backups"))
-        .expect("a path in the destination");
-    for expected in [
-        format!("{}: 1 of", name.display()),
-        format!("{ALICE}: 1 message is lost"),
-    ] {
-        assert!(
-            !verified.status.success() && verified.text().contains(&expected),
-            "{verified}"
-        );
+    let name = pack.strip_prefix(scratch.join("backups")).expect("a path in the destination");
+    for expected in [format!("{}: 1 of", name.display()), format!("{ALICE}: 1 message is lost")] {
+        assert!(!verified.status.success() && verified.text().contains(&expected), "{verified}");
     }
     let restored = server.administer(&["restore", ALICE, "--to", "copy@example.org"], "");
     assert!(restored.errors.contains("only partially restored"), "{restored}");
@@ -285,18 +220,10 @@ fn add_metadata(cluster: &Cluster, client: &mut Imap, sieve: std::net::SocketAdd
 /// Checks that the alias, script and ACL take effect.
 fn check_metadata_works(access: &Access, client: &mut Imap) {
     deliver(access, "sales@example.org", "Twice");
-    assert_eq!(
-        client.count("Trash"),
-        1,
-        "the script runs and its duplicate tracking was restored"
-    );
+    assert_eq!(client.count("Trash"), 1, "the script runs and its duplicate tracking was restored");
     let mut bob = Imap::login_as(access, BOB);
     wait::until("the shared mailbox", || {
-        bob.ok("LIST \"\" *")
-            .lines()
-            .iter()
-            .any(|line| line.contains("Work"))
-            .then_some(())
+        bob.ok("LIST \"\" *").lines().iter().any(|line| line.contains("Work")).then_some(())
     });
 }
 
@@ -310,23 +237,16 @@ fn metadata(client: &mut Imap) -> Vec<String> {
         "STATUS Work (UIDVALIDITY)",
     ];
     client.ok("SELECT Sent");
-    commands
-        .iter()
-        .flat_map(|command| client.ok(command).lines())
-        .collect()
+    commands.iter().flat_map(|command| client.ok(command).lines()).collect()
 }
 
 #[test]
 fn new_cluster_replaces_lost_cluster() {
     let (scratch, s3, sieve) = (Scratch::new(), S3::start(), free_address());
     s3.create_folder();
-    let key = Program::new(binary::path())
-        .arguments(["encryption", "key"])
-        .succeed();
-    let (keys, backup_key) = (
-        scratch.file("keys", key),
-        scratch.file("backup.key", "0123456789abcdef".repeat(2)),
-    );
+    let key = Program::new(binary::path()).arguments(["encryption", "key"]).succeed();
+    let (keys, backup_key) =
+        (scratch.file("keys", key), scratch.file("backup.key", "0123456789abcdef".repeat(2)));
     let saving = |options: ServerOptions| {
         s3.configure_backups(patient(options))
             .set("storage", "groups", "2")
@@ -350,11 +270,8 @@ fn new_cluster_replaces_lost_cluster() {
     let mut mbsync = Mbsync::new(lost.access());
     await_saved(&lost.nodes[0], ALICE, &mut client);
     mbsync.run();
-    let (near, inbox, expected_metadata) = (
-        snapshot(&mbsync.near()),
-        client.dump("INBOX"),
-        metadata(&mut client),
-    );
+    let (near, inbox, expected_metadata) =
+        (snapshot(&mbsync.near()), client.dump("INBOX"), metadata(&mut client));
     let id = json(&lost.nodes[0], &["account", "show", ALICE])["id"].clone();
     drop(lost);
 
@@ -368,11 +285,7 @@ fn new_cluster_replaces_lost_cluster() {
     new.admin_ok(&["backup", "verify", "--from", from]);
     assert_eq!(restore(&new, &["--all", "--from", from]), (9, 0));
     assert_eq!(json(&new, &["account", "show", ALICE])["id"], id);
-    assert_eq!(
-        restore(&new, &["--all", "--from", from]),
-        (0, 0),
-        "a second run finds nothing to do"
-    );
+    assert_eq!(restore(&new, &["--all", "--from", from]), (0, 0), "a second run finds nothing to do");
 
     let mut client = Imap::login(new.access());
     assert!(client.dump("INBOX") == inbox);
@@ -384,21 +297,14 @@ fn new_cluster_replaces_lost_cluster() {
     // Bodies are now encrypted with another key, but are still recognized as present.
     client.ok("SELECT Work");
     expunge(&mut client, 3);
-    assert_eq!(
-        restore(&new, &[ALICE, "--from", from, "--mailbox", "Work", "--in-place"]),
-        (1, 3)
-    );
+    assert_eq!(restore(&new, &[ALICE, "--from", from, "--mailbox", "Work", "--in-place"]), (1, 3));
 }
 
 #[test]
 fn destination_with_other_key_or_foreign_files_is_untouched() {
     let scratch = Scratch::new();
     let keyed = |key: &str| {
-        saving_to(&scratch).set(
-            "backup",
-            "key_file",
-            &format!("{:?}", scratch.file(key, key.repeat(32))),
-        )
+        saving_to(&scratch).set("backup", "key_file", &format!("{:?}", scratch.file(key, key.repeat(32))))
     };
     Server::start_with(keyed("a")).admin_ok(&["backup"]);
     let _photo = scratch.file("holiday.jpg", "a picture");
@@ -412,10 +318,7 @@ fn destination_with_other_key_or_foreign_files_is_untouched() {
         let server = Server::start_with(options);
         for command in [&["backup"][..], &["restore", "--all"]] {
             let refused = server.administer(command, "");
-            assert!(
-                !refused.status.success() && refused.errors.contains(cause),
-                "{refused}"
-            );
+            assert!(!refused.status.success() && refused.errors.contains(cause), "{refused}");
         }
     }
     let mut after = snapshot(scratch.path());

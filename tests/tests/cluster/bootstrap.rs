@@ -31,18 +31,12 @@ impl Deployment<'_> {
             .set("server", "roles", "[\"storage\"]")
             .set("storage", "groups", "2")
             .set("cluster", "node_id", &number.to_string())
-            .set(
-                "listen",
-                "rpc",
-                &format!("[\"127.0.0.1:{}\"]", self.ports[number - 1]),
-            )
+            .set("listen", "rpc", &format!("[\"127.0.0.1:{}\"]", self.ports[number - 1]))
             .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()))
     }
 
     fn list(&self, numbers: &[usize]) -> String {
-        let listed = numbers
-            .iter()
-            .map(|number| format!("{number}=127.0.0.1:{}", self.ports[number - 1]));
+        let listed = numbers.iter().map(|number| format!("{number}=127.0.0.1:{}", self.ports[number - 1]));
         format!("{:?}", listed.collect::<Vec<_>>())
     }
 }
@@ -53,20 +47,13 @@ impl Deployment<'_> {
 fn later_nodes_join_whether_listed_or_not() {
     let scratch = Scratch::new();
     plan::pki(&["init"], &scratch.join("authority"));
-    let deployment = Deployment {
-        scratch: &scratch,
-        ports: [(); 3].map(|()| free_address().port()),
-    };
+    let deployment = Deployment { scratch: &scratch, ports: [(); 3].map(|()| free_address().port()) };
     let first = Server::start_process(deployment.node(1).set("cluster", "nodes", &deployment.list(&[1])));
     let joined = |number: usize, listed: &[usize]| {
         let data = scratch.join(&format!("node-{number}"));
         std::fs::create_dir_all(&data).expect("a directory");
         std::fs::write(data.join("disk"), format!("{number:032x}\n")).expect("written");
-        Server::start_process(
-            deployment
-                .node(number)
-                .set("cluster", "nodes", &deployment.list(listed)),
-        )
+        Server::start_process(deployment.node(number).set("cluster", "nodes", &deployment.list(listed)))
     };
     // The cluster assigns node IDs in join order.
     let others = [joined(3, &[1, 2, 3]), joined(2, &[1])];
@@ -81,10 +68,7 @@ fn later_nodes_join_whether_listed_or_not() {
 #[test]
 fn nodes_with_only_seeds_wait_for_cluster_init() {
     let scratch = Scratch::new();
-    let (ca, ports) = (
-        scratch.join("authority"),
-        [free_address().port(), free_address().port()],
-    );
+    let (ca, ports) = (scratch.join("authority"), [free_address().port(), free_address().port()]);
     plan::pki(&["init"], &ca);
     // A host name resolves to all its addresses.
     let seeds = format!("[\"localhost:{}\", \"localhost:{}\"]", ports[0], ports[1]);
@@ -105,26 +89,18 @@ fn nodes_with_only_seeds_wait_for_cluster_init() {
     std::thread::scope(|scope| {
         let starts = [first, second].map(|options| scope.spawn(|| Server::start_process(options)));
         for data in [&one, &other] {
-            wait::until("a waiting node", || {
-                data.join("admin.sock").exists().then_some(())
-            });
+            wait::until("a waiting node", || data.join("admin.sock").exists().then_some(()));
             assert!(
                 !administer(data, &["cluster", "status"]).status.success(),
                 "a cluster bootstrapped without `cluster init`"
             );
         }
         wait::until("`cluster init` to succeed", || {
-            administer(&one, &["cluster", "init"])
-                .status
-                .success()
-                .then_some(())
+            administer(&one, &["cluster", "init"]).status.success().then_some(())
         });
         let nodes = starts.map(|start| start.join().expect("a running node"));
         let members = administer(&other, &["cluster", "members"]).text();
-        assert!(
-            members.contains("node-1") && members.contains("node-2"),
-            "{members}"
-        );
+        assert!(members.contains("node-1") && members.contains("node-2"), "{members}");
         let again = administer(&other, &["cluster", "init"]);
         assert!(again.errors.contains("already bootstrapped"), "{again}");
         drop(nodes);

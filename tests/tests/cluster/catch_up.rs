@@ -26,21 +26,14 @@ const ALIAS: &str = "sales@example.org";
 
 /// Returns the reply code of a delivery.
 pub(super) fn deliver(server: &Server, to: &str, subject: &str) -> u16 {
-    let replies = lmtp::deliver(
-        server.access().lmtp,
-        &[to.to_owned()],
-        &mail::message(subject, "text"),
-    );
+    let replies = lmtp::deliver(server.access().lmtp, &[to.to_owned()], &mail::message(subject, "text"));
     replies.expect("a dialogue")[0][..3].parse().expect("a code")
 }
 
 pub(super) fn subjects(server: &Server, user: &str, mailbox: &str) -> Vec<String> {
     let stored = Imap::login_as(server.access(), user).dump(mailbox);
-    let mut subjects = Vec::from_iter(
-        stored
-            .iter()
-            .filter_map(|message| mail::header(&message.body, "Subject")),
-    );
+    let mut subjects =
+        Vec::from_iter(stored.iter().filter_map(|message| mail::header(&message.body, "Subject")));
     subjects.sort();
     subjects
 }
@@ -129,17 +122,13 @@ fn without_backup<T>(scratch: &Scratch, act: impl FnOnce() -> T) -> T {
 
 fn await_catch_up(server: &Server) {
     wait::until("the catch-up", || {
-        server
-            .has_logged(&["caught up with the backup of the abandoned history"])
-            .then_some(())
+        server.has_logged(&["caught up with the backup of the abandoned history"]).then_some(())
     });
 }
 
 fn look_up(listeners: MtaListeners, request: &str) -> String {
     let mut stream = TcpStream::connect(listeners.lookup).expect("connected");
-    stream
-        .write_all(format!("{}:{request},", request.len()).as_bytes())
-        .expect("sent");
+    stream.write_all(format!("{}:{request},", request.len()).as_bytes()).expect("sent");
     let mut response = [0; 256];
     let length = stream.read(&mut response).expect("a response");
     String::from_utf8_lossy(&response[..length]).into_owned()
@@ -156,12 +145,7 @@ fn assert_defers_only_what_may_return(server: &Server, listeners: MtaListeners) 
     }
     await_problem(server, "facteur backup catch-up");
     assert_eq!(metric(server, "facteur_backup_catch_up_pending"), Some(1.0));
-    assert!(
-        server
-            .administer(&["group", "add"], "")
-            .errors
-            .contains("catch up")
-    );
+    assert!(server.administer(&["group", "add"], "").errors.contains("catch up"));
     // Postfix asks this for every message that a user sends.
     assert!(look_up(listeners, "domains example.com").contains(":NOTFOUND"));
 }
@@ -191,10 +175,7 @@ fn the_printed_remedy_defers_mail_and_brings_back_accounts_and_access() {
     for advice in [server.output(), doctor.errors] {
         assert!(advice.contains("run `facteur recover` on"), "{advice}");
     }
-    assert_refused(
-        std::slice::from_mut(&mut server),
-        "copied newer data over this directory",
-    );
+    assert_refused(std::slice::from_mut(&mut server), "copied newer data over this directory");
 
     assert!(run(&server, "recover --yes").contains("The backup has later changes"));
     without_backup(&scratch, || {
@@ -203,21 +184,12 @@ fn the_printed_remedy_defers_mail_and_brings_back_accounts_and_access() {
     });
     await_catch_up(&server);
     let report = run(&server, "backup catch-up");
-    assert!(
-        report.contains("new@example.org: new account") && report.contains("stored 2 "),
-        "{report}"
-    );
+    assert!(report.contains("new@example.org: new account") && report.contains("stored 2 "), "{report}");
     assert_eq!(account(&server, NEW)["id"], id);
     assert_eq!(account(&server, "thief@example.org")["state"], "suspended");
-    assert_eq!(
-        subjects(&server, ALICE, "INBOX"),
-        ["1 before", "2 lost", "3 meanwhile"]
-    );
+    assert_eq!(subjects(&server, ALICE, "INBOX"), ["1 before", "2 lost", "3 meanwhile"]);
     assert_eq!(subjects(&server, NEW, "INBOX"), ["2 lost"]);
-    assert_eq!(
-        ["new@example.net", "nobody@example.net"].map(|to| deliver(&server, to, "later")),
-        [250, 550]
-    );
+    assert_eq!(["new@example.net", "nobody@example.net"].map(|to| deliver(&server, to, "later")), [250, 550]);
     assert!(catch_up(&server, 0).contains("Nothing is left"));
     back_up(&server);
     run(&server, "backup verify");
@@ -244,17 +216,10 @@ fn settings_return_as_the_abandoned_history_left_them() {
     );
     let snapshot = take_snapshot(&mut server);
     with_input(&server, &format!("sieve put {ALICE} own -"), "keep;");
-    run_all(
-        &server,
-        "acl delete alice% Work old%; account rename old% renamed%",
-    );
+    run_all(&server, "acl delete alice% Work old%; account rename old% renamed%");
     add(&server, "old@example.org");
     Imap::login(server.access()).ok("RENAME Work Job");
-    with_input(
-        &server,
-        &format!("account passwd {ALICE} --password-stdin"),
-        "another password",
-    );
+    with_input(&server, &format!("account passwd {ALICE} --password-stdin"), "another password");
     run_all(
         &server,
         "sieve activate alice% own; sieve delete alice% stolen; forward remove alice%; alias remove sales%; alias add old% sales%; \
@@ -288,10 +253,7 @@ fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     add(&server, both);
     let snapshot = take_snapshot(&mut server);
     add(&server, NEW);
-    assert_eq!(
-        [ALICE, ALICE, NEW, purged, removed].map(|to| deliver(&server, to, "lost")),
-        [250; 5]
-    );
+    assert_eq!([ALICE, ALICE, NEW, purged, removed].map(|to| deliver(&server, to, "lost")), [250; 5]);
     let passwd = format!("account passwd {both} --password-stdin");
     with_input(&server, &passwd, "abandoned password");
     let snapshot = with_address_taken(&mut server, &snapshot, &scratch);
@@ -319,17 +281,11 @@ fn the_present_wins_conflicts_and_a_repeated_command_revives_nothing() {
     }
     server.kill();
     server.restart();
-    assert_eq!(
-        [purged, removed].map(|to| deliver(&server, to, "deferred") / 100),
-        [5, 4]
-    );
+    assert_eq!([purged, removed].map(|to| deliver(&server, to, "deferred") / 100), [5, 4]);
     run(&server, &format!("account rename {NEW} other@example.org"));
     run(&server, &format!("account restore {removed}"));
     catch_up(&server, 65);
-    assert_eq!(
-        [ALICE, NEW, removed].map(|user| subjects(&server, user, "INBOX")),
-        [["lost"]; 3]
-    );
+    assert_eq!([ALICE, NEW, removed].map(|user| subjects(&server, user, "INBOX")), [["lost"]; 3]);
     assert_eq!(deliver(&server, purged, "refused"), 550);
 }
 
@@ -360,10 +316,7 @@ fn mail_that_was_accepted_while_the_backup_was_absent_is_kept() {
     assert_eq!(deliver(&server, NEW, "deferred") / 100, 4);
     rename("aside", "backups");
     catch_up(&server, 0);
-    assert_eq!(
-        subjects(&server, ALICE, "INBOX"),
-        [&["before", "lost"][..], &["meanwhile"; 4]].concat()
-    );
+    assert_eq!(subjects(&server, ALICE, "INBOX"), [&["before", "lost"][..], &["meanwhile"; 4]].concat());
 }
 
 #[test]
@@ -379,9 +332,7 @@ fn a_rollback_is_noticed_after_the_log_was_purged() {
     rename("backups", "aside");
     server.restart();
     assert_eq!(deliver(&server, ALICE, "meanwhile"), 250);
-    wait::until("the heads", || {
-        server.data().join("placement/log-heads").exists().then_some(())
-    });
+    wait::until("the heads", || server.data().join("placement/log-heads").exists().then_some(()));
     server.reconfigure(|options| options.set("storage", "snapshot_log_bytes", "\"64KiB\""));
     server.restart();
     let mut session = Imap::login(server.access());
@@ -427,10 +378,7 @@ fn a_dry_run_that_finds_late_files_defers_nothing() {
     server.restart();
     back_up(&server);
     wait::until("the first comparison", || {
-        server
-            .output()
-            .contains("compared the last recovery")
-            .then_some(())
+        server.output().contains("compared the last recovery").then_some(())
     });
     assert_eq!(deliver(&server, NEW, "unknown"), 550, "{}", server.output());
     copy(&later, &scratch);
@@ -450,15 +398,10 @@ fn a_recovery_that_loses_nothing_needs_no_operator() {
         server.stop();
         let place = scratch.join(if is_reachable { "backups" } else { "aside" });
         std::fs::rename(scratch.join("backups"), &place).expect("moved");
-        assert_eq!(
-            run(&server, "recover --yes --force").contains("catch-up"),
-            !is_reachable
-        );
+        assert_eq!(run(&server, "recover --yes --force").contains("catch-up"), !is_reachable);
         server.restart();
         std::fs::rename(place, scratch.join("backups")).expect("moved");
-        wait::until("a refusal", || {
-            (deliver(&server, NEW, "unknown") == 550).then_some(())
-        });
+        wait::until("a refusal", || (deliver(&server, NEW, "unknown") == 550).then_some(()));
     }
 }
 
@@ -532,32 +475,22 @@ fn the_abandoned_history_is_kept_until_it_is_given_up() {
         ] {
             let server = &server;
             scope.spawn(move || {
-                let ended = server.administer(
-                    &Vec::from_iter(command.replace('%', ALIAS).split(' ')),
-                    "a new password",
-                );
+                let ended = server
+                    .administer(&Vec::from_iter(command.replace('%', ALIAS).split(' ')), "a new password");
                 assert!(ended.errors.contains("may have an owner"), "{ended}");
             });
         }
     });
     add(&server, "unrelated@example.org");
-    assert!(
-        deliver(&server, "team@example.org", "early") < 500,
-        "its member has yet to return"
-    );
-    assert_eq!(
-        [ALIAS, "nobody@example.org"].map(|to| deliver(&server, to, "early") / 100),
-        [4, 5]
-    );
+    assert!(deliver(&server, "team@example.org", "early") < 500, "its member has yet to return");
+    assert_eq!([ALIAS, "nobody@example.org"].map(|to| deliver(&server, to, "early") / 100), [4, 5]);
     back_up(&server);
     back_up(&server);
     assert!(before.iter().all(|run| runs().contains(run)));
     run(&server, "backup catch-up --give-up --yes");
     assert_eq!(deliver(&server, ALIAS, "refused"), 550);
     back_up(&server);
-    wait::until("the pruning", || {
-        before.iter().any(|run| !runs().contains(run)).then_some(())
-    });
+    wait::until("the pruning", || before.iter().any(|run| !runs().contains(run)).then_some(()));
 }
 
 #[test]
@@ -602,11 +535,7 @@ fn a_thief_does_not_return_to_an_account_that_was_secured_meanwhile() {
     back_up(&server);
     let inventory = |server: &Server| run(server, &format!("account inventory {ALICE} -o json"));
     let expected = revert_and(&mut server, &snapshot, &scratch, |server| {
-        with_input(
-            server,
-            &format!("account secure {ALICE} --password-stdin"),
-            &server.access().password,
-        );
+        with_input(server, &format!("account secure {ALICE} --password-stdin"), &server.access().password);
         inventory(server)
     });
     assert!(catch_up(&server, 65).contains("the account was secured later"));

@@ -12,9 +12,7 @@ const FAULTS_MIN: u64 = 3;
 
 /// The mix is fixed, so that a failure points to the change under test. `FACTEUR_SEED` selects another.
 fn seed() -> u64 {
-    let seed = std::env::var("FACTEUR_SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok());
+    let seed = std::env::var("FACTEUR_SEED").ok().and_then(|seed| seed.parse().ok());
     seed.unwrap_or(574_077)
 }
 

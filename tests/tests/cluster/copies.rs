@@ -23,20 +23,12 @@ fn a_clone_serves_without_writing_until_it_is_chosen() {
     back_up(&original);
     let snapshot = take_snapshot(&mut original);
     let mut clone = Server::start_process(options().data(&snapshot.join("data")));
-    assert_eq!(
-        [&clone; 3].map(|server| deliver(server, ALICE, "clone")),
-        [250; 3]
-    );
+    assert_eq!([&clone; 3].map(|server| deliver(server, ALICE, "clone")), [250; 3]);
     assert_eq!(deliver(&original, ALICE, "original"), 250);
     await_problem(&clone, CLAIM);
     original.stop();
     clone.restart();
-    assert!(
-        clone
-            .administer(&["backup"], "")
-            .errors
-            .contains("a copy of this cluster also uses the backup")
-    );
+    assert!(clone.administer(&["backup"], "").errors.contains("a copy of this cluster also uses the backup"));
     original.restart();
     assert_eq!(saved(&original, &scratch), ["original"]);
 
@@ -64,13 +56,7 @@ fn a_copy_that_was_recovered_in_isolation_publishes_nothing() {
     drill.reconfigure(|options| saving_to(options, &scratch));
     drill.restart();
     await_problem(&drill, CLAIM);
-    assert_eq!(
-        [
-            deliver(&drill, ALICE, "drill"),
-            deliver(&original, ALICE, "original")
-        ],
-        [250; 2]
-    );
+    assert_eq!([deliver(&drill, ALICE, "drill"), deliver(&original, ALICE, "original")], [250; 2]);
     original.stop();
     original.restart();
     assert_eq!(saved(&original, &scratch), ["original"]);
@@ -81,10 +67,7 @@ fn a_cluster_that_was_stopped_while_its_copy_wrote_claims_the_backup_and_keeps_i
     let scratch = Scratch::new();
     let mut cluster = Cluster::start_with(3, |options| saving_to(options, &scratch));
     let status = |cluster: &Cluster| {
-        Imap::login(cluster.access())
-            .ok("STATUS INBOX (UIDVALIDITY MESSAGES)")
-            .lines()[0]
-            .clone()
+        Imap::login(cluster.access()).ok("STATUS INBOX (UIDVALIDITY MESSAGES)").lines()[0].clone()
     };
     back_up(&cluster.nodes[0]);
     let before = status(&cluster);
@@ -93,23 +76,13 @@ fn a_cluster_that_was_stopped_while_its_copy_wrote_claims_the_backup_and_keeps_i
     let originals = Vec::from_iter(cluster.nodes.iter().map(copy_of));
     cluster.revive_nodes();
     // From here, the running nodes play the copy.
-    assert_eq!(
-        [ALICE; 9].map(|to| deliver(&cluster.proxies[0], to, "copy")),
-        [250; 9]
-    );
+    assert_eq!([ALICE; 9].map(|to| deliver(&cluster.proxies[0], to, "copy")), [250; 9]);
     back_up(&cluster.nodes[0]);
     cluster.proxies[0].stop();
     cluster.nodes.iter_mut().for_each(Server::kill);
-    cluster
-        .nodes
-        .iter_mut()
-        .zip(&originals)
-        .for_each(|(node, original)| restore(node, original));
+    cluster.nodes.iter_mut().zip(&originals).for_each(|(node, original)| restore(node, original));
     assert_refused(&mut cluster.nodes, "facteur recover --claim-backup");
-    cluster
-        .nodes
-        .iter()
-        .for_each(|node| drop(run(node, "recover --claim-backup --yes")));
+    cluster.nodes.iter().for_each(|node| drop(run(node, "recover --claim-backup --yes")));
     cluster.nodes.iter_mut().for_each(Server::restart_without_waiting);
     back_up(&cluster.nodes[0]);
     cluster.proxies[0].restart();

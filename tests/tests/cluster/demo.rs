@@ -30,10 +30,7 @@ impl Demo {
             assert!(process.exited().is_none(), "the demo failed to start: {output}");
             output.contains("\ntry: ").then_some(())
         });
-        Self {
-            process,
-            data: data.to_owned(),
-        }
+        Self { process, data: data.to_owned() }
     }
 
     /// Waits for an output line that contains `words`, and returns the rest of it.
@@ -89,11 +86,7 @@ impl Demo {
             user: self.output_after("user: "),
             other_user: String::new(),
             password: self.output_after("password: "),
-            certificates: Certificates {
-                certificate: ca.clone(),
-                key: ca.clone(),
-                ca,
-            },
+            certificates: Certificates { certificate: ca.clone(), key: ca.clone(), ca },
         }
     }
 
@@ -117,11 +110,7 @@ fn is_running(pid: Pid) -> bool {
 
 /// Returns the bodies of all messages; flags differ by what was read.
 fn bodies(client: &mut Imap) -> Vec<Vec<u8>> {
-    client
-        .dump("INBOX")
-        .into_iter()
-        .map(|stored| stored.body)
-        .collect()
+    client.dump("INBOX").into_iter().map(|stored| stored.body).collect()
 }
 
 #[test]
@@ -148,9 +137,7 @@ fn demo_survives_node_loss_and_restart() {
     let lines = demo.lines();
     let doctor = demo.output_after("status: ").replace("cluster status", "doctor");
     Program::new("sh").arguments(["-c", &doctor]).succeed();
-    let status = Program::new("sh")
-        .arguments(["-c", &demo.output_after("status: ")])
-        .run();
+    let status = Program::new("sh").arguments(["-c", &demo.output_after("status: ")]).run();
     assert!(status.text().contains("target voters 3"), "{status}");
     let mut watcher = demo.log_in("proxy-1");
     let mut writer = demo.log_in("proxy-2");
@@ -170,26 +157,18 @@ fn demo_survives_node_loss_and_restart() {
         let mut shell = Command::new("sh");
         shell.args(["-c", &line]);
         let process = Process::start(&mut shell, &scratch.join(&format!("{node}.log")));
-        wait::until("the restarted node", || {
-            process.output().contains("admin://").then_some(())
-        });
+        wait::until("the restarted node", || process.output().contains("admin://").then_some(()));
         restarted.push(process);
     }
     idle.done();
-    assert!(
-        bodies(&mut watcher) == expected,
-        "the mail differs from what was sent"
-    );
+    assert!(bodies(&mut watcher) == expected, "the mail differs from what was sent");
     demo.stop();
     for mut process in restarted {
         assert!(process.wait().success(), "{}", process.output());
     }
     let mut demo = Demo::start(&scratch, &data, "second.log");
     assert_eq!(demo.lines(), lines);
-    assert!(
-        bodies(&mut demo.log_in("proxy-1")) == expected,
-        "the mail changed across the restart"
-    );
+    assert!(bodies(&mut demo.log_in("proxy-1")) == expected, "the mail changed across the restart");
     demo.stop();
 }
 
@@ -202,9 +181,7 @@ fn no_process_outlives_killed_demo() {
     assert_eq!(distinct.len(), 5);
     assert!(pids.iter().all(|pid| is_running(*pid)));
     demo.process.kill();
-    wait::until("all processes to exit", || {
-        (!pids.iter().any(|pid| is_running(*pid))).then_some(())
-    });
+    wait::until("all processes to exit", || (!pids.iter().any(|pid| is_running(*pid))).then_some(()));
 }
 
 #[test]
@@ -223,8 +200,5 @@ fn invalid_demo_options_are_rejected_in_one_line() {
     refused(&["--nodes", "3"], "add `--demo`");
     refused(&["--demo", "--nodes", "0"], "1 to 9");
     refused(&["--demo", "--nodes", "10", "--proxies", "2"], "1 to 9");
-    assert!(
-        !scratch.join("data").exists(),
-        "the data directory was created anyway"
-    );
+    assert!(!scratch.join("data").exists(), "the data directory was created anyway");
 }

@@ -9,10 +9,11 @@ use cluster_tests::imap::Status;
 use cluster_tests::{Imap, Scratch, Server, ServerOptions, damage, mail, wait};
 
 pub(super) fn small(options: ServerOptions) -> ServerOptions {
-    options
-        .set("storage", "groups", "2")
-        .set("storage", "wal_segment_bytes", "\"1MiB\"")
-        .set("storage", "blob_segment_bytes", "\"1MiB\"")
+    options.set("storage", "groups", "2").set("storage", "wal_segment_bytes", "\"1MiB\"").set(
+        "storage",
+        "blob_segment_bytes",
+        "\"1MiB\"",
+    )
 }
 
 /// The first account's messages and UIDVALIDITY.
@@ -25,9 +26,8 @@ struct Before {
 fn lost_cluster() -> (Cluster, Before) {
     let mut cluster = Cluster::start_with(3, small);
     let mut client = Imap::login(cluster.access());
-    let messages: Vec<Vec<u8>> = (0..3)
-        .map(|number| mail::message(&format!("kept-{number}"), "by each node"))
-        .collect();
+    let messages: Vec<Vec<u8>> =
+        (0..3).map(|number| mail::message(&format!("kept-{number}"), "by each node")).collect();
     for message in &messages {
         client.append_to_inbox(message);
     }
@@ -78,56 +78,27 @@ fn salvage_reads_last_node_without_modifying_it() {
     let target = scratch.join("mail");
     let salvaged = node.administer(&["salvage", "--to", &target.to_string_lossy()], "");
     assert!(salvaged.status.success(), "{salvaged}");
-    assert!(
-        salvaged.text().contains("alice@example.org: 4 messages"),
-        "{salvaged}"
-    );
+    assert!(salvaged.text().contains("alice@example.org: 4 messages"), "{salvaged}");
     assert!(files(&node.data()) == data, "the data directory was changed");
     let account = target.join("alice@example.org");
     let inbox = files(&account.join("INBOX/cur"));
-    assert!(
-        inbox.values().eq(&before.messages),
-        "the messages differ from what was sent"
-    );
-    let marked: Vec<_> = inbox
-        .keys()
-        .filter(|path| path.to_string_lossy().ends_with(":2,FSa"))
-        .collect();
+    assert!(inbox.values().eq(&before.messages), "the messages differ from what was sent");
+    let marked: Vec<_> = inbox.keys().filter(|path| path.to_string_lossy().ends_with(":2,FSa")).collect();
     assert_eq!(marked.len(), 1, "{:?}", inbox.keys());
-    assert!(
-        files(&account.join("Archive/2026/cur"))
-            .values()
-            .eq(before.messages.first())
-    );
-    assert!(
-        !account.join("All").exists(),
-        "a virtual mailbox has no messages of its own"
-    );
+    assert!(files(&account.join("Archive/2026/cur")).values().eq(before.messages.first()));
+    assert!(!account.join("All").exists(), "a virtual mailbox has no messages of its own");
     // Another server imports the result.
     let server = Server::start();
     let (from, state) = (format!("maildir:{}/%u", target.display()), scratch.join("state"));
-    server.admin_ok(&[
-        "import",
-        "alice@example.org",
-        "--from",
-        &from,
-        "--state",
-        &state.to_string_lossy(),
-    ]);
+    server.admin_ok(&["import", "alice@example.org", "--from", &from, "--state", &state.to_string_lossy()]);
     let imported = Imap::login(server.access()).dump("INBOX");
     assert!(imported.iter().map(|message| &message.body).eq(&before.messages));
 }
 
 /// Runs a salvage, and returns its exit code and its JSON output.
 fn salvage(server: &Server, target: &Path, options: &[&str]) -> (Option<i32>, serde_json::Value) {
-    let ended = server.administer(
-        &[
-            &["salvage", "-o", "json", "--to", &target.to_string_lossy()],
-            options,
-        ]
-        .concat(),
-        "",
-    );
+    let ended = server
+        .administer(&[&["salvage", "-o", "json", "--to", &target.to_string_lossy()], options].concat(), "");
     assert!(ended.output.starts_with(b"{"), "{ended}");
     let json = serde_json::from_slice(&ended.output).expect("JSON");
     (ended.status.code(), json)
@@ -138,14 +109,7 @@ fn salvage_writes_awkward_names_inside_its_destination() {
     let (scratch, mut server) = (Scratch::new(), Server::start());
     let (up, long) = ("/tmp/up@one.example", "x".repeat(256));
     server.add_account(up, &server.access().password, &[]);
-    let mailboxes = [
-        "INBOX",
-        &long,
-        "INBOX/dovecot-uidlist",
-        "INBOX/cur",
-        "sieve",
-        "subscriptions",
-    ];
+    let mailboxes = ["INBOX", &long, "INBOX/dovecot-uidlist", "INBOX/cur", "sieve", "subscriptions"];
     let mut client = Imap::login_as(server.access(), up);
     for mailbox in mailboxes {
         client.run(format!("CREATE {mailbox}")).expect("an answer");
@@ -153,34 +117,17 @@ fn salvage_writes_awkward_names_inside_its_destination() {
     }
     client.ok("SETMETADATA INBOX (/private/comment \"mine\")");
     let before = mailboxes.map(|mailbox| client.dump(mailbox));
-    server.admin_ok(&[
-        "sieve",
-        "put",
-        up,
-        "../main",
-        &scratch.file("script", "keep;").to_string_lossy(),
-    ]);
+    server.admin_ok(&["sieve", "put", up, "../main", &scratch.file("script", "keep;").to_string_lossy()]);
     server.stop();
     let outer = scratch.folder("outer");
     let target = outer.join("a/b");
     let (code, dry) = salvage(&server, &target, &["--dry-run"]);
-    assert_eq!(
-        (code, std::fs::read_dir(&outer).expect("a directory").count()),
-        (Some(0), 0),
-        "{dry}"
-    );
+    assert_eq!((code, std::fs::read_dir(&outer).expect("a directory").count()), (Some(0), 0), "{dry}");
     let (code, real) = salvage(&server, &target, &[]);
-    assert_eq!(
-        (code, &real["stored"], &real["accounts"]),
-        (Some(0), &6.into(), &dry["accounts"]),
-        "{real}"
-    );
+    assert_eq!((code, &real["stored"], &real["accounts"]), (Some(0), &6.into(), &dry["accounts"]), "{real}");
     assert!(files(&outer).keys().all(|path| path.starts_with(&target)));
     let (code, again) = salvage(&server, &target, &[]);
-    assert_eq!(
-        (code, &again["already_present"], &again["stored"]),
-        (Some(0), &6.into(), &0.into())
-    );
+    assert_eq!((code, &again["already_present"], &again["stored"]), (Some(0), &6.into(), &0.into()));
     let other = Server::start();
     other.add_account(up, &other.access().password, &[]);
     let (from, state) = (format!("maildir:{}/%u", target.display()), scratch.join("state"));
@@ -188,13 +135,7 @@ fn salvage_writes_awkward_names_inside_its_destination() {
     let mut client = Imap::login_as(other.access(), up);
     assert_eq!(mailboxes.map(|mailbox| client.dump(mailbox)), before);
     assert_eq!(other.admin_ok(&["sieve", "get", up, "../main"]).trim(), "keep;");
-    assert!(
-        client
-            .ok("GETMETADATA INBOX /private/comment")
-            .lines()
-            .concat()
-            .contains("mine")
-    );
+    assert!(client.ok("GETMETADATA INBOX /private/comment").lines().concat().contains("mine"));
 }
 
 #[test]
@@ -209,10 +150,7 @@ fn salvage_names_a_damaged_message_and_writes_the_others() {
     let (segment, at) = damage::files(&server.data().join("blobs"))
         .into_iter()
         .find_map(|path| {
-            let at = std::fs::read(&path)
-                .ok()?
-                .windows(7)
-                .position(|bytes| bytes == b"damaged")?;
+            let at = std::fs::read(&path).ok()?.windows(7).position(|bytes| bytes == b"damaged")?;
             Some((path, at as u64))
         })
         .expect("the message in a segment");
@@ -231,25 +169,16 @@ fn recover_bootstraps_cluster_from_last_node() {
     let refused = last(&mut cluster).administer(&["recover"], "");
     assert!(refused.errors.contains("cannot prompt"), "{refused}");
     let refused = last(&mut cluster).administer(&["recover", "--confirm", "node-1"], "");
-    assert!(
-        refused.errors.contains("not confirmed: this node is node-3"),
-        "{refused}"
-    );
+    assert!(refused.errors.contains("not confirmed: this node is node-3"), "{refused}");
     let recovered = last(&mut cluster).administer(&["recover", "--confirm", "node-3"], "");
     assert!(recovered.status.success(), "{recovered}");
     last(&mut cluster).restart();
     let access = cluster.access();
     let mut client = wait::until("a login", || Imap::try_login(access, &access.user).ok());
     let stored = client.dump("INBOX").into_iter().map(|stored| stored.body);
-    assert!(
-        stored.eq(before.messages),
-        "the messages differ from what was sent"
-    );
+    assert!(stored.eq(before.messages), "the messages differ from what was sent");
     let validity = client.ok("SELECT INBOX").code_numbers("UIDVALIDITY").pop();
-    assert!(
-        validity > Some(before.validity),
-        "UIDVALIDITY must change to invalidate client caches"
-    );
+    assert!(validity > Some(before.validity), "UIDVALIDITY must change to invalidate client caches");
     client.append_to_inbox(&mail::message("after", "with one of one"));
     // The lost nodes' state conflicts with what was committed without them.
     let mut lost = cluster.nodes.remove(0);
@@ -312,10 +241,7 @@ fn salvage_writes_queued_mail_and_does_not_call_itself_complete() {
     let options =
         cluster_tests::ServerOptions::default().set("submission", "smarthost", &format!("\"{smarthost}\""));
     let mut server = cluster_tests::Server::start_with(options.set("submission", "tls", "\"none\""));
-    let (user, message) = (
-        server.access().user.clone(),
-        mail::incompressible_message("Queued", 100_000),
-    );
+    let (user, message) = (server.access().user.clone(), mail::incompressible_message("Queued", 100_000));
     server.admin_ok(&["forward", "set", &user, "ada@example.net"]);
     let replies = cluster_tests::lmtp::deliver(server.access().lmtp, &[user], &message).expect("a reply");
     assert!(replies[0].starts_with("250"), "{replies:?}");
@@ -327,11 +253,6 @@ fn salvage_writes_queued_mail_and_does_not_call_itself_complete() {
         "{salvaged}"
     );
     let mut files = std::fs::read_dir(scratch.join("mail/.queued")).expect("the directory");
-    let file = files
-        .next()
-        .expect("a file")
-        .expect("readable")
-        .path()
-        .with_extension("eml");
+    let file = files.next().expect("a file").expect("readable").path().with_extension("eml");
     assert!(std::fs::read(file).expect("read").ends_with(&message));
 }

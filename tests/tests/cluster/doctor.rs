@@ -29,9 +29,7 @@ fn doctor(server: &Server) -> Value {
 }
 
 fn await_health(server: &Server) -> Value {
-    wait::until("a healthy cluster", || {
-        Some(doctor(server)).filter(|report| report["healthy"] == true)
-    })
+    wait::until("a healthy cluster", || Some(doctor(server)).filter(|report| report["healthy"] == true))
 }
 
 /// Waits for a problem of this check that contains `text`, and returns it.
@@ -58,10 +56,7 @@ fn with_collector(options: ServerOptions, address: SocketAddr) -> ServerOptions 
 
 #[test]
 fn stopped_nodes_and_proxies_are_found() {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |_, options| patient(options));
     let ([one, two, three], [first, second]) = (&mut cluster.nodes[..], &mut cluster.proxies[..]) else {
         panic!("three nodes and two proxies");
@@ -75,29 +70,15 @@ fn stopped_nodes_and_proxies_are_found() {
 
     first.kill();
     three.kill();
-    assert_fix(
-        &await_problem(one, "nodes", "node-3 has been unreachable"),
-        RESTART,
-        Some("node-3"),
-    );
-    assert_fix(
-        &await_problem(one, "proxies", "proxy-1 has sent no heartbeat"),
-        RESTART,
-        Some("proxy-1"),
-    );
+    assert_fix(&await_problem(one, "nodes", "node-3 has been unreachable"), RESTART, Some("node-3"));
+    assert_fix(&await_problem(one, "proxies", "proxy-1 has sent no heartbeat"), RESTART, Some("proxy-1"));
     let status = one.admin_ok(&["cluster", "status"]);
-    assert!(
-        status.contains("PROBLEM: proxy-1 has sent no heartbeat"),
-        "{status}"
-    );
+    assert!(status.contains("PROBLEM: proxy-1 has sent no heartbeat"), "{status}");
 
     second.stop();
     await_problem(one, "proxies", "no proxy is running");
     two.signal(Signal::STOP);
-    assert_eq!(
-        await_problem(one, "nodes", "no reachable leader")["command"],
-        RESTART
-    );
+    assert_eq!(await_problem(one, "nodes", "no reachable leader")["command"], RESTART);
     two.signal(Signal::CONT);
 
     // The proxy that was stopped on purpose is not missed.
@@ -122,11 +103,7 @@ fn printed_command_spreads_voters_over_zones() {
     let fourth = Server::start_process(in_zone(cluster.joining_node_options(), "\"b\""));
     cluster.nodes.push(fourth);
     let node = &cluster.nodes[0];
-    assert_fix(
-        &await_problem(node, "zones", "share a zone"),
-        "facteur layout apply",
-        None,
-    );
+    assert_fix(&await_problem(node, "zones", "share a zone"), "facteur layout apply", None);
     node.admin_ok(&["layout", "apply", "--yes"]);
     await_health(node);
 }
@@ -134,50 +111,29 @@ fn printed_command_spreads_voters_over_zones() {
 #[test]
 fn failing_services_are_found_by_doctor_and_config_check() {
     let (scratch, smarthost) = (Scratch::new(), Smarthost::start());
-    let (users, share, away) = (
-        scratch.file("users", ""),
-        scratch.join("share"),
-        scratch.join("away"),
-    );
+    let (users, share, away) = (scratch.file("users", ""), scratch.join("share"), scratch.join("away"));
     let options = smarthost
         .configure(ServerOptions::default())
         .set("identity", "sources", "[\"passwd-file\"]")
         .set("identity", "passwd_file", &format!("{users:?}"))
         .set("backup", "destination", &format!("{share:?}"));
     let mut server = Server::start_process(options);
-    let connect = format!(
-        "facteur config check --connect --config {}",
-        server.config_path().display()
-    );
+    let connect = format!("facteur config check --connect --config {}", server.config_path().display());
     let checks = await_health(&server)["checks"].clone();
     let states = ["backups", "user_sources", "smarthost", "collector"].map(|check| checks[check].as_str());
     assert_eq!(states, ["ok", "ok", "ok", "unused"].map(Some));
 
     smarthost.set_down(true);
     fs::rename(&share, &away).expect("unmounted");
-    let causes = [
-        ("smarthost", "smarthost 127.0.0.1"),
-        ("backups", "mount the share"),
-    ];
-    assert_eq!(
-        doctor(&server)["checks"]["smarthost"],
-        "problem",
-        "no earlier result is reused"
-    );
+    let causes = [("smarthost", "smarthost 127.0.0.1"), ("backups", "mount the share")];
+    assert_eq!(doctor(&server)["checks"]["smarthost"], "problem", "no earlier result is reused");
     let checked = server.administer(&["config", "check", "--connect"], "");
     for (check, cause) in causes {
         assert_fix(&await_problem(&server, check, cause), &connect, Some("node-1"));
-        assert!(
-            !checked.status.success() && checked.errors.contains(cause),
-            "{checked}"
-        );
+        assert!(!checked.status.success() && checked.errors.contains(cause), "{checked}");
     }
     fs::remove_file(&users).expect("removed");
-    assert_fix(
-        &await_problem(&server, "user_sources", "passwd-file"),
-        &connect,
-        Some("node-1"),
-    );
+    assert_fix(&await_problem(&server, "user_sources", "passwd-file"), &connect, Some("node-1"));
 
     smarthost.set_down(false);
     fs::write(&users, "").expect("written");
@@ -189,11 +145,7 @@ fn failing_services_are_found_by_doctor_and_config_check() {
     assert_eq!(doctor(&server)["checks"]["smarthost"], "unknown");
     server.reconfigure(|options| with_collector(options, free_address()));
     server.restart();
-    assert_fix(
-        &await_problem(&server, "collector", "failed to export"),
-        &connect,
-        Some("node-1"),
-    );
+    assert_fix(&await_problem(&server, "collector", "failed to export"), &connect, Some("node-1"));
 }
 
 /// The services' own timeouts are far longer than the doctor's, so one run can name them all only if it waits for none.
@@ -217,15 +169,8 @@ fn hung_services_and_a_hung_node_do_not_hang_the_doctor() {
     let mut server = Server::start_process(options);
     wait::until("all problems in one run", || {
         let checks = doctor(&server)["checks"].clone();
-        let states = [
-            "user_sources",
-            "smarthost",
-            "collector",
-            "token_issuer",
-            "rspamd",
-            "backends",
-        ]
-        .map(|check| checks[check] == "problem");
+        let states = ["user_sources", "smarthost", "collector", "token_issuer", "rspamd", "backends"]
+            .map(|check| checks[check] == "problem");
         (states == [true; 6]).then_some(())
     });
 
@@ -250,35 +195,15 @@ fn bundle_has_the_figures_but_no_secret_address_or_mail() {
         .set("submission", "tls", "\"none\"")
         .set("auth", "master_users", "[\"boss@example.org\"]");
     let server = Server::start_with(options);
-    let token = server.admin_ok(&[
-        "token",
-        "add",
-        "portal",
-        "--role",
-        "site-admin",
-        "--output",
-        "json",
-    ]);
+    let token = server.admin_ok(&["token", "add", "portal", "--role", "site-admin", "--output", "json"]);
     let archive = scratch.join("bundle.tar.gz").display().to_string();
     for exit in [75, 73] {
-        assert_eq!(
-            server
-                .administer(&["doctor", "--bundle", &archive], "")
-                .status
-                .code(),
-            Some(exit)
-        );
+        assert_eq!(server.administer(&["doctor", "--bundle", &archive], "").status.code(), Some(exit));
     }
-    let piped = format!(
-        "{:?} doctor --bundle - --config {:?} | tar -tz",
-        binary::path(),
-        server.config_path()
-    );
+    let piped =
+        format!("{:?} doctor --bundle - --config {:?} | tar -tz", binary::path(), server.config_path());
     assert!(
-        Program::new("sh")
-            .arguments(["-c", &piped])
-            .succeed()
-            .contains("facteur-bundle/metrics/node-1.txt")
+        Program::new("sh").arguments(["-c", &piped]).succeed().contains("facteur-bundle/metrics/node-1.txt")
     );
     let all = Program::new("tar").arguments(["-xOzf", &archive]).succeed();
     for wanted in [
@@ -291,13 +216,7 @@ fn bundle_has_the_figures_but_no_secret_address_or_mail() {
         assert!(all.contains(wanted), "{wanted}");
     }
     assert!(token.contains("portal"));
-    for private in [
-        "example.org",
-        "127.0.0.1",
-        "portal",
-        PASSWORD,
-        &*server.data().to_string_lossy(),
-    ] {
+    for private in ["example.org", "127.0.0.1", "portal", PASSWORD, &*server.data().to_string_lossy()] {
         assert!(!all.contains(private), "{private}");
     }
 }

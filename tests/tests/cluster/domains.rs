@@ -29,10 +29,7 @@ fn domain_is_limited_confined_and_suspended_through_any_node() {
     assert!(Imap::try_login(access, EVE).is_err());
     let message = mail::message("Kept", "for a suspended user of an alias domain");
     let replies = lmtp::deliver(access.lmtp, &["eve@example.com".to_owned()], &message).expect("replies");
-    assert!(
-        replies.iter().all(|reply| reply.starts_with("250")),
-        "{replies:?}"
-    );
+    assert!(replies.iter().all(|reply| reply.starts_with("250")), "{replies:?}");
     one.admin_ok(&["domain", "resume", "example.net"]);
     assert_eq!(Imap::login_as(access, EVE).count("INBOX"), 1);
 }

@@ -15,9 +15,7 @@ const MARKER: &str = "UnmistakableMarker";
 
 /// Returns a new master key.
 fn key() -> String {
-    let made = Program::new(binary::path())
-        .arguments(["encryption", "key"])
-        .run();
+    let made = Program::new(binary::path()).arguments(["encryption", "key"]).run();
     assert!(made.status.success(), "{made}");
     made.text()
 }
@@ -54,9 +52,7 @@ fn append_to_inbox(client: &mut Imap, count: usize) {
         mail::message(MARKER, &format!("{MARKER} {number}\n").repeat(lines))
     };
     let messages: Vec<_> = (0..count).map(message).collect();
-    messages
-        .chunks(100)
-        .for_each(|some| client.append_all("INBOX", some));
+    messages.chunks(100).for_each(|some| client.append_all("INBOX", some));
 }
 
 /// Waits until no data is left unencrypted or encrypted with an old key.
@@ -67,11 +63,7 @@ fn await_reencryption(server: &Server) {
         let amounts: Vec<_> = total.split_whitespace().collect();
         (amounts.get(3..) == Some(&["0", "MiB", "0", "MiB"][..])).then_some(())
     });
-    assert!(
-        renewed.is_some(),
-        "{}",
-        server.administer(&["encryption", "status"], "")
-    );
+    assert!(renewed.is_some(), "{}", server.administer(&["encryption", "status"], ""));
 }
 
 #[test]
@@ -86,15 +78,9 @@ fn data_directory_has_no_plaintext() {
     client.ok(format!("COPY 1:20 {MARKER}"));
     // A large mailbox is indexed when it is searched.
     assert_eq!(client.ok(format!("SEARCH BODY \"{MARKER} 599\"")).found(), [600]);
-    wait::until("a full-text index", || {
-        (!files(&server.data().join("text")).is_empty()).then_some(())
-    });
+    wait::until("a full-text index", || (!files(&server.data().join("text")).is_empty()).then_some(()));
     for text in [MARKER, &MARKER.to_uppercase(), &server.access().user] {
-        assert_eq!(
-            files_containing(&server.data(), text),
-            Vec::<PathBuf>::new(),
-            "{text} while it runs"
-        );
+        assert_eq!(files_containing(&server.data(), text), Vec::<PathBuf>::new(), "{text} while it runs");
     }
     server.stop();
     assert_eq!(files_containing(&server.data(), MARKER), Vec::<PathBuf>::new());
@@ -102,12 +88,7 @@ fn data_directory_has_no_plaintext() {
     server.restart();
     let mut client = Imap::login(server.access());
     assert_eq!((client.count("INBOX"), client.count(MARKER)), (600, 20));
-    assert!(
-        client
-            .dump(MARKER)
-            .iter()
-            .all(|stored| stored.body.starts_with(b"From: Ada"))
-    );
+    assert!(client.dump(MARKER).iter().all(|stored| stored.body.starts_with(b"From: Ada")));
 }
 
 #[test]
@@ -146,12 +127,7 @@ fn old_data_is_encrypted_and_keys_rotate_online() {
     server.restart();
     let mut client = Imap::login(server.access());
     assert_eq!(client.count("INBOX"), 250);
-    assert!(
-        client
-            .dump("INBOX")
-            .iter()
-            .all(|stored| stored.body.starts_with(b"From: Ada"))
-    );
+    assert!(client.dump("INBOX").iter().all(|stored| stored.body.starts_with(b"From: Ada")));
 }
 
 #[test]
@@ -161,17 +137,11 @@ fn server_without_a_snapshot_drops_its_old_data_key() {
     let mut server = Server::start_with(ServerOptions::default().set("encryption", "keys_file", &keys));
     append_to_inbox(&mut Imap::login(server.access()), 3);
     server.admin_ok(&["encryption", "rotate"]);
-    wait::until("the rotation", || {
-        server
-            .has_logged(&["all files are encrypted", "key=2"])
-            .then_some(())
-    });
+    wait::until("the rotation", || server.has_logged(&["all files are encrypted", "key=2"]).then_some(()));
     server.stop();
     assert_eq!(files(&server.data().join("snapshots")), Vec::<PathBuf>::new());
     server.restart();
-    wait::until("the old key to go", || {
-        server.has_logged(&["dropped unused data keys"]).then_some(())
-    });
+    wait::until("the old key to go", || server.has_logged(&["dropped unused data keys"]).then_some(()));
     server.kill();
     server.restart();
     assert_eq!(Imap::login(server.access()).dump("INBOX").len(), 3);
@@ -187,32 +157,19 @@ fn wrong_keys_fail_startup_and_change_nothing() {
     server.stop();
     let contents = |server: &Server| {
         let files = files(&server.data()).into_iter();
-        files
-            .map(|file| (std::fs::read(&file).unwrap_or_default(), file))
-            .collect::<Vec<_>>()
+        files.map(|file| (std::fs::read(&file).unwrap_or_default(), file)).collect::<Vec<_>>()
     };
     let before = contents(&server);
     keys_file(&scratch, &[&key()]);
     let refused = server.try_restart().expect_err("the keys are wrong");
-    assert!(
-        refused.contains("none of the keys decrypts the data directory"),
-        "{refused}"
-    );
+    assert!(refused.contains("none of the keys decrypts the data directory"), "{refused}");
     let checked = server.administer(&["config", "check"], "");
-    assert!(
-        checked
-            .errors
-            .contains("none of the keys decrypts the data directory"),
-        "{checked}"
-    );
+    assert!(checked.errors.contains("none of the keys decrypts the data directory"), "{checked}");
     assert!(contents(&server) == before, "the data directory was changed");
     keys_file(&scratch, &[&right]);
     let target = scratch.join("mail");
     let salvaged = server.administer(&["salvage", "--to", &target.to_string_lossy()], "");
-    assert!(
-        salvaged.text().contains("alice@example.org: 3 messages"),
-        "{salvaged}"
-    );
+    assert!(salvaged.text().contains("alice@example.org: 3 messages"), "{salvaged}");
     let repaired = server.administer(&["repair"], "");
     assert!(repaired.text().contains("the log is not damaged"), "{repaired}");
     server.restart();

@@ -31,10 +31,7 @@ fn export(server: &Server, account: &str, root: &Path) -> (Option<i32>, Value) {
     let checked = shell(root, "sha256sum --check --strict SHA256SUMS").succeed();
     assert_eq!(checked.lines().count() + 1, files(root).len());
     let description = fs::read(root.join("account.json")).expect("a file");
-    (
-        ended.status.code(),
-        serde_json::from_slice(&description).expect("JSON"),
-    )
+    (ended.status.code(), serde_json::from_slice(&description).expect("JSON"))
 }
 
 fn shell(directory: &Path, line: &str) -> Program {
@@ -61,9 +58,11 @@ fn deliver(server: &Server, recipient: &str, message: &[u8]) {
 /// Returns the options of a server whose smarthost never answers, so that mail stays in the queue.
 fn queueing(smarthost: &TcpListener) -> ServerOptions {
     let address = smarthost.local_addr().expect("an address");
-    ServerOptions::default()
-        .set("submission", "smarthost", &format!("\"{address}\""))
-        .set("submission", "tls", "\"none\"")
+    ServerOptions::default().set("submission", "smarthost", &format!("\"{address}\"")).set(
+        "submission",
+        "tls",
+        "\"none\"",
+    )
 }
 
 /// Gives Alice an alias, a script, a forward, an app password, a shared mailbox and annotations. Returns the app password.
@@ -93,9 +92,7 @@ fn configure(server: &Server, client: &mut Imap) -> String {
 fn export_has_everything_and_changes_nothing() {
     let scratch = Scratch::new();
     let smarthost = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let key = Program::new(binary::path())
-        .arguments(["encryption", "key"])
-        .succeed();
+    let key = Program::new(binary::path()).arguments(["encryption", "key"]).succeed();
     let keys = format!("{:?}", scratch.file("keys", key));
     drop(scratch.folder("old"));
     let options = to_directory(queueing(&smarthost), &scratch).set("encryption", "keys_file", &keys);
@@ -115,9 +112,7 @@ fn export_has_everything_and_changes_nothing() {
     client.ok("EXAMINE Sent");
 
     let mut observe = || {
-        let status = client
-            .ok("STATUS INBOX (MESSAGES UNSEEN RECENT HIGHESTMODSEQ)")
-            .lines();
+        let status = client.ok("STATUS INBOX (MESSAGES UNSEEN RECENT HIGHESTMODSEQ)").lines();
         let history = server.admin_json(&["account", "history", ALICE])["items"].take();
         (status, history, server.admin_json(&["account", "show", ALICE]))
     };
@@ -125,28 +120,18 @@ fn export_has_everything_and_changes_nothing() {
     let before = observe();
     let root = scratch.join("order");
     let (code, description) = export(&server, ALICE, &root);
-    assert_eq!(
-        (code, &description["complete"]),
-        (Some(0), &json!(true)),
-        "{description}"
-    );
+    assert_eq!((code, &description["complete"]), (Some(0), &json!(true)), "{description}");
     assert_eq!(observe(), before);
     assert!(server.has_logged(&["audit", "export_items", ALICE]));
 
     assert_eq!(description["history"]["items"], before.1);
     assert_eq!(description["account"], before.2);
     assert_eq!(description["account"]["aliases"], json!(["sales@example.org"]));
-    assert_eq!(
-        description["forward"]["targets"],
-        json!(["elsewhere@example.net"])
-    );
+    assert_eq!(description["forward"]["targets"], json!(["elsewhere@example.net"]));
     assert_eq!(description["app_passwords"][0]["name"], "phone");
     let deleted = &description["deleted"][0];
     let undeletable = server.admin_json(&["undelete", "list", ALICE])["last"][0].take();
-    assert_eq!(
-        [&deleted["mailbox"], &deleted["deleted"]],
-        [&json!("INBOX"), &undeletable["deleted"]]
-    );
+    assert_eq!([&deleted["mailbox"], &deleted["deleted"]], [&json!("INBOX"), &undeletable["deleted"]]);
     assert!(content(&root, deleted) == messages[0]);
     assert!(content(&root, &description["queued"][0]).ends_with(&forwarded));
     let text = description.to_string();
@@ -174,11 +159,7 @@ fn suspended_removed_and_team_accounts_are_exported() {
     server.admin_ok(&["team", "add", team, "elsewhere@example.net"]);
     deliver(&server, team, &message);
     let (code, description) = export(&server, team, &scratch.join("team"));
-    assert_eq!(
-        (code, &description["team"]),
-        (Some(0), &json!(true)),
-        "{description}"
-    );
+    assert_eq!((code, &description["team"]), (Some(0), &json!(true)), "{description}");
     assert!(content(&scratch.join("team"), &description["queued"][0]).ends_with(&message));
 
     deliver(&server, ALICE, &message);
@@ -293,10 +274,7 @@ fn unreadable_message_is_named_and_the_others_are_written() {
     server.restart();
     let root = scratch.join("order");
     let (code, description) = export(&server, ALICE, &root);
-    assert_eq!(
-        (code, &description["findings"][0]["subject"]),
-        (Some(65), &json!("INBOX UID 2"))
-    );
+    assert_eq!((code, &description["findings"][0]["subject"]), (Some(65), &json!("INBOX UID 2")));
     assert_eq!(files(&root.join("Maildir/cur")).len(), 2);
     let names = shell(&root, "ls -A").variable("LC_ALL", "C").succeed();
     assert_eq!(names, "Maildir\nSHA256SUMS\naccount.json\n");
@@ -309,10 +287,7 @@ fn plain_export_gives_a_notice_for_the_servers_own_annotations() {
     Imap::login(server.access()).ok("SETMETADATA INBOX (/private/vendor/facteur/time-zone \"Asia/Tokyo\")");
     let to = format!("maildir:{}", scratch.join("out").display());
     let ended = server.administer(&["export", ALICE, "--to", &to, "--dry-run"], "");
-    assert!(
-        ended.status.success() && ended.errors.contains("notice: INBOX: annotation"),
-        "{ended}"
-    );
+    assert!(ended.status.success() && ended.errors.contains("notice: INBOX: annotation"), "{ended}");
 }
 
 #[test]
@@ -321,27 +296,20 @@ fn no_message_escapes_a_busy_client_and_a_slot_move() {
     let scratch = Scratch::new();
     let mut client = Imap::login(server.access());
     let subjects: BTreeSet<_> = (0..200).map(|number| format!("m{number}")).collect();
-    let messages: Vec<_> = subjects
-        .iter()
-        .map(|subject| mail::large_message(subject, 20_000))
-        .collect();
+    let messages: Vec<_> = subjects.iter().map(|subject| mail::large_message(subject, 20_000)).collect();
     client.append_all("INBOX", &messages);
     let over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let _stop = StopOnDrop(&over);
         // The export reads Archive before Trash, so mail also moves to where it has been.
         scope.spawn(|| {
-            for [from, to] in [["INBOX", "Trash"], ["Trash", "Archive"], ["Archive", "INBOX"]]
-                .iter()
-                .cycle()
+            for [from, to] in [["INBOX", "Trash"], ["Trash", "Archive"], ["Archive", "INBOX"]].iter().cycle()
             {
                 if over.load(Ordering::SeqCst) {
                     break;
                 }
                 client.ok(format!("SELECT {from}"));
-                client
-                    .append(from, "", &mail::message("new", "text"))
-                    .expect("appended");
+                client.append(from, "", &mail::message("new", "text")).expect("appended");
                 client.ok("STORE 1 +FLAGS.SILENT (\\Deleted)");
                 client.ok("EXPUNGE");
                 client.ok(format!("UID MOVE 1:* {to}"));
@@ -369,10 +337,7 @@ fn commands_of_the_manual_work() {
     let server = Server::start_with(ServerOptions::default().set("backup", "destination", &destination));
     server.add_account("ada@example.org", PASSWORD, &[]);
     let mut client = Imap::login_as(server.access(), "ada@example.org");
-    client.append_all(
-        "INBOX",
-        &["a", "b", "c"].map(|subject| mail::message(subject, "text")),
-    );
+    client.append_all("INBOX", &["a", "b", "c"].map(|subject| mail::message(subject, "text")));
     expunge(&mut client, 1);
     server.admin_ok(&["backup"]);
 
@@ -380,10 +345,7 @@ fn commands_of_the_manual_work() {
         let words = text.split_whitespace().filter(|word| word.len() != 64);
         words.map(str::to_owned).collect()
     };
-    let blocks = PAGE
-        .split("```console")
-        .skip(1)
-        .filter_map(|rest| rest.split("```").next());
+    let blocks = PAGE.split("```console").skip(1).filter_map(|rest| rest.split("```").next());
     let commands: Vec<_> = blocks.flat_map(|block| block.split("$ ").skip(1)).collect();
     assert!(!commands.is_empty());
     for command in commands {

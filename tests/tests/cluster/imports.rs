@@ -15,14 +15,7 @@ fn run(server: &Server, arguments: &[&str]) -> (Option<i32>, Value) {
 }
 
 fn balance(output: &Value) -> Value {
-    let keys = [
-        "found",
-        "stored",
-        "already_present",
-        "skipped",
-        "failed",
-        "removed",
-    ];
+    let keys = ["found", "stored", "already_present", "skipped", "failed", "removed"];
     keys.iter().map(|key| output[key].clone()).collect()
 }
 
@@ -31,11 +24,7 @@ fn write_maildir(scratch: &Scratch, account: &str) {
     for (folder, subject) in [("cur", "One"), ("cur", "Two"), (".Junk/cur", "Three")] {
         let folder = scratch.join("old").join(account).join(folder);
         fs::create_dir_all(&folder).expect("created");
-        fs::write(
-            folder.join(format!("{subject}:2,S")),
-            mail::message(subject, "text"),
-        )
-        .expect("written");
+        fs::write(folder.join(format!("{subject}:2,S")), mail::message(subject, "text")).expect("written");
     }
 }
 
@@ -45,29 +34,12 @@ fn balance_and_exit_code_account_for_everything() {
     write_maildir(&scratch, alice);
     let list = scratch.file("list", format!("unknown@example.org\nx @\n{alice}\n"));
     let (list, state) = (list.to_string_lossy(), scratch.join("state"));
-    let (from, state_text) = (
-        format!("maildir:{}/%u", scratch.join("old").display()),
-        state.to_string_lossy(),
-    );
-    let import = [
-        "import",
-        "--from",
-        &from,
-        "--state",
-        &state_text,
-        "--exclude",
-        "Junk",
-    ];
+    let (from, state_text) =
+        (format!("maildir:{}/%u", scratch.join("old").display()), state.to_string_lossy());
+    let import = ["import", "--from", &from, "--state", &state_text, "--exclude", "Junk"];
 
-    let (code, dry) = run(
-        &server,
-        &[&import[..], &["--accounts", &list, "--dry-run"]].concat(),
-    );
-    assert_eq!(
-        (code, balance(&dry)),
-        (Some(65), json!([3, 2, 0, 1, 0, 0])),
-        "{dry}"
-    );
+    let (code, dry) = run(&server, &[&import[..], &["--accounts", &list, "--dry-run"]].concat());
+    assert_eq!((code, balance(&dry)), (Some(65), json!([3, 2, 0, 1, 0, 0])), "{dry}");
     assert!(!state.exists());
     assert_eq!(Imap::login(server.access()).count("INBOX"), 0);
 
@@ -76,12 +48,7 @@ fn balance_and_exit_code_account_for_everything() {
     assert_eq!(real["findings"][0]["subject"], format!("{list}:2"));
     let accounts = real["accounts"].as_array().expect("accounts");
     assert_eq!(accounts.len(), 2);
-    assert!(
-        accounts
-            .iter()
-            .all(|one| one["complete"] == (one["account"] == alice)),
-        "{real}"
-    );
+    assert!(accounts.iter().all(|one| one["complete"] == (one["account"] == alice)), "{real}");
 
     let text = server.admin_ok(&[&import[..], &[alice]].concat());
     assert!(
@@ -93,22 +60,14 @@ fn balance_and_exit_code_account_for_everything() {
     let to = format!("maildir:{}/%u", scratch.join("out").display());
     let export = ["export", "--all", "--to", &to, "--state", &state_text];
     let (code, dry) = run(&server, &[&export[..], &["--dry-run"]].concat());
-    assert_eq!(
-        (code, balance(&dry)),
-        (Some(65), json!([2, 2, 0, 0, 0, 0])),
-        "{dry}"
-    );
+    assert_eq!((code, balance(&dry)), (Some(65), json!([2, 2, 0, 0, 0, 0])), "{dry}");
     assert!(
         dry.to_string().contains("INBOX: annotation /private/comment") && !scratch.join("out").exists(),
         "{dry}"
     );
     let (code, real) = run(&server, &[&export[..], &["--skip", "annotations"]].concat());
     assert_eq!((code, balance(&real)), (Some(0), balance(&dry)), "{real}");
-    assert!(
-        ACCOUNTS
-            .iter()
-            .all(|account| scratch.join("out").join(account).join("cur").is_dir())
-    );
+    assert!(ACCOUNTS.iter().all(|account| scratch.join("out").join(account).join("cur").is_dir()));
 }
 
 #[test]
@@ -133,27 +92,13 @@ fn next_holder_of_an_address_shares_no_mail_with_the_former() {
     server.admin_ok(&["account", "remove", alice, "--keep", "0s", "--yes"]);
     server.admin_ok(&["account", "add", alice, "--hash", "{PLAIN}long and unguessed"]);
     let next = id(alice);
-    for command in [
-        import,
-        export,
-        ["import", alice, "--state", &state, "--from", &out],
-    ] {
+    for command in [import, export, ["import", alice, "--state", &state, "--from", &out]] {
         let (code, output) = run(&server, &command);
-        assert_eq!(
-            (code, balance(&output)),
-            (Some(65), json!([0, 0, 0, 0, 0, 0])),
-            "{output}"
-        );
-        assert!(
-            [&former, &next].iter().all(|id| output.to_string().contains(*id)),
-            "{output}"
-        );
+        assert_eq!((code, balance(&output)), (Some(65), json!([0, 0, 0, 0, 0, 0])), "{output}");
+        assert!([&former, &next].iter().all(|id| output.to_string().contains(*id)), "{output}");
     }
     let explicit = out.replace("%u", alice);
-    let (code, output) = run(
-        &server,
-        &["import", alice, "--state", &state, "--from", &explicit],
-    );
+    let (code, output) = run(&server, &["import", alice, "--state", &state, "--from", &explicit]);
     assert_eq!((code, &output["stored"]), (Some(0), &json!(3)), "{output}");
 
     server.admin_ok(&["account", "remove", bob, "--yes"]);

@@ -11,13 +11,8 @@ fn moved(before: &Leaders, after: &Leaders) -> BTreeSet<u64> {
 
 /// Starts six nodes in a ring: node N leads the groups N, N + 6 and so on, which the next two nodes follow.
 fn ring() -> (Cluster, Leaders) {
-    let plan = Plan {
-        nodes: 6,
-        ..Plan::default()
-    };
-    let cluster = Cluster::build(plan, |_, options| {
-        options.slow_elections().set("storage", "groups", "24")
-    });
+    let plan = Plan { nodes: 6, ..Plan::default() };
+    let cluster = Cluster::build(plan, |_, options| options.slow_elections().set("storage", "groups", "24"));
     cluster.await_health();
     let leaders = Leaders::when(&cluster.nodes[0], "the founders to lead", |now| {
         (0..=24).all(|group| now.of(group) == format!("node-{}", group.saturating_sub(1) % 6 + 1))
@@ -30,10 +25,7 @@ fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
     let (mut cluster, start) = ring();
     let node = &cluster.nodes[0];
     let drain = node.administer(&["node", "drain", "node-5"], "");
-    assert!(
-        drain.status.success() && drain.errors.contains("4 of 4 leaderships"),
-        "{drain}"
-    );
+    assert!(drain.status.success() && drain.errors.contains("4 of 4 leaderships"), "{drain}");
     // With `--no-wait`, the balancer transfers these leaders. By then it would have acted on the first drain too.
     node.admin_ok(&["node", "drain", "node-2", "--no-wait"]);
     let drained = Leaders::when(node, "the second drain", |now| now.led_by("node-2").is_empty());
@@ -42,10 +34,7 @@ fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
 
     let refused = node.administer(&["group", "transfer-leader", "3", "--to", "node-5"], "");
     let cause = "node-5 cannot lead, because it is drained";
-    assert!(
-        !refused.status.success() && refused.errors.contains(cause),
-        "{refused}"
-    );
+    assert!(!refused.status.success() && refused.errors.contains(cause), "{refused}");
     node.admin_ok(&["group", "transfer-leader", "3", "--to", "node-4"]);
     let pinned = Leaders::read(node);
     assert_eq!(moved(&drained, &pinned), [3].into());
@@ -66,9 +55,7 @@ fn drain_transfer_and_failure_move_only_the_leaders_concerned() {
 
     // A node that stops chooses its successors by a hash, although the IDs of these groups are all even.
     cluster.nodes[5].stop();
-    let stopped = Leaders::when(&cluster.nodes[0], "the handover", |now| {
-        now.led_by("node-6").is_empty()
-    });
+    let stopped = Leaders::when(&cluster.nodes[0], "the handover", |now| now.led_by("node-6").is_empty());
     let handed_over = start.led_by("node-6");
     assert_eq!(moved(&unpinned, &stopped), handed_over);
     let successors = BTreeSet::from_iter(handed_over.iter().map(|group| stopped.of(*group)));

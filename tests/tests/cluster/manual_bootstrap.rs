@@ -97,9 +97,7 @@ impl Deployment {
     /// Substitutes a process's test paths and addresses in text from the page.
     fn localize(&self, process: &str, text: &str) -> String {
         let path = |name: &str| self.scratch.join(process).join(name).display().to_string();
-        let mut text = text
-            .replace("/etc/facteur", &path("etc"))
-            .replace("/var/lib/facteur", &path("data"));
+        let mut text = text.replace("/etc/facteur", &path("etc")).replace("/var/lib/facteur", &path("data"));
         for (node, address) in NODES.into_iter().zip(self.addresses) {
             let (host, address) = (node.replace("node", "host"), address.to_string());
             text = text.replace(&format!("{host}:7700"), &address);
@@ -164,11 +162,7 @@ fn documented_steps_bootstrap_cluster() {
     ];
     for process in &mut processes {
         wait::until("the process to listen", || {
-            assert!(
-                process.exited().is_none(),
-                "the process exited: {}",
-                process.output()
-            );
+            assert!(process.exited().is_none(), "the process exited: {}", process.output());
             process.output().contains("serve: listening").then_some(())
         });
     }
@@ -178,10 +172,7 @@ fn documented_steps_bootstrap_cluster() {
     added.arguments(["--password-stdin"]).input(PASSWORD).succeed();
     let message = mail::message("By hand", "through every process");
     let replies = lmtp::deliver(delivery, std::slice::from_ref(&user), &message).expect("a delivery");
-    assert!(
-        replies.iter().all(|reply| reply.starts_with("250 ")),
-        "{replies:?}"
-    );
+    assert!(replies.iter().all(|reply| reply.starts_with("250 ")), "{replies:?}");
     let access = Access {
         imap,
         imaps,
@@ -215,12 +206,7 @@ fn check_foreign_administrator(deployment: &Deployment, address: SocketAddr) {
     plan::pki(&["issue", "admin", "operator"], &other);
     let ended = members_command(deployment, address, &other).run();
     assert_eq!(ended.status.code(), Some(78), "{ended}");
-    assert!(
-        ended
-            .to_string()
-            .contains("the server rejected the client certificate"),
-        "{ended}"
-    );
+    assert!(ended.to_string().contains("the server rejected the client certificate"), "{ended}");
 }
 
 /// Returns `cluster members` with the operator's certificate in `credentials`.

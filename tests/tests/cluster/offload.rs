@@ -13,10 +13,7 @@ use cluster_tests::{Imap, Scratch, Server, ServerOptions, mail, wait, watch};
 
 fn assert_fails(server: &Server, command: &str, cause: &str) {
     let ended = server.administer(&command.split(' ').collect::<Vec<_>>(), "");
-    assert!(
-        !ended.status.success() && (ended.text() + &ended.errors).contains(cause),
-        "{ended}"
-    );
+    assert!(!ended.status.success() && (ended.text() + &ended.errors).contains(cause), "{ended}");
 }
 
 /// Appends messages that are too large for the log.
@@ -50,11 +47,7 @@ pub(super) fn to_directory(options: ServerOptions, scratch: &Scratch) -> ServerO
 }
 
 fn packs(scratch: &Scratch) -> Vec<PathBuf> {
-    Vec::from_iter(
-        files(&scratch.join("old"))
-            .into_iter()
-            .filter(|file| !file.ends_with("claim")),
-    )
+    Vec::from_iter(files(&scratch.join("old")).into_iter().filter(|file| !file.ends_with("claim")))
 }
 
 fn await_logged_deletion(server: &Server, pack: &Path, reason: &str) {
@@ -97,9 +90,7 @@ fn a_replaced_node_serves_and_salvages_mail_from_s3_and_takes_it_back() {
     cluster.nodes[2].stop();
     let salvaged = scratch.join("salvaged");
     cluster.nodes[2].admin_ok(&["salvage", "--to", &salvaged.to_string_lossy()]);
-    let sizes = files(&salvaged)
-        .into_iter()
-        .map(|file| fs::metadata(file).expect("a file").len());
+    let sizes = files(&salvaged).into_iter().map(|file| fs::metadata(file).expect("a file").len());
     assert_eq!(sizes.filter(|bytes| *bytes > 90_000).count(), 3);
     cluster.nodes[2].restart();
     lead(&cluster);
@@ -127,11 +118,7 @@ fn a_lost_bucket_is_refilled_and_a_removed_account_leaves_it() {
     let mut server = Server::start_with(to_directory(ServerOptions::default(), &scratch));
     server.admin_ok(&["backup"]);
     add_mail(&server);
-    assert!(
-        server
-            .admin_ok(&["offload", "run"])
-            .starts_with("Offloaded 3 messages")
-    );
+    assert!(server.admin_ok(&["offload", "run"]).starts_with("Offloaded 3 messages"));
     let saved = files(&scratch.join("backup"))
         .into_iter()
         .map(|file| fs::metadata(file).map_or(0, |file| file.len()));
@@ -143,10 +130,7 @@ fn a_lost_bucket_is_refilled_and_a_removed_account_leaves_it() {
     // The node still has its own copies.
     fs::write(&packs(&scratch)[0], "").expect("emptied");
     fs::rename(scratch.join("backup"), scratch.join("away")).expect("unmounted");
-    assert_eq!(
-        server.admin_ok(&["offload", "verify"]),
-        "Verified 1 object, and repaired 1.\n"
-    );
+    assert_eq!(server.admin_ok(&["offload", "verify"]), "Verified 1 object, and repaired 1.\n");
     drop(fs::remove_dir_all(scratch.join("backup")));
     fs::rename(scratch.join("away"), scratch.join("backup")).expect("mounted");
     fs::remove_dir_all(old.join("clusters")).expect("lost");
@@ -165,17 +149,11 @@ fn a_lost_bucket_is_refilled_and_a_removed_account_leaves_it() {
         server.admin_ok(&["offload", "resume", "--force", "--yes"]),
         "Verified 1 object, and repaired 1.\n"
     );
-    wait::until("a healthy cluster", || {
-        server.administer(&["doctor"], "").status.success().then_some(())
-    });
+    wait::until("a healthy cluster", || server.administer(&["doctor"], "").status.success().then_some(()));
 
     server.stop();
     server.reconfigure(|options| options.set("offload", "destination", "\"\""));
-    assert!(
-        server
-            .try_restart()
-            .is_err_and(|output| output.contains("facteur offload recall"))
-    );
+    assert!(server.try_restart().is_err_and(|output| output.contains("facteur offload recall")));
     assert_eq!(server.administer(&["serve"], "").status.code(), Some(78));
     server.reconfigure(|options| to_directory(options, &scratch));
     server.restart();
@@ -203,14 +181,8 @@ fn only_an_old_object_without_a_record_is_an_orphan() {
     fs::write(&young, "of a copy of the cluster").expect("written");
     for (age, deleted) in [(23, "Deleted 0 orphans"), (25, "Deleted 1 orphan")] {
         let written = UNIX_EPOCH + UNIX_EPOCH.elapsed().expect("a time") - Duration::from_hours(age);
-        fs::File::open(&young)
-            .and_then(|file| file.set_modified(written))
-            .expect("aged");
-        assert!(
-            server
-                .admin_ok(&["offload", "verify", "--delete-orphans"])
-                .contains(deleted)
-        );
+        fs::File::open(&young).and_then(|file| file.set_modified(written)).expect("aged");
+        assert!(server.admin_ok(&["offload", "verify", "--delete-orphans"]).contains(deleted));
     }
     await_logged_deletion(&server, &young, "it is an orphan");
 }
@@ -233,30 +205,10 @@ fn a_wrong_destination_is_named_and_mail_goes_on() {
     let messages = add_mail(&server);
     assert_fails(&server, "offload run", "`offload.destination` is not set");
     for (section, value, denied, cause) in [
-        (
-            "offload",
-            "\"s3://mail/denied\"".to_owned(),
-            Some(""),
-            "AccessDenied",
-        ),
-        (
-            "offload",
-            "\"s3://absent\"".to_owned(),
-            None,
-            "the bucket does not exist",
-        ),
-        (
-            "offload",
-            format!("{:?}", own.join("absent")),
-            None,
-            "there is no directory",
-        ),
-        (
-            "offload",
-            format!("{old:?}"),
-            None,
-            "the offloaded mail of cluster",
-        ),
+        ("offload", "\"s3://mail/denied\"".to_owned(), Some(""), "AccessDenied"),
+        ("offload", "\"s3://absent\"".to_owned(), None, "the bucket does not exist"),
+        ("offload", format!("{:?}", own.join("absent")), None, "there is no directory"),
+        ("offload", format!("{old:?}"), None, "the offloaded mail of cluster"),
         ("backup", "\"\"".to_owned(), None, "set `backup.destination`"),
     ] {
         server.stop();
@@ -265,11 +217,7 @@ fn a_wrong_destination_is_named_and_mail_goes_on() {
         server.restart();
         assert_fails(&server, "config check --connect", cause);
         wait::until(cause, || {
-            server
-                .administer(&["offload", "run"], "")
-                .errors
-                .contains(cause)
-                .then_some(())
+            server.administer(&["offload", "run"], "").errors.contains(cause).then_some(())
         });
         assert_fails(&server, "doctor", cause);
         assert_eq!(watch::metric(&server, "facteur_offload_healthy"), Some(0.0));

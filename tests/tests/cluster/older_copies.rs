@@ -64,10 +64,7 @@ fn older_copy_is_refused_and_its_node_replaced() {
     cluster.settle();
     restore(&mut cluster.nodes[2], &snapshot);
     let refusal = cluster.nodes[2].try_restart().expect_err("refused");
-    assert!(
-        refusal.contains("this data directory is an older copy"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("this data directory is an older copy"), "{refusal}");
     await_problem(&cluster.nodes[0], "older copy");
     cluster.nodes[0].admin_ok(&["node", "replace", "node-3", "--yes"]);
     start_empty(&mut cluster.nodes[2]);
@@ -102,14 +99,7 @@ fn replica_that_differs_stops_and_its_mail_is_salvaged() {
     let (target, state) = (scratch.join("mail"), scratch.join("state"));
     witness.admin_ok(&["salvage", "--to", &target.to_string_lossy()]);
     let (from, user) = (format!("maildir:{}/%u", target.display()), &cluster.access().user);
-    node.admin_ok(&[
-        "import",
-        user,
-        "--from",
-        &from,
-        "--state",
-        &state.to_string_lossy(),
-    ]);
+    node.admin_ok(&["import", user, "--from", &from, "--state", &state.to_string_lossy()]);
     node.admin_ok(&["node", "replace", "node-1", "--yes"]);
     start_empty(&mut witness);
     cluster.await_health();
@@ -129,12 +119,7 @@ fn snapshots_of_all_volumes_are_recovered_from_the_newest() {
         snapshots.push(take_snapshot(&mut cluster.nodes[node]));
     }
     append(&cluster, "after", 2);
-    let validity = |cluster: &Cluster| {
-        login(cluster)
-            .ok("SELECT INBOX")
-            .code_numbers("UIDVALIDITY")
-            .pop()
-    };
+    let validity = |cluster: &Cluster| login(cluster).ok("SELECT INBOX").code_numbers("UIDVALIDITY").pop();
     let before = validity(&cluster);
     cluster.proxies[0].stop();
     cluster.nodes.iter_mut().for_each(Server::kill);
@@ -170,9 +155,7 @@ fn second_cluster_bounces_no_mail_and_leaves_the_first_intact() {
     cluster.proxies[0].signal(Signal::CONT);
     let refusal = "refused a process of another cluster";
     let has_refused = |node: &Server| node.output().contains(refusal).then_some(());
-    wait::until("the proxy to be refused", || {
-        cluster.nodes.iter().find_map(has_refused)
-    });
+    wait::until("the proxy to be refused", || cluster.nodes.iter().find_map(has_refused));
     let assert_deferred = |cluster: &Cluster| {
         let (access, message) = (cluster.access(), mail::message("deferred", "text"));
         let replies = lmtp::deliver(access.lmtp, std::slice::from_ref(&access.user), &message);
@@ -217,8 +200,6 @@ fn empty_majority_does_not_bootstrap_while_a_proxy_knows_a_cluster() {
         node.restart_without_waiting();
     }
     for node in &cluster.nodes[..2] {
-        wait::until("the node to wait", || {
-            node.output().contains("a cluster has existed").then_some(())
-        });
+        wait::until("the node to wait", || node.output().contains("a cluster has existed").then_some(()));
     }
 }

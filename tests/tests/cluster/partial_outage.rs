@@ -68,10 +68,7 @@ impl Api<'_> {
 
 /// Groups 2 and 3 have two of their voters on the last two nodes.
 fn start(api: SocketAddr, jmap: SocketAddr) -> Cluster {
-    let plan = Plan {
-        nodes: 4,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 4, ..Plan::default() };
     let cluster = Cluster::build(plan, |party, options| {
         let options = options.set("storage", "groups", "4");
         match party {
@@ -92,18 +89,11 @@ fn start(api: SocketAddr, jmap: SocketAddr) -> Cluster {
 }
 
 fn check_imap(reader: &mut Imap) {
-    for command in [
-        "LIST \"\" *",
-        "LSUB \"\" *",
-        "LIST (SUBSCRIBED) \"\" * RETURN (STATUS (MESSAGES))",
-    ] {
+    for command in ["LIST \"\" *", "LSUB \"\" *", "LIST (SUBSCRIBED) \"\" * RETURN (STATUS (MESSAGES))"] {
         let listed = reader.ok(command);
         let lines = listed.lines();
         let shared = Vec::from_iter(lines.iter().filter(|line| line.contains(&named(SHARED))));
-        assert!(
-            matches!(shared[..], [line] if !line.contains("\\No")),
-            "{command}: {lines:?}"
-        );
+        assert!(matches!(shared[..], [line] if !line.contains("\\No")), "{command}: {lines:?}");
         assert!(listed.text.contains("unavailable"), "{}", listed.text);
     }
     reader.ok("SELECT INBOX");
@@ -127,16 +117,9 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
     wait::until("only groups 2 and 3 to lack a leader", || {
         let groups = node.admin_ok(&["group", "list"]);
         let leaderless = groups.lines().filter(|line| line.contains("none"));
-        leaderless
-            .filter_map(|line| line.split_whitespace().next())
-            .eq(["2", "3"])
-            .then_some(())
+        leaderless.filter_map(|line| line.split_whitespace().next()).eq(["2", "3"]).then_some(())
     });
-    let api = &Api {
-        node,
-        address,
-        token: token.trim(),
-    };
+    let api = &Api { node, address, token: token.trim() };
     // Each waits until its retries have ended.
     thread::scope(|scope| {
         for command in COMMANDS {
@@ -155,29 +138,17 @@ fn every_answer_is_whole_marked_or_a_temporary_failure() {
             let refusal = selecting.refused(named(&format!("SELECT \"{SHARED}\""))).text;
             assert!(refusal.contains("[UNAVAILABLE]"), "{refusal}");
         });
-        assert_eq!(
-            api.get(&format!("accounts/{}", id.as_str().expect("an ID")))["address"],
-            named(READER)
-        );
+        assert_eq!(api.get(&format!("accounts/{}", id.as_str().expect("an ID")))["address"], named(READER));
         scope.spawn(|| check_imap(&mut reader));
         scope.spawn(|| check_jmap(jmap, &owner));
         scope.spawn(|| check_blob_is_not_absent(&mut subscriber));
-        for (path, key, expected) in [
-            ("domains?", "name", "%"),
-            ("domains/%/accounts?order=address&", "address", READER),
-        ] {
+        for (path, key, expected) in
+            [("domains?", "name", "%"), ("domains/%/accounts?order=address&", "address", READER)]
+        {
             let page = api.get(&format!("{path}partial=true"));
-            let found = Vec::from_iter(
-                page["items"]
-                    .as_array()
-                    .expect("items")
-                    .iter()
-                    .map(|item| &item[key]),
-            );
-            assert!(
-                page["partial"] == true && found.contains(&&named(expected).into()),
-                "{page}"
-            );
+            let found =
+                Vec::from_iter(page["items"].as_array().expect("items").iter().map(|item| &item[key]));
+            assert!(page["partial"] == true && found.contains(&&named(expected).into()), "{page}");
         }
     });
     check_site(api);
@@ -188,13 +159,7 @@ fn check_scale_hook(cluster: &mut Cluster) {
     let proxy = &cluster.proxies[0];
     let check_scale = |last| {
         proxy.administer(
-            &[
-                "check-scale",
-                "1",
-                last,
-                "--data-dir",
-                &format!("{}-hook", proxy.data().display()),
-            ],
+            &["check-scale", "1", last, "--data-dir", &format!("{}-hook", proxy.data().display())],
             "",
         )
     };
@@ -208,10 +173,7 @@ fn check_scale_hook(cluster: &mut Cluster) {
     assert!(check_scale("4").text().contains("keeps every member"));
     cluster.nodes[..2].iter_mut().for_each(Server::kill);
     let unchecked = check_scale("3");
-    assert!(
-        unchecked.status.success() && unchecked.errors.contains("not checked"),
-        "{unchecked}"
-    );
+    assert!(unchecked.status.success() && unchecked.errors.contains("not checked"), "{unchecked}");
 }
 
 fn check_site(api: &Api<'_>) {
@@ -220,20 +182,13 @@ fn check_site(api: &Api<'_>) {
         site["cluster"]["findings"][0]["text"],
         "node-1 and node-2 reach no majority of the storage nodes: ask another node"
     );
-    assert!(
-        (70..80).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")),
-        "{site}"
-    );
+    assert!((70..80).contains(&site["cluster"]["unavailable_percent"].as_u64().expect("a share")), "{site}");
 }
 
 /// The reader's own account works, and the owner's is listed and unavailable.
 fn check_jmap(address: SocketAddr, owner: &str) {
     let mut reader = Jmap::connect(address, &named(READER)).expect("a session");
-    assert!(
-        reader.accounts.iter().any(|account| account == owner),
-        "{:?}",
-        reader.accounts
-    );
+    assert!(reader.accounts.iter().any(|account| account == owner), "{:?}", reader.accounts);
     reader.mailbox("inbox").expect("an answer");
     check_blob_is_not_absent(&mut reader);
     owner.clone_into(&mut reader.account);
@@ -254,8 +209,6 @@ fn subscribe_to_address_in_group_2(cluster: &Cluster, jmap: SocketAddr) -> Jmap 
 
 fn check_blob_is_not_absent(session: &mut Jmap) {
     let blobs = json!({ "blobIds": [format!("B{}", "0".repeat(24))] });
-    let refusal = session
-        .call("Email/parse", blobs)
-        .expect_err("an owner may have the blob");
+    let refusal = session.call("Email/parse", blobs).expect_err("an owner may have the blob");
     assert!(refusal.to_string().contains("serverUnavailable"), "{refusal}");
 }

@@ -25,16 +25,11 @@ fn await_all_is_well(node: &Server) {
 
 #[test]
 fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_repaired() {
-    let plan = Plan {
-        nodes: 4,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 4, ..Plan::default() };
     let cluster = Cluster::build(plan, |party, options| {
         let Party::Node(index) = party else { return options };
         let zone = format!("{:?}", ["a", "a", "b", "c"][index]);
-        patient(options)
-            .set("storage", "groups", "1")
-            .set("cluster", "zone", &zone)
+        patient(options).set("storage", "groups", "1").set("cluster", "zone", &zone)
     });
     let node = &cluster.nodes[2];
     await_all_is_well(node);
@@ -44,11 +39,7 @@ fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_r
         let on = |index: usize| members[index]["replicas"].as_u64().expect("a count");
         [on(0) + on(1), on(2), on(3)]
     };
-    assert_eq!(
-        replicas_by_zone(),
-        [2, 2, 2],
-        "two groups, each with one voter in every zone"
-    );
+    assert_eq!(replicas_by_zone(), [2, 2, 2], "two groups, each with one voter in every zone");
 
     let has_first = node.admin_ok(&["group", "show", "1"]).contains("node-1");
     let to = if has_first { "node-2" } else { "node-1" };
@@ -57,10 +48,7 @@ fn new_cluster_spreads_voters_over_zones_and_a_later_violation_is_reported_and_r
         (json(node, ["cluster", "status"])["zone_violations"] == serde_json::json!([1])).then_some(())
     });
     let status = node.admin_ok(&["cluster", "status"]);
-    assert!(
-        status.contains("PROBLEM: group 1: voters share a zone"),
-        "{status}"
-    );
+    assert!(status.contains("PROBLEM: group 1: voters share a zone"), "{status}");
     wait::until("the metric", || {
         let mut metrics = cluster.nodes.iter().map(|node| get(node, "/metrics").body);
         metrics.find(|text| text.contains("facteur_groups_zone_violations 1\n"))
@@ -104,11 +92,6 @@ fn proxy_without_storage_does_not_ask_for_an_upgrade_to_be_finalized() {
     cluster.proxies[0].kill();
     cluster.proxies[0].reconfigure(|options| options.set("jmap", "http", &format!("[\"{address}\"]")));
     cluster.proxies[0].restart();
-    let refusal = Jmap::connect(address, &cluster.access().user)
-        .err()
-        .expect("no session");
-    assert!(
-        refusal.to_string().contains("no storage node reached yet"),
-        "{refusal}"
-    );
+    let refusal = Jmap::connect(address, &cluster.access().user).err().expect("no session");
+    assert!(refusal.to_string().contains("no storage node reached yet"), "{refusal}");
 }

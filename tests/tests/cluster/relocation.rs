@@ -77,10 +77,7 @@ fn moved_nodes_find_each_other_through_one_seed_and_proxies_follow() {
     append_to_inbox(&cluster, "after");
     wait::until("the new addresses in the topology", || {
         let known = members(node(&mut cluster, 3));
-        addresses
-            .iter()
-            .all(|address| known.contains(&address.to_string()))
-            .then_some(())
+        addresses.iter().all(|address| known.contains(&address.to_string())).then_some(())
     });
     let dump = Imap::login(cluster.access()).dump("INBOX");
     assert!(dump.len() >= 2, "{} messages", dump.len());
@@ -121,10 +118,7 @@ fn replaced_node_is_rejected_with_old_data_and_joins_when_empty() {
     let gone = node(&mut cluster, 1).administer(&["node", "replace", "node-3", "--yes"], "");
     assert!(gone.status.success(), "{gone}");
     let output = refusal(node(&mut cluster, 3));
-    assert!(
-        output.contains("start it with an empty data directory"),
-        "{output}"
-    );
+    assert!(output.contains("start it with an empty data directory"), "{output}");
     let data = node(&mut cluster, 3).data();
     std::fs::rename(&data, data.with_extension("old")).expect("moved away");
     node(&mut cluster, 3).restart();
@@ -133,13 +127,9 @@ fn replaced_node_is_rejected_with_old_data_and_joins_when_empty() {
         let active: Vec<&str> = lines.filter(|line| line.contains(" active ")).collect();
         active.len() == 1 && active.iter().all(|line| line.contains(" yes "))
     };
-    wait::until("the node to be back", || {
-        joined(&members(node(&mut cluster, 1))).then_some(())
-    });
+    wait::until("the node to be back", || joined(&members(node(&mut cluster, 1))).then_some(()));
     wait::until("all replicas to be rebuilt", || {
-        let status = node(&mut cluster, 1)
-            .administer(&["cluster", "status"], "")
-            .text();
+        let status = node(&mut cluster, 1).administer(&["cluster", "status"], "").text();
         status.starts_with("All is well").then_some(())
     });
     append_to_inbox(&cluster, "with the new one");
@@ -150,17 +140,10 @@ fn replaced_node_is_rejected_with_old_data_and_joins_when_empty() {
     std::fs::rename(data.with_extension("old"), &data).expect("put back");
     let output = refusal(node(&mut cluster, 3));
     // At the first rejection it may have persisted its removal, in which case it contacts no peer.
-    let reasons = [
-        "another machine is now node-3",
-        "this node was removed from the cluster",
-    ];
+    let reasons = ["another machine is now node-3", "this node was removed from the cluster"];
     assert!(reasons.iter().any(|reason| output.contains(reason)), "{output}");
     let after = members(node(&mut cluster, 1));
-    let names = |known: &str| {
-        known
-            .lines()
-            .map(|line| line.split(' ').next().map(str::to_owned))
-            .collect::<Vec<_>>()
-    };
+    let names =
+        |known: &str| known.lines().map(|line| line.split(' ').next().map(str::to_owned)).collect::<Vec<_>>();
     assert_eq!(names(&known), names(&after));
 }

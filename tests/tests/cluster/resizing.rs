@@ -63,10 +63,7 @@ fn cluster_grows_to_five_and_shrinks_to_three_under_load() {
 #[test]
 fn a_decommission_names_what_it_waits_for_and_a_proxy_names_its_outdated_seeds() {
     let mut cluster = Cluster::start_with(3, small);
-    let (only, options) = (
-        format!("[\"1={}\"]", cluster.addresses[0]),
-        cluster.joining_node_options(),
-    );
+    let (only, options) = (format!("[\"1={}\"]", cluster.addresses[0]), cluster.joining_node_options());
     cluster.proxies[0].reconfigure(|options| options.set("cluster", "nodes", &only));
     cluster.proxies[0].restart();
     cluster.nodes.push(Server::start_process(small(options)));
@@ -77,9 +74,7 @@ fn a_decommission_names_what_it_waits_for_and_a_proxy_names_its_outdated_seeds()
     let cause = "because node-4 is drained and accepts no replicas";
     await_problem(node, &format!("the decommission of node-1 waits, {cause}"));
     let (scratch, mut command) = (Scratch::new(), std::process::Command::new(binary::path()));
-    command
-        .args(["node", "decommission", "node-1", "--yes", "--config"])
-        .arg(node.config_path());
+    command.args(["node", "decommission", "node-1", "--yes", "--config"]).arg(node.config_path());
     let mut waiting = Process::start(&mut command, &scratch.join("log"));
     wait::until("the cause", || waiting.output().contains(cause).then_some(()));
     node.admin_ok(&["node", "uncordon", "node-4"]);
@@ -89,11 +84,8 @@ fn a_decommission_names_what_it_waits_for_and_a_proxy_names_its_outdated_seeds()
     await_problem(&cluster.nodes[1], "proxy-1 would not work after a restart");
     await_problem(&cluster.nodes[1], "neither `cluster.nodes` nor `cluster.seeds`");
     let seeds = format!("[\"{}\"]", cluster.addresses[1]);
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("cluster", "nodes", "[]")
-            .set("cluster", "seeds", &seeds)
-    });
+    cluster.proxies[0]
+        .reconfigure(|options| options.set("cluster", "nodes", "[]").set("cluster", "seeds", &seeds));
     cluster.proxies[0].restart();
     cluster.nodes.remove(0);
     cluster.await_health();

@@ -25,22 +25,12 @@ fn roll_back(cluster: &mut Cluster) -> Vec<String> {
     cluster.nodes.iter_mut().for_each(Server::kill);
     let snapshots = Vec::from_iter(cluster.nodes.iter().map(copy_of));
     cluster.revive_nodes();
-    wait::until("a delivery", || {
-        (deliver(cluster.front(), ALICE, "lost") == 250).then_some(())
-    });
+    wait::until("a delivery", || (deliver(cluster.front(), ALICE, "lost") == 250).then_some(()));
     wait::until("its backup", || {
-        cluster.nodes[0]
-            .administer(&["backup", ALICE], "")
-            .status
-            .success()
-            .then_some(())
+        cluster.nodes[0].administer(&["backup", ALICE], "").status.success().then_some(())
     });
     cluster.nodes.iter_mut().for_each(Server::kill);
-    cluster
-        .nodes
-        .iter_mut()
-        .zip(&snapshots)
-        .for_each(|(node, snapshot)| restore(node, snapshot));
+    cluster.nodes.iter_mut().zip(&snapshots).for_each(|(node, snapshot)| restore(node, snapshot));
     let has_stopped = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let mta = scope.spawn(|| {
@@ -66,10 +56,7 @@ fn roll_back(cluster: &mut Cluster) -> Vec<String> {
 fn assert_has_all(server: &Server, accepted: &[String]) {
     assert!(subjects(server, ALICE, "INBOX").contains(&"lost".to_owned()));
     let stored = subjects(server, &server.access().other_user, "INBOX");
-    assert!(
-        accepted.iter().all(|subject| stored.contains(subject)),
-        "{accepted:?} {stored:?}"
-    );
+    assert!(accepted.iter().all(|subject| stored.contains(subject)), "{accepted:?} {stored:?}");
 }
 
 #[test]
@@ -77,11 +64,7 @@ fn nodes_that_have_every_group_defer_mail_and_catch_up() {
     let scratch = Scratch::new();
     let mut cluster = Cluster::start_with(3, |options| saving_to(options, &scratch));
     assert_eq!(roll_back(&mut cluster), [""; 0]);
-    assert!(
-        cluster.nodes[0]
-            .output()
-            .contains("It merges any later changes from the backup")
-    );
+    assert!(cluster.nodes[0].output().contains("It merges any later changes from the backup"));
     run(&cluster.nodes[0], "recover --yes --force");
     cluster.nodes[0].restart();
     run(&cluster.nodes[0], "backup catch-up");
@@ -92,21 +75,16 @@ fn nodes_that_have_every_group_defer_mail_and_catch_up() {
 #[test]
 fn nodes_that_each_lack_a_group_are_restored_and_salvaged() {
     let scratch = Scratch::new();
-    let mut cluster = Cluster::start_with(4, |options| {
-        saving_to(options, &scratch).set("storage", "groups", "4")
-    });
+    let mut cluster =
+        Cluster::start_with(4, |options| saving_to(options, &scratch).set("storage", "groups", "4"));
     let accepted = roll_back(&mut cluster);
     let output = cluster.nodes[0].output();
     let printed = |start: &str| {
-        let command = output.split('`').find_map(|text| {
-            text.strip_prefix("facteur ")
-                .filter(|command| command.starts_with(start))
-        });
+        let command = output
+            .split('`')
+            .find_map(|text| text.strip_prefix("facteur ").filter(|command| command.starts_with(start)));
         let path = |name| scratch.join(name).display().to_string();
-        command
-            .expect(&output)
-            .replace("DIR", &path("mail"))
-            .replace("LIST", &path("list"))
+        command.expect(&output).replace("DIR", &path("mail")).replace("LIST", &path("list"))
     };
     let server = Server::start_process(saving_to(ServerOptions::default(), &scratch));
     run(&server, &printed("restore"));
@@ -114,13 +92,6 @@ fn nodes_that_each_lack_a_group_are_restored_and_salvaged() {
         run(node, &printed("salvage"));
     }
     drop(scratch.file("list", format!("{ALICE}\n{}\n", server.access().other_user)));
-    run(
-        &server,
-        &format!(
-            "{} --state {}",
-            printed("import"),
-            scratch.join("state").display()
-        ),
-    );
+    run(&server, &format!("{} --state {}", printed("import"), scratch.join("state").display()));
     assert_has_all(&server, &accepted);
 }

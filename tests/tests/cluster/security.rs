@@ -26,16 +26,9 @@ fn cluster() -> Cluster {
 /// Starts the same cluster with the given certificate reload interval.
 fn cluster_with(reload_interval: &str) -> Cluster {
     tls::init();
-    let plan = Plan {
-        nodes: 1,
-        proxies: 2,
-        namespaced: false,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 1, proxies: 2, namespaced: false, ..Plan::default() };
     Cluster::build(plan, |_, options| {
-        options
-            .set("storage", "groups", "1")
-            .set("tls", "reload_interval", reload_interval)
+        options.set("storage", "groups", "1").set("tls", "reload_interval", reload_interval)
     })
 }
 

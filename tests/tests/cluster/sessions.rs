@@ -34,10 +34,7 @@ fn cluster(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
 }
 
 fn cluster_with_default_timers(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     Cluster::build(plan, |_, options| adjust(options.set("storage", "groups", "1")))
 }
 
@@ -72,10 +69,7 @@ impl Failover {
 
     /// Logs how long an operation took during the failover.
     fn log_duration(&self, what: &str, took: Duration) {
-        log::info(&format!(
-            "{what}, leader stopped ({:?}): {took:.2?}",
-            self.shutdown
-        ));
+        log::info(&format!("{what}, leader stopped ({:?}): {took:.2?}", self.shutdown));
     }
 
     /// Restarts the node, and waits until the cluster can lose another.

@@ -26,10 +26,7 @@ fn status(node: &Server) -> Value {
 #[track_caller]
 fn assert_refused(node: &Server, arguments: &[&str], cause: &str) {
     let ended = node.administer(arguments, "");
-    assert!(
-        !ended.status.success() && ended.to_string().contains(cause),
-        "{ended}"
-    );
+    assert!(!ended.status.success() && ended.to_string().contains(cause), "{ended}");
 }
 
 #[test]
@@ -47,26 +44,14 @@ fn a_switchover_under_load_keeps_all_sessions() {
     let node = &cluster.nodes[0];
     await_problem(node, "facteur site add second");
     assert_refused(node, &["site", "add", "secnod"], "second (not added)");
-    assert_refused(
-        node,
-        &["site", "switchover", SECOND_SITE, "--yes"],
-        "no standby site",
-    );
+    assert_refused(node, &["site", "switchover", SECOND_SITE, "--yes"], "no standby site");
     node.admin_ok(&["site", "add", SECOND_SITE]);
     assert!(
         node.admin_ok(&["site", "status"])
             .starts_with("A loss of site main would lose the changes of at most")
     );
-    for name in [
-        "facteur_site_groups_unfilled",
-        "facteur_site_recovery_point_age_seconds",
-    ] {
-        wait::until(name, || {
-            cluster
-                .nodes
-                .iter()
-                .find_map(|node| cluster_tests::watch::metric(node, name))
-        });
+    for name in ["facteur_site_groups_unfilled", "facteur_site_recovery_point_age_seconds"] {
+        wait::until(name, || cluster.nodes.iter().find_map(|node| cluster_tests::watch::metric(node, name)));
     }
     load.wait_for_rounds(10);
 
@@ -90,21 +75,13 @@ fn append_until_lost(mut client: Imap, count: &AtomicUsize) -> Vec<Vec<u8>> {
             .append("INBOX", "", message)
             .is_ok_and(|response| response.status == cluster_tests::imap::Status::Ok)
     };
-    messages
-        .take_while(is_acknowledged)
-        .inspect(|_| _ = count.fetch_add(1, Ordering::Relaxed))
-        .collect()
+    messages.take_while(is_acknowledged).inspect(|_| _ = count.fetch_add(1, Ordering::Relaxed)).collect()
 }
 
 fn inbox(cluster: &Cluster) -> Vec<Vec<u8>> {
-    let mut client = wait::until("a login", || {
-        Imap::try_login(cluster.access(), &cluster.access().user).ok()
-    });
-    client
-        .dump("INBOX")
-        .into_iter()
-        .map(|stored| stored.body)
-        .collect()
+    let mut client =
+        wait::until("a login", || Imap::try_login(cluster.access(), &cluster.access().user).ok());
+    client.dump("INBOX").into_iter().map(|stored| stored.body).collect()
 }
 
 /// Kills the primary site under load, some time after the second. Returns the acknowledged messages.
@@ -112,9 +89,7 @@ fn lose_primary_site(cluster: &mut Cluster) -> Vec<Vec<u8>> {
     let (client, count) = (Imap::login(cluster.access()), &AtomicUsize::new(0));
     let await_more = |more: usize| {
         let wanted = count.load(Ordering::Relaxed) + more;
-        wait::until("more mail", || {
-            (count.load(Ordering::Relaxed) >= wanted).then_some(())
-        });
+        wait::until("more mail", || (count.load(Ordering::Relaxed) >= wanted).then_some(()));
     };
     std::thread::scope(|scope| {
         let load = scope.spawn(move || append_until_lost(client, count));
@@ -130,17 +105,11 @@ fn lose_primary_site(cluster: &mut Cluster) -> Vec<Vec<u8>> {
 /// Waits until the standbys can restart without the primary site.
 fn await_recovery_points(cluster: &Cluster) {
     let groups = status(&cluster.nodes[0])["groups"].to_string();
-    let hosts = cluster
-        .nodes
-        .iter()
-        .zip(1..)
-        .filter(|(_, number)| groups.contains(&format!("node-{number}")));
+    let hosts =
+        cluster.nodes.iter().zip(1..).filter(|(_, number)| groups.contains(&format!("node-{number}")));
     for (node, _) in hosts {
         wait::until("saved recovery points", || {
-            node.data()
-                .join("placement/recovery-points")
-                .exists()
-                .then_some(())
+            node.data().join("placement/recovery-points").exists().then_some(())
         });
     }
 }
@@ -148,40 +117,28 @@ fn await_recovery_points(cluster: &Cluster) {
 /// Starts the proxy in the second site, and returns its seeds.
 fn move_proxy(cluster: &mut Cluster) -> String {
     let seeds = format!("[\"{}\"]", cluster.addresses[3]);
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("cluster", "nodes", "[]")
-            .set("cluster", "seeds", &seeds)
-    });
+    cluster.proxies[0]
+        .reconfigure(|options| options.set("cluster", "nodes", "[]").set("cluster", "seeds", &seeds));
     cluster.proxies[0].restart();
     seeds
 }
 
 /// Returns the plan.
 fn take_over(cluster: &mut Cluster) -> String {
-    cluster.nodes[3..]
-        .iter_mut()
-        .for_each(Server::restart_without_waiting);
+    cluster.nodes[3..].iter_mut().for_each(Server::restart_without_waiting);
     await_problem(&cluster.nodes[3], "facteur site takeover second --dry-run");
     let plan = wait::until("a plan", || {
         let shown = cluster.nodes[3].administer(&["site", "takeover", SECOND_SITE, "--dry-run"], "");
         shown.status.success().then(|| shown.text())
     });
-    assert!(
-        plan.contains("without node-1, node-2, node-3") && plan.contains("Changes since 2"),
-        "{plan}"
-    );
+    assert!(plan.contains("without node-1, node-2, node-3") && plan.contains("Changes since 2"), "{plan}");
     assert_refused(
         &cluster.nodes[3],
         &["site", "switchover", SECOND_SITE, "--yes"],
         "site main does not respond",
     );
     for _ in 0..2 {
-        assert!(
-            cluster.nodes[4]
-                .admin_ok(&TAKEOVER)
-                .contains("Site second serves all accounts")
-        );
+        assert!(cluster.nodes[4].admin_ok(&TAKEOVER).contains("Site second serves all accounts"));
     }
     plan
 }
@@ -191,10 +148,7 @@ fn salvage(cluster: &mut Cluster) {
     let scratch = Scratch::new();
     super::takeover::assert_refused(&mut cluster.nodes[..3], "this data directory is superseded");
     await_problem(&cluster.nodes[3], "has not been salvaged");
-    let (since, to) = (
-        status(&cluster.nodes[3])["salvage_since"].clone(),
-        scratch.join("mail"),
-    );
+    let (since, to) = (status(&cluster.nodes[3])["salvage_since"].clone(), scratch.join("mail"));
     for node in &cluster.nodes[..3] {
         node.admin_ok(&[
             "salvage",
@@ -206,20 +160,8 @@ fn salvage(cluster: &mut Cluster) {
     }
     let (node, Access { user, other_user, .. }) = (&cluster.nodes[3], cluster.access());
     assert!(!to.join(other_user).exists());
-    let (from, state) = (
-        format!("maildir:{}", to.join(user).display()),
-        scratch.join("state"),
-    );
-    let import = |user| {
-        [
-            "import",
-            user,
-            "--from",
-            &from,
-            "--state",
-            state.to_str().expect("UTF-8"),
-        ]
-    };
+    let (from, state) = (format!("maildir:{}", to.join(user).display()), scratch.join("state"));
+    let import = |user| ["import", user, "--from", &from, "--state", state.to_str().expect("UTF-8")];
     assert_refused(node, &import(other_user), "belongs to account");
     node.admin_ok(&import(user));
     // Neither a second source nor a move since then stores a message twice.
@@ -229,18 +171,8 @@ fn salvage(cluster: &mut Cluster) {
     }
     let copy = scratch.join("copy");
     std::fs::rename(to.join(user), &copy).expect("renamed");
-    let (from, state) = (
-        format!("maildir:{}", copy.display()),
-        scratch.join("second state"),
-    );
-    let again = node.admin_ok(&[
-        "import",
-        user,
-        "--from",
-        &from,
-        "--state",
-        &state.to_string_lossy(),
-    ]);
+    let (from, state) = (format!("maildir:{}", copy.display()), scratch.join("second state"));
+    let again = node.admin_ok(&["import", user, "--from", &from, "--state", &state.to_string_lossy()]);
     assert!(again.contains("= stored 0 +"), "{again}");
     client.ok("SELECT Moved");
     client.ok("MOVE 1 INBOX");
@@ -267,19 +199,12 @@ fn a_takeover_and_a_failback_account_for_every_message() {
     salvage(&mut cluster);
     for node in &mut cluster.nodes[..3] {
         std::fs::remove_dir_all(node.data()).expect("removed");
-        node.reconfigure(|options| {
-            options
-                .set("cluster", "nodes", "[]")
-                .set("cluster", "seeds", &seeds)
-        });
+        node.reconfigure(|options| options.set("cluster", "nodes", "[]").set("cluster", "seeds", &seeds));
         node.restart();
     }
     let node = &cluster.nodes[3];
     wait::until("the old site", || {
-        node.administer(&["site", "add", "main"], "")
-            .status
-            .success()
-            .then_some(())
+        node.administer(&["site", "add", "main"], "").status.success().then_some(())
     });
     node.admin_ok(&["site", "switchover", "main", "--yes"]);
     cluster.await_health();
@@ -304,10 +229,7 @@ fn a_takeover_catches_up_with_a_backup_that_is_ahead_of_the_standbys() {
     cluster.nodes[3..].iter_mut().for_each(Server::kill);
     let new = "new@example.org";
     cluster.nodes[0].add_account(new, &cluster.access().password, &[]);
-    assert_eq!(
-        [ALICE, new].map(|to| deliver(cluster.front(), to, "lost")),
-        [250; 2]
-    );
+    assert_eq!([ALICE, new].map(|to| deliver(cluster.front(), to, "lost")), [250; 2]);
     back_up(&cluster.nodes[0]);
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     cluster.proxies[0].kill();
@@ -315,8 +237,5 @@ fn a_takeover_catches_up_with_a_backup_that_is_ahead_of_the_standbys() {
     move_proxy(&mut cluster);
     let proxy = cluster.front();
     wait::until("a login", || Imap::try_login(proxy.access(), ALICE).ok());
-    assert_eq!(
-        [ALICE, new].map(|user| subjects(proxy, user, "INBOX")),
-        [["lost"]; 2]
-    );
+    assert_eq!([ALICE, new].map(|user| subjects(proxy, user, "INBOX")), [["lost"]; 2]);
 }

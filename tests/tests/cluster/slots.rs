@@ -21,9 +21,7 @@ pub(super) fn group_field(node: &Server, group: u64, member: &str) -> Option<Val
 
 /// Returns the number of changes in progress.
 fn changes(node: &Server) -> Option<u64> {
-    let status = node
-        .administer(&["cluster", "status", "--output", "json"], "")
-        .text();
+    let status = node.administer(&["cluster", "status", "--output", "json"], "").text();
     let status: Value = serde_json::from_str(&status).ok()?;
     status.get("changes")?.as_u64()
 }
@@ -32,9 +30,7 @@ fn changes(node: &Server) -> Option<u64> {
 pub(super) fn move_to_group(node: &Server, accounts: &[&str], group: u64) {
     let group = group.to_string();
     let mut command = vec!["group", "move-slots", &group, "--yes"];
-    accounts
-        .iter()
-        .for_each(|account| command.extend(["--account", account]));
+    accounts.iter().for_each(|account| command.extend(["--account", account]));
     wait::until("the group to own the accounts", || {
         let moved = node.administer(&command, "");
         log::info(&moved.to_string());
@@ -60,9 +56,7 @@ pub(super) fn without_leader<T: Send>(
     let node = nodes.first().expect("another node");
     let done = std::thread::scope(|scope| {
         let acting = scope.spawn(|| act(node));
-        wait::until("the time to kill the leader", || {
-            (due(node) || acting.is_finished()).then_some(())
-        });
+        wait::until("the time to kill the leader", || (due(node) || acting.is_finished()).then_some(()));
         victim.kill();
         acting.join()
     });
@@ -76,10 +70,7 @@ fn deliver(access: &Access, over: &AtomicBool) -> usize {
     let scratch = Scratch::new();
     let mut delivered = 0;
     while !over.load(Ordering::SeqCst) {
-        let message = scratch.file(
-            "message",
-            mail::message(&format!("Delivered-{delivered}"), "by LMTP"),
-        );
+        let message = scratch.file("message", mail::message(&format!("Delivered-{delivered}"), "by LMTP"));
         let ended = Program::new("swaks")
             .home(scratch.path())
             .arguments(["--protocol", "LMTP", "--server", &access.lmtp.to_string()])
@@ -113,10 +104,7 @@ impl Drop for StopOnDrop<'_> {
 }
 
 fn check_report(what: &str, report: &Report) {
-    log::info(&format!(
-        "{what}: {} commands, the longest took {:.2?}",
-        report.operations, report.longest
-    ));
+    log::info(&format!("{what}: {} commands, the longest took {:.2?}", report.operations, report.longest));
     assert_eq!((report.unknown, report.lost), (0, 0), "{report:?}");
     assert_eq!(report.violations, [""; 0]);
 }
@@ -128,10 +116,7 @@ fn subjects(stored: &[Fetched]) -> Vec<String> {
 
 #[test]
 fn accounts_move_between_groups_transparently() {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     let cluster = &mut Cluster::build(plan, |_, options| patient(options));
     let (proxies, nodes) = (&cluster.proxies, &mut cluster.nodes);
     let [near, far] = [proxies.first(), proxies.last()].map(|proxy| proxy.expect("a proxy").access());
@@ -139,9 +124,7 @@ fn accounts_move_between_groups_transparently() {
     let (mut watcher, mut editor) = (Imap::login(near), Imap::login(far));
     let validity = watcher.ok("SELECT INBOX").code_numbers("UIDVALIDITY");
     editor.ok("CREATE Flags");
-    editor
-        .append("Flags", "", &mail::message("Flags", "that change"))
-        .expect("appended");
+    editor.append("Flags", "", &mail::message("Flags", "that change")).expect("appended");
     editor.ok("SELECT Flags");
     let mut idle = watcher.idle();
     let (probe, over) = (Probe::begin(near), AtomicBool::new(false));
@@ -150,16 +133,12 @@ fn accounts_move_between_groups_transparently() {
         let flags = scope.spawn(|| flag(&mut editor, &over));
         let stop = StopOnDrop(&over);
         for group in [1, 2, 1] {
-            probe.during(near, far, || {
-                move_to_group(nodes.first().expect("a node"), &accounts, group)
-            });
+            probe.during(near, far, || move_to_group(nodes.first().expect("a node"), &accounts, group));
             check_report(&format!("to group {group}"), &probe.conclude(near));
         }
         probe.during(near, far, || {
             let move_to_group = |node: &Server| move_to_group(node, &accounts, 2);
-            without_leader(nodes, 2, move_to_group, |node| {
-                changes(node).is_some_and(|changes| changes > 0)
-            });
+            without_leader(nodes, 2, move_to_group, |node| changes(node).is_some_and(|changes| changes > 0));
         });
         check_report("to group 2, whose leader dies", &probe.conclude(near));
         drop(stop);
@@ -169,9 +148,7 @@ fn accounts_move_between_groups_transparently() {
     idle.wait_for(&format!(" {delivered} EXISTS"));
     idle.done();
     let stored = watcher.dump("INBOX");
-    let expected: Vec<String> = (0..delivered)
-        .map(|number| format!("Delivered-{number}"))
-        .collect();
+    let expected: Vec<String> = (0..delivered).map(|number| format!("Delivered-{number}")).collect();
     assert_eq!(subjects(&stored), expected, "each message once");
     assert!(stored.iter().map(|stored| stored.uid).eq(1..=delivered as u64));
     assert_eq!(watcher.ok("SELECT INBOX").code_numbers("UIDVALIDITY"), validity);

@@ -18,11 +18,8 @@ use serde_json::{Value, json};
 use super::offload::to_directory;
 use super::slots::{group_field, move_to_group};
 
-const LOAD: Load = Load {
-    accounts: 16,
-    clients: 2,
-    message: |subject, _| mail::message(subject, "during a split"),
-};
+const LOAD: Load =
+    Load { accounts: 16, clients: 2, message: |subject, _| mail::message(subject, "during a split") };
 /// The accounts that do not change. Their 1.4 MB exceed the limit, so a split moves some of them.
 const READERS: Range<usize> = LOAD.accounts..LOAD.accounts + 20;
 const FETCH: &str = "UID FETCH 1:* (EMAILID BODY.PEEK[])";
@@ -45,11 +42,7 @@ impl Reader {
     }
 
     fn check(&mut self) {
-        assert!(
-            self.imap.ok(FETCH).untagged == self.fetched,
-            "the mail of {} has changed",
-            self.user
-        );
+        assert!(self.imap.ok(FETCH).untagged == self.fetched, "the mail of {} has changed", self.user);
     }
 }
 
@@ -90,12 +83,7 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
         let plan = node.admin_json(&["layout", "plan"]);
         let split = &plan["splits"][0];
         let is_above_limit = split["counted_bytes"].as_u64() > plan["split_limit_bytes"].as_u64();
-        json!([
-            split["group"],
-            split["new_group"],
-            split["waits_because"],
-            is_above_limit
-        ])
+        json!([split["group"], split["new_group"], split["waits_because"], is_above_limit])
     };
     wait::until("the split to be due", || (splits() == paused).then_some(()));
     wait::until("the controller to log why it waits", || {
@@ -104,10 +92,7 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
     });
     node.admin_ok(&["backup"]);
     wait::until("mail to be offloaded", || {
-        node.administer(&["offload", "run"], "")
-            .status
-            .success()
-            .then_some(())
+        node.administer(&["offload", "run"], "").status.success().then_some(())
     });
     let ledger = Ledger::begin(&cluster.proxies, LOAD);
     wait::until("new mail", || (ledger.count() >= 20).then_some(()));
@@ -115,10 +100,7 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
 
     node.admin_ok(&["layout", "resume"]);
     let controller = wait::until("the first batch", || {
-        cluster
-            .nodes
-            .iter()
-            .position(|node| node.has_logged(&["moving a batch of a split"]))
+        cluster.nodes.iter().position(|node| node.has_logged(&["moving a batch of a split"]))
     });
     cluster.nodes[controller].kill();
     readers.iter_mut().for_each(Reader::check);
@@ -127,35 +109,24 @@ fn split_waits_for_resume_survives_its_controller_and_changes_nothing_for_client
     // The output of the killed process is not searched.
     wait::until("another controller to complete the split", || {
         readers.iter_mut().for_each(Reader::check);
-        cluster
-            .nodes
-            .iter()
-            .find(|node| node.has_logged(&["split completed"]))
+        cluster.nodes.iter().find(|node| node.has_logged(&["split completed"]))
     });
     let mut outcome = ledger.end();
     assert_eq!(outcome.failed, 0);
     let node = &cluster.nodes[0];
-    wait::until("all splits", || {
-        is_done(&node.admin_json(&["layout", "plan"])).then_some(())
-    });
+    wait::until("all splits", || is_done(&node.admin_json(&["layout", "plan"])).then_some(()));
     assert_ne!(group_field(node, 2, "slots").expect("a new group"), 0);
     readers.iter_mut().for_each(Reader::check);
     assert_eq!(emails(jmap), emails_before);
 
-    outcome
-        .acknowledged
-        .extend(READERS.map(|account| (account, vec![old_message(account)])));
+    outcome.acknowledged.extend(READERS.map(|account| (account, vec![old_message(account)])));
     let count = outcome.compare(cluster.access()).expect("all mail");
     let restored = restore_elsewhere(cluster, &scratch, count);
-    outcome
-        .compare(restored.access())
-        .expect("all mail in the backup");
+    outcome.compare(restored.access()).expect("all mail in the backup");
 }
 
 fn succeeds_soon(node: &Server, command: &[&str]) {
-    wait::until(&command.join(" "), || {
-        node.administer(command, "").status.success().then_some(())
-    });
+    wait::until(&command.join(" "), || node.administer(command, "").status.success().then_some(()));
 }
 
 #[test]
@@ -191,10 +162,7 @@ fn open_batch_refuses_no_other_work_and_begins_again_when_its_new_nodes_are_lost
     }
     let node = &cluster.nodes[0];
     let doctor = node.administer(&["doctor"], "").text();
-    assert!(
-        doctor.contains("node-4") && !doctor.contains("restore --all"),
-        "{doctor}"
-    );
+    assert!(doctor.contains("node-4") && !doctor.contains("restore --all"), "{doctor}");
     succeeds_soon(node, &["node", "replace", "node-4", "--yes"]);
     succeeds_soon(node, &["node", "replace", "node-5", "--yes"]);
     wait::until("another group to get the slots", || {
@@ -203,9 +171,7 @@ fn open_batch_refuses_no_other_work_and_begins_again_when_its_new_nodes_are_lost
     });
     assert_eq!(group_field(node, 2, "slots"), None);
     wait::until("the survivor to erase its replica", || {
-        cluster.nodes[5]
-            .has_logged(&["removing replica", "group=2"])
-            .then_some(())
+        cluster.nodes[5].has_logged(&["removing replica", "group=2"]).then_some(())
     });
     readers.iter_mut().for_each(Reader::check);
     node.admin_ok(&["backup", "verify"]);
@@ -227,13 +193,9 @@ fn backup_that_has_only_the_source_of_a_move_restores_all_accounts() {
     let cluster = server.admin_json(&["backup", "list"])["cluster"].take();
     let cluster = cluster.as_str().expect("an ID");
     server.stop();
-    let (target, earlier) = (
-        scratch.join(&format!("backup/clusters/{cluster}/groups/2")),
-        scratch.join("earlier"),
-    );
-    Program::new("cp")
-        .arguments(["-a".as_ref(), target.as_os_str(), earlier.as_os_str()])
-        .succeed();
+    let (target, earlier) =
+        (scratch.join(&format!("backup/clusters/{cluster}/groups/2")), scratch.join("earlier"));
+    Program::new("cp").arguments(["-a".as_ref(), target.as_os_str(), earlier.as_os_str()]).succeed();
     server.restart();
     let message = old_message(0);
     Imap::login(server.access()).append_to_inbox(&message);
@@ -246,10 +208,7 @@ fn backup_that_has_only_the_source_of_a_move_restores_all_accounts() {
     let restored = Server::start_process(options());
     restored.admin_ok(&["backup", "verify", "--from", cluster]);
     let ended = restored.administer(&["restore", "--all", "--from", cluster], "");
-    assert!(
-        ended.status.success() && ended.to_string().contains("at the move"),
-        "{ended}"
-    );
+    assert!(ended.status.success() && ended.to_string().contains("at the move"), "{ended}");
     let found = Imap::login(restored.access()).dump("INBOX");
     assert!(found.iter().map(|found| &found.body).eq([&message]));
     Imap::login_as(restored.access(), ACCOUNTS[1]).ok("SELECT INBOX");

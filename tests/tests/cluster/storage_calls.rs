@@ -10,19 +10,14 @@ fn one_group(options: ServerOptions) -> ServerOptions {
 
 fn calls_of(proxy: &Server) -> u64 {
     let metrics = watch::get(proxy, "/metrics").body;
-    let counts = metrics
-        .lines()
-        .filter(|line| line.starts_with("facteur_storage_request_duration_seconds_count"));
-    counts
-        .filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok())
-        .sum()
+    let counts =
+        metrics.lines().filter(|line| line.starts_with("facteur_storage_request_duration_seconds_count"));
+    counts.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum()
 }
 
 fn sessions(node: &Server) -> usize {
     let listed = node.admin_ok(&["session", "list", "--output", "json"]);
-    serde_json::from_str::<Vec<serde_json::Value>>(&listed)
-        .expect("a list")
-        .len()
+    serde_json::from_str::<Vec<serde_json::Value>>(&listed).expect("a list").len()
 }
 
 /// Asserts the fewest calls of several attempts. A slow read or a change of leader adds some.
@@ -65,32 +60,19 @@ fn small_reads_take_one_call_and_a_mail_check_five() {
     for (numbers, calls) in [(1..=20, 1), (21..=21, 1), (22..=22, 2), (19..=22, 2)] {
         let command = format!("FETCH {}:{} BODY.PEEK[]", numbers.start(), numbers.end());
         assert_calls(proxy, &command, calls, || {
-            let bodies = client
-                .ok(&command)
-                .fetched()
-                .into_iter()
-                .map(|message| message.body);
-            assert!(
-                bodies.eq(messages[numbers.start() - 1..*numbers.end()].iter().cloned()),
-                "{command}"
-            );
+            let bodies = client.ok(&command).fetched().into_iter().map(|message| message.body);
+            assert!(bodies.eq(messages[numbers.start() - 1..*numbers.end()].iter().cloned()), "{command}");
         });
     }
     client.ok("LOGOUT");
     assert_calls(proxy, "a mail check", 5, || {
         let mut client = Imap::login(cluster.access());
-        for command in [
-            "LIST \"\" *",
-            "SELECT INBOX",
-            "FETCH 1:* FLAGS",
-            "FETCH 1:5 BODY.PEEK[HEADER]",
-            "LOGOUT",
-        ] {
+        for command in
+            ["LIST \"\" *", "SELECT INBOX", "FETCH 1:* FLAGS", "FETCH 1:5 BODY.PEEK[HEADER]", "LOGOUT"]
+        {
             client.ok(command);
         }
-        wait::until("the end of the session", || {
-            (sessions(&cluster.nodes[0]) == 0).then_some(())
-        });
+        wait::until("the end of the session", || (sessions(&cluster.nodes[0]) == 0).then_some(()));
     });
 }
 
@@ -108,11 +90,7 @@ fn returning_user_gets_the_account_that_has_the_name_now() {
     let mut client = Imap::login_as(access, alice);
     node.admin_ok(&["account", "suspend", alice]);
     let farewell = client.read_response(wait::LIMIT).expect("a response");
-    assert!(
-        farewell.starts_with(b"* BYE"),
-        "{}",
-        String::from_utf8_lossy(&farewell)
-    );
+    assert!(farewell.starts_with(b"* BYE"), "{}", String::from_utf8_lossy(&farewell));
     assert!(Imap::try_login(access, alice).is_err());
     node.admin_ok(&["account", "resume", alice]);
     drop(Imap::login_as(access, alice));

@@ -14,15 +14,15 @@ const SUPERSEDED: &str = "this data directory is superseded";
 pub(super) const ROLLED_BACK: &str = "the cluster was rolled back";
 
 pub(super) fn saving_to(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
-    small(options)
-        .set("backup", "destination", &format!("{:?}", scratch.join("backups")))
-        .set("backup", "log_interval", "\"1s\"")
+    small(options).set("backup", "destination", &format!("{:?}", scratch.join("backups"))).set(
+        "backup",
+        "log_interval",
+        "\"1s\"",
+    )
 }
 
 pub(super) fn back_up(node: &Server) {
-    wait::until("a backup", || {
-        node.administer(&["backup"], "").status.success().then_some(())
-    });
+    wait::until("a backup", || node.administer(&["backup"], "").status.success().then_some(()));
 }
 
 /// Starts nodes together, and waits until each has exited with 78 for this reason.
@@ -35,23 +35,13 @@ fn assert_stopped(nodes: &mut [Server], reason: &str) {
     for node in nodes {
         wait::until(reason, || (!node.runs()).then_some(()));
         let output = node.output();
-        assert!(
-            output.contains(reason) && !output.contains("panicked"),
-            "{output}"
-        );
-        assert_eq!(
-            node.ended().and_then(|status| status.code()),
-            Some(78),
-            "{output}"
-        );
+        assert!(output.contains(reason) && !output.contains("panicked"), "{output}");
+        assert_eq!(node.ended().and_then(|status| status.code()), Some(78), "{output}");
     }
 }
 
 fn mailbox_id(client: &mut Imap, mailbox: &str) -> String {
-    let status = client
-        .ok(format!("STATUS {mailbox} (MAILBOXID)"))
-        .lines()
-        .concat();
+    let status = client.ok(format!("STATUS {mailbox} (MAILBOXID)")).lines().concat();
     let (_, id) = status.split_once("MAILBOXID (").expect("an ID");
     id.split(')').next().unwrap_or_default().to_owned()
 }
@@ -73,11 +63,7 @@ pub(super) fn id_of(node: &Server) -> String {
 }
 
 pub(super) fn inbox_of(server: &Server) -> Vec<Vec<u8>> {
-    Imap::login(server.access())
-        .dump("INBOX")
-        .into_iter()
-        .map(|stored| stored.body)
-        .collect()
+    Imap::login(server.access()).dump("INBOX").into_iter().map(|stored| stored.body).collect()
 }
 
 #[test]
@@ -144,24 +130,15 @@ fn a_restore_takes_the_recovered_history_although_old_nodes_wrote_later() {
     // The old nodes see a destination as it was before, and their files reach the real one later.
     let (real, aside) = (scratch.join("backups"), scratch.join("aside"));
     std::fs::rename(&real, &aside).expect("moved");
-    drop((
-        scratch.folder("backups"),
-        scratch.file("backups/facteur-backup", ""),
-    ));
+    drop((scratch.folder("backups"), scratch.file("backups/facteur-backup", "")));
     let mut recovered = cluster.nodes.remove(2);
     cluster.revive_nodes();
     back_up(&cluster.nodes[0]);
     cluster.nodes.iter_mut().for_each(Server::kill);
-    Program::new("cp")
-        .arguments(["-a"])
-        .arguments([aside.join("."), real])
-        .succeed();
+    Program::new("cp").arguments(["-a"]).arguments([aside.join("."), real]).succeed();
 
     let (server, output) = restored(&id, &scratch);
-    assert!(
-        output.contains("the history of the recovered cluster is used"),
-        "{output}"
-    );
+    assert!(output.contains("the history of the recovered cluster is used"), "{output}");
     assert_eq!(inbox_of(&server), messages);
     recovered.restart();
     back_up(&recovered);
@@ -183,11 +160,7 @@ fn nodes_that_are_all_rolled_back_stop_and_reuse_no_number_after_a_recovery() {
     let (lost_id, inbox_id) = (mailbox_id(&mut client, "Lost"), mailbox_id(&mut client, "INBOX"));
     back_up(&cluster.nodes[0]);
     cluster.nodes.iter_mut().for_each(Server::kill);
-    cluster
-        .nodes
-        .iter_mut()
-        .zip(&snapshots)
-        .for_each(|(node, snapshot)| restore(node, snapshot));
+    cluster.nodes.iter_mut().zip(&snapshots).for_each(|(node, snapshot)| restore(node, snapshot));
     assert_refused(&mut cluster.nodes, ROLLED_BACK);
 
     // Both ways forward that the message names.
@@ -195,10 +168,7 @@ fn nodes_that_are_all_rolled_back_stop_and_reuse_no_number_after_a_recovery() {
     assert_eq!(inbox_of(&server), [&kept[..], &lost].concat());
     let mut client = Imap::login(server.access());
     client.ok("CREATE New");
-    assert_eq!(
-        [mailbox_id(&mut client, "Lost"), mailbox_id(&mut client, "INBOX")],
-        [&*lost_id, &inbox_id]
-    );
+    assert_eq!([mailbox_id(&mut client, "Lost"), mailbox_id(&mut client, "INBOX")], [&*lost_id, &inbox_id]);
     assert_ne!(mailbox_id(&mut client, "New"), lost_id);
 
     cluster.nodes[2].admin_ok(&["recover", "--yes", "--force", "--no-catch-up"]);
@@ -215,10 +185,7 @@ fn nodes_that_are_all_rolled_back_stop_and_reuse_no_number_after_a_recovery() {
 
 pub(super) fn copy_of(node: &Server) -> Scratch {
     let snapshot = Scratch::new();
-    Program::new("cp")
-        .arguments(["-a"])
-        .arguments([node.data(), snapshot.join("data")])
-        .succeed();
+    Program::new("cp").arguments(["-a"]).arguments([node.data(), snapshot.join("data")]).succeed();
     snapshot
 }
 
@@ -228,18 +195,14 @@ fn a_rehearsal_on_a_copy_is_refused_while_the_original_answers_or_uses_the_backu
     let mut cluster = Cluster::start_with(3, |options| saving_to(options, &scratch));
     let mut standalone = Server::start_with(saving_to(ServerOptions::default(), &scratch));
     let messages = append(&cluster, "kept", 1);
-    for (node, sign) in [
-        (&mut cluster.nodes[2], "node-1 still answers"),
-        (&mut standalone, "still writes to the backup"),
-    ] {
+    for (node, sign) in
+        [(&mut cluster.nodes[2], "node-1 still answers"), (&mut standalone, "still writes to the backup")]
+    {
         back_up(node);
         let copy = take_snapshot(node);
         let data = format!("server.data_dir={}", copy.join("data").display());
         let refused = node.administer(&["--set", &data, "recover", "--yes"], "");
-        assert!(
-            refused.status.code() == Some(75) && refused.errors.contains(sign),
-            "{refused}"
-        );
+        assert!(refused.status.code() == Some(75) && refused.errors.contains(sign), "{refused}");
         back_up(node);
         if sign.contains("backup") {
             node.admin_ok(&["--set", &data, "recover", "--yes", "--force"]);
@@ -265,9 +228,7 @@ fn empty_nodes_beside_a_running_proxy_wait_for_cluster_init() {
         lmtp::deliver(access.lmtp, std::slice::from_ref(&access.user), &message).expect("a dialogue");
     assert!(replies.len() == 1 && replies[0].starts_with('4'), "{replies:?}");
     for node in &cluster.nodes {
-        wait::until("the node to wait", || {
-            node.output().contains("`facteur cluster init`").then_some(())
-        });
+        wait::until("the node to wait", || node.output().contains("`facteur cluster init`").then_some(()));
         assert!(!node.data().join("disk").exists(), "{}", node.output());
     }
     cluster.nodes[1].admin_ok(&["cluster", "init"]);
@@ -289,32 +250,24 @@ fn a_listed_pod_stops_its_server_and_releases_its_volume() {
     wait::until("the exit", || (!server.runs()).then_some(()));
     assert!(server.ended().is_some_and(|status| status.success()));
     server.restart_without_waiting();
-    wait::until("the process to wait", || {
-        server.output().contains("storage.stopped").then_some(())
-    });
+    wait::until("the process to wait", || server.output().contains("storage.stopped").then_some(()));
     server.admin_ok(&["repair"]);
     std::fs::write(&list, "12").expect("written");
-    wait::until("a login", || {
-        Imap::try_login(server.access(), &server.access().user).ok()
-    });
+    wait::until("a login", || Imap::try_login(server.access(), &server.access().user).ok());
 }
 
 #[test]
 fn a_listed_pod_stops_while_it_waits_for_its_cluster() {
     let scratch = Scratch::new();
     let list = scratch.join("stopped");
-    let mut cluster = Cluster::start_with(3, |options| {
-        small(options).variable("FACTEUR_STOPPED_NODES_FILE", &list)
-    });
+    let mut cluster =
+        Cluster::start_with(3, |options| small(options).variable("FACTEUR_STOPPED_NODES_FILE", &list));
     cluster.nodes[..2].iter_mut().for_each(Server::kill);
     std::fs::remove_dir_all(cluster.nodes[0].data()).expect("removed");
     cluster.nodes[0].restart_without_waiting();
     super::older_copies::await_problem(&cluster.nodes[2], "run `facteur recover` on node-3, and");
     let node = &mut cluster.nodes[0];
-    wait::until("the node to wait", || {
-        node.has_logged(&["looking for an existing cluster"])
-            .then_some(())
-    });
+    wait::until("the node to wait", || node.has_logged(&["looking for an existing cluster"]).then_some(()));
     std::fs::write(&list, "1").expect("written");
     wait::until("the node to stop", || {
         // Regression: a write to a closed connection killed the process while it replaced itself.
@@ -340,21 +293,13 @@ fn recoveries_from_one_copy_reuse_no_number_and_supersede_the_groups_that_it_lac
             server.admin_ok(&["recover", "--yes", "--force", "--no-catch-up"]);
             server.restart();
         }
-        let mut client = wait::until("a login", || {
-            Imap::try_login(server.access(), &server.access().user).ok()
-        });
+        let mut client =
+            wait::until("a login", || Imap::try_login(server.access(), &server.access().user).ok());
         if round == 0 {
             server.admin_ok(&["group", "add"]);
         }
         if round != 1 {
-            server.admin_ok(&[
-                "group",
-                "move-slots",
-                "3",
-                "--account",
-                &server.access().user,
-                "--yes",
-            ]);
+            server.admin_ok(&["group", "move-slots", "3", "--account", &server.access().user, "--yes"]);
         }
         last = mail::message(&format!("round-{round}"), "text");
         client.append_to_inbox(&last);
@@ -367,8 +312,5 @@ fn recoveries_from_one_copy_reuse_no_number_and_supersede_the_groups_that_it_lac
         }
     }
     assert_eq!(inbox_of(&restored(&id, &scratch).0), [last]);
-    assert_eq!(
-        (BTreeSet::from_iter(ids).len(), BTreeSet::from_iter(numbers).len()),
-        (3, 3)
-    );
+    assert_eq!((BTreeSet::from_iter(ids).len(), BTreeSet::from_iter(numbers).len()), (3, 3));
 }

@@ -40,9 +40,7 @@ fn add_teams(server: &BalancedCluster) {
 /// Returns whether a team has queued mail for this target.
 fn is_queued(server: &BalancedCluster, target: &str) -> bool {
     [TEAM, NESTED_TEAM].iter().any(|team| {
-        let listed = server
-            .administrator()
-            .admin_ok(&["queue", "list", team, "--output", "json"]);
+        let listed = server.administrator().admin_ok(&["queue", "list", team, "--output", "json"]);
         listed.contains(target)
     })
 }
@@ -62,39 +60,24 @@ fn deliver_and_kill(
     std::thread::scope(|scope| {
         for share in messages.chunks(messages.len() / 2) {
             scope.spawn(move || {
-                share
-                    .iter()
-                    .for_each(|message| postfix.send("ada@example.net", &[TEAM], message))
+                share.iter().for_each(|message| postfix.send("ada@example.net", &[TEAM], message))
             });
         }
-        wait::until("the first copy", || {
-            (member.count("INBOX") > before).then_some(())
-        });
+        wait::until("the first copy", || (member.count("INBOX") > before).then_some(()));
         server.cluster.nodes[node].kill();
         smarthost.set_down(false);
     });
-    wait::until("Postfix to hand over its mail", || {
-        postfix.is_idle().then_some(())
-    });
+    wait::until("Postfix to hand over its mail", || postfix.is_idle().then_some(()));
     server.cluster.revive_nodes();
     server.cluster.settle();
-    wait::until("the external copies", || {
-        (!is_queued(server, EXTERNAL)).then_some(())
-    });
+    wait::until("the external copies", || (!is_queued(server, EXTERNAL)).then_some(()));
 }
 
 /// Returns the dialogue of a user who submits a message with the team as its sender.
 fn send_as_team(postfix: &Postfix, user: &str) -> String {
     Program::new("swaks")
         .arguments(["--server", &postfix.submission.to_string(), "--tls"])
-        .arguments([
-            "--auth",
-            "PLAIN",
-            "--auth-user",
-            user,
-            "--auth-password",
-            PASSWORD,
-        ])
+        .arguments(["--auth", "PLAIN", "--auth-user", user, "--auth-password", PASSWORD])
         .arguments(["--from", TEAM, "--to", ACCOUNTS[1]])
         .run()
         .text()
@@ -107,10 +90,11 @@ fn each_member_gets_one_copy_while_leaders_are_killed() {
         // Copies also cross groups.
         let options = options.set("storage", "groups", "3");
         match party {
-            Party::Node(_) => smarthost
-                .configure(options)
-                .set("submission", "retry_max", "\"2s\"")
-                .set("submission", "give_up_after", "\"1h\""),
+            Party::Node(_) => smarthost.configure(options).set("submission", "retry_max", "\"2s\"").set(
+                "submission",
+                "give_up_after",
+                "\"1h\"",
+            ),
             Party::Proxy(_) | Party::Clients => options,
         }
     });
@@ -136,24 +120,16 @@ fn each_member_gets_one_copy_while_leaders_are_killed() {
         ids
     };
     for user in [MEMBER, TWICE, NESTED] {
-        wait::until(
-            &format!("the copies of {user}, while another mailbox is full"),
-            || (copies(user).len() >= sent.len()).then_some(()),
-        );
+        wait::until(&format!("the copies of {user}, while another mailbox is full"), || {
+            (copies(user).len() >= sent.len()).then_some(())
+        });
     }
     assert!(copies(FULL).is_empty() && is_queued(&server, FULL));
-    server
-        .administrator()
-        .admin_ok(&["quota", "set", FULL, "--messages", "none"]);
-    wait::until("empty queues", || {
-        (!is_queued(&server, "ada@example.net")).then_some(())
-    });
+    server.administrator().admin_ok(&["quota", "set", FULL, "--messages", "none"]);
+    wait::until("empty queues", || (!is_queued(&server, "ada@example.net")).then_some(()));
     for user in [MEMBER, TWICE, NESTED, FULL] {
         assert_eq!(copies(user), sent, "{user}");
     }
     // A bounce would have another Message-ID.
-    assert_eq!(
-        BTreeSet::from_iter(smarthost.accepted()),
-        BTreeSet::from_iter(sent)
-    );
+    assert_eq!(BTreeSet::from_iter(smarthost.accepted()), BTreeSet::from_iter(sent));
 }

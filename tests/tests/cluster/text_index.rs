@@ -20,9 +20,7 @@ fn await_index(node: &Server, name: &str) {
         let index = indexes.find(|index| index.get("node").and_then(Value::as_str) == Some(name))?;
         index.get("messages")?.as_u64()
     };
-    wait::until("an index of all messages", || {
-        (messages()? >= MESSAGES).then_some(())
-    });
+    wait::until("an index of all messages", || (messages()? >= MESSAGES).then_some(()));
 }
 
 #[test]
@@ -33,9 +31,7 @@ fn indexes_are_rebuilt_for_accounts_searched_on_any_replica() {
     let mut client = Imap::login(access);
     let message = |number| mail::message(&format!("Mail-{number}"), &format!("the {number}th of many"));
     let messages: Vec<Vec<u8>> = (0..MESSAGES).map(message).collect();
-    messages
-        .chunks(300)
-        .for_each(|some| client.append_all("INBOX", some));
+    messages.chunks(300).for_each(|some| client.append_all("INBOX", some));
     client.ok("SELECT INBOX");
     let mut search = || client.ok("SEARCH BODY \"the 77th\"").found();
     assert_eq!(search(), [78]);
@@ -48,10 +44,7 @@ fn indexes_are_rebuilt_for_accounts_searched_on_any_replica() {
     let others = others.filter(|name| *name != leader);
     for name in std::iter::once(leader.as_str()).chain(others) {
         let ordered = node.administer(&["group", "rebuild-text-index", "1", "--on", name], "");
-        assert!(
-            ordered.text().contains("Rebuilding the full-text index"),
-            "{ordered}"
-        );
+        assert!(ordered.text().contains("Rebuilding the full-text index"), "{ordered}");
         await_index(node, name);
         assert_eq!(search(), [78]);
     }

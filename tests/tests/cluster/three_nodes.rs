@@ -8,9 +8,7 @@ use cluster_tests::{Imap, ServerOptions, mail, wait};
 /// Starts three nodes for a loaded machine, with fewer groups and longer election timeouts. The tests of `consensus`
 /// cover the default timing.
 fn three_nodes(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
-    Cluster::start_with(3, |options| {
-        adjust(options.slow_elections().set("storage", "groups", "4"))
-    })
+    Cluster::start_with(3, |options| adjust(options.slow_elections().set("storage", "groups", "4")))
 }
 
 #[test]
@@ -32,10 +30,7 @@ fn nothing_is_acknowledged_without_quorum() {
     let access = cluster.access();
     let mut client = wait::until("a quorum", || Imap::try_login(access, &access.user).ok());
     let stored = client.dump("INBOX");
-    assert!(
-        stored.iter().any(|stored| stored.body == message),
-        "a fully replicated message was lost"
-    );
+    assert!(stored.iter().any(|stored| stored.body == message), "a fully replicated message was lost");
 }
 
 /// Sessions survive throughout, and their commands succeed while a node is down.
@@ -52,9 +47,7 @@ fn nothing_acknowledged_is_lost_when_nodes_die_under_load() {
             node.kill();
             for number in 0..10 {
                 let message = mail::message(&format!("Aside-{number}"), "with two of three");
-                let response = client
-                    .append("Aside", "", &message)
-                    .expect("the session survives");
+                let response = client.append("Aside", "", &message).expect("the session survives");
                 assert_eq!(response.status, Status::Ok, "{}", response.text);
             }
         });

@@ -16,10 +16,7 @@ fn stored_mail_can_be_fetched() {
         .succeed();
     let dump = client.dump("INBOX");
     assert_eq!(dump.len(), 2);
-    assert!(
-        dump.iter()
-            .any(|stored| stored.uid == uid && stored.body == message)
-    );
+    assert!(dump.iter().any(|stored| stored.uid == uid && stored.body == message));
 }
 
 #[test]

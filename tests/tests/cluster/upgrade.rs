@@ -23,10 +23,7 @@ const ROUNDS: u64 = 5;
 
 /// Starts three storage nodes and two proxies with frequent snapshots, and timeouts for a loaded machine.
 fn cluster() -> Cluster {
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     Cluster::build(plan, |_, options| patient(options))
 }
 
@@ -138,9 +135,7 @@ fn groups_of_the_earlier_version_split_after_the_upgrade() {
     // The earlier version's commands read the settings file too, and may not know the limit.
     for node in &mut cluster.nodes {
         node.reconfigure(|options| {
-            options
-                .set("cluster", "rebalance", "true")
-                .variable("FACTEUR_CLUSTER__GROUP_BYTES_MAX", "1MiB")
+            options.set("cluster", "rebalance", "true").variable("FACTEUR_CLUSTER__GROUP_BYTES_MAX", "1MiB")
         });
     }
     replace_nodes(&mut cluster, &load, binary::next());
@@ -154,10 +149,7 @@ fn groups_of_the_earlier_version_split_after_the_upgrade() {
     });
     for user in &users {
         let stored = Imap::login_as(cluster.access(), user).dump("INBOX").into_iter();
-        assert!(
-            stored.map(|message| message.body).eq(sent(user)),
-            "the mail of {user} differs"
-        );
+        assert!(stored.map(|message| message.body).eq(sent(user)), "the mail of {user} differs");
     }
 }
 
@@ -192,10 +184,7 @@ fn each_version_refills_a_node_of_the_other() {
         }
     }
     let stored = Imap::login(cluster.access()).dump("INBOX").into_iter();
-    assert!(
-        stored.map(|message| message.body).eq(sent),
-        "the messages differ from what was sent"
-    );
+    assert!(stored.map(|message| message.body).eq(sent), "the messages differ from what was sent");
 }
 
 #[test]

@@ -50,12 +50,8 @@ impl Client {
         self.attempts += 1;
         let subject = format!("{} {}", self.access.user, self.attempts);
         let message = mail::message(&subject, "while leaders die");
-        let reply = lmtp::deliver(
-            self.access.lmtp,
-            std::slice::from_ref(&self.access.user),
-            &message,
-        )?
-        .concat();
+        let reply =
+            lmtp::deliver(self.access.lmtp, std::slice::from_ref(&self.access.user), &message)?.concat();
         if !reply.starts_with("250") {
             return Err(io::Error::other(reply));
         }
@@ -91,13 +87,8 @@ impl Client {
             Some(first_arrivals(&receiver.requests(), user)).filter(|events| events.contains(&last))
         });
 
-        let flagged = stored
-            .iter()
-            .filter(|message| message.flags.iter().any(|flag| flag == "\\Flagged"));
-        let mut happened: Vec<_> = stored
-            .iter()
-            .map(|message| Event::MessageNew(message.uid))
-            .collect();
+        let flagged = stored.iter().filter(|message| message.flags.iter().any(|flag| flag == "\\Flagged"));
+        let mut happened: Vec<_> = stored.iter().map(|message| Event::MessageNew(message.uid)).collect();
         happened.extend(flagged.map(|message| Event::FlagsSet(message.uid)));
         let mut announced = events.clone();
         announced.sort_unstable();
@@ -105,12 +96,7 @@ impl Client {
 
         let uids: BTreeMap<_, _> = stored
             .iter()
-            .map(|message| {
-                (
-                    mail::header(&message.body, "Subject").expect("a subject"),
-                    message.uid,
-                )
-            })
+            .map(|message| (mail::header(&message.body, "Subject").expect("a subject"), message.uid))
             .collect();
         let mut later = events.iter();
         for change in &self.acknowledged {
@@ -137,14 +123,8 @@ fn first_arrivals(requests: &[WebhookRequest], user: &str) -> Vec<Event> {
         .map(WebhookRequest::payload)
         .filter(|payload| payload["data"]["address"] == user)
         .collect();
-    let sequences: Vec<_> = payloads
-        .iter()
-        .map(|payload| payload["data"]["sequence"].as_u64())
-        .collect();
-    assert!(
-        sequences.is_sorted_by(|earlier, later| earlier < later),
-        "{user}: {sequences:?}"
-    );
+    let sequences: Vec<_> = payloads.iter().map(|payload| payload["data"]["sequence"].as_u64()).collect();
+    assert!(sequences.is_sorted_by(|earlier, later| earlier < later), "{user}: {sequences:?}");
     let event = |payload: &Value| {
         let uid = payload["data"]["uids"][0][0].as_u64().unwrap_or_default();
         assert_eq!(payload["data"]["uids"], json!([[uid, uid]]), "{payload}");
@@ -163,9 +143,7 @@ fn under_load(clients: &mut [Client], fault: impl FnOnce()) {
     let (changes, is_over) = (&AtomicUsize::new(0), &AtomicBool::new(false));
     let progress = || {
         let goal = changes.load(Ordering::SeqCst) + CHANGES;
-        wait::until("acknowledged changes", || {
-            (changes.load(Ordering::SeqCst) >= goal).then_some(())
-        });
+        wait::until("acknowledged changes", || (changes.load(Ordering::SeqCst) >= goal).then_some(()));
     };
     // Ends the clients if the test fails.
     let deadline = Instant::now() + wait::LIMIT * 2;
@@ -210,10 +188,7 @@ fn every_change_has_one_event_in_order_despite_killed_leaders_and_receiver() {
     });
     cluster.nodes[0].add_account(USERS[2], PASSWORD, &[]);
     let mut clients = USERS.map(|user| Client {
-        access: Access {
-            user: user.to_owned(),
-            ..cluster.access().clone()
-        },
+        access: Access { user: user.to_owned(), ..cluster.access().clone() },
         session: None,
         attempts: 0,
         acknowledged: Vec::new(),

@@ -58,10 +58,7 @@ impl Account {
         let names = listed.filter_map(|line| Some(line.rsplit_once(' ')?.1.trim_matches('"').to_owned()));
         let mut subscribed: Vec<String> = names.collect();
         subscribed.sort();
-        Self {
-            mailboxes,
-            subscribed,
-        }
+        Self { mailboxes, subscribed }
     }
 
     fn count(&self) -> usize {
@@ -73,13 +70,8 @@ impl Account {
 fn highest_modseq(access: &Access) -> u64 {
     let response = Imap::login(access).ok("STATUS INBOX (HIGHESTMODSEQ)");
     let lines = response.lines().into_iter();
-    let numbers = lines.filter_map(|line| {
-        line.split_once("(HIGHESTMODSEQ ")?
-            .1
-            .trim_end_matches(')')
-            .parse()
-            .ok()
-    });
+    let numbers =
+        lines.filter_map(|line| line.split_once("(HIGHESTMODSEQ ")?.1.trim_end_matches(')').parse().ok());
     numbers.max().unwrap_or_default()
 }
 
@@ -106,16 +98,7 @@ fn migrated_account_needs_no_resync() {
     let from = format!("imaps://localhost:{}", old.imaps.port());
     let password = scratch.file("password", &old.password);
     let (password, trust) = (password.to_string_lossy(), old.certificates.ca.to_string_lossy());
-    let import = [
-        "import",
-        &old.user,
-        "--from",
-        &from,
-        "--password-file",
-        &password,
-        "--trust",
-        &trust,
-    ];
+    let import = ["import", &old.user, "--from", &from, "--password-file", &password, "--trust", &trust];
     let output = run(&server, &import, &scratch.join("state"));
     let expected = format!("{0} messages in 5 mailboxes, {0} of them new", before.count());
     assert!(output.contains(&expected), "{output}");
@@ -139,22 +122,8 @@ fn migrated_account_needs_no_resync() {
 
     // Export the account, and import the files into another.
     let files = format!("maildir:{}", scratch.join("mail").display());
-    run(
-        &server,
-        &["export", &new.user, "--to", &files],
-        &scratch.join("out"),
-    );
-    run(
-        &server,
-        &["import", &new.other_user, "--from", &files],
-        &scratch.join("in"),
-    );
-    let other = Access {
-        user: new.other_user.clone(),
-        ..new.clone()
-    };
-    assert!(
-        Account::of(&other) == later,
-        "the round trip through files lost data"
-    );
+    run(&server, &["export", &new.user, "--to", &files], &scratch.join("out"));
+    run(&server, &["import", &new.other_user, "--from", &files], &scratch.join("in"));
+    let other = Access { user: new.other_user.clone(), ..new.clone() };
+    assert!(Account::of(&other) == later, "the round trip through files lost data");
 }

@@ -55,8 +55,7 @@ impl Differences {
     /// Returns the documented differences that were not seen.
     pub fn left_over(&self) -> Vec<String> {
         let left = self.0.iter().filter(|known| !known.seen);
-        left.map(|known| format!("{}: {}", known.message, item(&known.ours)))
-            .collect()
+        left.map(|known| format!("{}: {}", known.message, item(&known.ours))).collect()
     }
 }
 

@@ -12,14 +12,8 @@ fn check_refusals(access: &Access, destination: &str) {
         first.ok("STORE 1 +FLAGS (\\Deleted)");
         first.ok("EXPUNGE");
         let response = second.refused(format!("{verb} 1:2 \"{destination}\""));
-        assert!(
-            response.text.starts_with("[EXPUNGEISSUED]"),
-            "{verb}: {response:?}"
-        );
-        assert!(
-            response.lines().contains(&"1 EXPUNGE".to_owned()),
-            "{verb}: {response:?}"
-        );
+        assert!(response.text.starts_with("[EXPUNGEISSUED]"), "{verb}: {response:?}");
+        assert!(response.lines().contains(&"1 EXPUNGE".to_owned()), "{verb}: {response:?}");
         assert_eq!(first.count(&format!("\"{destination}\"")), 0, "{verb}");
     }
     second.ok(format!("COPY 1 \"{destination}\""));

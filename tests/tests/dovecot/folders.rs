@@ -38,9 +38,7 @@ fn keywords_of_expunged_messages_do_not_count() {
     let run = |client: &mut Imap, command: &str| client.ok(command).lines().join("\n");
     let keywords: Vec<String> = (0..120).map(|number| format!("k{number}")).collect();
     let message = mail::message("Tagged", "text");
-    client
-        .append("Trash", &keywords.join(" "), &message)
-        .expect("an answer");
+    client.append("Trash", &keywords.join(" "), &message).expect("an answer");
     client.append("INBOX", "$Forwarded", &message).expect("an answer");
     assert!(!run(&mut other, "SELECT Trash").contains("\\*"));
     assert!(other.refused("STORE 1 +FLAGS (more)").text.contains("[LIMIT]"));

@@ -4,18 +4,8 @@
 use crate::Message;
 
 /// Header fields that receive every variant of the words and addresses.
-pub const FIELDS: [&str; 10] = [
-    "Subject",
-    "From",
-    "To",
-    "Cc",
-    "Bcc",
-    "Reply-To",
-    "Resent-From",
-    "Comments",
-    "List-Id",
-    "X-Note",
-];
+pub const FIELDS: [&str; 10] =
+    ["Subject", "From", "To", "Cc", "Bcc", "Reply-To", "Resent-From", "Comments", "List-Id", "X-Note"];
 
 /// Encodings of some words (RFC 5322 §2.2.3, RFC 2047); an address is appended.
 const WORDS: [(&str, &[u8]); 19] = [
@@ -48,20 +38,11 @@ const MAILBOXES: [(&str, &[u8]); 11] = [
     ("mailbox-comments", b" Ann (Smith) <user(home)@domain.org>"),
     ("mailbox-comment-behind", b" user@domain.org (Ann)"),
     ("mailbox-quoted", b" \"Smith, Ann\" <\"user\"@domain.org>"),
-    (
-        "mailbox-escaped",
-        b" \"Ann \\\"the first\\\" Smith\" <user@domain.org>",
-    ),
+    ("mailbox-escaped", b" \"Ann \\\"the first\\\" Smith\" <user@domain.org>"),
     ("mailbox-route", b" Ann <@relay.example:user@domain.org>"),
-    (
-        "mailbox-group",
-        b" Friends: user@domain.org, Ann <ann@domain.org>;",
-    ),
+    ("mailbox-group", b" Friends: user@domain.org, Ann <ann@domain.org>;"),
     ("mailbox-group-empty", b" Friends:;"),
-    (
-        "mailbox-list",
-        b" a@b.c,user@domain.org ,\n\tAnn <ann@domain.org>",
-    ),
+    ("mailbox-list", b" a@b.c,user@domain.org ,\n\tAnn <ann@domain.org>"),
 ];
 
 /// Date syntax variants, mostly of 3 March 2020 (RFC 5322 §3.3, §4.3).
@@ -82,37 +63,19 @@ const DATES: [(&str, &[u8]); 18] = [
     ("date-impossible", b" Sun, 31 Feb 2020 10:11:12 +0000"),
     ("date-words", b" yesterday"),
     ("date-empty", b""),
-    (
-        "date-two",
-        b" Tue, 3 Mar 2020 10:11:12 +0000\nDate: Sat, 7 Mar 2020 10:11:12 +0000",
-    ),
+    ("date-two", b" Tue, 3 Mar 2020 10:11:12 +0000\nDate: Sat, 7 Mar 2020 10:11:12 +0000"),
     ("date-before-1970", b" Wed, 31 Dec 1969 10:11:12 +0000"),
 ];
 
 /// Charset, transfer encoding and bytes of text bodies (RFC 2045 §6).
 const TEXTS: [(&str, &str, &str, &[u8]); 14] = [
-    (
-        "text-qp",
-        "utf-8",
-        "quoted-printable",
-        b"gar=\nden gate Gr=C3=\n=BC=C3=9Fe",
-    ),
-    (
-        "text-base64",
-        "utf-8",
-        "base64",
-        b"Z2FyZGVu\nIGdhdGUg\nR3LDvMOf\nZQ==",
-    ),
+    ("text-qp", "utf-8", "quoted-printable", b"gar=\nden gate Gr=C3=\n=BC=C3=9Fe"),
+    ("text-base64", "utf-8", "base64", b"Z2FyZGVu\nIGdhdGUg\nR3LDvMOf\nZQ=="),
     ("text-utf8", "utf-8", "8bit", b"garden gate Gr\xc3\xbc\xc3\x9fe"),
     ("text-utf7", "utf-7", "7bit", b"garden gate Gr+APwA3w-e"),
     ("text-utf16", "utf-16be", "base64", b"AEcAcgD8AN8AZQ=="),
     ("text-latin", "iso-8859-1", "8bit", b"garden gate Gr\xfc\xdfe"),
-    (
-        "text-latin-qp",
-        "\"ISO-8859-1\"",
-        "Quoted-Printable",
-        b"Gr=FC=DFe",
-    ),
+    ("text-latin-qp", "\"ISO-8859-1\"", "Quoted-Printable", b"Gr=FC=DFe"),
     ("text-dos", "cp437", "quoted-printable", b"Gr=81=E1e"),
     ("text-russian", "koi8-r", "base64", b"9dLPyw=="),
     ("text-korean", "cp949", "8bit", b"\xc7\xd1\xb1\xdb"),
@@ -219,17 +182,8 @@ pub fn messages() -> Vec<Message> {
         (name, [header.as_bytes(), body, b"\n"].concat())
     });
     let whole = WHOLE.map(|(name, message)| (name, message.to_vec()));
-    let all = words
-        .into_iter()
-        .chain(mailboxes)
-        .chain(dates)
-        .chain(texts)
-        .chain(whole);
-    all.map(|(name, message)| Message {
-        name: name.to_owned(),
-        bytes: with_crlf(&message),
-    })
-    .collect()
+    let all = words.into_iter().chain(mailboxes).chain(dates).chain(texts).chain(whole);
+    all.map(|(name, message)| Message { name: name.to_owned(), bytes: with_crlf(&message) }).collect()
 }
 
 fn in_every_field(value: &[u8]) -> Vec<u8> {

@@ -43,11 +43,7 @@ fn corpus(folder: &Path) -> Vec<Message> {
     let mut messages: Vec<Message> = paths
         .filter(|path| path.extension().is_some_and(|end| end == "eml"))
         .map(|path| Message {
-            name: path
-                .file_stem()
-                .unwrap_or_default()
-                .to_string_lossy()
-                .into_owned(),
+            name: path.file_stem().unwrap_or_default().to_string_lossy().into_owned(),
             bytes: std::fs::read(&path).expect("a message of the corpus"),
         })
         // Dovecot rejects empty messages. We reject NUL, which a literal cannot hold (RFC 3501 §9, CHAR8), whereas
@@ -100,11 +96,7 @@ fn envelope_and_structure_match_except_for_documented_differences() {
         unexplained.join("\n\n")
     );
     let gone = differences.left_over();
-    assert!(
-        gone.is_empty(),
-        "documented differences that no longer occur:\n{}",
-        gone.join("\n")
-    );
+    assert!(gone.is_empty(), "documented differences that no longer occur:\n{}", gone.join("\n"));
 }
 
 #[test]
@@ -118,10 +110,7 @@ fn messages_come_back_byte_for_byte() {
     }
     let stored = client.dump("INBOX");
     assert_eq!(stored.len(), messages.len());
-    let changed = messages
-        .iter()
-        .zip(&stored)
-        .filter(|(sent, stored)| sent.bytes != stored.body);
+    let changed = messages.iter().zip(&stored).filter(|(sent, stored)| sent.bytes != stored.body);
     let changed: Vec<&str> = changed.map(|(sent, _)| sent.name.as_str()).collect();
     assert!(changed.is_empty(), "changed: {changed:?}");
 }

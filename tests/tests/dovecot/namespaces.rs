@@ -46,12 +46,7 @@ fn mbsync_downloads_nothing_after_a_migration_from_a_server_with_a_prefix() {
     let (old, scratch) = (dovecot.access(), Scratch::new());
     let mut client = Imap::login(old);
     client.append_to_inbox(&mail::message("In", "text"));
-    for mailbox in [
-        "INBOX.Sent",
-        "INBOX.Lists",
-        "INBOX.Lists.rust",
-        "INBOX.Entw&APw-rfe",
-    ] {
+    for mailbox in ["INBOX.Sent", "INBOX.Lists", "INBOX.Lists.rust", "INBOX.Entw&APw-rfe"] {
         client.ok(format!("CREATE {mailbox}"));
         client.ok(format!("SUBSCRIBE {mailbox}"));
         client.append_all(mailbox, &[mail::message(mailbox, "text")]);
@@ -114,17 +109,11 @@ fn inbox_in_another_spelling_is_a_folder_and_hides_no_imported_one() {
     client.ok("SELECT INBOX");
     let script = r#"require ["fileinto", "mailbox"]; fileinto "INBOX.Inbox.Domains"; fileinto :create "INBOX.Inbox.Old.Filed"; keep;"#;
     client.ok(format!("FILTER SIEVE SCRIPT {script:?} ALL"));
-    let names = [
-        "INBOX.Inbox",
-        "INBOX.Inbox.Domains",
-        "INBOX.Inbox.Old",
-        "INBOX.INBOX.Old.Filed",
-    ];
+    let names = ["INBOX.Inbox", "INBOX.Inbox.Domains", "INBOX.Inbox.Old", "INBOX.INBOX.Old.Filed"];
     assert_eq!(names.map(|name| client.count(name)), [0, 1, 1, 1]);
-    for (command, name) in [
-        ("LSUB \"\" *Old", "INBOX.INBOX.Old"),
-        ("LIST \"\" *Domains", "INBOX.Inbox.Domains"),
-    ] {
+    for (command, name) in
+        [("LSUB \"\" *Old", "INBOX.INBOX.Old"), ("LIST \"\" *Domains", "INBOX.Inbox.Domains")]
+    {
         let lines = client.ok(command).lines();
         assert!(matches!(&lines[..], [line] if line.contains(name)), "{lines:?}");
     }
@@ -150,24 +139,12 @@ fn commands_responses_and_scripts_use_the_style() {
                 "NAMESPACE".to_owned(),
                 format!("(({prefix} {separator})) ((Other Users{separator} {separator}))"),
             ),
-            (
-                "LIST \"\" * RETURN (STATUS (MESSAGES))".to_owned(),
-                format!("STATUS {name} (MESSAGES 2)"),
-            ),
-            (
-                "LIST \"\" * RETURN (MYRIGHTS)".to_owned(),
-                format!("MYRIGHTS {name} "),
-            ),
-            (
-                "LIST \"\" * RETURN (METADATA (/private/comment))".to_owned(),
-                format!("METADATA {name} "),
-            ),
+            ("LIST \"\" * RETURN (STATUS (MESSAGES))".to_owned(), format!("STATUS {name} (MESSAGES 2)")),
+            ("LIST \"\" * RETURN (MYRIGHTS)".to_owned(), format!("MYRIGHTS {name} ")),
+            ("LIST \"\" * RETURN (METADATA (/private/comment))".to_owned(), format!("METADATA {name} ")),
             (format!("GETACL {name}"), format!("ACL {name} ")),
             (format!("GETQUOTAROOT {name}"), format!("QUOTAROOT {name}")),
-            (
-                format!("ESEARCH IN (subtree {root}) ALL"),
-                format!("MAILBOX {name} "),
-            ),
+            (format!("ESEARCH IN (subtree {root}) ALL"), format!("MAILBOX {name} ")),
             (
                 format!("NOTIFY SET STATUS (subtree {root} (MessageNew MessageExpunge))"),
                 format!("STATUS {name} "),

@@ -28,11 +28,7 @@ fn filed(access: &Access, round: &str) -> BTreeMap<String, (&'static str, String
         let mut found = BTreeMap::new();
         for account in ACCOUNTS {
             let mut client = Imap::login_as(access, account);
-            for line in client
-                .ok("LIST \"\" INBOX*")
-                .lines()
-                .iter()
-                .filter(|line| !line.contains("Noselect"))
+            for line in client.ok("LIST \"\" INBOX*").lines().iter().filter(|line| !line.contains("Noselect"))
             {
                 let mailbox = line.rsplit(' ').next().expect("a name").replace('"', "");
                 for message in client.dump(&mailbox) {
@@ -92,17 +88,14 @@ fn courier_style_site_keeps_rules_subscriptions_and_uidls() {
     let expected = filed(old, "before");
     assert_eq!(expected["team "], (bob, "INBOX.Team".to_owned()));
 
-    let list = ACCOUNTS
-        .map(|address| format!("{address} {PASSWORD} {address}\n"))
-        .concat();
+    let list = ACCOUNTS.map(|address| format!("{address} {PASSWORD} {address}\n")).concat();
     let list = scratch.file("accounts.txt", list);
     let files = format!("maildir:{root}/%n");
     let imaps = format!("imaps://localhost:{}", old.imaps.port());
     let pop3s = format!("pop3s://localhost:{}", site.pop3s.port());
     let sieve = format!("sieve://localhost:{}", site.sieve.port());
-    for (number, (from, uidl)) in [(&imaps, "dovecot"), (&files, "dovecot"), (&files, &pop3s)]
-        .into_iter()
-        .enumerate()
+    for (number, (from, uidl)) in
+        [(&imaps, "dovecot"), (&files, "dovecot"), (&files, &pop3s)].into_iter().enumerate()
     {
         let services = Services::choose();
         let options = ServerOptions::default()
@@ -122,11 +115,7 @@ fn courier_style_site_keeps_rules_subscriptions_and_uidls() {
         assert!(ended.status.success(), "{ended}");
         server.admin_ok(&["acl", "set", bob, "Team", alice, "lrsip"]);
         let new = server.access();
-        assert_eq!(
-            uidls(new, services.pop3s),
-            uidls(old, site.pop3s),
-            "{from} {uidl}"
-        );
+        assert_eq!(uidls(new, services.pop3s), uidls(old, site.pop3s), "{from} {uidl}");
         let other = import("uw");
         assert!(
             other.status.code() == Some(65) && other.to_string().contains("download these messages again"),
@@ -136,12 +125,8 @@ fn courier_style_site_keeps_rules_subscriptions_and_uidls() {
         assert!(subscribed.contains(".Team"), "{from}: {subscribed}");
         let scripts = server.admin_ok(&["sieve", "list", alice, "--output", "json"]);
         let scripts: serde_json::Value = serde_json::from_str(&scripts).expect("JSON");
-        let imported = server.admin_ok(&[
-            "sieve",
-            "get",
-            alice,
-            scripts[0]["name"].as_str().expect("a script"),
-        ]);
+        let imported =
+            server.admin_ok(&["sieve", "get", alice, scripts[0]["name"].as_str().expect("a script")]);
         assert!(imported.starts_with(OWN_RULES), "{imported}");
         assert_eq!(filed(new, "after"), expected, "{from}");
     }
@@ -150,15 +135,9 @@ fn courier_style_site_keeps_rules_subscriptions_and_uidls() {
 #[test]
 fn option_that_cannot_apply_is_refused() {
     let server = Server::start();
-    for options in [
-        &["--uidl", "gmail"][..],
-        &["--uidl", "uw", "--into", "Old"],
-        &["--token"],
-    ] {
-        let ended = server.administer(
-            &[&["import", ACCOUNTS[0], "--from", "maildir:none"], options].concat(),
-            "",
-        );
+    for options in [&["--uidl", "gmail"][..], &["--uidl", "uw", "--into", "Old"], &["--token"]] {
+        let ended =
+            server.administer(&[&["import", ACCOUNTS[0], "--from", "maildir:none"], options].concat(), "");
         assert_eq!(ended.status.code(), Some(64), "{ended}");
     }
 }

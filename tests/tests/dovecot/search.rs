@@ -23,12 +23,7 @@ const WORD_MIN: usize = 3;
 const WORDS_MAX: usize = 6;
 
 /// Dovecot's placeholders for unparsable parts of an address.
-const PLACEHOLDERS: [&str; 4] = [
-    "missing_mailbox",
-    "missing_domain",
-    "syntax_error",
-    "invalid_route",
-];
+const PLACEHOLDERS: [&str; 4] = ["missing_mailbox", "missing_domain", "syntax_error", "invalid_route"];
 
 /// Messages with malformed addresses or, in one case, line endings. We find what their authors wrote; Dovecot finds
 /// only some of it.
@@ -39,11 +34,7 @@ fn is_malformed(message: &str) -> bool {
 /// Returns a search for each word in a server's ENVELOPE fields.
 fn searches(client: &mut Imap) -> BTreeSet<String> {
     let response = client.ok("FETCH 1:* ENVELOPE");
-    let items = response
-        .untagged
-        .iter()
-        .filter_map(|line| value::fetched(line))
-        .flatten();
+    let items = response.untagged.iter().filter_map(|line| value::fetched(line)).flatten();
     let mut searches = BTreeSet::new();
     for (_, envelope) in items {
         let Value::List(fields) = envelope else { continue };
@@ -78,12 +69,7 @@ impl<'m> Servers<'m> {
             client.ok("SELECT INBOX");
             client
         });
-        Self {
-            messages,
-            ours,
-            theirs,
-            _running: running,
-        }
+        Self { messages, ours, theirs, _running: running }
     }
 
     /// Returns the names of the messages that we find, and of those that Dovecot finds.
@@ -110,10 +96,7 @@ fn search_misses_nothing_that_dovecot_finds() {
     for query in &searches {
         let [ours, theirs] = servers.found(&format!("SEARCH {query}"));
         let missed: Vec<_> = theirs.difference(&ours).collect();
-        let added: Vec<_> = ours
-            .difference(&theirs)
-            .filter(|name| !is_malformed(name))
-            .collect();
+        let added: Vec<_> = ours.difference(&theirs).filter(|name| !is_malformed(name)).collect();
         if !missed.is_empty() || !added.is_empty() {
             unexplained.push(format!("{query}: only Dovecot's {missed:?}, only ours {added:?}"));
         }
@@ -136,11 +119,7 @@ fn every_key_matches_except_for_documented_differences() {
         let [ours, theirs] = servers.found(&command);
         for message in ours.symmetric_difference(&theirs) {
             if !reasons.explain(message, wanted) {
-                let finder = if ours.contains(message) {
-                    "Facteur"
-                } else {
-                    "Dovecot"
-                };
+                let finder = if ours.contains(message) { "Facteur" } else { "Dovecot" };
                 unexplained.push(format!("{command:?}: {message}, found only by {finder}"));
             }
         }
@@ -152,8 +131,5 @@ fn every_key_matches_except_for_documented_differences() {
         unexplained.join("\n")
     );
     let gone = reasons.left_over();
-    assert!(
-        gone.is_empty(),
-        "documented differences that no longer occur: {gone:?}"
-    );
+    assert!(gone.is_empty(), "documented differences that no longer occur: {gone:?}");
 }

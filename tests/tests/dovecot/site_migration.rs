@@ -56,15 +56,8 @@ service managesieve-login {{
             pop3s = pop3s.port(),
             sieve = sieve.port(),
         );
-        let dovecot = Dovecot::start(&DovecotOptions {
-            settings: settings + &more.settings,
-            ..more
-        });
-        Self {
-            dovecot,
-            pop3s,
-            sieve,
-        }
+        let dovecot = Dovecot::start(&DovecotOptions { settings: settings + &more.settings, ..more });
+        Self { dovecot, pop3s, sieve }
     }
 }
 
@@ -73,34 +66,22 @@ pub(crate) fn uidls(access: &Access, pop3s: SocketAddr) -> String {
     Program::new("curl")
         .arguments(["--silent", "--show-error", "--request", "UIDL", "--cacert"])
         .arguments([&access.certificates.ca])
-        .arguments([
-            "--user",
-            &format!("{}:{PASSWORD}", access.user),
-            &format!("pop3s://{pop3s}/"),
-        ])
+        .arguments(["--user", &format!("{}:{PASSWORD}", access.user), &format!("pop3s://{pop3s}/")])
         .succeed()
 }
 
 fn subjects(client: &mut Imap, mailbox: &str) -> Vec<String> {
     let messages = client.dump(mailbox).into_iter();
-    messages
-        .filter_map(|message| mail::header(&message.body, "Subject"))
-        .collect()
+    messages.filter_map(|message| mail::header(&message.body, "Subject")).collect()
 }
 
 #[test]
 fn site_migrates_completely_and_new_mail_is_exported_back() {
-    let (site, scratch, [alice, bob]) = (
-        OldSite::start_with(DovecotOptions::default()),
-        Scratch::new(),
-        ACCOUNTS,
-    );
+    let (site, scratch, [alice, bob]) =
+        (OldSite::start_with(DovecotOptions::default()), Scratch::new(), ACCOUNTS);
     let old = site.dovecot.access();
     let mut there = Imap::login(old);
-    there.append_all(
-        "INBOX",
-        &["One", "Two"].map(|subject| mail::message(subject, "text")),
-    );
+    there.append_all("INBOX", &["One", "Two"].map(|subject| mail::message(subject, "text")));
     there.ok("CREATE Work");
     there.append_all("Work", &[mail::message("Shared", "text")]);
     there.ok(format!("SETACL Work {bob} lrs"));
@@ -111,12 +92,8 @@ fn site_migrates_completely_and_new_mail_is_exported_back() {
         Server::start_with(services.enable(ServerOptions::default().set("account", "mailboxes", "[]")));
     // With a BOM and CRLF, as a spreadsheet saves it.
     let list = scratch.file("accounts.txt", format!("\u{feff}{alice}\r\n\r\n{bob}\r\n"));
-    let files = [
-        list,
-        scratch.file("master.txt", "master\n"),
-        scratch.join("state"),
-        old.certificates.ca.clone(),
-    ];
+    let files =
+        [list, scratch.file("master.txt", "master\n"), scratch.join("state"), old.certificates.ca.clone()];
     let [list, password, state, trust] = files.each_ref().map(|file| file.to_str().expect("text"));
     let common = [
         "--accounts",
@@ -134,11 +111,7 @@ fn site_migrates_completely_and_new_mail_is_exported_back() {
     let pop3s = format!("pop3s://localhost:{}", site.pop3s.port());
     let sieve = format!("sieve://localhost:{}", site.sieve.port());
     server.admin_ok(
-        &[
-            &["import", "--from", &imaps, "--uidl", &pop3s, "--sieve", &sieve],
-            &common[..],
-        ]
-        .concat(),
+        &[&["import", "--from", &imaps, "--uidl", &pop3s, "--sieve", &sieve], &common[..]].concat(),
     );
 
     let new = server.access();
@@ -146,10 +119,7 @@ fn site_migrates_completely_and_new_mail_is_exported_back() {
     let known = uidls(old, site.pop3s);
     assert_eq!((known.lines().count(), uidls(new, services.pop3s)), (2, known));
     let rights = here.ok("GETACL Work").lines().concat();
-    assert!(
-        rights.replace('"', "").contains(&format!("{bob} lrs")),
-        "{rights}"
-    );
+    assert!(rights.replace('"', "").contains(&format!("{bob} lrs")), "{rights}");
     for subject in ["Filed", "Three"] {
         let replies =
             lmtp::deliver(new.lmtp, &[alice.to_owned()], &mail::message(subject, "text")).expect("replies");

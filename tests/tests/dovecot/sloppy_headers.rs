@@ -59,10 +59,8 @@ fn evaluate<'a>(conditions: &'a [String], header: &str, sender: &str) -> [BTreeS
         "require [\"fileinto\", \"envelope\", \"relational\", \"variables\"];\n{}fileinto \"true${{true}}\";",
         String::from_iter(rules)
     );
-    let files = [
-        scratch.file("script.sieve", script),
-        scratch.file("message", format!("{header}\r\n\r\ntext\r\n")),
-    ];
+    let files =
+        [scratch.file("script.sieve", script), scratch.file("message", format!("{header}\r\n\r\ntext\r\n"))];
     let config = scratch.file(
         "config",
         format!(
@@ -70,16 +68,11 @@ fn evaluate<'a>(conditions: &'a [String], header: &str, sender: &str) -> [BTreeS
             scratch.join("mail").display()
         ),
     );
-    let pigeonhole = Program::new("sieve-test")
-        .arguments(["-f", sender, "-c"])
-        .arguments([config]);
+    let pigeonhole = Program::new("sieve-test").arguments(["-f", sender, "-c"]).arguments([config]);
     let facteur = Program::new(binary::path()).arguments(["sieve", "test", "--from", sender]);
     [pigeonhole, facteur].map(|program| {
         let output = program.arguments(&files).succeed();
-        let mailbox = output
-            .lines()
-            .find(|line| line.contains("true"))
-            .expect("a mailbox");
+        let mailbox = output.lines().find(|line| line.contains("true")).expect("a mailbox");
         (0..)
             .zip(conditions)
             .filter(|(number, _)| mailbox.contains(&format!("_{number}_")))
@@ -91,11 +84,7 @@ fn evaluate<'a>(conditions: &'a [String], header: &str, sender: &str) -> [BTreeS
 /// Sieve reads a malformed From field as Pigeonhole does, so migrated scripts keep their effect.
 #[test]
 fn address_and_header_tests_agree() {
-    let conditions = Vec::from_iter(
-        TESTS
-            .iter()
-            .map(|(test, key)| format!("{test} \"from\" \"{key}\"")),
-    );
+    let conditions = Vec::from_iter(TESTS.iter().map(|(test, key)| format!("{test} \"from\" \"{key}\"")));
     for value in VALUES {
         let [pigeonhole, facteur] = evaluate(&conditions, &format!("From: {value}"), "a@example.net");
         assert_eq!(facteur, pigeonhole, "{value}");
@@ -105,10 +94,7 @@ fn address_and_header_tests_agree() {
 #[test]
 fn envelope_tests_agree() {
     let conditions = Vec::from_iter(TESTS.iter().filter_map(|(test, key)| {
-        Some(format!(
-            "envelope{} \"from\" \"{key}\"",
-            test.strip_prefix("address")?
-        ))
+        Some(format!("envelope{} \"from\" \"{key}\"", test.strip_prefix("address")?))
     }));
     for sender in [
         "NEWS@Example.NET",

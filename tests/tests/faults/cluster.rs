@@ -47,15 +47,9 @@ impl ScenarioRunner {
 
     /// Starts them with adjusted options.
     fn begin_with(name: &'static str, adjust: impl Fn(Party, ServerOptions) -> ServerOptions) -> Self {
-        let plan = Plan {
-            nodes: 3,
-            proxies: 2,
-            namespaced: true,
-            ..Plan::default()
-        };
-        let cluster = Cluster::build(plan, |party, options| {
-            adjust(party, options.set("storage", "groups", "1"))
-        });
+        let plan = Plan { nodes: 3, proxies: 2, namespaced: true, ..Plan::default() };
+        let cluster =
+            Cluster::build(plan, |party, options| adjust(party, options.set("storage", "groups", "1")));
         Self {
             name,
             load: CheckedLoad::begin(&accesses(&cluster), SESSIONS),
@@ -74,9 +68,7 @@ impl ScenarioRunner {
     /// Injects a fault under load, and verifies every acknowledged change once the cluster has settled.
     fn inject(&mut self, fault: impl FnOnce(&mut Cluster, &Probe)) {
         let [one, other] = self.accesses();
-        let Self {
-            cluster, load, probe, ..
-        } = self;
+        let Self { cluster, load, probe, .. } = self;
         probe.during(&other, &one, || {
             load.during(CHANGES_BEFORE, || fault(cluster, probe));
         });
@@ -91,29 +83,14 @@ impl ScenarioRunner {
     /// Logs the summary, and checks that no connection was lost and no command failed.
     fn conclude(self, stall_max: Duration) {
         self.summarize();
-        let Report {
-            unknown,
-            lost,
-            longest,
-            ..
-        } = self.report;
-        assert_eq!(
-            (unknown, lost),
-            (0, 0),
-            "commands with unknown outcome, lost connections"
-        );
+        let Report { unknown, lost, longest, .. } = self.report;
+        assert_eq!((unknown, lost), (0, 0), "commands with unknown outcome, lost connections");
         assert!(longest <= stall_max, "a command took {longest:.2?}");
     }
 
     /// Logs the summary and checks only for violations, for faults that kill proxies or make the cluster unavailable.
     fn summarize(&self) {
-        let Report {
-            operations,
-            unknown,
-            lost,
-            longest,
-            violations,
-        } = &self.report;
+        let Report { operations, unknown, lost, longest, violations } = &self.report;
         log::info(&format!(
             "{}: {} operations, {} faults, {unknown} unknown, {lost} connections lost, {} violations, longest stall \
              {longest:.2?}",

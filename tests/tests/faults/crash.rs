@@ -34,10 +34,7 @@ fn crash_repeatedly(mut server: Server, bulk: u64) {
         load.check();
         crashes += 1;
     }
-    assert!(
-        load.acknowledged() >= u64::from(crashes),
-        "too few changes were acknowledged"
-    );
+    assert!(load.acknowledged() >= u64::from(crashes), "too few changes were acknowledged");
 }
 
 #[test]
@@ -70,10 +67,7 @@ fn uids_of_expunged_messages_are_not_reused_after_crash() {
     let mut server = Server::start();
     let mut client = Imap::login(server.access());
     let message = cluster_tests::mail::message("Gone", "soon");
-    let last = (0..3)
-        .map(|_| client.append_to_inbox(&message))
-        .last()
-        .unwrap_or_default();
+    let last = (0..3).map(|_| client.append_to_inbox(&message)).last().unwrap_or_default();
     let validity = client.ok("SELECT INBOX").code_numbers("UIDVALIDITY");
     client.ok("STORE 1:* +FLAGS.SILENT (\\Deleted)");
     client.ok("EXPUNGE");

@@ -40,9 +40,7 @@ fn last_segment(server: &Server) -> PathBuf {
 
 /// Returns pseudo-random bytes that match no format's header.
 fn noise(length: u32) -> Vec<u8> {
-    (1..=length)
-        .map(|at| at.wrapping_mul(2_654_435_761).to_le_bytes()[3])
-        .collect()
+    (1..=length).map(|at| at.wrapping_mul(2_654_435_761).to_le_bytes()[3]).collect()
 }
 
 fn assert_recovers(mut server: Server, mut load: CheckedLoad) {
@@ -123,18 +121,9 @@ fn corruption_within_log_is_reported_and_refused() {
     let segment = last_segment(&server);
     flip(&segment);
     let refused = server.try_restart().expect_err("damage must not be served");
-    assert!(
-        refused.contains("the write-ahead log is corrupt: segment "),
-        "{refused}"
-    );
-    assert!(
-        refused.contains(" at byte "),
-        "the error names no offset:\n{refused}"
-    );
-    assert!(
-        refused.contains("repair"),
-        "the error suggests no remedy:\n{refused}"
-    );
+    assert!(refused.contains("the write-ahead log is corrupt: segment "), "{refused}");
+    assert!(refused.contains(" at byte "), "the error names no offset:\n{refused}");
+    assert!(refused.contains("repair"), "the error suggests no remedy:\n{refused}");
     let inspection = server.administer(&["repair"], "");
     assert_eq!(inspection.status.code(), Some(65), "{inspection}");
     assert!(inspection.text().contains("damage: "), "{inspection}");
@@ -155,9 +144,7 @@ fn log_with_missing_segment_is_refused() {
     let middle = segments.get(segments.len() / 2).filter(|_| segments.len() >= 3);
     let middle = middle.expect("a log of several segments");
     std::fs::remove_file(middle).expect("a segment to lose");
-    server
-        .try_restart()
-        .expect_err("a log with a gap must not be served");
+    server.try_restart().expect_err("a log with a gap must not be served");
 }
 
 #[test]
@@ -168,10 +155,7 @@ fn corrupt_message_is_never_served() {
     let uid = client.append_to_inbox(&message);
     server.kill();
     let blobs = files(&server.data().join("blobs"));
-    let largest = blobs
-        .iter()
-        .max_by_key(|file| content_end(file))
-        .expect("a segment with the message");
+    let largest = blobs.iter().max_by_key(|file| content_end(file)).expect("a segment with the message");
     flip(largest);
     if server.try_restart().is_err() {
         return;
@@ -181,15 +165,7 @@ fn corrupt_message_is_never_served() {
     // The server may also close the connection.
     if let Ok(response) = client.run(format!("UID FETCH {uid} (BODY.PEEK[])")) {
         let served = response.fetched();
-        assert!(
-            served.iter().all(|fetched| fetched.body.is_empty()),
-            "damaged bytes were served"
-        );
-        assert_ne!(
-            response.status,
-            cluster_tests::imap::Status::Ok,
-            "{}",
-            response.text
-        );
+        assert!(served.iter().all(|fetched| fetched.body.is_empty()), "damaged bytes were served");
+        assert_ne!(response.status, cluster_tests::imap::Status::Ok, "{}", response.text);
     }
 }

@@ -11,16 +11,9 @@ fn each_defect_is_detected_without_false_positives() {
         let sound = trial.play(defect, false);
         assert!(sound.violations.is_empty(), "{defect:?}: {:#?}", sound.violations);
         let report = trial.play(defect, true);
-        let mut found: Vec<u8> = report
-            .violations
-            .iter()
-            .map(|violation| violation.invariant)
-            .collect();
+        let mut found: Vec<u8> = report.violations.iter().map(|violation| violation.invariant).collect();
         found.dedup();
-        table.push(format!(
-            "{defect:?} breaks {:?}, found {found:?}",
-            defect.breaks()
-        ));
+        table.push(format!("{defect:?} breaks {:?}, found {found:?}", defect.breaks()));
         if !found.iter().any(|invariant| defect.breaks().contains(invariant)) {
             survived.push(defect);
         }

@@ -26,16 +26,10 @@ fn on_fjall() -> ServerOptions {
 }
 
 fn encrypted(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
-    let key = Program::new(binary::path())
-        .arguments(["encryption", "key"])
-        .run();
+    let key = Program::new(binary::path()).arguments(["encryption", "key"]).run();
     let path = scratch.join("encryption.keys");
     std::fs::write(&path, key.text()).expect("a keys file");
-    options.set(
-        "encryption",
-        "keys_file",
-        &format!("{:?}", path.to_string_lossy()),
-    )
+    options.set("encryption", "keys_file", &format!("{:?}", path.to_string_lossy()))
 }
 
 fn begin(options: ServerOptions) -> (Server, CheckedLoad) {
@@ -57,10 +51,7 @@ fn annotate(server: &Server, round: usize) {
     let access = server.access();
     let mut client = Imap::try_login(access, &access.other_user).expect("a login");
     for (name, value) in annotations(round) {
-        client.ok(format!(
-            "SETMETADATA INBOX ({name} {{{}+}}\r\n{value})",
-            value.len()
-        ));
+        client.ok(format!("SETMETADATA INBOX ({name} {{{}+}}\r\n{value})", value.len()));
     }
 }
 
@@ -81,10 +72,7 @@ fn check_annotations(server: &Server, round: usize) {
 /// Returns the files to which fjall has flushed memtables.
 fn flushed_files(server: &Server) -> Vec<PathBuf> {
     let mut found = files(&server.data().join("tables"));
-    found.retain(|file| {
-        file.parent()
-            .is_some_and(|parent| parent.ends_with("keyspaces/1/tables"))
-    });
+    found.retain(|file| file.parent().is_some_and(|parent| parent.ends_with("keyspaces/1/tables")));
     found
 }
 
@@ -197,10 +185,7 @@ fn new_directory_gets_fjall_unless_memory_is_short() {
         server.reconfigure(|options| options.set("server", "memory_budget_bytes", "\"240MiB\""));
         match server.try_restart() {
             Ok(()) => assert_eq!(engine, "sled"),
-            Err(refused) => assert!(
-                engine == "fjall" && refused.contains("minimum of 272MiB"),
-                "{refused}"
-            ),
+            Err(refused) => assert!(engine == "fjall" && refused.contains("minimum of 272MiB"), "{refused}"),
         }
         assert_eq!(stored_engine(&server), engine);
     }
@@ -224,9 +209,7 @@ fn server_and_offline_commands_keep_the_engine_of_the_directory() {
         assert_eq!(restart(&mut server, &mut load), [""; 0], "{engine}");
         if is_encrypted {
             server.admin_ok(&["encryption", "rotate"]);
-            wait::until("another data key", || {
-                server.has_logged(&["rotated the data key"]).then_some(())
-            });
+            wait::until("another data key", || server.has_logged(&["rotated the data key"]).then_some(()));
         }
         server.stop();
         server.admin_ok(&["salvage", "--to", &scratch.join("mail").to_string_lossy()]);
@@ -252,11 +235,7 @@ fn doctor_advises_fjall_for_large_tables_of_sled() {
         let sparse = std::fs::File::create(server.data().join("tables/shelf-00/ballast")).expect("a file");
         sparse.set_len(1 << 30).expect("a length");
         let report = doctor();
-        assert_eq!(
-            report.contains("Set `storage.engine` to `fjall`"),
-            is_advised,
-            "{report}"
-        );
+        assert_eq!(report.contains("Set `storage.engine` to `fjall`"), is_advised, "{report}");
     }
 }
 
@@ -268,9 +247,7 @@ fn check_damage(damage: fn(&Path), signs: &[&str]) {
         wait::until("a flushed annotation and a snapshot", || {
             annotate(&server, rounds);
             rounds += 1;
-            let is_flushed = flushed_files(&server)
-                .iter()
-                .any(|file| first_annotation(file).is_some());
+            let is_flushed = flushed_files(&server).iter().any(|file| first_annotation(file).is_some());
             (is_flushed && has_snapshot(&server)).then_some(())
         });
         server.stop();
@@ -286,10 +263,7 @@ fn check_damage(damage: fn(&Path), signs: &[&str]) {
 
 #[test]
 fn missing_file_rebuilds_the_tables_at_start() {
-    check_damage(
-        |file| std::fs::remove_file(file).expect("a file to lose"),
-        &[DISCARDED],
-    );
+    check_damage(|file| std::fs::remove_file(file).expect("a file to lose"), &[DISCARDED]);
 }
 
 /// The damage is in an annotation, because a file also has outdated rows that nothing reads.

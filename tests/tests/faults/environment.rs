@@ -34,10 +34,7 @@ fn late_address_is_bound_once_available() {
     let both = "[\"192.0.2.1:143\", \"127.0.0.1:143\"]";
     let server = Server::start_with(ServerOptions::default().host(host).set("listen", "imap", both));
     let greets = |address: &str| {
-        let access = Access {
-            imap: address.parse().expect("an address"),
-            ..server.access().clone()
-        };
+        let access = Access { imap: address.parse().expect("an address"), ..server.access().clone() };
         host.within(|| Imap::connect_plain(&access).is_ok())
     };
     assert!(greets("127.0.0.1:143"));
@@ -47,9 +44,7 @@ fn late_address_is_bound_once_available() {
     assert!(output.lines().any(awaited), "{output}");
     let add_address = Program::new("ip").arguments(["address", "add", "192.0.2.1/32", "dev", "lo"]);
     host.within(|| add_address.succeed());
-    wait::until("a greeting at the new address", || {
-        greets("192.0.2.1:143").then_some(())
-    });
+    wait::until("a greeting at the new address", || greets("192.0.2.1:143").then_some(()));
 }
 
 /// As logrotate does it.

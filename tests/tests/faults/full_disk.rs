@@ -29,9 +29,8 @@ fn deliver_to(access: &Access, user: &str) -> String {
 }
 
 fn append(client: &mut Imap) -> (Status, String) {
-    let response = client
-        .append("INBOX", "", &mail::large_message("More", 100_000))
-        .expect("a response to APPEND");
+    let response =
+        client.append("INBOX", "", &mail::large_message("More", 100_000)).expect("a response to APPEND");
     (response.status, response.text)
 }
 
@@ -45,24 +44,17 @@ fn only_new_mail_is_rejected_until_space_is_freed() {
     client.append_to_inbox(&before);
     let filler = disk.fill_up_to(8 * MIB);
     // Free space is checked periodically, not per message.
-    let (status, text) = wait::until("a refusal", || {
-        Some(append(&mut client)).filter(|(status, _)| *status != Status::Ok)
-    });
+    let (status, text) =
+        wait::until("a refusal", || Some(append(&mut client)).filter(|(status, _)| *status != Status::Ok));
     assert_eq!(status, Status::No, "{text}");
     assert!(
         text.starts_with("[LIMIT]") || text.starts_with("[UNAVAILABLE]") || text.starts_with("[OVERQUOTA]"),
         "{text}"
     );
     let delivery = deliver_to(access, &access.user);
-    assert!(
-        delivery.contains("<** 452") || delivery.contains("<** 451"),
-        "{delivery}"
-    );
+    assert!(delivery.contains("<** 452") || delivery.contains("<** 451"), "{delivery}");
     let dump = client.dump("INBOX");
-    assert!(
-        dump.iter().any(|message| message.body == before),
-        "reading does not work"
-    );
+    assert!(dump.iter().any(|message| message.body == before), "reading does not work");
     client.ok("UID STORE 1 +FLAGS.SILENT (\\Seen)");
     client.ok("UID STORE 2:* +FLAGS.SILENT (\\Deleted)");
     client.ok("EXPUNGE");
@@ -115,9 +107,7 @@ fn survives_another_program(engine: &str) {
                     server.restart();
                     exits += 1;
                 }
-                deliver_to(server.access(), ACCOUNTS[1])
-                    .contains("<-  250 2.0.0")
-                    .then_some(())
+                deliver_to(server.access(), ACCOUNTS[1]).contains("<-  250 2.0.0").then_some(())
             });
         });
         if !server.runs() {
@@ -142,10 +132,7 @@ fn disk_filled_by_another_program_never_hangs_fjall() {
 /// Each disk has a reserve of its own size.
 #[test]
 fn reserve_holds_on_each_file_system_of_the_data_directory() {
-    let (small, large) = (
-        Disk::make(FileSystem::Ext4, 256),
-        Disk::make(FileSystem::Ext4, 1024),
-    );
+    let (small, large) = (Disk::make(FileSystem::Ext4, 256), Disk::make(FileSystem::Ext4, 1024));
     let (data, blobs) = (small.path().join("data"), large.path().join("blobs"));
     for directory in [&data, &blobs] {
         std::fs::create_dir(directory).expect("a directory");
@@ -165,9 +152,7 @@ fn reserve_holds_on_each_file_system_of_the_data_directory() {
         let uid = client.append_to_inbox(&mail::message("Before", "there was space"));
         let filler = disk.fill_up_to(mib_left * MIB);
         wait::until("mail to be deferred", || {
-            deliver_to(server.access(), ACCOUNTS[1])
-                .contains("<** 452")
-                .then_some(())
+            deliver_to(server.access(), ACCOUNTS[1]).contains("<** 452").then_some(())
         });
         assert_eq!(append(&mut client).0, Status::No);
         let finding = format!("that holds {} has reached its reserve", directory.display());
@@ -182,9 +167,7 @@ fn reserve_holds_on_each_file_system_of_the_data_directory() {
         client.ok(format!("UID STORE {uid} +FLAGS.SILENT (\\Deleted)"));
         client.ok("EXPUNGE");
         drop(filler);
-        wait::until("space to be noticed", || {
-            (append(&mut client).0 == Status::Ok).then_some(())
-        });
+        wait::until("space to be noticed", || (append(&mut client).0 == Status::Ok).then_some(()));
     }
     assert!(server.runs());
 }

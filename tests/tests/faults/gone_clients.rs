@@ -27,10 +27,7 @@ fn client_that_has_gone_gets_no_handshake() {
     let access = server.access().clone();
     let mut hello = Vec::new();
     let client = ClientConnection::new(access.certificates.client(), Certificates::server_name());
-    client
-        .expect("a client")
-        .write_tls(&mut hello)
-        .expect("a ClientHello");
+    client.expect("a client").write_tls(&mut hello).expect("a ClientHello");
 
     server.signal(Signal::STOP);
     wait::until("a stopped server", || is_stopped(&server).then_some(()));

@@ -21,15 +21,11 @@ struct Site {
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to.parent().expect("a parent")).expect("a directory");
-    Program::new("cp")
-        .arguments(["-aT".as_ref(), from.as_os_str(), to.as_os_str()])
-        .succeed();
+    Program::new("cp").arguments(["-aT".as_ref(), from.as_os_str(), to.as_os_str()]).succeed();
 }
 
 fn remove(path: &Path) {
-    fs::remove_dir_all(path)
-        .or_else(|_| fs::remove_file(path))
-        .expect("removed");
+    fs::remove_dir_all(path).or_else(|_| fs::remove_file(path)).expect("removed");
 }
 
 impl Site {
@@ -44,21 +40,11 @@ impl Site {
             .set("storage", "wal_segment_bytes", "\"1MiB\"")
             .set("storage", "blob_segment_bytes", "\"1MiB\"");
         if is_encrypted {
-            let key = Program::new(cluster_tests::binary::path())
-                .arguments(["encryption", "key"])
-                .succeed();
+            let key = Program::new(cluster_tests::binary::path()).arguments(["encryption", "key"]).succeed();
             let keys = scratch.file("keys", key);
-            options = options.set(
-                "encryption",
-                "keys_file",
-                &format!("{:?}", keys.to_string_lossy()),
-            );
+            options = options.set("encryption", "keys_file", &format!("{:?}", keys.to_string_lossy()));
         }
-        let mut site = Self {
-            server: Server::start_with(options),
-            inbox: BTreeMap::new(),
-            scratch,
-        };
+        let mut site = Self { server: Server::start_with(options), inbox: BTreeMap::new(), scratch };
         site.append(0..4);
         bulk::fill_log(site.server.access(), 150);
         let data = site.server.data();
@@ -83,20 +69,14 @@ impl Site {
             let bytes = [700_000, 2_000][number % 2] + number;
             let message = mail::incompressible_message(&format!("Number {number}"), bytes);
             let uid = client.append_to_inbox(&message);
-            assert!(
-                self.inbox.keys().all(|older| *older < uid),
-                "UID {uid} is used again"
-            );
+            assert!(self.inbox.keys().all(|older| *older < uid), "UID {uid} is used again");
             self.inbox.insert(uid, message);
         }
     }
 
     fn assert_whole(&self, case: &str) {
         let found = Imap::login(self.server.access()).dump("INBOX");
-        let found: BTreeMap<_, _> = found
-            .into_iter()
-            .map(|message| (message.uid, message.body))
-            .collect();
+        let found: BTreeMap<_, _> = found.into_iter().map(|message| (message.uid, message.body)).collect();
         assert!(found == self.inbox, "{case}: {:?}", found.keys());
     }
 
@@ -104,13 +84,8 @@ impl Site {
     fn entries(&self) -> BTreeSet<PathBuf> {
         let whole = self.scratch.join("whole");
         let files = files(&whole);
-        let entries = files
-            .iter()
-            .flat_map(|file| file.strip_prefix(&whole).expect("below").ancestors());
-        entries
-            .filter(|entry| entry.parent().is_some())
-            .map(Path::to_owned)
-            .collect()
+        let entries = files.iter().flat_map(|file| file.strip_prefix(&whole).expect("below").ancestors());
+        entries.filter(|entry| entry.parent().is_some()).map(Path::to_owned).collect()
     }
 
     /// Resets the data directory, and removes these entries.
@@ -119,19 +94,14 @@ impl Site {
         self.inbox = self.inbox.clone().into_iter().take(8).collect();
         remove(&self.server.data());
         copy(&self.scratch.join("whole"), &self.server.data());
-        entries
-            .iter()
-            .for_each(|entry| remove(&self.server.data().join(entry)));
+        entries.iter().for_each(|entry| remove(&self.server.data().join(entry)));
     }
 
     /// Copies entries back over whatever has their names now, and checks that all mail is there.
     fn put_back(&mut self, entries: &[&Path]) {
         self.server.stop();
         for entry in entries {
-            copy(
-                &self.scratch.join("whole").join(entry),
-                &self.server.data().join(entry),
-            );
+            copy(&self.scratch.join("whole").join(entry), &self.server.data().join(entry));
         }
         let case = format!("{entries:?} returned");
         assert_eq!(self.server.try_restart(), Ok(()), "{case}");
@@ -146,10 +116,9 @@ impl Site {
                 self.assert_whole(&format!("without {entries:?}"));
                 self.append(8..10);
             }
-            Err(output) => assert!(
-                CAUSES.iter().any(|cause| output.contains(cause)),
-                "{entries:?}: {output}"
-            ),
+            Err(output) => {
+                assert!(CAUSES.iter().any(|cause| output.contains(cause)), "{entries:?}: {output}")
+            }
         }
         self.put_back(entries);
     }
@@ -203,10 +172,7 @@ fn log_without_its_end_continues_only_under_a_new_uidvalidity() {
     let mut site = Site::new("sled", false, false);
     site.take_away(&[Path::new("log/synced")]);
     let salvage = ["salvage", "--to", &site.scratch.join("mail").to_string_lossy()].map(str::to_owned);
-    for command in [
-        &salvage.each_ref().map(String::as_str)[..],
-        &["repair", "--accept-missing"],
-    ] {
+    for command in [&salvage.each_ref().map(String::as_str)[..], &["repair", "--accept-missing"]] {
         let refused = site.server.administer(command, "");
         assert_eq!(refused.status.code(), Some(65), "{refused}");
     }

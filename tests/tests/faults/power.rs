@@ -39,16 +39,9 @@ fn power_cut_loses_exactly_the_unflushed_writes() {
         }
         std::fs::write(&lost, "gone").expect("a file");
         disk.cut_power();
-        assert!(
-            std::fs::write(&lost, "late").is_err(),
-            "{kind:?} accepts writes without power"
-        );
+        assert!(std::fs::write(&lost, "late").is_err(), "{kind:?} accepts writes without power");
         disk.power_up();
-        assert_eq!(
-            std::fs::read(&flushed).ok().as_deref(),
-            Some(&b"kept"[..]),
-            "{kind:?}"
-        );
+        assert_eq!(std::fs::read(&flushed).ok().as_deref(), Some(&b"kept"[..]), "{kind:?}");
         let left = std::fs::read(&lost).unwrap_or_default();
         assert!(left.is_empty(), "{kind:?} kept unflushed data");
     }

@@ -34,12 +34,7 @@ impl Service {
             .variable("NOTIFY_SOCKET", scratch.join("notify"));
         let server = Server::start_with(options);
         Imap::login(server.access()).append_to_inbox(&mail::message("Kept", "through it all"));
-        Self {
-            server,
-            manager,
-            probes,
-            _scratch: scratch,
-        }
+        Self { server, manager, probes, _scratch: scratch }
     }
 
     /// Returns the notifications since the last call.
@@ -71,17 +66,11 @@ impl Service {
         };
         wait::until("a report without progress", || is_idle().then_some(()));
         let before = with_progress();
-        assert_eq!(
-            self.heard().matches(extension).count(),
-            before,
-            "a hang must time out"
-        );
+        assert_eq!(self.heard().matches(extension).count(), before, "a hang must time out");
         let status = |path| watch::get_from(self.probes, path).expect("a response").status;
         assert_eq!([status("/livez"), status("/readyz")], [200, 503]);
         pipe.write_all(b"a few more rows").expect("written");
-        wait::until("a report with progress", || {
-            (with_progress() > before).then_some(())
-        });
+        wait::until("a report with progress", || (with_progress() > before).then_some(()));
         assert_eq!(self.heard(), extension);
     }
 }
@@ -97,9 +86,7 @@ fn start_extends_its_timeout_only_while_it_progresses() {
     service.check_step(&mut pipe, line, "EXTEND_TIMEOUT_USEC=300000000\n");
     fs::remove_file(path).expect("removed");
     drop(pipe);
-    wait::until("the end of the start", || {
-        service.heard().contains("READY=1").then_some(())
-    });
+    wait::until("the end of the start", || service.heard().contains("READY=1").then_some(()));
     assert_eq!(Imap::login(service.server.access()).count("INBOX"), 1);
 }
 

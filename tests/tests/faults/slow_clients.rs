@@ -44,40 +44,23 @@ fn no_protocol_deletes_or_closes_before_a_slow_client_has_its_download() {
     managesieve::activate(services.managesieve, sieve, &script).expect("a script");
 
     let retrieve = |user| {
-        send(
-            services.pop3,
-            &format!("USER {user}\r\nPASS {PASSWORD}\r\nRETR 1\r\nDELE 1\r\nQUIT\r\n"),
-        )
+        send(services.pop3, &format!("USER {user}\r\nPASS {PASSWORD}\r\nRETR 1\r\nDELE 1\r\nQUIT\r\n"))
     };
     let login = STANDARD.encode(format!("\0{sieve}\0{PASSWORD}"));
     let manage = |commands: &str| {
-        send(
-            services.managesieve,
-            &format!("AUTHENTICATE \"PLAIN\" \"{login}\"\r\n{commands}LOGOUT\r\n"),
-        )
+        send(services.managesieve, &format!("AUTHENTICATE \"PLAIN\" \"{login}\"\r\n{commands}LOGOUT\r\n"))
     };
     let fetch =
         "b SELECT INBOX\r\nc FETCH 1 BODY[]\r\nd STORE 1 +FLAGS (\\Deleted)\r\ne EXPUNGE\r\nf LOGOUT\r\n";
     let clients = [
-        (
-            send(access.imap, &format!("a LOGIN {imap} \"{PASSWORD}\"\r\n{fetch}")),
-            "f OK",
-        ),
+        (send(access.imap, &format!("a LOGIN {imap} \"{PASSWORD}\"\r\n{fetch}")), "f OK"),
         (retrieve(pop3), "+OK"),
-        (
-            manage(&("GETSCRIPT \"mine\"\r\n".repeat(5) + "SETACTIVE \"\"\r\nDELETESCRIPT \"mine\"\r\n")),
-            "OK",
-        ),
+        (manage(&("GETSCRIPT \"mine\"\r\n".repeat(5) + "SETACTIVE \"\"\r\nDELETESCRIPT \"mine\"\r\n")), "OK"),
     ];
     let vanishing = retrieve(gone);
     let stored = || {
         let [imap, pop3, gone] = [imap, pop3, gone].map(|user| Imap::login_as(access, user).count("INBOX"));
-        (
-            imap,
-            pop3,
-            gone,
-            read_all(manage("LISTSCRIPTS\r\n")).contains("\"mine\""),
-        )
+        (imap, pop3, gone, read_all(manage("LISTSCRIPTS\r\n")).contains("\"mine\""))
     };
     std::thread::sleep(PAUSE);
     assert_eq!(stored(), (1, 1, 1, true));
@@ -86,11 +69,7 @@ fn no_protocol_deletes_or_closes_before_a_slow_client_has_its_download() {
     for (client, goodbye) in clients {
         let text = read_all(client);
         let last = text.lines().last().unwrap_or_default();
-        assert!(
-            text.len() > BYTES && last.starts_with(goodbye),
-            "{} bytes, then {last}",
-            text.len()
-        );
+        assert!(text.len() > BYTES && last.starts_with(goodbye), "{} bytes, then {last}", text.len());
     }
     assert_eq!(stored(), (0, 0, 1, false));
 }

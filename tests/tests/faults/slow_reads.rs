@@ -30,20 +30,13 @@ fn readers_of_cold_folders_hold_up_nobody_else_and_the_doctor_sees_them() {
     server.restart();
     server.assert_check_passes("disks");
 
-    let mut waiting = Vec::from_iter(
-        readers
-            .iter()
-            .map(|reader| Imap::login_as(server.access(), reader)),
-    );
+    let mut waiting = Vec::from_iter(readers.iter().map(|reader| Imap::login_as(server.access(), reader)));
     for client in &mut waiting {
         client.ok("SELECT INBOX");
     }
     faults.set_reads(0, Reads::Stalled);
-    let tags = Vec::from_iter(
-        waiting
-            .iter_mut()
-            .map(|client| client.begin("SORT (DATE) UTF-8 ALL").expect("sent")),
-    );
+    let tags =
+        Vec::from_iter(waiting.iter_mut().map(|client| client.begin("SORT (DATE) UTF-8 ALL").expect("sent")));
     wait::until("the doctor's finding", || {
         let report = server.administer(&["doctor", "--output", "json"], "").text();
         (report.contains("\"disks\": \"problem\"") && report.contains("wait for its disk")).then_some(())
@@ -98,11 +91,7 @@ fn every_kind_of_read_counts_as_a_wait_for_the_disk() {
     let report = server.administer(&["doctor", "--output", "json"], "").text();
     assert!(report.contains("wait for its disk"), "{report}");
 
-    for command in [
-        "SEARCH 2 BODY absent",
-        "FETCH 2:4 (BODY.PEEK[])",
-        "FETCH 1 (BODY.PEEK[])",
-    ] {
+    for command in ["SEARCH 2 BODY absent", "FETCH 2:4 (BODY.PEEK[])", "FETCH 1 (BODY.PEEK[])"] {
         let before = disk_waits(&server);
         faults.set_reads(0, Reads::Stalled);
         let tag = client.begin(command).expect("sent");
@@ -130,10 +119,7 @@ fn pause_beside_reader(server: &Server, access: &Access, job: &str, work: impl F
 fn add_large_messages(access: &Access) {
     let mut client = Imap::login(access);
     for number in 0..MESSAGES {
-        client.append_to_inbox(&mail::incompressible_message(
-            &format!("Number {number}"),
-            100_000,
-        ));
+        client.append_to_inbox(&mail::incompressible_message(&format!("Number {number}"), 100_000));
     }
 }
 
@@ -149,9 +135,7 @@ fn backup_yields_to_a_reader_and_still_ends() {
     faults.set_reads(0, Reads::Slow);
     server.restart();
     assert!(
-        pause_beside_reader(&server, server.access(), "backup", || drop(
-            server.admin_ok(&["backup"])
-        )) > 0.0
+        pause_beside_reader(&server, server.access(), "backup", || drop(server.admin_ok(&["backup"]))) > 0.0
     );
     server.admin_ok(&["backup", "verify"]);
 }
@@ -160,10 +144,7 @@ fn backup_yields_to_a_reader_and_still_ends() {
 fn refill_yields_to_a_reader_and_still_ends() {
     let faults = SyncFaults::build();
     let mut cluster = Cluster::build(Plan::default(), |party, options| {
-        faults
-            .configure(party, options)
-            .slow_elections()
-            .set("storage", "groups", "1")
+        faults.configure(party, options).slow_elections().set("storage", "groups", "1")
     });
     cluster.settle();
     cluster.nodes[2].stop();

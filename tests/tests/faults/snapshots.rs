@@ -19,15 +19,9 @@ fn on(engine: &str) -> ServerOptions {
 }
 
 fn encrypted(options: ServerOptions, scratch: &Scratch) -> ServerOptions {
-    let key = Program::new(binary::path())
-        .arguments(["encryption", "key"])
-        .succeed();
+    let key = Program::new(binary::path()).arguments(["encryption", "key"]).succeed();
     let keys = scratch.file("keys", key);
-    options.set(
-        "encryption",
-        "keys_file",
-        &format!("{:?}", keys.to_string_lossy()),
-    )
+    options.set("encryption", "keys_file", &format!("{:?}", keys.to_string_lossy()))
 }
 
 /// Returns a server with three messages and a snapshot, which takes no further snapshots by itself.
@@ -36,9 +30,7 @@ fn with_snapshot(options: ServerOptions) -> Server {
     Imap::login(server.access()).append_all("INBOX", &vec![mail::message("Kept", "in every case"); 3]);
     // More entries than a log keeps behind its snapshot.
     bulk::fill_log(server.access(), 1_300);
-    wait::until("a snapshot", || {
-        server.has_logged(&["wrote a snapshot"]).then_some(())
-    });
+    wait::until("a snapshot", || server.has_logged(&["wrote a snapshot"]).then_some(()));
     server.stop();
     server.reconfigure(|options| options.set("storage", "snapshot_log_bytes", "\"64MiB\""));
     server.restart();
@@ -47,10 +39,7 @@ fn with_snapshot(options: ServerOptions) -> Server {
 
 fn snapshot_files(server: &Server, prefix: &str) -> Vec<PathBuf> {
     let mut found = files(&server.data().join("snapshots"));
-    found.retain(|file| {
-        file.file_name()
-            .is_some_and(|name| name.to_string_lossy().starts_with(prefix))
-    });
+    found.retain(|file| file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(prefix)));
     assert!(!found.is_empty(), "no {prefix}");
     found
 }
@@ -87,11 +76,7 @@ fn check_change(
     server.reconfigure(change);
     server.restart();
     assert_has_mail(server);
-    assert!(
-        server.has_logged(&[KEPT]) && !server.has_logged(&[LOADED]),
-        "{}",
-        server.output()
-    );
+    assert!(server.has_logged(&[KEPT]) && !server.has_logged(&[LOADED]), "{}", server.output());
     wait::until("a new snapshot", || server.has_logged(&[REPLACED]).then_some(()));
     assert!(doctor(server).contains(OLD_TABLES));
 }
@@ -100,11 +85,7 @@ fn check_rebuild(server: &mut Server) {
     server.stop();
     server.restart();
     assert_has_mail(server);
-    assert!(
-        server.has_logged(&[LOADED]) && !server.has_logged(&[KEPT]),
-        "{}",
-        server.output()
-    );
+    assert!(server.has_logged(&[LOADED]) && !server.has_logged(&[KEPT]), "{}", server.output());
     assert!(!doctor(server).contains(OLD_TABLES));
 }
 
@@ -112,9 +93,7 @@ fn check_rebuild(server: &mut Server) {
 fn scrub_has_a_damaged_snapshot_rewritten() {
     let mut server = with_snapshot(on("sled").set("storage", "scrub_interval", "\"1s\""));
     let damaged = |server: &Server| watch::metric(server, "facteur_snapshots_damaged_total");
-    wait::until("a pass", || {
-        server.has_logged(&["verified all snapshots"]).then_some(())
-    });
+    wait::until("a pass", || server.has_logged(&["verified all snapshots"]).then_some(()));
     assert_eq!(damaged(&server), Some(0.0));
     damage_pack(&server);
     wait::until("a new snapshot", || server.has_logged(&[REPLACED]).then_some(()));
@@ -133,9 +112,7 @@ fn change_of_engine_or_shards_waits_for_an_intact_snapshot() {
         (remove_manifest, "engine", "\"fjall\""),
     ];
     for (damage, option, value) in changes {
-        check_change(&mut server, damage, |options| {
-            options.set("storage", option, value)
-        });
+        check_change(&mut server, damage, |options| options.set("storage", option, value));
         check_rebuild(&mut server);
     }
 }
@@ -152,18 +129,12 @@ fn new_data_key_waits_for_an_intact_snapshot() {
     assert!(!status(&server).contains(PLAINTEXT));
 
     server.admin_ok(&["encryption", "rotate"]);
-    wait::until("the rotation", || {
-        server
-            .has_logged(&["all files are encrypted", "key=2"])
-            .then_some(())
-    });
+    wait::until("the rotation", || server.has_logged(&["all files are encrypted", "key=2"]).then_some(()));
     check_change(&mut server, damage_pack, |options| options);
     // Only the tables still use the first key, and the second of these starts needs it again.
     check_change(&mut server, damage_pack, |options| options);
     check_rebuild(&mut server);
-    wait::until("the old key to go", || {
-        server.has_logged(&["dropped unused data keys"]).then_some(())
-    });
+    wait::until("the old key to go", || server.has_logged(&["dropped unused data keys"]).then_some(()));
 }
 
 #[test]
@@ -189,9 +160,7 @@ fn power_cut_deletes_no_tables_that_cannot_be_rebuilt() {
 fn salvage_leaves_out_only_the_group_with_a_damaged_snapshot() {
     let scratch = Scratch::new();
     let mut server = with_snapshot(on("fjall").set("storage", "groups", "2"));
-    let addresses: Vec<_> = (0..20)
-        .map(|number| format!("user{number}@example.org"))
-        .collect();
+    let addresses: Vec<_> = (0..20).map(|number| format!("user{number}@example.org")).collect();
     for address in &addresses {
         server.add_account(address, "a long password", &[]);
     }

@@ -7,9 +7,7 @@ use cluster_tests::{Imap, Server, ServerOptions, mail};
 /// Returns the most memory that the process has had, in KiB.
 fn peak_memory(server: &Server) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", server.pid())).expect("a running server");
-    let peak = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
     peak.expect("a peak").trim().parse().expect("a number")
 }
 
@@ -23,9 +21,7 @@ fn sled_starts_in_the_memory_in_which_it_served() {
         .set("storage", "groups", "1");
     let mut server = Server::start_with(options);
     let mut client = Imap::login(server.access());
-    let messages: Vec<_> = (0..64)
-        .map(|at| mail::message(&format!("Original {at}"), "text"))
-        .collect();
+    let messages: Vec<_> = (0..64).map(|at| mail::message(&format!("Original {at}"), "text")).collect();
     client.append_all("INBOX", &messages);
     client.ok("SELECT INBOX");
     for _ in 0..8 {

@@ -25,10 +25,11 @@ fn each_failing_path_is_counted() {
     let listeners = MtaListeners::choose();
     let address = free_address();
     let mut cluster = Cluster::start_with(1, |options| {
-        listeners
-            .enable(options)
-            .set("jmap", "http", &format!("[\"{address}\"]"))
-            .set("cluster", "leaderless_timeout", "\"4s\"")
+        listeners.enable(options).set("jmap", "http", &format!("[\"{address}\"]")).set(
+            "cluster",
+            "leaderless_timeout",
+            "\"4s\"",
+        )
     });
     let mut imap = Imap::login(cluster.access());
     imap.ok("SELECT INBOX");
@@ -38,12 +39,7 @@ fn each_failing_path_is_counted() {
     let awaits_failures = |line: &str| {
         line.starts_with("facteur_logins_total") && line.contains("\"unavailable\"") && line.ends_with(" 0")
     };
-    assert!(
-        get(&cluster.proxies[0], "/metrics")
-            .body
-            .lines()
-            .any(awaits_failures)
-    );
+    assert!(get(&cluster.proxies[0], "/metrics").body.lines().any(awaits_failures));
     cluster.nodes[0].kill();
     let delivery = cluster.access().lmtp;
     std::thread::scope(|scope| {
@@ -52,11 +48,7 @@ fn each_failing_path_is_counted() {
         for (method, mut client) in jmap {
             scope.spawn(move || client.call(method, json!({})));
         }
-        for request in [
-            "domains example.org",
-            "recipients alice@example.org",
-            "senders alice@example.org",
-        ] {
+        for request in ["domains example.org", "recipients alice@example.org", "senders alice@example.org"] {
             scope.spawn(move || ask(listeners.lookup, &format!("{}:{request},", request.len())));
         }
         ask(
@@ -65,25 +57,12 @@ fn each_failing_path_is_counted() {
         );
     });
     let rules = include_str!("../../../deploy/prometheus/facteur.rules.paths.test.yaml");
-    for request in [
-        "imap",
-        "jmap",
-        "submission",
-        "lmtp",
-        "recipients",
-        "domains",
-        "senders",
-        "policy",
-    ] {
+    for request in ["imap", "jmap", "submission", "lmtp", "recipients", "domains", "senders", "policy"] {
         let label = format!("request=\"{request}\"");
         wait::until(&format!("a failure of {request}"), || {
             let has_failed =
                 |line: &str| line.contains(&label) && line.contains("\"failed\"") && line.ends_with(" 1");
-            get(&cluster.proxies[0], "/metrics")
-                .body
-                .lines()
-                .any(has_failed)
-                .then_some(())
+            get(&cluster.proxies[0], "/metrics").body.lines().any(has_failed).then_some(())
         });
         assert!(rules.contains(&label), "no rule is tested with {request}");
     }

@@ -15,15 +15,8 @@ use crate::metrics::{deliver, transaction};
 
 const ALICE: &str = ACCOUNTS[0];
 const BOB: &str = ACCOUNTS[1];
-const PRIVATE: [&str; 7] = [
-    "mailbox",
-    "to_mailbox",
-    "message_id",
-    "recipient",
-    "user",
-    "master_user",
-    "client",
-];
+const PRIVATE: [&str; 7] =
+    ["mailbox", "to_mailbox", "message_id", "recipient", "user", "master_user", "client"];
 const SCRIPT: &str = r#"require ["fileinto", "ereject"];
 if header :is "subject" "file" { fileinto "Work"; }
 if header :is "subject" "discard" { discard; }
@@ -44,15 +37,12 @@ fn events_have_names_with_mail_addresses() {
 #[test]
 fn fallback_names_the_refused_transfer() {
     let services = Services::choose();
-    let options = services
-        .enable(ServerOptions::default())
-        .set("log", "format", "\"json\"")
-        .set("imap", "plaintext_on_loopback", "true");
-    let fixture = Fixture {
-        server: Server::start_with(options),
-        services,
-        has_addresses: false,
-    };
+    let options = services.enable(ServerOptions::default()).set("log", "format", "\"json\"").set(
+        "imap",
+        "plaintext_on_loopback",
+        "true",
+    );
+    let fixture = Fixture { server: Server::start_with(options), services, has_addresses: false };
     let script = format!(r#"require "fileinto"; fileinto "Other Users/{BOB}/INBOX";"#);
     managesieve::activate(fixture.services.managesieve, ALICE, &script).expect("a valid script");
     let queued =
@@ -65,15 +55,12 @@ fn fallback_names_the_refused_transfer() {
 fn edits_by_jmap_are_logged_like_imap_commands() {
     let address = free_address();
     let services = Services::choose();
-    let options = services
-        .enable(ServerOptions::default())
-        .set("log", "format", "\"json\"")
-        .set("jmap", "http", &format!("[\"{address}\"]"));
-    let fixture = Fixture {
-        server: Server::start_with(options),
-        services,
-        has_addresses: false,
-    };
+    let options = services.enable(ServerOptions::default()).set("log", "format", "\"json\"").set(
+        "jmap",
+        "http",
+        &format!("[\"{address}\"]"),
+    );
+    let fixture = Fixture { server: Server::start_with(options), services, has_addresses: false };
     let mut client = Jmap::connect(address, ALICE).expect("a session");
     let [inbox, sent, trash] =
         ["inbox", "sent", "trash"].map(|role| client.mailbox(role).expect("a mailbox"));
@@ -83,12 +70,8 @@ fn edits_by_jmap_are_logged_like_imap_commands() {
         "destroy": ["#e"],
     });
     client.call("Email/set", edits).expect("a response");
-    for (event, mailbox) in [
-        ("copied", &inbox),
-        ("moved", &inbox),
-        ("expunged", &sent),
-        ("expunged", &trash),
-    ] {
+    for (event, mailbox) in [("copied", &inbox), ("moved", &inbox), ("expunged", &sent), ("expunged", &trash)]
+    {
         fixture.find(json!({"event": event, "protocol": "jmap", "mailbox_id": mailbox, "uids": "1"}));
     }
 }
@@ -102,11 +85,7 @@ fn check(has_addresses: bool) {
         .set("imap", "plaintext_on_loopback", "true")
         .set("auth", "master_users", &format!("[{BOB:?}]"))
         .set("auth", "master_separator", "\"*\"");
-    let fixture = Fixture {
-        server: Server::start_with(options),
-        services,
-        has_addresses,
-    };
+    let fixture = Fixture { server: Server::start_with(options), services, has_addresses };
     let stored = fixture.check_deliveries();
     fixture.check_imap(&stored);
     fixture.check_pop3();
@@ -127,11 +106,9 @@ impl Fixture {
     fn check_deliveries(&self) -> Value {
         Imap::login(self.server.access()).ok("CREATE Work");
         managesieve::activate(self.services.managesieve, ALICE, SCRIPT).expect("a valid script");
-        for (subject, event, line) in [
-            ("discard", "discarded", 3),
-            ("reject", "rejected", 4),
-            ("redirect", "redirected", 5),
-        ] {
+        for (subject, event, line) in
+            [("discard", "discarded", 3), ("reject", "rejected", 4), ("redirect", "redirected", 5)]
+        {
             self.deliver(subject);
             self.find(json!({"event": event, "script": "mine", "line": line}));
         }
@@ -190,8 +167,7 @@ impl Fixture {
         self.server.admin_ok(&["mailbox", "transfer", ALICE, "Work", BOB]);
         let queued = self.find(json!({"event": "move_queued", "protocol": "admin", "uids": "2"}));
         self.find(json!({"event": "transferred", "transfer": queued["transfer"], "to_uids": "1"}));
-        self.server
-            .admin_ok(&["mailbox", "delete", ALICE, "Work", "--yes"]);
+        self.server.admin_ok(&["mailbox", "delete", ALICE, "Work", "--yes"]);
         let id = &queued["mailbox_id"];
         self.find(json!({"event": "mailbox_deleted", "protocol": "admin", "mailbox_id": id}));
     }
@@ -202,12 +178,8 @@ impl Fixture {
 
     fn events(&self) -> Vec<Value> {
         let output = self.server.output();
-        let lines = output
-            .lines()
-            .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        lines
-            .filter(|line| line["target"] == "facteur::mail_log")
-            .collect()
+        let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        lines.filter(|line| line["target"] == "facteur::mail_log").collect()
     }
 
     /// Waits for an event with these fields. Private ones must be withheld unless addresses are logged.

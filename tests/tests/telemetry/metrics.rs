@@ -33,9 +33,7 @@ pub fn deliver(access: &Access, message: &[u8]) -> String {
 /// Returns the transaction ID in the reply to a delivery.
 pub fn transaction(replies: &str) -> String {
     let accepted = replies.lines().filter_map(|line| line.strip_prefix("250 2.0.0 "));
-    let id = accepted
-        .filter_map(|response| response.strip_suffix(" Delivered"))
-        .next();
+    let id = accepted.filter_map(|response| response.strip_suffix(" Delivered")).next();
     assert!(id.is_some(), "no delivery in {replies}");
     id.unwrap_or_default().to_owned()
 }
@@ -53,14 +51,8 @@ fn documented() -> BTreeSet<String> {
 fn served(server: &Server) -> BTreeSet<String> {
     let response = get(server, "/metrics");
     assert_eq!(response.status, 200);
-    let names = response
-        .body
-        .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE "));
-    names
-        .filter_map(|row| row.split(' ').next())
-        .map(str::to_owned)
-        .collect()
+    let names = response.body.lines().filter_map(|line| line.strip_prefix("# TYPE "));
+    names.filter_map(|row| row.split(' ').next()).map(str::to_owned).collect()
 }
 
 /// Exercises everything that has a metric.
@@ -72,10 +64,7 @@ fn exercise(access: &Access) {
     client.ok("SEARCH BODY measured");
     assert!(deliver(access, &mail::message("Delivered", "and counted")).contains("250 2.0.0"));
     let mut unauthenticated = Imap::connect(access).expect("a greeting");
-    assert!(
-        Imap::connect_plain(access).is_err(),
-        "the limit is one pre-auth connection"
-    );
+    assert!(Imap::connect_plain(access).is_err(), "the limit is one pre-auth connection");
     while unauthenticated.run("NONSENSE").is_ok() {}
 }
 
@@ -84,12 +73,7 @@ fn every_documented_metric_is_exported() {
     let scratch = Scratch::new();
     let users = scratch.path().join("users");
     std::fs::write(&users, "").expect("a file");
-    let keys = scratch.file(
-        "keys",
-        Program::new(binary::path())
-            .arguments(["encryption", "key"])
-            .succeed(),
-    );
+    let keys = scratch.file("keys", Program::new(binary::path()).arguments(["encryption", "key"]).succeed());
     let collector = format!("\"http://{}\"", cluster_tests::ports::free_address());
     let jmap = cluster_tests::ports::free_address();
     // Three nodes, because some metrics describe peers.
@@ -111,16 +95,9 @@ fn every_documented_metric_is_exported() {
             .set("limits", "preauth_bad_commands_max", "1")
     });
     let mut client = cluster_tests::jmap::Jmap::connect(jmap, &cluster.access().user).expect("a session");
-    client
-        .call("Mailbox/get", serde_json::json!({}))
-        .expect("mailboxes");
+    client.call("Mailbox/get", serde_json::json!({})).expect("mailboxes");
     exercise(cluster.access());
-    let scan = || {
-        cluster.nodes[0]
-            .administer(&["offload", "run"], "")
-            .status
-            .success()
-    };
+    let scan = || cluster.nodes[0].administer(&["offload", "run"], "").status.success();
     cluster_tests::wait::until("a scan for old mail", || scan().then_some(()));
     let processes = cluster.proxies.iter().chain(&cluster.nodes);
     let all: BTreeSet<String> = processes.flat_map(served).collect();
@@ -140,9 +117,7 @@ fn every_documented_metric_is_exported() {
 #[test]
 fn server_is_ready_once_groups_have_leaders() {
     let server = Server::start_with(ServerOptions::default());
-    wait::until("the server to be ready", || {
-        (get(&server, "/readyz").status == 200).then_some(())
-    });
+    wait::until("the server to be ready", || (get(&server, "/readyz").status == 200).then_some(()));
     assert_eq!(get(&server, "/livez").status, 200);
 }
 
@@ -170,9 +145,5 @@ fn node_without_quorum_is_live_but_not_ready() {
     wait::until("both mail groups and group 0 to count as leaderless", || {
         (cluster_tests::watch::metric(left, "facteur_groups_without_leader") == Some(3.0)).then_some(())
     });
-    assert_eq!(
-        get(left, "/livez").status,
-        200,
-        "quorum loss is no reason to restart"
-    );
+    assert_eq!(get(left, "/livez").status, 200, "quorum loss is no reason to restart");
 }

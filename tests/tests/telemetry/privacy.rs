@@ -61,16 +61,8 @@ fn check(what: &str, text: &str, private: &[(&str, String)]) {
         let Some(at) = text_lower.find(&secret.to_lowercase()) else {
             continue;
         };
-        let line = text_lower
-            .get(..at)
-            .map_or(0, |before| before.matches('\n').count());
-        let shown: String = text
-            .lines()
-            .nth(line)
-            .unwrap_or_default()
-            .chars()
-            .take(400)
-            .collect();
+        let line = text_lower.get(..at).map_or(0, |before| before.matches('\n').count());
+        let shown: String = text.lines().nth(line).unwrap_or_default().chars().take(400).collect();
         assert!(text.is_empty(), "{what} contain the {kind}: {shown}");
     }
 }
@@ -91,9 +83,11 @@ fn quoted(path: &std::path::Path) -> String {
 fn single_process_logs_names_only_in_authentication_and_audit_logs() {
     let (receiver, scratch) = (Receiver::start(), Scratch::new());
     let attempts = scratch.join("attempts.log");
-    let options = verbose(receiver.configure(ServerOptions::default()))
-        .set("log", "audit_log", "true")
-        .set("log", "audit_log_file", &quoted(&scratch.join("audit.log")));
+    let options = verbose(receiver.configure(ServerOptions::default())).set("log", "audit_log", "true").set(
+        "log",
+        "audit_log_file",
+        &quoted(&scratch.join("audit.log")),
+    );
     let mut server = Server::start_with(options.set("log", "auth_log_file", &quoted(&attempts)));
     let access = server.access().clone();
     exercise(&access);
@@ -108,14 +102,8 @@ fn single_process_logs_names_only_in_authentication_and_audit_logs() {
     assert!(spans.spans.iter().any(|span| span.name == "imap append"));
     check("spans", &spans.all, &private);
     let attempts = std::fs::read_to_string(attempts).expect("the authentication log");
-    assert!(
-        attempts.contains("result=ok") && attempts.contains(&access.user),
-        "{attempts}"
-    );
-    assert!(
-        !attempts.contains(WRONG_PASSWORD) && !attempts.contains(PASSWORD),
-        "{attempts}"
-    );
+    assert!(attempts.contains("result=ok") && attempts.contains(&access.user), "{attempts}");
+    assert!(!attempts.contains(WRONG_PASSWORD) && !attempts.contains(PASSWORD), "{attempts}");
 }
 
 #[test]

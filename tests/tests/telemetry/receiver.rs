@@ -58,9 +58,8 @@ impl Requests {
 
     async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) {
         let service = hyper::service::service_fn(move |request| self.clone().export(request));
-        let _ = auto::Builder::new(TokioExecutor::new())
-            .serve_connection(TokioIo::new(stream), service)
-            .await;
+        let _ =
+            auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
     }
 
     async fn export(self, request: Request<Incoming>) -> hyper::Result<Response<BoxBody<Bytes, !>>> {
@@ -71,23 +70,15 @@ impl Requests {
         let mut message = body.collect().await?.to_bytes().slice(prefix..);
         if head.headers.contains_key("content-encoding") || head.headers.contains_key("grpc-encoding") {
             let mut plain = Vec::new();
-            flate2::read::GzDecoder::new(&message[..])
-                .read_to_end(&mut plain)
-                .expect("gzip");
+            flate2::read::GzDecoder::new(&message[..]).read_to_end(&mut plain).expect("gzip");
             message = plain.into();
         }
-        self.0
-            .lock()
-            .expect("not poisoned")
-            .push(Request::from_parts(head, message));
+        self.0.lock().expect("not poisoned").push(Request::from_parts(head, message));
         let mut trailers = HeaderMap::new();
         trailers.insert("grpc-status", 0.into());
         let body =
             Full::new(Bytes::from(vec![0; prefix])).with_trailers(std::future::ready(Some(Ok(trailers))));
-        Ok(Response::builder()
-            .header("content-type", content_type)
-            .body(body.boxed())
-            .expect("a response"))
+        Ok(Response::builder().header("content-type", content_type).body(body.boxed()).expect("a response"))
     }
 }
 
@@ -107,11 +98,7 @@ impl Receiver {
         let (address, received) = (listener.local_addr().expect("an address"), Requests::default());
         // The task ends with the runtime.
         drop(runtime.spawn(received.clone().accept(listener, tls)));
-        Self {
-            address,
-            received,
-            runtime: Some(runtime),
-        }
+        Self { address, received, runtime: Some(runtime) }
     }
 
     pub fn requests(&self) -> Vec<Request<Bytes>> {
@@ -120,41 +107,25 @@ impl Receiver {
 
     pub fn metrics(&self) -> Vec<ResourceMetrics> {
         let messages = self.messages::<ExportMetricsServiceRequest>("metrics", "metrics.v1.MetricsService");
-        messages
-            .into_iter()
-            .flat_map(|message| message.resource_metrics)
-            .collect()
+        messages.into_iter().flat_map(|message| message.resource_metrics).collect()
     }
 
     pub fn logs(&self) -> Vec<ResourceLogs> {
         let messages = self.messages::<ExportLogsServiceRequest>("logs", "logs.v1.LogsService");
-        messages
-            .into_iter()
-            .flat_map(|message| message.resource_logs)
-            .collect()
+        messages.into_iter().flat_map(|message| message.resource_logs).collect()
     }
 
     fn messages<M: prost::Message + Default>(&self, signal: &str, service: &str) -> Vec<M> {
-        let paths = [
-            format!("/v1/{signal}"),
-            format!("/opentelemetry.proto.collector.{service}/Export"),
-        ];
+        let paths = [format!("/v1/{signal}"), format!("/opentelemetry.proto.collector.{service}/Export")];
         let mut requests = self.requests();
         requests.retain(|request| paths.iter().any(|path| path == request.uri().path()));
-        requests
-            .into_iter()
-            .map(|request| M::decode(request.into_body()).expect("OTLP"))
-            .collect()
+        requests.into_iter().map(|request| M::decode(request.into_body()).expect("OTLP")).collect()
     }
 
     /// Configures a process to export every span to this receiver.
     pub fn configure(&self, options: ServerOptions) -> ServerOptions {
         options
-            .set(
-                "telemetry",
-                "otlp_endpoint",
-                &format!("\"http://{}\"", self.address),
-            )
+            .set("telemetry", "otlp_endpoint", &format!("\"http://{}\"", self.address))
             .set("telemetry", "trace_ratio", "1.0")
             .set("telemetry", "trace_queue_max", "1000000")
     }
@@ -173,10 +144,7 @@ impl Receiver {
                     name: span.name.clone(),
                     kind: span.kind(),
                     duration: Duration::from_nanos(span.end_time_unix_nano - span.start_time_unix_nano),
-                    is_error: span
-                        .status
-                        .as_ref()
-                        .is_some_and(|status| status.code() == StatusCode::Error),
+                    is_error: span.status.as_ref().is_some_and(|status| status.code() == StatusCode::Error),
                     trace: span.trace_id.clone(),
                     id: span.span_id.clone(),
                     parent: span.parent_span_id.clone(),

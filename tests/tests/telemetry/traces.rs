@@ -23,11 +23,7 @@ fn is_append(span: &Span) -> bool {
 }
 
 fn check(path: &[&Span], expected: &[(&str, &str)]) {
-    let seen: Vec<_> = path
-        .iter()
-        .rev()
-        .map(|span| (span.name.as_str(), span.process.as_str()))
-        .collect();
+    let seen: Vec<_> = path.iter().rev().map(|span| (span.name.as_str(), span.process.as_str())).collect();
     assert_eq!(seen, expected);
     let command = path.last().expect("invariant: not empty");
     assert!(path.iter().all(|span| span.trace == command.trace), "one trace");

@@ -19,10 +19,7 @@ fn pass_in_one_process() {
 fn pass_in_two_processes() {
     let cluster = Cluster::start(1);
     let node = cluster.nodes.first().expect("invariant: one node was started");
-    let processes = Processes {
-        front: cluster.front(),
-        administered: node,
-    };
+    let processes = Processes { front: cluster.front(), administered: node };
     let found = failures(&processes, &transcripts());
     assert!(found.is_empty(), "{}", found.join("\n"));
 }

@@ -27,10 +27,7 @@ pub struct Processes<'a> {
 impl<'a> Processes<'a> {
     /// Uses one process for both.
     pub fn one(server: &'a Server) -> Self {
-        Self {
-            front: server,
-            administered: server,
-        }
+        Self { front: server, administered: server }
     }
 }
 
@@ -41,9 +38,7 @@ pub fn transcripts() -> Vec<Transcript> {
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     paths.retain(|path| path.extension().is_some_and(|end| end == "imap"));
     paths.sort();
-    let transcripts = paths
-        .iter()
-        .map(|path| Transcript::load(path).expect("a transcript"));
+    let transcripts = paths.iter().map(|path| Transcript::load(path).expect("a transcript"));
     transcripts
         .filter(|transcript| {
             let mut settings = transcript.settings.iter();
@@ -61,21 +56,13 @@ pub fn failures(processes: &Processes<'_>, transcripts: &[Transcript]) -> Vec<St
     }
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("a runtime");
-    let played = transcripts
-        .iter()
-        .map(|transcript| failure(&runtime, processes, transcript));
+    let played = transcripts.iter().map(|transcript| failure(&runtime, processes, transcript));
     played.flatten().collect()
 }
 
 fn failure(runtime: &Runtime, processes: &Processes<'_>, transcript: &Transcript) -> Option<String> {
-    let connector = ServerConnector {
-        access: processes.front.access(),
-        secured: true,
-    };
-    let credentials = Credentials {
-        user: account(processes, transcript),
-        password: PASSWORD.to_owned(),
-    };
+    let connector = ServerConnector { access: processes.front.access(), secured: true };
+    let credentials = Credentials { user: account(processes, transcript), password: PASSWORD.to_owned() };
     let playing = async { timeout(wait::LIMIT, play(transcript, &connector, &credentials, false)).await };
     match runtime.block_on(playing) {
         Ok(Ok(ReplayOutcome::Passed | ReplayOutcome::Rewritten(_))) => None,
@@ -111,8 +98,5 @@ fn account(processes: &Processes<'_>, transcript: &Transcript) -> String {
 }
 
 fn stem(path: &Path) -> String {
-    path.file_stem()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .into_owned()
+    path.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -21,9 +21,7 @@ fn many_sessions_get_results_for_a_thousand_alternatives() {
     let messages = ["w0w", "w1000w", "w999w"].map(|subject| mail::message(subject, "text"));
     Imap::login(cluster.access()).append_all("INBOX", &messages);
     let mut clients = [(); 20].map(|()| in_inbox(cluster.access()));
-    let tags = clients
-        .each_mut()
-        .map(|client| client.begin(any_of("SUBJECT", 1000)).expect("sent"));
+    let tags = clients.each_mut().map(|client| client.begin(any_of("SUBJECT", 1000)).expect("sent"));
     for (client, tag) in clients.iter_mut().zip(tags) {
         let lines = client.end(&tag).expect("a response").lines();
         assert!(lines.contains(&"SEARCH 1 3".to_owned()), "{lines:?}");

@@ -49,10 +49,7 @@ pub fn make(root: &Path, program: &Program, out: &Path, _name: Option<&str>) -> 
     )?;
     let made = packages(staging.path())?;
     if made.is_empty() {
-        bail!(
-            "dpkg-buildpackage produced no package in {}",
-            staging.path().display()
-        );
+        bail!("dpkg-buildpackage produced no package in {}", staging.path().display());
     }
     for package in made {
         let target = out.join(package.file_name().context("a package has a name")?);
@@ -71,10 +68,7 @@ fn stage_files(root: &Path, program: &Program, source: &Staging) -> Result<()> {
         let script = run::output(root, &binary, &["completions", shell])?;
         source.text(&format!("completions/{shell}/{name}"), &script)?;
     }
-    source.text(
-        "facteur.toml",
-        &replaced(root, "deploy/facteur.toml", DATA_DIRECTORY)?,
-    )?;
+    source.text("facteur.toml", &replaced(root, "deploy/facteur.toml", DATA_DIRECTORY)?)?;
     for file in ["README.md", "CHANGELOG.md"] {
         source.copy(&root.join(file), file, 0o644)?;
     }
@@ -84,11 +78,7 @@ fn stage_files(root: &Path, program: &Program, source: &Staging) -> Result<()> {
         source.copy_directory(&root.join("deploy").join(program), &format!("examples/{program}"))?;
     }
     for file in EXAMPLE_FILES {
-        source.copy(
-            &root.join("deploy").join(file),
-            &format!("examples/{file}"),
-            0o644,
-        )?;
+        source.copy(&root.join("deploy").join(file), &format!("examples/{file}"), 0o644)?;
     }
     let inventory = sbom::make(root, program, &BTreeSet::new())?;
     source.text("components.cdx.json", &inventory.list)?;
@@ -115,9 +105,7 @@ fn write_packaging(root: &Path, program: &Program, source: &Staging) -> Result<(
         let file = file?;
         let name = format!("debian/{}", file.file_name().to_string_lossy());
         let text = fs::read_to_string(file.path()).with_context(|| format!("reading {name}"))?;
-        let text = values.iter().fold(text, |text, (placeholder, value)| {
-            text.replace(placeholder, value)
-        });
+        let text = values.iter().fold(text, |text, (placeholder, value)| text.replace(placeholder, value));
         source.text(&name, &text)?;
     }
     set_mode(&source.path().join("debian/rules"), 0o755)
@@ -171,10 +159,7 @@ mod tests {
 
     #[test]
     fn empty_field_lines_become_dots() {
-        assert_eq!(
-            indented("MIT License\n\nPermission\n"),
-            " MIT License\n .\n Permission"
-        );
+        assert_eq!(indented("MIT License\n\nPermission\n"), " MIT License\n .\n Permission");
     }
 
     #[test]

@@ -43,12 +43,7 @@ pub fn make(root: &Path, program: &Program, out: &Path, name: Option<&str>) -> R
     let list = out.join(format!("facteur-{}.image.cdx.json", program.version));
     fs::write(&list, components).with_context(|| format!("writing {}", list.display()))?;
     fs::remove_dir_all(stage.path())?;
-    let inspect = [
-        "inspect",
-        "--type=image",
-        "--format={{.FromImageDigest}}",
-        &names[0],
-    ];
+    let inspect = ["inspect", "--type=image", "--format={{.FromImageDigest}}", &names[0]];
     let digest = run::output(root, "buildah", &inspect)?;
     for name in &names {
         say(&format!("image: {name}"));
@@ -77,16 +72,9 @@ fn fill(root: &Path, program: &Program, stage: &Staging) -> Result<String> {
         stage.copy(&copyright, &format!("root{}", copyright.display()), 0o644)?;
     }
     for licence in ["LICENSE-APACHE", "LICENSE-MIT"] {
-        stage.copy(
-            &root.join(licence),
-            &format!("root/usr/share/doc/facteur/{licence}"),
-            0o644,
-        )?;
+        stage.copy(&root.join(licence), &format!("root/usr/share/doc/facteur/{licence}"), 0o644)?;
     }
-    stage.text(
-        "root/etc/passwd",
-        &format!("facteur:x:{USER}:{USER}::/var/lib/facteur:/nonexistent\n"),
-    )?;
+    stage.text("root/etc/passwd", &format!("facteur:x:{USER}:{USER}::/var/lib/facteur:/nonexistent\n"))?;
     stage.text("root/etc/group", &format!("facteur:x:{USER}:\n"))?;
     stage.text("root/etc/nsswitch.conf", "hosts: files dns\n")?;
     stage.directory("root/var/lib", 0o755)?;
@@ -116,17 +104,10 @@ fn ca_certificates(root: &Path) -> Result<(String, DebianPackage)> {
 }
 
 fn build(root: &Path, program: &Program, stage: &Staging, names: &[String]) -> Result<()> {
-    let created = [
-        "--utc",
-        &format!("--date=@{}", program.epoch),
-        "+%Y-%m-%dT%H:%M:%SZ",
-    ];
+    let created = ["--utc", &format!("--date=@{}", program.epoch), "+%Y-%m-%dT%H:%M:%SZ"];
     let created = run::output(root, "date", &created)?;
-    let labels = [
-        ("created", created.trim()),
-        ("revision", &program.revision),
-        ("version", &program.version),
-    ];
+    let labels =
+        [("created", created.trim()), ("revision", &program.revision), ("version", &program.version)];
     let labels = labels.map(|(key, value)| format!("--label=org.opencontainers.image.{key}={value}"));
     let names: Vec<String> = names.iter().map(|name| format!("--tag={name}")).collect();
     let timestamp = format!("--timestamp={}", program.epoch);

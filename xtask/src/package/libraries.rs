@@ -54,11 +54,7 @@ fn parse(listed: &str) -> Result<Vec<PathBuf>> {
     if let Some(missing) = listed.lines().find(|line| line.ends_with("not found")) {
         bail!("a library is missing: {}", missing.trim());
     }
-    let path = |line: &str| {
-        line.split_whitespace()
-            .find(|word| word.starts_with('/'))
-            .map(PathBuf::from)
-    };
+    let path = |line: &str| line.split_whitespace().find(|word| word.starts_with('/')).map(PathBuf::from);
     Ok(listed.lines().filter_map(path).collect())
 }
 
@@ -87,9 +83,7 @@ mod tests {
 
     #[test]
     fn missing_library_is_reported() {
-        let error = parse("\tlibssl.so.9 => not found\n")
-            .expect_err("missing")
-            .to_string();
+        let error = parse("\tlibssl.so.9 => not found\n").expect_err("missing").to_string();
         assert_eq!(error, "a library is missing: libssl.so.9 => not found");
     }
 }

@@ -9,14 +9,7 @@ use anyhow::{Context, Result};
 use super::sbom::Component;
 
 /// Lower-case prefixes of licence file names.
-const NAMES: &[&str] = &[
-    "license",
-    "licence",
-    "copying",
-    "copyright",
-    "notice",
-    "unlicense",
-];
+const NAMES: &[&str] = &["license", "licence", "copying", "copyright", "notice", "unlicense"];
 
 /// Returns each distinct licence text once, under the names of the crates that use it.
 pub fn make(components: &[Component]) -> Result<String> {
@@ -26,10 +19,7 @@ pub fn make(components: &[Component]) -> Result<String> {
         for file in files(&component.directory)? {
             let text = fs::read(&file).with_context(|| format!("reading {}", file.display()))?;
             let text = String::from_utf8_lossy(&text).replace("\r\n", "\n");
-            holders
-                .entry(text.trim().to_owned())
-                .or_default()
-                .insert(name.clone());
+            holders.entry(text.trim().to_owned()).or_default().insert(name.clone());
         }
     }
     let mut notices: Vec<String> = holders
@@ -38,10 +28,7 @@ pub fn make(components: &[Component]) -> Result<String> {
         .collect();
     notices.sort();
     let line = format!("\n{}\n\n", "=".repeat(80));
-    Ok(format!(
-        "Facteur contains these works.\n{line}{}",
-        notices.join(&line)
-    ))
+    Ok(format!("Facteur contains these works.\n{line}{}", notices.join(&line)))
 }
 
 fn files(directory: &Path) -> Result<Vec<PathBuf>> {

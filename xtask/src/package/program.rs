@@ -76,9 +76,7 @@ fn workspace_version(root: &Path) -> Result<String> {
     let manifest = std::fs::read_to_string(root.join("Cargo.toml")).context("reading Cargo.toml")?;
     let manifest: toml::Table = manifest.parse()?;
     let package = manifest.get("workspace").and_then(|table| table.get("package"));
-    let version = package
-        .and_then(|package| package.get("version"))
-        .and_then(toml::Value::as_str);
+    let version = package.and_then(|package| package.get("version")).and_then(toml::Value::as_str);
     Ok(version.context("Cargo.toml has no workspace version")?.to_owned())
 }
 
@@ -88,8 +86,7 @@ fn epoch(root: &Path) -> Result<String> {
         Ok(text) => text,
         Err(_) => git(root, &["log", "-1", "--format=%ct"]).context("without git, set SOURCE_DATE_EPOCH")?,
     };
-    text.parse::<u64>()
-        .with_context(|| format!("SOURCE_DATE_EPOCH: `{text}` is not a number of seconds"))?;
+    text.parse::<u64>().with_context(|| format!("SOURCE_DATE_EPOCH: `{text}` is not a number of seconds"))?;
     Ok(text)
 }
 

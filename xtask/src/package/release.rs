@@ -31,11 +31,7 @@ const SHIPPED: &[&str] = &[":(glob)*.md", "LICENSE-*", "docs", "deploy", "helm",
 pub fn check_sources(root: &Path, allows_dirty: bool) -> Result<()> {
     let missing = TOOLS.iter().filter(|(tool, _)| !run::exists(tool));
     let missing = Vec::from_iter(missing.map(|(_, package)| *package));
-    ensure!(
-        missing.is_empty(),
-        "first run `apt install {}`",
-        missing.join(" ")
-    );
+    ensure!(missing.is_empty(), "first run `apt install {}`", missing.join(" "));
     let changes = run::output(root, "git", &["status", "--porcelain"])?;
     ensure!(
         allows_dirty || changes.is_empty(),
@@ -105,11 +101,7 @@ pub fn make(root: &Path, program: &Program, out: &Path) -> Result<()> {
 
 /// Returns the heading of a version's changes. A development version gets its own section only when it is released.
 fn changelog_heading(version: &str) -> String {
-    if version.ends_with("-dev") {
-        "## Unreleased".to_owned()
-    } else {
-        format!("## {version}")
-    }
+    if version.ends_with("-dev") { "## Unreleased".to_owned() } else { format!("## {version}") }
 }
 
 fn is_build_of(reported: &str, version: &str, revision: Option<&str>) -> bool {
@@ -120,11 +112,7 @@ fn is_build_of(reported: &str, version: &str, revision: Option<&str>) -> bool {
 
 /// Copies the files that Git tracks, which leaves out caches and other products of tests.
 fn stage_tracked(directory: &Path, patterns: &[&str], stage: &Staging) -> Result<()> {
-    let listing = run::output(
-        directory,
-        "git",
-        &[&["ls-files", "-z", "--stage", "--"], patterns].concat(),
-    )?;
+    let listing = run::output(directory, "git", &[&["ls-files", "-z", "--stage", "--"], patterns].concat())?;
     for (about, name) in listing.split('\0').filter_map(|line| line.split_once('\t')) {
         let mode = if about.starts_with("100755") { 0o755 } else { 0o644 };
         stage.copy(&directory.join(name), name, mode)?;
@@ -155,11 +143,7 @@ fn checksums(directory: &Path) -> Result<String> {
     for entry in fs::read_dir(directory)? {
         names.insert(entry?.file_name().to_string_lossy().into_owned());
     }
-    run::output(
-        directory,
-        "sha256sum",
-        &Vec::from_iter(names.iter().map(String::as_str)),
-    )
+    run::output(directory, "sha256sum", &Vec::from_iter(names.iter().map(String::as_str)))
 }
 
 #[cfg(test)]
@@ -185,11 +169,7 @@ mod tests {
             ("facteur 1.2.0+ffffabcd", None, true),
             ("facteur 1.1.0", None, false),
         ] {
-            assert_eq!(
-                is_build_of(reported, "1.2.0", revision),
-                is_accepted,
-                "{reported}"
-            );
+            assert_eq!(is_build_of(reported, "1.2.0", revision), is_accepted, "{reported}");
         }
     }
 }

@@ -118,13 +118,7 @@ pub struct Inventory {
 /// Lists the binary's components and the Debian packages shipped with it.
 pub fn make(root: &Path, program: &Program, system: &BTreeSet<DebianPackage>) -> Result<Inventory> {
     let host = run::output(root, "rustc", &["--print", "host-tuple"])?;
-    let arguments = [
-        "metadata",
-        "--format-version=1",
-        "--locked",
-        "--filter-platform",
-        host.trim(),
-    ];
+    let arguments = ["metadata", "--format-version=1", "--locked", "--filter-platform", host.trim()];
     let metadata = run::output(root, "cargo", &arguments)?;
     let metadata: Metadata = serde_json::from_str(&metadata).context("reading `cargo metadata`")?;
     let lock = std::fs::read_to_string(root.join("Cargo.lock")).context("reading Cargo.lock")?;
@@ -145,11 +139,7 @@ fn foreign_components(metadata: &Metadata) -> Result<Vec<Component>> {
         name: found.name.clone(),
         version: found.version.clone(),
         licence: found.license.clone().unwrap_or_default(),
-        directory: found
-            .manifest_path
-            .parent()
-            .map(Path::to_owned)
-            .unwrap_or_default(),
+        directory: found.manifest_path.parent().map(Path::to_owned).unwrap_or_default(),
     };
     Ok(foreign.map(component).collect())
 }
@@ -160,17 +150,13 @@ fn list(
     program: &Program,
     system: &BTreeSet<DebianPackage>,
 ) -> Result<Value> {
-    let crates: BTreeMap<&str, &Crate> = metadata
-        .packages
-        .iter()
-        .map(|found| (found.id.as_str(), found))
-        .collect();
+    let crates: BTreeMap<&str, &Crate> =
+        metadata.packages.iter().map(|found| (found.id.as_str(), found)).collect();
     let product = metadata.product()?;
     let parts = parts(metadata, &product.id);
     let others = parts.iter().filter(|(id, _)| **id != product.id);
-    let mut components: Vec<Value> = others
-        .filter_map(|(id, part)| Some(component(crates.get(id)?, *part, checksums)))
-        .collect();
+    let mut components: Vec<Value> =
+        others.filter_map(|(id, part)| Some(component(crates.get(id)?, *part, checksums))).collect();
     components.extend(system.iter().map(debian_component));
     components.sort_by_key(|component| component["bom-ref"].to_string());
     let dependencies = dependencies(metadata, &crates, &parts);
@@ -194,12 +180,8 @@ fn list(
 /// Returns every crate that the product needs, including itself. A crate that is both linked and used at build time
 /// counts as linked.
 fn parts<'a>(metadata: &'a Metadata, product: &'a str) -> BTreeMap<&'a str, Part> {
-    let nodes: BTreeMap<&str, &Node> = metadata
-        .resolve
-        .nodes
-        .iter()
-        .map(|node| (node.id.as_str(), node))
-        .collect();
+    let nodes: BTreeMap<&str, &Node> =
+        metadata.resolve.nodes.iter().map(|node| (node.id.as_str(), node)).collect();
     let mut parts = BTreeMap::new();
     let mut open = vec![(product, Part::Program)];
     while let Some((id, part)) = open.pop() {
@@ -242,11 +224,7 @@ fn component(found: &Crate, part: Part, checksums: &BTreeMap<String, String>) ->
 }
 
 fn debian_component(package: &DebianPackage) -> Value {
-    let url = format!(
-        "pkg:deb/debian/{}@{}",
-        package.name,
-        package.version.replace('+', "%2B")
-    );
+    let url = format!("pkg:deb/debian/{}@{}", package.name, package.version.replace('+', "%2B"));
     json!({
         "type": "library",
         "bom-ref": url,
@@ -264,21 +242,14 @@ fn dependencies(
     parts: &BTreeMap<&str, Part>,
 ) -> Vec<Value> {
     let url = |id: &str| Some(crates.get(id)?.url());
-    let listed = metadata
-        .resolve
-        .nodes
-        .iter()
-        .filter(|node| parts.contains_key(node.id.as_str()));
+    let listed = metadata.resolve.nodes.iter().filter(|node| parts.contains_key(node.id.as_str()));
     let mut dependencies: Vec<(String, BTreeSet<String>)> = listed
         .filter_map(|node| {
             let used = node
                 .deps
                 .iter()
                 .filter(|dependency| dependency.has_kind(None) || dependency.has_kind(Some("build")));
-            Some((
-                url(&node.id)?,
-                used.filter_map(|dependency| url(&dependency.pkg)).collect(),
-            ))
+            Some((url(&node.id)?, used.filter_map(|dependency| url(&dependency.pkg)).collect()))
         })
         .collect();
     dependencies.sort();
@@ -310,9 +281,7 @@ mod tests {
     }
 
     fn node(id: &str, uses: &[(&str, Option<&str>)]) -> Value {
-        let uses = uses
-            .iter()
-            .map(|(id, kind)| json!({ "pkg": id, "dep_kinds": [{ "kind": kind }] }));
+        let uses = uses.iter().map(|(id, kind)| json!({ "pkg": id, "dep_kinds": [{ "kind": kind }] }));
         json!({ "id": id, "deps": uses.collect::<Vec<_>>() })
     }
 
@@ -339,10 +308,7 @@ mod tests {
             revision: String::new(),
             epoch: "0".to_owned(),
         };
-        let system = DebianPackage {
-            name: "libc6".to_owned(),
-            version: "2.36-9".to_owned(),
-        };
+        let system = DebianPackage { name: "libc6".to_owned(), version: "2.36-9".to_owned() };
         let checksums = checksums(lock).expect("a lock file");
         list(&metadata, &checksums, &program, &BTreeSet::from([system])).expect("a list")
     }
@@ -367,9 +333,6 @@ mod tests {
         assert_eq!(sled["licenses"][0]["expression"], "MIT OR Apache-2.0");
         assert_eq!(sled["hashes"][0]["content"], "abc");
         assert_eq!(list["metadata"]["component"]["version"], "3.2.1");
-        assert_eq!(
-            list["dependencies"][2]["dependsOn"],
-            json!(["pkg:cargo/cc@1.2.0"])
-        );
+        assert_eq!(list["dependencies"][2]["dependsOn"], json!(["pkg:cargo/cc@1.2.0"]));
     }
 }

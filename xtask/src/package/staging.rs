@@ -104,12 +104,8 @@ mod tests {
         let first = stage();
         first.text("etc/passwd", "text\n").expect("written");
         first.directory("var/lib/mail", 0o700).expect("made");
-        first
-            .copy(&first.path().join("etc/passwd"), "/usr/bin/program", 0o755)
-            .expect("copied");
-        first
-            .copy_directory(&first.path().join("etc"), "usr/share/doc")
-            .expect("copied");
+        first.copy(&first.path().join("etc/passwd"), "/usr/bin/program", 0o755).expect("copied");
+        first.copy_directory(&first.path().join("etc"), "usr/share/doc").expect("copied");
         let expected = [
             ("usr/share/doc/passwd", 0o644),
             ("etc/passwd", 0o644),

@@ -6,12 +6,8 @@ use super::layers;
 use crate::repo::{File, Repo};
 
 /// Markers of unfinished work, concatenated so that this file does not contain them.
-const MARKERS: &[&str] = &[
-    concat!("TO", "DO"),
-    concat!("FIX", "ME"),
-    concat!("X", "XX"),
-    concat!("HA", "CK"),
-];
+const MARKERS: &[&str] =
+    &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("X", "XX"), concat!("HA", "CK")];
 
 /// Minimum lines of crate-level docs: what the crate does, what is out of its scope and where to start reading.
 const INTRODUCTION_LINES_MIN: usize = 3;
@@ -41,18 +37,11 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
 
 /// Returns whether a crate is a stub without code.
 fn is_placeholder(file: &File) -> bool {
-    file.source
-        .as_ref()
-        .is_some_and(|source| source.tokens.is_empty())
-        && file.text.lines().count() < 2
+    file.source.as_ref().is_some_and(|source| source.tokens.is_empty()) && file.text.lines().count() < 2
 }
 
 fn check_introduction(file: &File, findings: &mut Vec<Finding>) {
-    let lines = file
-        .text
-        .lines()
-        .take_while(|line| line.starts_with("//!"))
-        .count();
+    let lines = file.text.lines().take_while(|line| line.starts_with("//!")).count();
     if lines < INTRODUCTION_LINES_MIN {
         let text = "must start with `//!` docs: what the crate does, what is out of its scope, where to start \
              reading";
@@ -101,11 +90,7 @@ mod tests {
     fn case(name: &str, text: &str, expected: &[&str]) {
         let manifest = manifest(name, &[], &[]);
         let lib = format!("crates/{name}/src/lib.rs");
-        expect(
-            check,
-            &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)],
-            expected,
-        );
+        expect(check, &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)], expected);
     }
 
     #[test]
@@ -121,11 +106,7 @@ mod tests {
         let docs = "//! One.\n//!\n//! Two.\n";
         case("wal", &format!("{docs}mod a;"), &["`#![deny(missing_docs)]`"]);
         case("wal", &format!("{docs}#![deny(missing_docs)]\nmod a;"), &[]);
-        case(
-            "wal",
-            &format!("{docs}#![warn(missing_docs)]\nmod a;"),
-            &["`#![deny(missing_docs)]`"],
-        );
+        case("wal", &format!("{docs}#![warn(missing_docs)]\nmod a;"), &["`#![deny(missing_docs)]`"]);
     }
 
     #[test]
@@ -135,10 +116,7 @@ mod tests {
         case(&format!("// {marker}: later"), &["must cite an issue"]);
         case(&format!("/* a\n{marker} b */"), &["a.rs:2: unfinished"]);
         case(&format!("// {marker}(#12): later"), &[]);
-        case(
-            &format!("// {marker}S and \"{marker}\" in code"),
-            &["must cite an issue"],
-        );
+        case(&format!("// {marker}S and \"{marker}\" in code"), &["must cite an issue"]);
         case(&format!("const A: &str = \"{marker}\";"), &[]);
     }
 }

@@ -9,11 +9,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
     for package in repo.packages.iter().filter(|package| is_library(package)) {
         let path = format!("{}/Cargo.toml", package.folder);
-        for used in package
-            .dependencies
-            .iter()
-            .filter(|used| ["anyhow", "eyre"].contains(&used.as_str()))
-        {
+        for used in package.dependencies.iter().filter(|used| ["anyhow", "eyre"].contains(&used.as_str())) {
             findings.push(Finding::new(
                 &path,
                 0,
@@ -21,10 +17,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
             ));
         }
     }
-    for (file, source, _) in repo
-        .product_sources()
-        .filter(|(_, _, package)| is_library(package))
-    {
+    for (file, source, _) in repo.product_sources().filter(|(_, _, package)| is_library(package)) {
         let mut item = "";
         for at in 0..source.tokens.len() {
             if source.is(at, "enum") {
@@ -52,12 +45,8 @@ fn is_build_script(path: &str) -> bool {
 
 /// `item` is the most recently declared enum.
 fn fault_at(source: &Source, at: usize, item: &str) -> Option<&'static str> {
-    let follows = |words: &[&str]| {
-        words
-            .iter()
-            .enumerate()
-            .all(|(offset, word)| source.is(at + offset, word))
-    };
+    let follows =
+        |words: &[&str]| words.iter().enumerate().all(|(offset, word)| source.is(at + offset, word));
     if follows(&["Box", "<", "dyn"]) && names_error(source, at + 3) {
         return Some("`Box<dyn Error>` below layer 5: use one `thiserror` enum");
     }
@@ -83,47 +72,27 @@ mod tests {
     fn case(name: &str, text: &str, expected: &[&str]) {
         let manifest = manifest(name, &[], &[]);
         let lib = format!("crates/{name}/src/lib.rs");
-        expect(
-            check,
-            &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)],
-            expected,
-        );
+        expect(check, &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)], expected);
     }
 
     #[test]
     fn untyped_errors_are_rejected_in_libraries() {
         case("imap-server", "type E = Box<dyn Error>;", &["Box<dyn Error>"]);
-        case(
-            "imap-server",
-            "type E = Box<dyn std::error::Error + Send>;",
-            &["Box<dyn Error>"],
-        );
-        case(
-            "imap-server",
-            "enum WireError { Other(String) }",
-            &["Other(String)"],
-        );
+        case("imap-server", "type E = Box<dyn std::error::Error + Send>;", &["Box<dyn Error>"]);
+        case("imap-server", "enum WireError { Other(String) }", &["Other(String)"]);
         case(
             "imap-server",
             "type E = Box<dyn Fn()>; enum FError { Other(Code) } enum Charset { Other(String) }",
             &[],
         );
         case("facteur", "type E = Box<dyn Error>;", &[]);
-        case(
-            "imap-server",
-            "#[cfg(test)]\nmod tests { type E = Box<dyn Error>; }",
-            &[],
-        );
+        case("imap-server", "#[cfg(test)]\nmod tests { type E = Box<dyn Error>; }", &[]);
     }
 
     #[test]
     fn anyhow_is_allowed_only_in_the_binary() {
         let text = manifest("imap-server", &["anyhow"], &[]);
-        expect(
-            check,
-            &[("crates/protocol/imap-server/Cargo.toml", &text)],
-            &["`anyhow` below layer 5"],
-        );
+        expect(check, &[("crates/protocol/imap-server/Cargo.toml", &text)], &["`anyhow` below layer 5"]);
         let text = manifest("facteur", &["anyhow"], &["anyhow"]);
         expect(check, &[("crates/facteur/Cargo.toml", &text)], &[]);
     }

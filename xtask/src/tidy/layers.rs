@@ -27,10 +27,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
         check_package(package, &mut findings);
     }
     if let Some(chain) = longest_chain(&repo.packages).filter(|chain| chain.len() > CHAIN_MAX) {
-        let text = format!(
-            "the chain {} is longer than {CHAIN_MAX} crates",
-            chain.join(" → ")
-        );
+        let text = format!("the chain {} is longer than {CHAIN_MAX} crates", chain.join(" → "));
         findings.push(Finding::new("Cargo.toml", 0, text));
     }
     findings
@@ -42,19 +39,10 @@ fn check_package(package: &Package, findings: &mut Vec<Finding>) {
     }
     let path = format!("{}/Cargo.toml", package.folder);
     let Some(row) = find(&package.name) else {
-        findings.push(Finding::new(
-            path,
-            0,
-            format!("`{}` is not in the layer table", package.name),
-        ));
+        findings.push(Finding::new(path, 0, format!("`{}` is not in the layer table", package.name)));
         return;
     };
-    for used in package
-        .dependencies
-        .iter()
-        .chain(&package.build_dependencies)
-        .filter(|name| is_ours(name))
-    {
+    for used in package.dependencies.iter().chain(&package.build_dependencies).filter(|name| is_ours(name)) {
         if TEST_PACKAGES.contains(&used.as_str()) {
             findings.push(Finding::new(
                 &path,
@@ -70,10 +58,7 @@ fn check_package(package: &Package, findings: &mut Vec<Finding>) {
     for used in &package.dev_dependencies {
         let lower = find(used).is_some_and(|used| used.layer < row.layer || row.may_use.contains(&used.name));
         if find(used).is_some() && !lower {
-            let text = format!(
-                "tests of `{}` (layer {}) may not use `{used}`",
-                row.name, row.layer
-            );
+            let text = format!("tests of `{}` (layer {}) may not use `{used}`", row.name, row.layer);
             findings.push(Finding::new(&path, 0, text));
         }
     }
@@ -81,16 +66,10 @@ fn check_package(package: &Package, findings: &mut Vec<Finding>) {
 
 /// Returns the longest chain of product crates, top first; cargo itself rejects cycles.
 fn longest_chain(packages: &[Package]) -> Option<Vec<String>> {
-    let products: BTreeMap<&str, &Package> = packages
-        .iter()
-        .filter(|p| find(&p.name).is_some())
-        .map(|p| (p.name.as_str(), p))
-        .collect();
+    let products: BTreeMap<&str, &Package> =
+        packages.iter().filter(|p| find(&p.name).is_some()).map(|p| (p.name.as_str(), p)).collect();
     let mut memo = BTreeMap::new();
-    products
-        .keys()
-        .map(|name| chain_from(name, &products, &mut memo, 0))
-        .max_by_key(Vec::len)
+    products.keys().map(|name| chain_from(name, &products, &mut memo, 0)).max_by_key(Vec::len)
 }
 
 fn chain_from(
@@ -102,16 +81,10 @@ fn chain_from(
     if let Some(known) = memo.get(name) {
         return known.clone();
     }
-    let used = products
-        .get(name)
-        .map_or(&[][..], |package| package.dependencies.as_slice());
+    let used = products.get(name).map_or(&[][..], |package| package.dependencies.as_slice());
     // The depth bound only matters for manifests that cargo would reject.
-    let below = used
-        .iter()
-        .filter(|name| products.contains_key(name.as_str()) && depth < products.len());
-    let longest = below
-        .map(|name| chain_from(name, products, memo, depth + 1))
-        .max_by_key(Vec::len);
+    let below = used.iter().filter(|name| products.contains_key(name.as_str()) && depth < products.len());
+    let longest = below.map(|name| chain_from(name, products, memo, depth + 1)).max_by_key(Vec::len);
     let mut chain = vec![name.to_owned()];
     chain.extend(longest.unwrap_or_default());
     memo.insert(name.to_owned(), chain.clone());
@@ -131,31 +104,16 @@ mod tests {
     #[test]
     fn dependencies_follow_the_table() {
         case("imap-server", &["mailstore", "imap-wire", "tokio"], &[], &[]);
-        case(
-            "imap-server",
-            &["storage-node"],
-            &[],
-            &["`imap-server` (layer 3) may not use `storage-node`"],
-        );
+        case("imap-server", &["storage-node"], &[], &["`imap-server` (layer 3) may not use `storage-node`"]);
         case("mailstore", &["imap-wire"], &[], &["may not use `imap-wire`"]);
         case("util", &[], &[], &["`util` is not in the layer table"]);
     }
 
     #[test]
     fn test_crates_are_allowed_only_as_dev_dependencies() {
-        case(
-            "imap-server",
-            &["testkit"],
-            &[],
-            &["product crates may not use the test crate `testkit`"],
-        );
+        case("imap-server", &["testkit"], &[], &["product crates may not use the test crate `testkit`"]);
         case("imap-server", &[], &["testkit", "router"], &[]);
-        case(
-            "router",
-            &[],
-            &["imap-server"],
-            &["tests of `router` (layer 2) may not use `imap-server`"],
-        );
+        case("router", &[], &["imap-server"], &["tests of `router` (layer 2) may not use `imap-server`"]);
         case("testkit", &["imap-server", "storage-node"], &[], &[]);
     }
 
@@ -178,17 +136,10 @@ mod tests {
             .iter()
             .map(|(from, to)| (format!("crates/{from}/Cargo.toml"), manifest(from, &[to], &[])))
             .collect();
-        texts.push((
-            "crates/storage/disk/Cargo.toml".into(),
-            manifest("disk", &[], &[]),
-        ));
+        texts.push(("crates/storage/disk/Cargo.toml".into(), manifest("disk", &[], &[])));
         let files: Vec<(&str, &str)> = texts.iter().map(|(a, b)| (a.as_str(), b.as_str())).collect();
         let chain = "search → account-store → replicas → consensus → rpc → tls → log-lines → disk is longer";
-        expect(
-            check,
-            &files,
-            &[chain, "`log-lines` (layer 1) may not use `disk`"],
-        );
+        expect(check, &files, &[chain, "`log-lines` (layer 1) may not use `disk`"]);
     }
 
     #[test]
@@ -198,13 +149,12 @@ mod tests {
                 let below = find(used).expect("invariant: every crate named is in the table");
                 let beside = matches!(
                     (row.name, *used),
-                    (
-                        _,
-                        "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption"
-                    ) | (
-                        _,
-                        "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
-                    ) | ("data-dir", "host")
+                    (_, "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption")
+                        | (
+                            _,
+                            "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
+                        )
+                        | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")
                         | (_, "account-store")

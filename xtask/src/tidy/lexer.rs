@@ -31,12 +31,7 @@ pub struct Comment {
 
 /// Splits Rust source into tokens and comments.
 pub fn lex(source: &str) -> (Vec<Token>, Vec<Comment>) {
-    let mut lexer = Lexer {
-        rest: source,
-        line: 1,
-        tokens: Vec::new(),
-        comments: Vec::new(),
-    };
+    let mut lexer = Lexer { rest: source, line: 1, tokens: Vec::new(), comments: Vec::new() };
     while lexer.step() {}
     (lexer.tokens, lexer.comments)
 }
@@ -181,14 +176,8 @@ mod tests {
         check("a::b(1)", &["a", ":", ":", "b", "(", "1", ")"]);
         check(r#"x = "a \" // b";"#, &["x", "=", r#""a \" // b""#, ";"]);
         check(r##"r#"a " b"# y"##, &[r##"r#"a " b"#"##, "y"]);
-        check(
-            r#"br"x" b'a' b"q" break"#,
-            &[r#"br"x""#, "b'a'", r#"b"q""#, "break"],
-        );
-        check(
-            r"'a' '\'' 'x: &'a str",
-            &["'a'", r"'\''", "'", "x", ":", "&", "'", "a", "str"],
-        );
+        check(r#"br"x" b'a' b"q" break"#, &[r#"br"x""#, "b'a'", r#"b"q""#, "break"]);
+        check(r"'a' '\'' 'x: &'a str", &["'a'", r"'\''", "'", "x", ":", "&", "'", "a", "str"]);
         check("r#type", &["r", "#", "type"]);
     }
 

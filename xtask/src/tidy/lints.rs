@@ -19,10 +19,7 @@ const DENIED: &[(&str, &str)] = &[
 ];
 
 /// The `clippy.toml` limits that CONTRIBUTING.md states.
-const THRESHOLDS: &[(&str, i64)] = &[
-    ("too-many-lines-threshold", 100),
-    ("too-many-arguments-threshold", 7),
-];
+const THRESHOLDS: &[(&str, i64)] = &[("too-many-lines-threshold", 100), ("too-many-arguments-threshold", 7)];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -43,19 +40,11 @@ fn table(repo: &Repo, path: &str) -> Option<toml::Table> {
 
 fn check_levels(repo: &Repo, findings: &mut Vec<Finding>) {
     let manifest = table(repo, "Cargo.toml").unwrap_or_default();
-    let lints = manifest
-        .get("workspace")
-        .and_then(|workspace| workspace.get("lints"));
+    let lints = manifest.get("workspace").and_then(|workspace| workspace.get("lints"));
     for (tool, lint) in DENIED {
-        let level = lints
-            .and_then(|lints| lints.get(tool))
-            .and_then(|tool| tool.get(lint));
+        let level = lints.and_then(|lints| lints.get(tool)).and_then(|tool| tool.get(lint));
         if !matches!(level.and_then(toml::Value::as_str), Some("deny" | "forbid")) {
-            findings.push(Finding::new(
-                "Cargo.toml",
-                0,
-                format!("the lint {tool}::{lint} must be denied"),
-            ));
+            findings.push(Finding::new("Cargo.toml", 0, format!("the lint {tool}::{lint} must be denied")));
         }
     }
 }
@@ -79,29 +68,17 @@ mod tests {
     fn workspace() -> String {
         let lines = |tool: &str| {
             let of_tool = DENIED.iter().filter(|(of, _)| *of == tool);
-            of_tool
-                .map(|(_, lint)| format!("{lint} = \"deny\"\n"))
-                .collect::<String>()
+            of_tool.map(|(_, lint)| format!("{lint} = \"deny\"\n")).collect::<String>()
         };
-        format!(
-            "[workspace.lints.rust]\n{}[workspace.lints.clippy]\n{}",
-            lines("rust"),
-            lines("clippy")
-        )
+        format!("[workspace.lints.rust]\n{}[workspace.lints.clippy]\n{}", lines("rust"), lines("clippy"))
     }
 
     #[test]
     fn relaxed_lint_is_reported() {
         let good = workspace();
         expect(check, &[("Cargo.toml", &good), ("clippy.toml", LIMITS)], &[]);
-        let weak = good
-            .replace("panic = \"deny\"", "panic = \"warn\"")
-            .replace("todo = \"deny\"\n", "");
-        expect(
-            check,
-            &[("Cargo.toml", &weak), ("clippy.toml", LIMITS)],
-            &["clippy::panic", "clippy::todo"],
-        );
+        let weak = good.replace("panic = \"deny\"", "panic = \"warn\"").replace("todo = \"deny\"\n", "");
+        expect(check, &[("Cargo.toml", &weak), ("clippy.toml", LIMITS)], &["clippy::panic", "clippy::todo"]);
     }
 
     #[test]

@@ -71,10 +71,7 @@ mod tests {
             );
         };
         case("let a = meter.u64_counter(\"facteur_logins\");", &[]);
-        case(
-            "let a = meter.u64_counter(\"facteur_logons\");",
-            &["`facteur_logons` is not in"],
-        );
+        case("let a = meter.u64_counter(\"facteur_logons\");", &["`facteur_logons` is not in"]);
         case("// \"facteur_logons\"\nlet a = \"facteur_ is our prefix\";", &[]);
     }
 
@@ -82,11 +79,7 @@ mod tests {
     fn unused_metric_is_reported() {
         let all: HashSet<&str> = catalog::METRICS.iter().map(|metric| metric.name).collect();
         assert_eq!(unused(&all).count(), 0);
-        let most: HashSet<&str> = all
-            .iter()
-            .copied()
-            .filter(|name| *name != "facteur_logins")
-            .collect();
+        let most: HashSet<&str> = all.iter().copied().filter(|name| *name != "facteur_logins").collect();
         assert_eq!(unused(&most).collect::<Vec<_>>(), ["facteur_logins"]);
         assert!(unused(&HashSet::new()).count() > 10);
     }

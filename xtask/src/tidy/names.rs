@@ -33,18 +33,10 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
         let path = format!("{}/Cargo.toml", package.folder);
         let folder = package.folder.rsplit('/').next().unwrap_or_default();
         if PACKAGES_BANNED.contains(&package.name.as_str()) {
-            findings.push(Finding::new(
-                &path,
-                0,
-                format!("`{}` is not an allowed crate name", package.name),
-            ));
+            findings.push(Finding::new(&path, 0, format!("`{}` is not an allowed crate name", package.name)));
         }
         if folder != package.name && !TEST_PACKAGES.contains(&package.name.as_str()) {
-            findings.push(Finding::new(
-                &path,
-                0,
-                format!("folder `{folder}` holds `{}`", package.name),
-            ));
+            findings.push(Finding::new(&path, 0, format!("folder `{folder}` holds `{}`", package.name)));
         }
     }
     for (file, source, _) in repo.product_sources() {
@@ -56,16 +48,8 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
 /// Checks the name after each declaration keyword.
 fn check_items(file: &File, source: &Source, findings: &mut Vec<Finding>) {
     for (keyword, name) in source.tokens.iter().zip(source.tokens.iter().skip(1)) {
-        let ends_badly = || {
-            TYPE_ENDINGS_BANNED
-                .iter()
-                .any(|ending| name.text.ends_with(ending))
-        };
-        let starts_badly = || {
-            FUNCTION_STARTS_BANNED
-                .iter()
-                .any(|start| name.text.starts_with(start))
-        };
+        let ends_badly = || TYPE_ENDINGS_BANNED.iter().any(|ending| name.text.ends_with(ending));
+        let starts_badly = || FUNCTION_STARTS_BANNED.iter().any(|start| name.text.starts_with(start));
         let banned = match keyword.text.as_str() {
             "struct" | "enum" | "trait" | "type" => ends_badly(),
             "fn" => starts_badly(),
@@ -86,11 +70,7 @@ mod tests {
     #[test]
     fn banned_and_mismatched_package_names_are_rejected() {
         let case = |folder: &str, name: &str, expected: &[&str]| {
-            expect(
-                check,
-                &[(&format!("crates/{folder}/Cargo.toml"), &manifest(name, &[], &[]))],
-                expected,
-            );
+            expect(check, &[(&format!("crates/{folder}/Cargo.toml"), &manifest(name, &[], &[]))], expected);
         };
         case("imap-server", "imap-server", &[]);
         case("util", "util", &["`util` is not an allowed"]);
@@ -111,10 +91,7 @@ mod tests {
             );
         };
         case("struct SessionManager;", &["`SessionManager`"]);
-        case(
-            "fn process_line() {} fn do_it() {}",
-            &["`do_it`", "`process_line`"],
-        );
+        case("fn process_line() {} fn do_it() {}", &["`do_it`", "`process_line`"]);
         case("struct Session; fn dock() {} // struct FooManager", &[]);
     }
 }

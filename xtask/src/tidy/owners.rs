@@ -17,17 +17,7 @@ const OWNERS: &[(&[&str], &[&str])] = &[
     // The OTLP exporter takes a tonic channel.
     (&["tonic"], &["rpc", "observability"]),
     (&["tracing-subscriber"], &["observability", "trace-context"]),
-    (
-        &[
-            "rustls",
-            "tokio-rustls",
-            "rustls-pki-types",
-            "rustls-webpki",
-            "rcgen",
-            "x509-parser",
-        ],
-        &["tls"],
-    ),
+    (&["rustls", "tokio-rustls", "rustls-pki-types", "rustls-webpki", "rcgen", "x509-parser"], &["tls"]),
     (
         &[
             "opentelemetry_sdk",
@@ -38,10 +28,7 @@ const OWNERS: &[(&[&str], &[&str])] = &[
         ],
         &["observability"],
     ),
-    (
-        &["rsasl", "argon2", "sha-crypt", "pbkdf2", "bcrypt", "yescrypt"],
-        &["sasl"],
-    ),
+    (&["rsasl", "argon2", "sha-crypt", "pbkdf2", "bcrypt", "yescrypt"], &["sasl"]),
     (&["hyper"], &["http-client", "http-server"]),
     (&["object_store"], &["packs", "backup"]),
     (&["reqwest"], &["packs"]),
@@ -53,11 +40,7 @@ const OWNERS: &[(&[&str], &[&str])] = &[
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for package in repo
-        .packages
-        .iter()
-        .filter(|package| layers::find(&package.name).is_some())
-    {
+    for package in repo.packages.iter().filter(|package| layers::find(&package.name).is_some()) {
         let path = format!("{}/Cargo.toml", package.folder);
         let shipped = package.dependencies.iter().chain(&package.build_dependencies);
         let tested = package.dev_dependencies.iter();
@@ -72,10 +55,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
 }
 
 fn owners_of(dependency: &str) -> Option<&'static [&'static str]> {
-    OWNERS
-        .iter()
-        .find(|(names, _)| names.contains(&dependency))
-        .map(|(_, owners)| *owners)
+    OWNERS.iter().find(|(names, _)| names.contains(&dependency)).map(|(_, owners)| *owners)
 }
 
 #[cfg(test)]
@@ -92,23 +72,13 @@ mod tests {
     fn big_dependencies_have_one_owner() {
         case("kv", &["sled"], &[], &[]);
         case("consensus", &["sled"], &[], &["`sled` may be used only by kv"]);
-        case(
-            "imap-server",
-            &["nom", "tokio"],
-            &[],
-            &["`nom` may be used only by imap-wire"],
-        );
+        case("imap-server", &["nom", "tokio"], &[], &["`nom` may be used only by imap-wire"]);
         case("storage-node", &["opentelemetry"], &[], &[]);
     }
 
     #[test]
     fn rule_covers_dev_dependencies() {
-        case(
-            "imap-server",
-            &[],
-            &["rustls"],
-            &["`rustls` may be used only by tls"],
-        );
+        case("imap-server", &[], &["rustls"], &["`rustls` may be used only by tls"]);
         case("testkit", &["sled"], &[], &[]);
     }
 }

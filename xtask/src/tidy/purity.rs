@@ -40,11 +40,7 @@ const IMPURE_DEPENDENCIES: &[&str] = &[
 ];
 
 /// Banned where a replica applies commands, since even a map's iteration order could make replicas diverge.
-const UNORDERED: &[&str] = &[
-    "std::collections::HashMap",
-    "std::collections::HashSet",
-    "RandomState",
-];
+const UNORDERED: &[&str] = &["std::collections::HashMap", "std::collections::HashSet", "RandomState"];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -62,11 +58,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
                 && UNORDERED.iter().any(|item| path.starts_with(item));
             let impure = IMPURE_PATHS.iter().any(|item| path.starts_with(item)) || unordered;
             if impure && !file.is_test_line(path.line) {
-                findings.push(Finding::new(
-                    &file.path,
-                    path.line,
-                    format!("layer 0 may not use `{path}`"),
-                ));
+                findings.push(Finding::new(&file.path, path.line, format!("layer 0 may not use `{path}`")));
             }
         }
     }
@@ -85,11 +77,7 @@ mod tests {
     fn case(name: &str, text: &str, expected: &[&str]) {
         let manifest = manifest(name, &[], &[]);
         let lib = format!("crates/{name}/src/lib.rs");
-        expect(
-            check,
-            &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)],
-            expected,
-        );
+        expect(check, &[(&format!("crates/{name}/Cargo.toml"), &manifest), (&lib, text)], expected);
     }
 
     #[test]
@@ -100,11 +88,7 @@ mod tests {
             "use std::{env, fmt, net::{IpAddr, TcpStream}};",
             &["`std::env`", "`std::net::TcpStream`"],
         );
-        case(
-            "lmtp-wire",
-            "fn f() { let t = SystemTime::now(); }",
-            &["`SystemTime::now`"],
-        );
+        case("lmtp-wire", "fn f() { let t = SystemTime::now(); }", &["`SystemTime::now`"]);
         case(
             "mail-message",
             "fn f() { tokio::spawn(g()); rand::random() }",
@@ -114,11 +98,7 @@ mod tests {
 
     #[test]
     fn tests_comments_and_other_layers_are_exempt() {
-        case(
-            "mailstore",
-            "// std::fs\nconst A: &str = \"std::net\"; use std::fmt;",
-            &[],
-        );
+        case("mailstore", "// std::fs\nconst A: &str = \"std::net\"; use std::fmt;", &[]);
         case("mailstore", "#[cfg(test)]\nmod tests { use std::fs; }", &[]);
         case("mailstore", "use std::collections::HashMap;", &[]);
         case("wal", "use std::fs;", &[]);
@@ -129,19 +109,8 @@ mod tests {
         let manifest = manifest("mailstore-engine", &[], &[]);
         let manifest = ("crates/model/mailstore-engine/Cargo.toml", manifest.as_str());
         let text = "use std::collections::{BTreeMap, HashMap};";
-        expect(
-            check,
-            &[
-                manifest,
-                ("crates/model/mailstore-engine/src/apply/store.rs", text),
-            ],
-            &["HashMap"],
-        );
-        expect(
-            check,
-            &[manifest, ("crates/model/mailstore-engine/src/read.rs", text)],
-            &[],
-        );
+        expect(check, &[manifest, ("crates/model/mailstore-engine/src/apply/store.rs", text)], &["HashMap"]);
+        expect(check, &[manifest, ("crates/model/mailstore-engine/src/read.rs", text)], &[]);
     }
 
     #[test]

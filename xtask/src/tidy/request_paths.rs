@@ -48,9 +48,6 @@ mod tests {
         };
         case("| [`one`](a.rs) | [`LIMIT`](docs/a.md#limits) |", &[]);
         case("[`one`, `two`](a.rs)", &["a.rs defines no function `two`"]);
-        case(
-            "[`one`](a.rs); [`one`](b.rs)",
-            &["b.rs defines no function `one`"],
-        );
+        case("[`one`](a.rs); [`one`](b.rs)", &["b.rs defines no function `one`"]);
     }
 }

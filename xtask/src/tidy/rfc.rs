@@ -23,19 +23,14 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
     let citations = citations(repo);
     for (number, cited) in &citations {
         if let Some((path, line)) = cited.anywhere.as_ref().filter(|_| !rows.contains_key(number)) {
-            findings.push(Finding::new(
-                path,
-                *line,
-                format!("RFC {number} has no row in {TABLE}"),
-            ));
+            findings.push(Finding::new(path, *line, format!("RFC {number} has no row in {TABLE}")));
         }
     }
     for (number, (state, line)) in rows.iter().filter(|(_, (state, _))| state == "yes") {
         let cited = citations.get(number);
-        for (origin, found) in [
-            ("code", cited.is_some_and(|c| c.code)),
-            ("a test", cited.is_some_and(|c| c.test)),
-        ] {
+        for (origin, found) in
+            [("code", cited.is_some_and(|c| c.code)), ("a test", cited.is_some_and(|c| c.test))]
+        {
             if !found {
                 let text = format!("RFC {number} is marked `{state}` but not cited in {origin}");
                 findings.push(Finding::new(TABLE, *line, text));
@@ -65,11 +60,7 @@ fn rows(repo: &Repo, findings: &mut Vec<Finding>) -> BTreeMap<u32, (String, usiz
             ));
         }
         if note.is_empty() && *state != "yes" {
-            findings.push(Finding::new(
-                TABLE,
-                at + 1,
-                format!("RFC {number}: `{state}` needs a reason"),
-            ));
+            findings.push(Finding::new(TABLE, at + 1, format!("RFC {number}: `{state}` needs a reason")));
         }
         if rows.insert(number, ((*state).to_owned(), at + 1)).is_some() {
             findings.push(Finding::new(TABLE, at + 1, format!("RFC {number} has two rows")));
@@ -114,20 +105,13 @@ fn is_test(file: &File, line: usize) -> bool {
 
 /// Returns the numbers in a line's citations: `RFC 9051`, `RFC9051`, but not `RFCs`.
 fn numbers(line: &str) -> Vec<u32> {
-    let behind = line
-        .match_indices("RFC")
-        .map(|(at, word)| &line[at + word.len()..]);
+    let behind = line.match_indices("RFC").map(|(at, word)| &line[at + word.len()..]);
     let digits = behind.map(|rest| {
         let rest = rest.strip_prefix([' ', '-', '\u{a0}']).unwrap_or(rest);
-        rest.split(|c: char| !c.is_ascii_digit())
-            .next()
-            .unwrap_or_default()
+        rest.split(|c: char| !c.is_ascii_digit()).next().unwrap_or_default()
     });
     // "RFC 822" refers to an IMAP item (`RFC822.SIZE`) far more often than to the document; it has no row.
-    digits
-        .filter_map(|digits| digits.parse().ok())
-        .filter(|number| *number >= 1000)
-        .collect()
+    digits.filter_map(|digits| digits.parse().ok()).filter(|number| *number >= 1000).collect()
 }
 
 #[cfg(test)]
@@ -138,10 +122,7 @@ mod tests {
     fn case(row: &str, code: &str, test: &str, expected: &[&str]) {
         let table = format!("| RFC | Title | State | Note |\n|---|---|---|---|\n{row}\n");
         let files = [
-            (
-                "crates/protocol/imap-server/Cargo.toml",
-                &*manifest("imap-server", &[], &[]),
-            ),
+            ("crates/protocol/imap-server/Cargo.toml", &*manifest("imap-server", &[], &[])),
             (TABLE, &table),
             ("crates/protocol/imap-server/src/a.rs", code),
             ("tests/transcripts/a.imap", test),
@@ -152,12 +133,7 @@ mod tests {
     #[test]
     fn cited_documents_have_a_row() {
         case("| 3501 | IMAP | partial | growing |", "// RFC 3501 §6.1", "", &[]);
-        case(
-            "| 3501 | IMAP | partial | growing |",
-            "// RFC 9051 §6.1",
-            "",
-            &["a.rs:1: RFC 9051 has no row"],
-        );
+        case("| 3501 | IMAP | partial | growing |", "// RFC 9051 §6.1", "", &["a.rs:1: RFC 9051 has no row"]);
         case("", "// RFC822.SIZE and the RFCs", "", &[]);
     }
 
@@ -167,23 +143,13 @@ mod tests {
         case(row, "// RFC 2177 §3", "# RFC 2177 §3", &[]);
         case(row, "// RFC 2177 §3", "", &["not cited in a test"]);
         case(row, "", "# RFC2177", &["not cited in code"]);
-        case(
-            row,
-            "#[cfg(test)]\nmod tests {\n// RFC 2177\n}",
-            "",
-            &["not cited in code"],
-        );
+        case(row, "#[cfg(test)]\nmod tests {\n// RFC 2177\n}", "", &["not cited in code"]);
     }
 
     #[test]
     fn rows_are_well_formed() {
         case("| 2177 | IDLE | maybe | x |", "", "", &["state `maybe`"]);
         case("| 2177 | IDLE | no | |", "", "", &["needs a reason"]);
-        case(
-            "| 2177 | IDLE | no | x |\n| 2177 | IDLE | no | x |",
-            "",
-            "",
-            &["has two rows"],
-        );
+        case("| 2177 | IDLE | no | x |\n| 2177 | IDLE | no | x |", "", "", &["has two rows"]);
     }
 }

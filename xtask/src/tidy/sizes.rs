@@ -21,15 +21,9 @@ pub fn notes(repo: &Repo) -> Vec<Finding> {
 
 /// Returns the hand-written source files with their line counts.
 fn written(repo: &Repo) -> impl Iterator<Item = (&File, usize)> {
-    let hand_written = repo
-        .files
-        .iter()
-        .filter(|file| !file.path.contains("/generated/"));
-    let files = hand_written.filter(|file| {
-        [".rs", ".proto", ".sh", ".py"]
-            .iter()
-            .any(|ending| file.path.ends_with(ending))
-    });
+    let hand_written = repo.files.iter().filter(|file| !file.path.contains("/generated/"));
+    let files = hand_written
+        .filter(|file| [".rs", ".proto", ".sh", ".py"].iter().any(|ending| file.path.ends_with(ending)));
     files.map(|file| (file, file.text.lines().count()))
 }
 
@@ -43,11 +37,7 @@ mod tests {
     fn long_files_fail_and_longish_ones_are_noted() {
         let lines = |count: usize| "x\n".repeat(count);
         expect(check, &[("crates/a/src/a.rs", &lines(1000))], &[]);
-        expect(
-            check,
-            &[("crates/a/src/a.rs", &lines(1001))],
-            &["1001 lines, more than 1000"],
-        );
+        expect(check, &[("crates/a/src/a.rs", &lines(1001))], &["1001 lines, more than 1000"]);
         expect(check, &[("Cargo.lock", &lines(5000))], &[]);
         assert_eq!(notes(&fake(&[("a.rs", &lines(500))])), []);
         assert_eq!(notes(&fake(&[("a.rs", &lines(501))])).len(), 1);

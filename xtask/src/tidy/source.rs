@@ -31,12 +31,7 @@ impl NamedPath {
     pub fn ends_with(&self, suffix: &str) -> bool {
         let wanted: Vec<&str> = suffix.split("::").collect();
         self.segments.len() >= wanted.len()
-            && self
-                .segments
-                .iter()
-                .rev()
-                .zip(wanted.iter().rev())
-                .all(|(a, b)| a == b)
+            && self.segments.iter().rev().zip(wanted.iter().rev()).all(|(a, b)| a == b)
     }
 }
 
@@ -49,21 +44,14 @@ impl std::fmt::Display for NamedPath {
 impl Source {
     pub fn parse(text: &str) -> Self {
         let (tokens, comments) = lex(text);
-        let mut source = Self {
-            tokens,
-            comments,
-            test_lines: Vec::new(),
-            test_modules: Vec::new(),
-        };
+        let mut source = Self { tokens, comments, test_lines: Vec::new(), test_modules: Vec::new() };
         source.find_tests();
         source
     }
 
     /// Returns whether a line belongs to a test item of this file.
     pub fn is_test_line(&self, line: usize) -> bool {
-        self.test_lines
-            .iter()
-            .any(|(first, last)| (*first..=*last).contains(&line))
+        self.test_lines.iter().any(|(first, last)| (*first..=*last).contains(&line))
     }
 
     /// Returns every path of the file in order; a lone word is a path of one segment.
@@ -134,13 +122,7 @@ impl Source {
         match words.as_slice() {
             ["cfg", rest @ ..] => rest.contains(&"test") && !rest.contains(&"not"),
             ["cfg_attr", ..] => false,
-            other => {
-                other
-                    .iter()
-                    .take_while(|word| **word != "(" && **word != "=")
-                    .last()
-                    == Some(&"test")
-            }
+            other => other.iter().take_while(|word| **word != "(" && **word != "=").last() == Some(&"test"),
         }
     }
 
@@ -189,11 +171,7 @@ mod tests {
     use super::*;
 
     fn paths(text: &str) -> Vec<String> {
-        Source::parse(text)
-            .paths()
-            .iter()
-            .map(ToString::to_string)
-            .collect()
+        Source::parse(text).paths().iter().map(ToString::to_string).collect()
     }
 
     #[test]
@@ -216,11 +194,9 @@ mod tests {
 
     #[test]
     fn non_test_attributes_stay_product_code() {
-        for text in [
-            "#[cfg(not(test))]\nfn a() {}",
-            "#[cfg_attr(test, x)]\nfn a() {}",
-            "#[inline]\nfn test() {}",
-        ] {
+        for text in
+            ["#[cfg(not(test))]\nfn a() {}", "#[cfg_attr(test, x)]\nfn a() {}", "#[inline]\nfn test() {}"]
+        {
             assert!(!Source::parse(text).is_test_line(2), "{text}");
         }
     }
@@ -234,10 +210,7 @@ mod tests {
 
     #[test]
     fn prefixes_and_suffixes_are_whole_segments() {
-        let path = NamedPath {
-            segments: vec!["std".into(), "fs".into(), "read".into()],
-            line: 1,
-        };
+        let path = NamedPath { segments: vec!["std".into(), "fs".into(), "read".into()], line: 1 };
         assert!(path.starts_with("std::fs") && path.ends_with("fs::read"));
         assert!(!path.starts_with("std::f") && !path.ends_with("s::read"));
     }

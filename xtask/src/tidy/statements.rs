@@ -12,10 +12,7 @@ const BANNED: &[(Detector, &str)] = &[
     (is_boolean_arm, "branch on a Boolean with `if`, not with `match`"),
     (is_tuple_let, "bind one value in each `let`"),
     (is_from_iter, "use `collect` instead of `from_iter`"),
-    (
-        has_tuple_parameter,
-        "write the parameters out, or give them a struct, instead of unpacking a tuple",
-    ),
+    (has_tuple_parameter, "write the parameters out, or give them a struct, instead of unpacking a tuple"),
 ];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
@@ -111,20 +108,13 @@ mod tests {
 
     fn case(text: &str, expected: &[&str]) {
         let manifest = manifest("a", &[], &[]);
-        expect(
-            check,
-            &[("crates/a/Cargo.toml", &manifest), ("crates/a/src/lib.rs", text)],
-            expected,
-        );
+        expect(check, &[("crates/a/Cargo.toml", &manifest), ("crates/a/src/lib.rs", text)], expected);
     }
 
     #[test]
     fn match_on_a_boolean_is_rejected() {
         case("match a { true => 1, _ => 2 }", &["with `if`"]);
-        case(
-            "match a { true if b => {} false => {} _ => {} }",
-            &["with `if`", "with `if`"],
-        );
+        case("match a { true if b => {} false => {} _ => {} }", &["with `if`", "with `if`"]);
         case("match (a, b) { (true, false) => 1, _ => 2 }", &[]);
         case("match a { Some(b) if b == true => 1, _ => 2 }", &[]);
     }
@@ -133,10 +123,7 @@ mod tests {
     fn several_values_in_one_let_are_rejected() {
         case("let (a, mut b) = (f(x, y), z);", &["one value"]);
         case("let (a, b): (u8, u8) = (1, 2,);", &["one value"]);
-        case(
-            "let (a, b) = f(x, y); let (c, d) = (g(x, y)); let (e, f) = (x, y).into();",
-            &[],
-        );
+        case("let (a, b) = f(x, y); let (c, d) = (g(x, y)); let (e, f) = (x, y).into();", &[]);
         case("let (Some(a), Some(b)) = (x, y) else { return };", &[]);
         case("if let (Some(a), Some(b)) = (x, y) {}", &[]);
     }
@@ -145,19 +132,13 @@ mod tests {
     fn from_iter_may_be_implemented_but_not_called() {
         case("let a = Vec::from_iter(b);", &["`collect`"]);
         case("a.map(BTreeSet::<u8>::from_iter)", &["`collect`"]);
-        case(
-            "impl FromIterator<u8> for A { fn from_iter<I>(items: I) -> Self {} }",
-            &[],
-        );
+        case("impl FromIterator<u8> for A { fn from_iter<I>(items: I) -> Self {} }", &[]);
     }
 
     #[test]
     fn unpacked_tuple_parameters_are_rejected() {
         case("fn f(&self, (a, b): (A, B)) {}", &["parameters out"]);
-        case(
-            "fn f<F: Fn(A) -> B>(&(a, b): &Pair, f: F) {}",
-            &["parameters out"],
-        );
+        case("fn f<F: Fn(A) -> B>(&(a, b): &Pair, f: F) {}", &["parameters out"]);
         case(
             "fn f(pair: (A, B), map: Map<A, (B, C)>, Path((a, b)): Path<(A, B)>) { |(a, b): (A, B)| a }",
             &[],

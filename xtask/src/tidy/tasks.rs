@@ -11,18 +11,9 @@ const BANNED: &[(&str, &str)] = &[
     ("mpsc::unbounded", "an unbounded channel"),
     ("mpsc::channel_unbounded", "an unbounded channel"),
     ("std::sync::mpsc::channel", "an unbounded channel"),
-    (
-        "tokio::spawn",
-        "a task without an owner: use a JoinSet or a TaskTracker",
-    ),
-    (
-        "task::spawn",
-        "a task without an owner: use a JoinSet or a TaskTracker",
-    ),
-    (
-        "tokio::task::spawn_local",
-        "a task without an owner: use a JoinSet or a TaskTracker",
-    ),
+    ("tokio::spawn", "a task without an owner: use a JoinSet or a TaskTracker"),
+    ("task::spawn", "a task without an owner: use a JoinSet or a TaskTracker"),
+    ("tokio::task::spawn_local", "a task without an owner: use a JoinSet or a TaskTracker"),
 ];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
@@ -57,24 +48,15 @@ mod tests {
 
     #[test]
     fn unbounded_channels_and_unowned_tasks_are_rejected() {
-        case(
-            "use tokio::sync::mpsc::{channel, unbounded_channel};",
-            &["unbounded_channel"],
-        );
-        case(
-            "let (a, b) = std::sync::mpsc::channel();",
-            &["std::sync::mpsc::channel"],
-        );
+        case("use tokio::sync::mpsc::{channel, unbounded_channel};", &["unbounded_channel"]);
+        case("let (a, b) = std::sync::mpsc::channel();", &["std::sync::mpsc::channel"]);
         case("tokio::spawn(f());", &["without an owner"]);
         case("use tokio::task; task::spawn(f());", &["without an owner"]);
     }
 
     #[test]
     fn bounded_channels_and_owned_tasks_pass() {
-        case(
-            "tokio::sync::mpsc::channel(8); set.spawn(f()); std::sync::mpsc::sync_channel(1);",
-            &[],
-        );
+        case("tokio::sync::mpsc::channel(8); set.spawn(f()); std::sync::mpsc::sync_channel(1);", &[]);
         case("#[cfg(test)]\nmod tests { fn f() { tokio::spawn(g()); } }", &[]);
     }
 }

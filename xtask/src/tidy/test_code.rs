@@ -9,41 +9,19 @@ use crate::repo::{File, Repo};
 /// Banned in the tests of `crates/`. Unix sockets and in-memory pipes are allowed, since they need no network or port.
 const BANNED: &[(&str, &str)] = &[
     ("thread::sleep", "tests do not sleep; wait for the condition"),
-    (
-        "thread::park_timeout",
-        "tests do not sleep; wait for the condition",
-    ),
+    ("thread::park_timeout", "tests do not sleep; wait for the condition"),
     ("SystemTime::now", "tests do not read the clock"),
     ("Instant::now", "tests do not read the clock"),
-    (
-        "TcpListener::bind",
-        "tests in crates/ do not use the network; use an in-memory pipe",
-    ),
-    (
-        "TcpStream::connect",
-        "tests in crates/ do not use the network; use an in-memory pipe",
-    ),
-    (
-        "TcpSocket::new_v4",
-        "tests in crates/ do not use the network; use an in-memory pipe",
-    ),
-    (
-        "TcpSocket::new_v6",
-        "tests in crates/ do not use the network; use an in-memory pipe",
-    ),
-    (
-        "UdpSocket::bind",
-        "tests in crates/ do not use the network; use an in-memory pipe",
-    ),
+    ("TcpListener::bind", "tests in crates/ do not use the network; use an in-memory pipe"),
+    ("TcpStream::connect", "tests in crates/ do not use the network; use an in-memory pipe"),
+    ("TcpSocket::new_v4", "tests in crates/ do not use the network; use an in-memory pipe"),
+    ("TcpSocket::new_v6", "tests in crates/ do not use the network; use an in-memory pipe"),
+    ("UdpSocket::bind", "tests in crates/ do not use the network; use an in-memory pipe"),
 ];
 
 /// Allowed only with simulated time: with `start_paused`, tokio's clock advances when every task is idle.
-const NEEDS_PAUSED_TIME: &[&str] = &[
-    "time::sleep",
-    "time::sleep_until",
-    "time::interval",
-    "time::Instant::now",
-];
+const NEEDS_PAUSED_TIME: &[&str] =
+    &["time::sleep", "time::sleep_until", "time::interval", "time::Instant::now"];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
@@ -65,10 +43,7 @@ pub fn check(repo: &Repo) -> Vec<Finding> {
 }
 
 fn simulates_time(source: &Source) -> bool {
-    source
-        .tokens
-        .iter()
-        .any(|token| token.text == "start_paused" || token.text == "turmoil")
+    source.tokens.iter().any(|token| token.text == "start_paused" || token.text == "turmoil")
 }
 
 /// Returns whether a file has its own tests, as opposed to only helpers for other files.
@@ -93,11 +68,7 @@ fn check_harnesses(repo: &Repo, findings: &mut Vec<Finding>) {
             continue;
         };
         let table: toml::Table = manifest.text.parse().unwrap_or_default();
-        let binaries = table
-            .get("bin")
-            .and_then(toml::Value::as_array)
-            .into_iter()
-            .flatten();
+        let binaries = table.get("bin").and_then(toml::Value::as_array).into_iter().flatten();
         let is_off = |target: &&toml::Value| target.get("test").and_then(toml::Value::as_bool) == Some(false);
         for target in binaries.chain(table.get("lib")).filter(is_off) {
             let path = target.get("path").and_then(toml::Value::as_str).unwrap_or("src/");
@@ -117,11 +88,7 @@ fn check_ignored(file: &File, source: &Source, findings: &mut Vec<Finding>) {
     for (at, token) in source.tokens.iter().enumerate() {
         let inside_attribute = source.is(at.wrapping_sub(1), "[") && source.is(at.wrapping_sub(2), "#");
         if token.text == "ignore" && inside_attribute {
-            findings.push(Finding::new(
-                &file.path,
-                token.line,
-                "`#[ignore]`: run the test or delete it",
-            ));
+            findings.push(Finding::new(&file.path, token.line, "`#[ignore]`: run the test or delete it"));
         }
     }
 }
@@ -132,10 +99,7 @@ fn check_determinism(file: &File, source: &Source, paused: bool, findings: &mut 
         if tokio_time && paused {
             continue;
         }
-        let banned = BANNED
-            .iter()
-            .find(|(banned, _)| path.ends_with(banned))
-            .map(|(_, reason)| *reason);
+        let banned = BANNED.iter().find(|(banned, _)| path.ends_with(banned)).map(|(_, reason)| *reason);
         let reason =
             banned.or_else(|| tokio_time.then_some("real time in a test; use `start_paused = true`"));
         if let Some(reason) = reason {
@@ -162,12 +126,7 @@ mod tests {
     #[test]
     fn target_without_a_harness_may_not_have_tests() {
         let manifest = manifest("audit", &[], &[]) + "[lib]\ntest = false\n";
-        let files = |text| {
-            [
-                ("crates/audit/Cargo.toml", manifest.as_str()),
-                ("crates/audit/src/a.rs", text),
-            ]
-        };
+        let files = |text| [("crates/audit/Cargo.toml", manifest.as_str()), ("crates/audit/src/a.rs", text)];
         expect(check, &files("#[test]\nfn f() {}"), &["do not run"]);
         expect(check, &files("fn f() {}"), &[]);
     }
@@ -175,51 +134,23 @@ mod tests {
     #[test]
     fn ignored_tests_are_rejected_everywhere() {
         let text = format!("#[test]\n#[{}]\nfn f() {{}}", "ignore");
-        case(
-            "crates/protocol/imap-server/src/a.rs",
-            &text,
-            &["a.rs:2: `#[ignore]`"],
-        );
-        case(
-            "tests/src/a.rs",
-            &text.replace("ignore", "ignore = \"slow\""),
-            &["a.rs:2: `#[ignore]`"],
-        );
-        case(
-            "crates/protocol/imap-server/src/a.rs",
-            "let ignore = [ignore];",
-            &[],
-        );
+        case("crates/protocol/imap-server/src/a.rs", &text, &["a.rs:2: `#[ignore]`"]);
+        case("tests/src/a.rs", &text.replace("ignore", "ignore = \"slow\""), &["a.rs:2: `#[ignore]`"]);
+        case("crates/protocol/imap-server/src/a.rs", "let ignore = [ignore];", &[]);
     }
 
     #[test]
     fn crate_tests_may_not_sleep_or_use_clock_or_network() {
         let in_test = |body: &str| format!("#[test]\nfn f() {{ {body} }}");
-        case(
-            "crates/protocol/imap-server/src/a.rs",
-            &in_test("std::thread::sleep(d)"),
-            &["do not sleep"],
-        );
-        case(
-            "crates/protocol/imap-server/src/a.rs",
-            &in_test("Instant::now()"),
-            &["do not read the clock"],
-        );
+        case("crates/protocol/imap-server/src/a.rs", &in_test("std::thread::sleep(d)"), &["do not sleep"]);
+        case("crates/protocol/imap-server/src/a.rs", &in_test("Instant::now()"), &["do not read the clock"]);
         case(
             "crates/protocol/imap-server/tests/a.rs",
             "fn f() { TcpListener::bind(a) }",
             &["do not use the network"],
         );
-        case(
-            "crates/protocol/imap-server/src/a.rs",
-            "fn f() { Instant::now(); TcpListener::bind(a) }",
-            &[],
-        );
-        case(
-            "tests/src/a.rs",
-            "fn f() { std::thread::sleep(d); TcpListener::bind(a) }",
-            &[],
-        );
+        case("crates/protocol/imap-server/src/a.rs", "fn f() { Instant::now(); TcpListener::bind(a) }", &[]);
+        case("tests/src/a.rs", "fn f() { std::thread::sleep(d); TcpListener::bind(a) }", &[]);
     }
 
     #[test]
@@ -230,11 +161,7 @@ mod tests {
             &["use `start_paused = true`"],
         );
         let paused = "#[tokio::test(start_paused = true)]\nasync fn f() { tokio::time::sleep(d); std::thread::sleep(d) }";
-        case(
-            "crates/protocol/imap-server/tests/a.rs",
-            paused,
-            &["do not sleep"],
-        );
+        case("crates/protocol/imap-server/tests/a.rs", paused, &["do not sleep"]);
     }
 
     #[test]
@@ -260,10 +187,6 @@ mod tests {
 
     #[test]
     fn benchmarks_measure_time() {
-        case(
-            "crates/protocol/imap-server/benches/a.rs",
-            "fn f() { Instant::now() }",
-            &[],
-        );
+        case("crates/protocol/imap-server/benches/a.rs", "fn f() { Instant::now() }", &[]);
     }
 }

@@ -12,18 +12,13 @@ pub fn is_waived(repo: &Repo, rule: &str, finding: &Finding) -> bool {
         return false;
     };
     let near = finding.line.saturating_sub(REACH)..=finding.line;
-    let mut comments = source
-        .comments
-        .iter()
-        .filter(|comment| near.contains(&comment.line));
+    let mut comments = source.comments.iter().filter(|comment| near.contains(&comment.line));
     finding.line > 0 && comments.any(|comment| waives(&comment.text, rule))
 }
 
 fn waives(comment: &str, rule: &str) -> bool {
     let marker = format!("tidy: allow({rule}): ");
-    comment
-        .split_once(&marker)
-        .is_some_and(|(_, reason)| !reason.trim().is_empty())
+    comment.split_once(&marker).is_some_and(|(_, reason)| !reason.trim().is_empty())
 }
 
 #[cfg(test)]
@@ -33,27 +28,13 @@ mod tests {
 
     fn case(text: &str, rule: &str, line: usize, expected: bool) {
         let repo = fake(&[("crates/a/src/a.rs", text)]);
-        assert_eq!(
-            is_waived(&repo, rule, &Finding::new("crates/a/src/a.rs", line, "x")),
-            expected,
-            "{text}"
-        );
+        assert_eq!(is_waived(&repo, rule, &Finding::new("crates/a/src/a.rs", line, "x")), expected, "{text}");
     }
 
     #[test]
     fn waiver_needs_rule_reason_and_proximity() {
-        case(
-            "// tidy: allow(errors): the type is the machine's\nlet a;",
-            "errors",
-            2,
-            true,
-        );
-        case(
-            "let a; // tidy: allow(errors): the type is the machine's",
-            "errors",
-            1,
-            true,
-        );
+        case("// tidy: allow(errors): the type is the machine's\nlet a;", "errors", 2, true);
+        case("let a; // tidy: allow(errors): the type is the machine's", "errors", 1, true);
         case("// tidy: allow(errors)\nlet a;", "errors", 2, false);
         case("// tidy: allow(errors): \nlet a;", "errors", 2, false);
         case("// tidy: allow(tasks): b\nlet a;", "errors", 2, false);

@@ -4,23 +4,15 @@ use super::Finding;
 use crate::repo::Repo;
 
 /// Machine-specific folders, concatenated so that this file does not contain them.
-const FOLDERS: &[&str] = &[
-    concat!("/", "home/"),
-    concat!("/", "Users/"),
-    concat!("/", "work/"),
-    concat!("/", "root/"),
-];
+const FOLDERS: &[&str] =
+    &[concat!("/", "home/"), concat!("/", "Users/"), concat!("/", "work/"), concat!("/", "root/")];
 
 pub fn check(repo: &Repo) -> Vec<Finding> {
     let mut findings = Vec::new();
     for file in &repo.files {
         for (at, line) in file.text.lines().enumerate() {
             if let Some(folder) = FOLDERS.iter().find(|folder| begins_path(line, folder)) {
-                findings.push(Finding::new(
-                    &file.path,
-                    at + 1,
-                    format!("machine-specific path `{folder}`"),
-                ));
+                findings.push(Finding::new(&file.path, at + 1, format!("machine-specific path `{folder}`")));
             }
         }
         let comments = file.source.iter().flat_map(|source| &source.comments);
@@ -38,10 +30,7 @@ fn cites_case(comment: &str) -> bool {
     words.windows(2).any(|pair| {
         let word = pair[0].trim_start_matches(|c: char| !c.is_alphanumeric());
         let is_case = word.eq_ignore_ascii_case("case") || word.eq_ignore_ascii_case("cases");
-        is_case
-            && pair[1]
-                .trim_start_matches('#')
-                .starts_with(|c: char| c.is_ascii_digit())
+        is_case && pair[1].trim_start_matches('#').starts_with(|c: char| c.is_ascii_digit())
     })
 }
 
@@ -62,12 +51,8 @@ mod tests {
     fn comments_that_cite_a_numbered_case_are_rejected() {
         let case = |text: &str, expected: &[&str]| expect(check, &[("tests/a.rs", text)], expected);
         let number = 312;
-        for comment in [
-            "/// Case N.",
-            "//! A thief (case N).",
-            "a(); // Cases N and 7",
-            "/* see case #N */",
-        ] {
+        for comment in ["/// Case N.", "//! A thief (case N).", "a(); // Cases N and 7", "/* see case #N */"]
+        {
             case(&comment.replace('N', &number.to_string()), &["numbered case"]);
         }
         case("// In this case, 3 nodes vote. The lowercase 7 is a digit.", &[]);

@@ -24,13 +24,9 @@ fn entries(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 pub(super) fn read(text: &str, options: &FileOptions) -> Vec<Line> {
-    let options = FileOptions {
-        scheme: options.scheme.clone().or_else(|| Some(SCHEME.to_owned())),
-        ..options.clone()
-    };
-    entries(text)
-        .map(|(number, line)| entry(line, number, &options))
-        .collect()
+    let options =
+        FileOptions { scheme: options.scheme.clone().or_else(|| Some(SCHEME.to_owned())), ..options.clone() };
+    entries(text).map(|(number, line)| entry(line, number, &options)).collect()
 }
 
 fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
@@ -44,10 +40,7 @@ fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
         found.map(|(_, value)| value).unwrap_or_default()
     };
     let is_blocked = extra.split_whitespace().any(|field| field.starts_with("nologin"));
-    let nologin = Switch {
-        name: "nologin".to_owned(),
-        is_negative: true,
-    };
+    let nologin = Switch { name: "nologin".to_owned(), is_negative: true };
     let fields = Fields {
         address,
         password: &password,
@@ -63,9 +56,7 @@ fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
 fn with_scheme(password: &str) -> String {
     let schemes = [("[13]", "CRYPT"), ("[34]", "PLAIN-MD5"), ("[56]", "DIGEST-MD5")];
     let found = schemes.iter().find_map(|(suffix, scheme)| {
-        let hash = password
-            .strip_suffix(suffix)
-            .filter(|hash| !hash.starts_with(['{', '$']))?;
+        let hash = password.strip_suffix(suffix).filter(|hash| !hash.starts_with(['{', '$']))?;
         Some(format!("{{{scheme}}}{hash}"))
     });
     found.unwrap_or_else(|| password.to_owned())

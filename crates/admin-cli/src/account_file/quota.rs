@@ -19,14 +19,9 @@ pub(super) fn limits(text: &str, unit: Option<u64>) -> Result<Option<QuotaLimits
         let limits = rule_limits(rule).filter(|_| mailbox == "*");
         return limits.map(Some).ok_or(LineError::Quota);
     }
-    let is_unlimited = ["none", "unlimited", "-1", "-1.0"]
-        .iter()
-        .any(|word| text.eq_ignore_ascii_case(word));
+    let is_unlimited = ["none", "unlimited", "-1", "-1.0"].iter().any(|word| text.eq_ignore_ascii_case(word));
     let storage_bytes = if is_unlimited { None } else { size(text, unit)? };
-    Ok(Some(QuotaLimits {
-        storage_bytes,
-        ..QuotaLimits::default()
-    }))
+    Ok(Some(QuotaLimits { storage_bytes, ..QuotaLimits::default() }))
 }
 
 /// Parses a size; zero means unlimited. As in Dovecot, `GB` is a power of 1024 like `G` and `GiB`.

@@ -8,9 +8,7 @@ use super::{AccountFileError, Fields, FileOptions, Line, LineError, Switch};
 const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// Accepted column names, including those of other servers, in order of precedence.
-const ADDRESS: &[&str] = &[
-    "address", "email", "e_mail", "mail", "username", "user", "login", "account",
-];
+const ADDRESS: &[&str] = &["address", "email", "e_mail", "mail", "username", "user", "login", "account"];
 const PASSWORD: &[&str] = &["password", "passwd"];
 const HASH: &[&str] = &["hash", "password_hash"];
 const QUOTA: &[&str] = &["quota", "quota_rule", "userdb_quota_rule"];
@@ -19,14 +17,7 @@ const PROTOCOLS: &[&str] = &["protocols"];
 const NETWORKS: &[&str] = &["networks", "allow_nets"];
 /// Every column with one of these names counts, with or without the prefix `is_`.
 const ACTIVE: &[&str] = &["active", "enabled"];
-const INACTIVE: &[&str] = &[
-    "disabled",
-    "inactive",
-    "suspended",
-    "locked",
-    "blocked",
-    "nologin",
-];
+const INACTIVE: &[&str] = &["disabled", "inactive", "suspended", "locked", "blocked", "nologin"];
 
 /// The column index of each field.
 struct Columns {
@@ -41,15 +32,10 @@ struct Columns {
 impl Columns {
     /// Parses a record as the header line, if it is one.
     fn from_header(record: &StringRecord) -> Option<Self> {
-        let names: Vec<String> = record
-            .iter()
-            .map(|name| name.trim().to_lowercase().replace([' ', '-'], "_"))
-            .collect();
-        let position_of = |known: &[&str]| {
-            known
-                .iter()
-                .find_map(|known| names.iter().position(|name| name == known))
-        };
+        let names: Vec<String> =
+            record.iter().map(|name| name.trim().to_lowercase().replace([' ', '-'], "_")).collect();
+        let position_of =
+            |known: &[&str]| known.iter().find_map(|known| names.iter().position(|name| name == known));
         let address = position_of(ADDRESS)?;
         let others = [PASSWORD, HASH, QUOTA, ALIASES, PROTOCOLS, NETWORKS].map(position_of);
         let [password, hash, ..] = others;
@@ -87,19 +73,11 @@ impl Columns {
             "" => "",
             _ => column.and_then(|column| record.get(column)).unwrap_or_default(),
         };
-        let hash = if password.is_empty() {
-            hash
-        } else {
-            unless_null(hash)
-        };
+        let hash = if password.is_empty() { hash } else { unless_null(hash) };
         let [password_column, hash_column, ..] = self.others;
         // NULL is not true: it does not disable an account, and does not say that one is active.
         let switches = self.switches.iter().map(|(column, switch)| {
-            if switch.is_negative {
-                (switch, unless_null(value(*column)))
-            } else {
-                (switch, value(*column))
-            }
+            if switch.is_negative { (switch, unless_null(value(*column))) } else { (switch, value(*column)) }
         });
         Fields {
             address: unless_null(value(self.address)),
@@ -117,12 +95,7 @@ impl Columns {
     /// later line contains an address; the columns in use never span lines.
     fn is_broken(&self, record: &StringRecord) -> bool {
         let switches = self.switches.iter().map(|(column, _)| column);
-        let columns = self
-            .others
-            .iter()
-            .flatten()
-            .chain([&self.address])
-            .chain(switches);
+        let columns = self.others.iter().flatten().chain([&self.address]).chain(switches);
         let mut read = columns.filter_map(|column| record.get(*column));
         let has_accounts = |value: &str| value.lines().skip(1).any(|line| line.contains('@'));
         read.any(|value| value.contains('\n')) || record.iter().any(has_accounts)
@@ -156,11 +129,7 @@ pub(super) fn read(text: &str, options: &FileOptions) -> Result<(Vec<Line>, Vec<
                 break;
             }
             let mut line = columns.fields(&record).line(number, options);
-            if record
-                .iter()
-                .skip(columns.count)
-                .any(|value| !value.trim().is_empty())
-            {
+            if record.iter().skip(columns.count).any(|value| !value.trim().is_empty()) {
                 line.account = Err(LineError::ExtraValues);
             }
             lines.push(line);
@@ -174,10 +143,7 @@ pub(super) fn read(text: &str, options: &FileOptions) -> Result<(Vec<Line>, Vec<
 fn records(text: &str, first: usize, delimiter: u8) -> impl Iterator<Item = (usize, StringRecord)> {
     let start = match first {
         1 => 0,
-        _ => text
-            .match_indices('\n')
-            .nth(first - 2)
-            .map_or(text.len(), |(end, _)| end + 1),
+        _ => text.match_indices('\n').nth(first - 2).map_or(text.len(), |(end, _)| end + 1),
     };
     let rest = text.get(start..).unwrap_or_default();
     let mut reader = ReaderBuilder::new()
@@ -195,11 +161,7 @@ fn records(text: &str, first: usize, delimiter: u8) -> impl Iterator<Item = (usi
         let line = record.position().map_or(1, csv::Position::line);
         let skipped = usize::try_from(line).unwrap_or(usize::MAX) - 1;
         // A record's position includes the empty lines before it.
-        let empty = is_empty
-            .iter()
-            .skip(skipped)
-            .take_while(|is_empty| **is_empty)
-            .count();
+        let empty = is_empty.iter().skip(skipped).take_while(|is_empty| **is_empty).count();
         let offset = |position: &csv::Position| usize::try_from(position.byte()).ok();
         let written = rest.get(offset(record.position()?)?..offset(reader.position())?)?;
         let values = record.iter().map(|value| trim_unless_quoted(value, written));
@@ -212,9 +174,5 @@ fn records(text: &str, first: usize, delimiter: u8) -> impl Iterator<Item = (usi
 fn trim_unless_quoted<'a>(value: &'a str, written: &str) -> &'a str {
     let trimmed = value.trim_matches(|c: char| c.is_whitespace() && c != '\n');
     let is_quoted = || written.contains(&format!("\"{}\"", value.replace('"', "\"\"")));
-    if trimmed == value || is_quoted() {
-        value
-    } else {
-        trimmed
-    }
+    if trimmed == value || is_quoted() { value } else { trimmed }
 }

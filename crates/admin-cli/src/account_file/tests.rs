@@ -19,16 +19,9 @@ fn summary(account: &ListedAccount) -> String {
         Some(SecretChange::Hash(text)) => format!("hash {}", text.chars().take(9).collect::<String>()),
     };
     let aliases: Vec<_> = account.aliases.iter().map(Address::as_str).collect();
-    let limits = account
-        .limits
-        .map(|limits| (limits.storage_bytes, limits.messages));
+    let limits = account.limits.map(|limits| (limits.storage_bytes, limits.messages));
     let protocols: Vec<_> = account.login_rules.protocols.names().collect();
-    let networks: Vec<_> = account
-        .login_rules
-        .networks
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let networks: Vec<_> = account.login_rules.networks.iter().map(ToString::to_string).collect();
     format!(
         "{} {secret} {limits:?} {} {} {}",
         account.address,
@@ -122,9 +115,7 @@ fn csv_dialects_and_encodings_parse_alike() {
         rows(|line| format!("{}\n", line.replace(',', " , "))),
         rows(|line| format!("\"{}\"\n", line.replace(',', "\",\""))),
         TABLE.trim_end().as_bytes().to_vec(),
-        TABLE
-            .replacen("address,password", "E-Mail , PASSWORD", 1)
-            .into_bytes(),
+        TABLE.replacen("address,password", "E-Mail , PASSWORD", 1).into_bytes(),
         format!("\u{feff}{TABLE}").into_bytes(),
         format!("sep=,\n{TABLE}").into_bytes(),
         format!("Accounts of 2026,,,,,\n\n{TABLE}\n   \n,,,,,\n").into_bytes(),
@@ -145,18 +136,9 @@ fn guessed_encoding_is_reported() {
     let (bytes, ..) = SHIFT_JIS.encode(table);
     let guessed = read(&bytes, &FileOptions::default()).unwrap().guessed;
     assert_eq!(guessed, Some("windows-1252"));
-    let options = FileOptions {
-        encoding: Some(SHIFT_JIS),
-        ..FileOptions::default()
-    };
-    assert_eq!(
-        accounts(&bytes, &options),
-        accounts(table.as_bytes(), &FileOptions::default())
-    );
-    assert_eq!(
-        read(b"\xef\xbb\xbf\xff", &options).err(),
-        Some(AccountFileError::Encoding("UTF-8"))
-    );
+    let options = FileOptions { encoding: Some(SHIFT_JIS), ..FileOptions::default() };
+    assert_eq!(accounts(&bytes, &options), accounts(table.as_bytes(), &FileOptions::default()));
+    assert_eq!(read(b"\xef\xbb\xbf\xff", &options).err(), Some(AccountFileError::Encoding("UTF-8")));
 }
 
 #[test]
@@ -193,9 +175,7 @@ i@example.org;;y;;
     for (line, start) in summary.iter().zip(starts) {
         assert!(line.starts_with(start), "{line}");
     }
-    let ignored_columns = read(table.as_bytes(), &FileOptions::default())
-        .unwrap()
-        .ignored_columns;
+    let ignored_columns = read(table.as_bytes(), &FileOptions::default()).unwrap().ignored_columns;
     assert_eq!(ignored_columns, ["name"]);
 }
 
@@ -219,10 +199,7 @@ fn refused_line_never_shows_a_password() {
     let mut files = rows.map(|row| format!("{header}{row}\n")).to_vec();
     files.push("a@example.org hunter2\nb@example.org:x\nc@example.org:x\n".to_owned());
     for text in files {
-        let line = read(text.as_bytes(), &FileOptions::default())
-            .unwrap()
-            .lines
-            .remove(0);
+        let line = read(text.as_bytes(), &FileOptions::default()).unwrap().lines.remove(0);
         let shown = format!("{} {}", line.name, line.account.expect_err(&text));
         assert!(!shown.contains("hunter2") && !shown.contains("20242"), "{shown}");
     }
@@ -244,10 +221,7 @@ fn options_supply_missing_defaults() {
         ]
     );
     let refused = default_lines(table);
-    assert!(
-        refused[0].starts_with("2 ada: expected a password hash"),
-        "{refused:?}"
-    );
+    assert!(refused[0].starts_with("2 ada: expected a password hash"), "{refused:?}");
 }
 
 #[test]
@@ -283,11 +257,7 @@ bob@example.org:ab4Tjsm4jt25g::::::nologin=y
 #[test]
 fn file_without_accounts_is_rejected() {
     let fault = |text: &str| read(text.as_bytes(), &FileOptions::default()).err();
-    for text in [
-        "",
-        "ada@example.org,secret\n",
-        "address,name\nada@example.org,Ada\n",
-    ] {
+    for text in ["", "ada@example.org,secret\n", "address,name\nada@example.org,Ada\n"] {
         assert_eq!(fault(text), Some(AccountFileError::NoHeader), "{text:?}");
     }
     assert_eq!(fault("address,password\n"), Some(AccountFileError::Empty));
@@ -297,11 +267,7 @@ fn file_without_accounts_is_rejected() {
 fn quotas_are_read_in_the_units_of_other_servers() {
     let check = |text: &str, expected: Option<(Option<u64>, Option<u64>)>| {
         let limits = quota::limits(text, Some(1)).unwrap_or_else(|error| panic!("{error}"));
-        assert_eq!(
-            limits.map(|limits| (limits.storage_bytes, limits.messages)),
-            expected,
-            "{text}"
-        );
+        assert_eq!(limits.map(|limits| (limits.storage_bytes, limits.messages)), expected, "{text}");
     };
     check("", None);
     check("0", Some((None, None)));
@@ -335,10 +301,7 @@ fn quotas_are_read_in_the_units_of_other_servers() {
         "*:noenforcing",
         "*:",
     ] {
-        assert!(
-            matches!(quota::limits(wrong, Some(1)), Err(LineError::Quota)),
-            "{wrong}"
-        );
+        assert!(matches!(quota::limits(wrong, Some(1)), Err(LineError::Quota)), "{wrong}");
     }
 }
 
@@ -360,61 +323,33 @@ fn values_are_read_as_databases_and_spreadsheets_write_them() {
         check("password;active", &format!("pw;{inactive}"), "marked inactive");
     }
     for values in ["1;0", "0;WAHR", "disabled;0"] {
-        check(
-            "password;Disabled;is_locked",
-            &format!("pw;{values}"),
-            "marked inactive",
-        );
+        check("password;Disabled;is_locked", &format!("pw;{values}"), "marked inactive");
     }
     check("password;active;disabled;locked", "pw;1;0;NULL", "password pw");
     check("password;disabled", "pw;2", "`2` in the column `disabled`");
     check("password;active", "pw;2", "unknown value `2` in");
     check("password;active", "pw;hunter2", "unknown value in");
-    check(
-        "password;hash;quota;aliases;networks",
-        "pw;NULL;\\N;NULL;NULL",
-        "password pw None  imap",
-    );
+    check("password;hash;quota;aliases;networks", "pw;NULL;\\N;NULL;NULL", "password pw None  imap");
     check("password", "2njt5THUyy/Yf96M+em2TDVtFIE=", "looks like a hash");
-    check(
-        "password",
-        "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19",
-        "supported schemes",
-    );
+    check("password", "*2470C0C06DEE42FD1618BB99005ADCA2EC9D1E19", "supported schemes");
     check("password", "first;second", "more values than columns");
 }
 
 #[test]
 fn bare_hash_is_not_taken_as_a_password() {
     let refusals = |passwords: &[&str], scheme: Option<&str>| {
-        let rows = (1..)
-            .zip(passwords)
-            .map(|(row, password)| format!("u{row}@example.org,{password}\n"));
+        let rows = (1..).zip(passwords).map(|(row, password)| format!("u{row}@example.org,{password}\n"));
         let table = format!("address,password\n{}", rows.collect::<String>());
-        let options = FileOptions {
-            scheme: scheme.map(str::to_owned),
-            ..FileOptions::default()
-        };
+        let options = FileOptions { scheme: scheme.map(str::to_owned), ..FileOptions::default() };
         let lines = read(table.as_bytes(), &options).unwrap().lines;
-        lines
-            .iter()
-            .filter(|line| matches!(line.account, Err(LineError::BareHash)))
-            .count()
+        lines.iter().filter(|line| matches!(line.account, Err(LineError::BareHash))).count()
     };
-    let hashes = [
-        "ab4Tjsm4jt25g",
-        "!ab4Tjsm4jt25g",
-        "'ab4Tjsm4jt25g",
-        "5f4dcc3b5aa765d61d8327deb882cf99",
-    ];
+    let hashes = ["ab4Tjsm4jt25g", "!ab4Tjsm4jt25g", "'ab4Tjsm4jt25g", "5f4dcc3b5aa765d61d8327deb882cf99"];
     assert_eq!(refusals(&hashes, None), 4);
     assert_eq!(refusals(&hashes, Some("PLAIN")), 4);
     assert_eq!(refusals(&hashes, Some("CRYPT")), 0);
     assert_eq!(refusals(&["ab4Tjsm4jt25g", "ab4tjsm4jt25g"], None), 2);
-    assert_eq!(
-        refusals(&["Correcthorse2", "CorrectHorse1", "{PLAIN}ab4Tjsm4jt25g"], None),
-        0
-    );
+    assert_eq!(refusals(&["Correcthorse2", "CorrectHorse1", "{PLAIN}ab4Tjsm4jt25g"], None), 0);
 }
 
 proptest! {

@@ -23,10 +23,7 @@ pub(crate) fn decode(bytes: &[u8], requested: Option<&'static Encoding>) -> Resu
     let text = assumed
         .decode_without_bom_handling_and_without_replacement(bytes)
         .ok_or(AccountFileError::Encoding(assumed.name()))?;
-    Ok(Text {
-        text: with_line_feeds(&text),
-        guessed: encoding.is_none().then(|| assumed.name()),
-    })
+    Ok(Text { text: with_line_feeds(&text), guessed: encoding.is_none().then(|| assumed.name()) })
 }
 
 /// Detects UTF-16 or UTF-8 from the content.

@@ -9,11 +9,7 @@ const FALSE: &str = "f false n no off \0 \\0 falsch faux falso onwaar falskt usa
 
 /// Returns the empty string for SQL's NULL.
 pub(super) fn unless_null(text: &str) -> &str {
-    if NULL.contains(&text) || text == "null" {
-        ""
-    } else {
-        text
-    }
+    if NULL.contains(&text) || text == "null" { "" } else { text }
 }
 
 pub(super) fn boolean(text: &str) -> Option<bool> {
@@ -37,9 +33,7 @@ pub(super) fn decimal(text: &str) -> Option<(u128, u128)> {
     if fraction.len() == 3 && whole.len() <= 3 && whole != "0" {
         return None;
     }
-    let groups: Vec<&str> = whole
-        .split(['.', ',', ' ', '\'', '’', '\u{a0}', '\u{202f}'])
-        .collect();
+    let groups: Vec<&str> = whole.split(['.', ',', ' ', '\'', '’', '\u{a0}', '\u{202f}']).collect();
     if groups.iter().skip(1).any(|group| group.len() != 3) {
         return None;
     }

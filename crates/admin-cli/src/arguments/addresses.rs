@@ -35,9 +35,9 @@ pub(crate) fn parse_new_alias(text: &str) -> Result<Address, String> {
 pub(crate) fn parse_account(text: &str) -> Result<AccountSelector, &'static str> {
     match AccountId::from_hex(text) {
         Some(id) => Ok(AccountSelector::Id(id)),
-        None => parse_address(text)
-            .map(AccountSelector::Address)
-            .map_err(|_| "expected an account address or ID"),
+        None => {
+            parse_address(text).map(AccountSelector::Address).map_err(|_| "expected an account address or ID")
+        }
     }
 }
 

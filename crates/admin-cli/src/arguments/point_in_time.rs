@@ -33,11 +33,7 @@ pub(crate) fn end_of_period(text: &str) -> Result<Timestamp, &'static str> {
 
 /// Parses a point in time, and resolves an age by this machine's clock. Returns milliseconds since the epoch.
 pub(crate) fn parse_millis(text: &str) -> Result<u64, &'static str> {
-    let now = Timestamp(0).after(
-        host::now()
-            .duration_since(std::time::UNIX_EPOCH)
-            .unwrap_or_default(),
-    );
+    let now = Timestamp(0).after(host::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default());
     parse_point_in_time(text).map(|time| time.as_of(now).0)
 }
 
@@ -61,9 +57,7 @@ fn parse(text: &str, time_of_date: Time, zone: fn() -> TimeZone) -> Option<Point
         };
         zone().to_timestamp(local).ok()
     })?;
-    Some(PointInTime::At(Timestamp(
-        u64::try_from(time.as_millisecond()).ok()?,
-    )))
+    Some(PointInTime::At(Timestamp(u64::try_from(time.as_millisecond()).ok()?)))
 }
 
 #[cfg(test)]
@@ -82,17 +76,11 @@ mod tests {
             ("2026-12-25T09:30:15", Time::MAX, "2026-12-25T08:30:15Z"),
             ("2026-12-25T09:30:00-02:00", Time::MAX, "2026-12-25T11:30:00Z"),
         ] {
-            let expected = expected
-                .parse::<jiff::Timestamp>()
-                .expect("a time")
-                .as_millisecond();
+            let expected = expected.parse::<jiff::Timestamp>().expect("a time").as_millisecond();
             let expected = PointInTime::At(Timestamp(expected.unsigned_abs()));
             assert_eq!(parse(text, time_of_date, berlin), Some(expected), "{text}");
         }
-        assert_eq!(
-            parse("2h", Time::MAX, berlin),
-            Some(PointInTime::Ago(Duration::from_hours(2)))
-        );
+        assert_eq!(parse("2h", Time::MAX, berlin), Some(PointInTime::Ago(Duration::from_hours(2))));
         for text in ["", "2026-02-30", "25.12.2026", "1969-01-01", "yesterday"] {
             assert_eq!(parse(text, Time::MAX, berlin), None, "{text}");
         }

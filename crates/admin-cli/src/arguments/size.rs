@@ -38,9 +38,7 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
     }
     let is_unit = |name: &str| {
         unit.eq_ignore_ascii_case(name)
-            || name
-                .get(..1)
-                .is_some_and(|letter| unit.eq_ignore_ascii_case(letter))
+            || name.get(..1).is_some_and(|letter| unit.eq_ignore_ascii_case(letter))
     };
     let (_, bytes) = UNITS.iter().find(|(name, _)| is_unit(name))?;
     number.checked_mul(*bytes)

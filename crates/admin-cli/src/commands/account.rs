@@ -164,21 +164,13 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     match command {
-        AccountCommand::Add {
-            address,
-            members,
-            secret,
-            limits,
-            file,
-        } => {
+        AccountCommand::Add { address, members, secret, limits, file } => {
             warn_of_zero(limits, console);
             let limits = (limits.given() > 0).then(|| changed(QuotaLimits::default(), limits));
             if let Some(path) = &file.file {
                 return account_file::add(path, file, limits, format, service, console).await;
             }
-            let address = address
-                .clone()
-                .expect("invariant: the command line has an address or a file");
+            let address = address.clone().expect("invariant: the command line has an address or a file");
             if !members.is_empty() {
                 let account = SharedAccountAdd {
                     address: address.clone(),
@@ -206,12 +198,7 @@ pub(crate) async fn run(
             }
             show(&AccountView::from(&info), format, console)
         }
-        AccountCommand::Passwd {
-            account,
-            secret,
-            from_source,
-            login_name,
-        } => {
+        AccountCommand::Passwd { account, secret, from_source, login_name } => {
             if *from_source {
                 use_source(&account.account, login_name.as_deref(), format, service, console).await
             } else {
@@ -223,11 +210,9 @@ pub(crate) async fn run(
         AccountCommand::Suspend(argument) => suspend(&argument.account, true, format, service, console).await,
         AccountCommand::Resume(argument) => suspend(&argument.account, false, format, service, console).await,
         AccountCommand::Rename(arguments) => rename::run(arguments, format, service, console).await,
-        AccountCommand::Remove {
-            account,
-            keep,
-            consent,
-        } => remove(&account.account, *keep, *consent, format, service, console).await,
+        AccountCommand::Remove { account, keep, consent } => {
+            remove(&account.account, *keep, *consent, format, service, console).await
+        }
         AccountCommand::Purge { account, consent } => {
             purge(&account.account, *consent, format, service, console).await
         }
@@ -259,10 +244,7 @@ async fn listed_accounts(
     let Some(name) = &arguments.domain else {
         return Ok(service.account_list().await?);
     };
-    let page = AccountPage {
-        after: arguments.after,
-        limit,
-    };
+    let page = AccountPage { after: arguments.after, limit };
     let accounts = if arguments.removed {
         service.domain_removed_accounts(name, page).await
     } else {
@@ -348,11 +330,9 @@ async fn use_source(
     let name = named(account);
     let marker = SecretChange::Hash([sasl::FROM_SOURCE, login_name.unwrap_or_default()].concat());
     match service.account_set_secret(account, marker).await {
-        Ok(()) => confirm(
-            format,
-            console,
-            &format!("{name} now belongs to the user of the identity source."),
-        ),
+        Ok(()) => {
+            confirm(format, console, &format!("{name} now belongs to the user of the identity source."))
+        }
         Err(error @ StoreError::Rejected(Rejection::AddressTaken)) => Err(CliError::Explained {
             message: format!(
                 "the user who has the address of {name} in the identity source already has another account"
@@ -447,11 +427,8 @@ impl PasswordWarning {
 }
 
 fn row(account: AccountView) -> [String; 10] {
-    let [
-        [storage, storage_limit],
-        [messages, messages_limit],
-        [mailboxes, mailboxes_limit],
-    ] = write_quota_cells(&account.quota);
+    let [[storage, storage_limit], [messages, messages_limit], [mailboxes, mailboxes_limit]] =
+        write_quota_cells(&account.quota);
     [
         account.address,
         account.state.to_owned(),
@@ -477,15 +454,7 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
         ("Id", account.id.clone()),
         (
             "State",
-            format!(
-                "{}{}",
-                account.state,
-                if account.suspended_by_domain {
-                    " with its domain"
-                } else {
-                    ""
-                }
-            ),
+            format!("{}{}", account.state, if account.suspended_by_domain { " with its domain" } else { "" }),
         ),
     ];
     if let Some(backend) = &account.backend {
@@ -501,16 +470,9 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
         ("Created", account.created.clone()),
     ]);
     fields.extend(account.last_login.clone().map(|time| ("Last login", time)));
-    let later_use = account
-        .last_use
-        .clone()
-        .filter(|_| account.last_use != account.last_login);
+    let later_use = account.last_use.clone().filter(|_| account.last_use != account.last_login);
     fields.extend(later_use.map(|time| ("Last use", time)));
-    fields.extend(
-        account
-            .from_source
-            .then(|| ("Password", "in an identity source".to_owned())),
-    );
+    fields.extend(account.from_source.then(|| ("Password", "in an identity source".to_owned())));
     if !account.login_names.is_empty() {
         fields.push(("Login names", account.login_names.join(", ")));
     }
@@ -556,15 +518,9 @@ async fn remove(
     match format {
         Format::Table => {
             if keep.is_some_and(|keep| keep.is_zero()) {
-                writeln!(
-                    console.output,
-                    "Removed {name} permanently; its mail is purged in about a day."
-                )?;
+                writeln!(console.output, "Removed {name} permanently; its mail is purged in about a day.")?;
             } else {
-                writeln!(
-                    console.output,
-                    "Removed {name}; it can be restored until {purge_after}."
-                )?;
+                writeln!(console.output, "Removed {name}; it can be restored until {purge_after}.")?;
             }
         }
         Format::Json => json::write_value(console.output, &json!({ "purge_after": purge_after }))?,

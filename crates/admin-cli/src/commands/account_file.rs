@@ -95,11 +95,7 @@ pub(super) async fn add(
         )?;
     }
     if !file.ignored_columns.is_empty() {
-        writeln!(
-            console.errors,
-            "facteur: ignoring columns: {}",
-            file.ignored_columns.join(", ")
-        )?;
+        writeln!(console.errors, "facteur: ignoring columns: {}", file.ignored_columns.join(", "))?;
     }
     let mut count = Totals::default();
     let added = add_all(file.lines, limits, &mut count, service, console).await;
@@ -143,10 +139,7 @@ async fn add_all(
             }
         }
         left.pop();
-        if let Some(progress) = progress
-            .as_mut()
-            .filter(|_| left.len().is_multiple_of(PROGRESS_STEP))
-        {
+        if let Some(progress) = progress.as_mut().filter(|_| left.len().is_multiple_of(PROGRESS_STEP)) {
             progress.show(&left, console)?;
         }
     }
@@ -164,10 +157,7 @@ impl Totals {
         row: Row,
         console: &mut Console<'_>,
     ) -> Result<(), CliError> {
-        for (remarks, texts) in [
-            (&mut self.refused, row.refusals),
-            (&mut self.notices, row.notices),
-        ] {
+        for (remarks, texts) in [(&mut self.refused, row.refusals), (&mut self.notices, row.notices)] {
             if !texts.is_empty() {
                 let name = name.to_owned();
                 let cause = texts.join("; ");

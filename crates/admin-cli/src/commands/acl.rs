@@ -97,35 +97,20 @@ pub(crate) async fn run(
                 Some(account) => futures::stream::iter([Ok(service.account_show(account).await?)]).boxed(),
                 None => service.account_list().await?,
             };
-            let lists = accounts
-                .map_ok(|info| views(info, service))
-                .try_buffered(CONCURRENT_ACCOUNTS_MAX);
+            let lists = accounts.map_ok(|info| views(info, service)).try_buffered(CONCURRENT_ACCOUNTS_MAX);
             list(lists.boxed(), Vec::clone, COLUMNS, row, format, console).await
         }
         AclCommand::Set { entry, rights, deny } => {
             let kind = if *deny { "negative rights" } else { "rights" };
-            change(
-                entry,
-                (!deny).then_some(*rights),
-                deny.then_some(*rights),
-                service,
-            )
-            .await?;
-            if stored(entry, service)
-                .await?
-                .is_some_and(|stored| stored.is_blocked)
-            {
+            change(entry, (!deny).then_some(*rights), deny.then_some(*rights), service).await?;
+            if stored(entry, service).await?.is_some_and(|stored| stored.is_blocked) {
                 // A failure to print a warning does not fail the command.
                 let _ = writeln!(
                     console.errors,
                     "facteur: warning: a sharing policy blocks this entry; see `facteur domain set --help`"
                 );
             }
-            confirm(
-                format,
-                console,
-                &format!("Set the {kind} of {} to \"{rights}\".", describe(entry)),
-            )
+            confirm(format, console, &format!("Set the {kind} of {} to \"{rights}\".", describe(entry)))
         }
         AclCommand::Delete(entry) => {
             if stored(entry, service).await?.is_none() {
@@ -139,22 +124,13 @@ pub(crate) async fn run(
                 });
             }
             change(entry, Some(Rights::NONE), Some(Rights::NONE), service).await?;
-            confirm(
-                format,
-                console,
-                &format!("Removed the rights of {}.", describe(entry)),
-            )
+            confirm(format, console, &format!("Removed the rights of {}.", describe(entry)))
         }
     }
 }
 
 fn describe(entry: &EntryArguments) -> String {
-    format!(
-        "{} in {} of {}",
-        entry.grantee,
-        entry.mailbox,
-        named(&entry.account.account)
-    )
+    format!("{} in {} of {}", entry.grantee, entry.mailbox, named(&entry.account.account))
 }
 
 async fn stored(
@@ -162,12 +138,8 @@ async fn stored(
     service: &dyn Administration,
 ) -> Result<Option<AclEntry>, StoreError> {
     let spellings = Address::candidates(entry.grantee.as_str());
-    let is_grantee = |stored: &AclEntry| {
-        stored
-            .to
-            .as_ref()
-            .map_or(entry.to().is_none(), |to| spellings.contains(to))
-    };
+    let is_grantee =
+        |stored: &AclEntry| stored.to.as_ref().map_or(entry.to().is_none(), |to| spellings.contains(to));
     let mut entries = service.acl_list(&entry.account.account).await?.into_iter();
     Ok(entries.find(|stored| stored.mailbox == entry.mailbox && is_grantee(stored)))
 }
@@ -181,15 +153,7 @@ async fn change(
     let mailbox = entry.mailbox.clone();
     let to = entry.to();
     let (message, exit) = match service
-        .acl_set(
-            &entry.account.account,
-            AclChange {
-                mailbox,
-                to,
-                rights,
-                denied,
-            },
-        )
+        .acl_set(&entry.account.account, AclChange { mailbox, to, rights, denied })
         .await
     {
         Err(StoreError::Rejected(Rejection::NoSuchAddress)) => {
@@ -221,29 +185,12 @@ async fn views(info: AccountInfo, service: &dyn Administration) -> Result<Vec<Ac
 
 fn row(view: AclView) -> [String; 6] {
     let state = if view.blocked { "blocked" } else { "active" };
-    [
-        view.owner,
-        view.mailbox,
-        view.grantee,
-        view.rights,
-        view.denied,
-        state.to_owned(),
-    ]
+    [view.owner, view.mailbox, view.grantee, view.rights, view.denied, state.to_owned()]
 }
 
 fn parse_rights(text: &str) -> Result<Rights, &'static str> {
     // These words consist of letters of rights, and would grant far more than they say.
-    let is_word = [
-        "all",
-        "create",
-        "delete",
-        "edit",
-        "list",
-        "read",
-        "readwrite",
-        "write",
-    ]
-    .contains(&text);
+    let is_word = ["all", "create", "delete", "edit", "list", "read", "readwrite", "write"].contains(&text);
     let rights = Rights::parse(text).filter(|_| !is_word);
     rights.ok_or("expected letters from lrswipkxtea, such as lrs for reading")
 }

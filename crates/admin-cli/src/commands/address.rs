@@ -40,11 +40,7 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let AddressCommand::Show { address } = command;
-    let HeldAddress {
-        address,
-        is_alias,
-        holder,
-    } = service.address_show(address).await?;
+    let HeldAddress { address, is_alias, holder } = service.address_show(address).await?;
     let holder = holder.as_ref();
     let view = HeldView {
         address: address.to_string(),
@@ -60,11 +56,8 @@ pub(crate) async fn run(
     if format == Format::Json {
         return Ok(json::write_value(console.output, &view)?);
     }
-    let holder = format!(
-        "{}{}",
-        view.holder.unwrap_or_default(),
-        if view.removed { " (removed)" } else { "" }
-    );
+    let holder =
+        format!("{}{}", view.holder.unwrap_or_default(), if view.removed { " (removed)" } else { "" });
     let fields = [
         ("Address", view.address),
         ("Kind", view.kind.to_owned()),

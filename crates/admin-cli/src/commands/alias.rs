@@ -45,11 +45,7 @@ pub enum AliasCommand {
     },
 }
 
-const COLUMNS: [Column; 3] = [
-    ("ALIAS", Align::Left),
-    ("ADDRESS", Align::Left),
-    ("ID", Align::Left),
-];
+const COLUMNS: [Column; 3] = [("ALIAS", Align::Left), ("ADDRESS", Align::Left), ("ID", Align::Left)];
 
 pub(crate) async fn run(
     command: &AliasCommand,
@@ -63,9 +59,7 @@ pub(crate) async fn run(
             let name = named(&account.account);
             confirm(format, console, &format!("Added the alias {alias} to {name}."))
         }
-        AliasCommand::List {
-            domain: Some(name), ..
-        } => {
+        AliasCommand::List { domain: Some(name), .. } => {
             let aliases = service.domain_aliases(name, None, None).await;
             let aliases = aliases.map_err(|error| super::domain::explain(error, name))?;
             list(aliases, AliasView::of_held, COLUMNS, row, format, console).await

@@ -111,11 +111,8 @@ const GROUP_COLUMNS: [Column; 7] = [
 ];
 const CLUSTER_COLUMNS: [Column; 2] = [("OTHER CLUSTER", Align::Left), ("LAST SAVED", Align::Left)];
 const TIME_COLUMNS: [Column; 2] = [("SINCE", Align::Left), ("UNTIL", Align::Left)];
-const MAILBOX_COLUMNS: [Column; 3] = [
-    ("MESSAGES", Align::Right),
-    ("SIZE", Align::Right),
-    ("NAME", Align::Left),
-];
+const MAILBOX_COLUMNS: [Column; 3] =
+    [("MESSAGES", Align::Right), ("SIZE", Align::Right), ("NAME", Align::Left)];
 const MESSAGE_COLUMNS: [Column; 5] = [
     ("UID", Align::Right),
     ("DATE", Align::Left),
@@ -170,11 +167,7 @@ pub(crate) async fn run(
             for damage in &account.damage {
                 writeln!(console.errors, "{damage}")?;
             }
-            account
-                .damage
-                .is_empty()
-                .then_some(())
-                .ok_or(CliError::BackupIncomplete)
+            account.damage.is_empty().then_some(()).ok_or(CliError::BackupIncomplete)
         }
         Some(BackupCommand::Verify { cluster, groups }) => {
             let (bytes, faults) = verify(cluster.from, groups.count, service, console).await?;
@@ -205,10 +198,7 @@ async fn save(
             return Ok(step);
         }
         let size = human(step.bytes);
-        line.show(
-            format!("{}, {size} of new mail", counted(step.accounts, "account")),
-            console,
-        )?;
+        line.show(format!("{}, {size} of new mail", counted(step.accounts, "account")), console)?;
     }
     Err(StoreError::OutcomeUnknown.into())
 }
@@ -219,11 +209,7 @@ fn print_saved(saved: &BackupProgress, format: Format, console: &mut Console<'_>
     match format {
         Format::Table => {
             let size = human(bytes);
-            writeln!(
-                console.output,
-                "Backed up {}, with {size} of new mail.",
-                counted(accounts, "account")
-            )?;
+            writeln!(console.output, "Backed up {}, with {size} of new mail.", counted(accounts, "account"))?;
         }
         Format::Json => {
             json::write_value(console.output, &json!({ "accounts": accounts, "bytes": bytes }))?;
@@ -243,18 +229,11 @@ fn list_value(list: &BackupList) -> Value {
 
 /// Prints whose backups were listed, and which other clusters use the same destination.
 fn list_clusters(list: &BackupList, console: &mut Console<'_>) -> Result<(), CliError> {
-    writeln!(
-        console.output,
-        "These are the backups of cluster {}.",
-        list.cluster
-    )?;
+    writeln!(console.output, "These are the backups of cluster {}.", list.cluster)?;
     if list.others.is_empty() {
         return Ok(());
     }
-    writeln!(
-        console.output,
-        "Use --from to read the backups of another cluster.\n"
-    )?;
+    writeln!(console.output, "Use --from to read the backups of another cluster.\n")?;
     let mut table = TableWriter::begin(console.output, CLUSTER_COLUMNS);
     for other in &list.others {
         table.push([other.cluster.to_string(), restore_point(other.saved)])?;
@@ -307,10 +286,7 @@ fn list_groups(groups: &[GroupBackups], console: &mut Console<'_>) -> Result<(),
             "\nAll accounts can be restored to any point in time from {since} to {until}."
         )?;
         if newest.iter().any(|(_, end)| restore_point(*end) != until) {
-            writeln!(
-                console.output,
-                "A group with an earlier UNTIL has saved no change since then."
-            )?;
+            writeln!(console.output, "A group with an earlier UNTIL has saved no change since then.")?;
         }
         if has_added_group(groups) {
             writeln!(
@@ -447,15 +423,7 @@ fn print_verified(
     format: Format,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let is_harmless = |fault: &&BackupFault| {
-        matches!(
-            fault,
-            BackupFault::File {
-                is_harmless: true,
-                ..
-            }
-        )
-    };
+    let is_harmless = |fault: &&BackupFault| matches!(fault, BackupFault::File { is_harmless: true, .. });
     let (warnings, faults): (Vec<_>, Vec<_>) = faults.iter().partition(is_harmless);
     if format == Format::Json {
         let [faults, warnings] =
@@ -469,11 +437,7 @@ fn print_verified(
         for fault in &faults {
             writeln!(console.output, "{}", fault_line(fault))?;
         }
-        let verdict = if faults.is_empty() {
-            "; no damage found"
-        } else {
-            ""
-        };
+        let verdict = if faults.is_empty() { "; no damage found" } else { "" };
         writeln!(console.output, "Read {}{verdict}.", human(bytes))?;
     }
     match faults.len() {
@@ -485,11 +449,7 @@ fn print_verified(
 fn fault_line(fault: &BackupFault) -> String {
     match fault {
         BackupFault::File { name, detail, .. } => format!("{name}: {detail}"),
-        BackupFault::Account {
-            address,
-            messages,
-            at,
-        } => {
+        BackupFault::Account { address, messages, at } => {
             let loss = match messages {
                 None => "everything is lost".to_owned(),
                 Some(0) => "changes may be lost".to_owned(),
@@ -507,11 +467,7 @@ fn fault_line(fault: &BackupFault) -> String {
 fn fault_value(fault: &BackupFault) -> Value {
     match fault {
         BackupFault::File { name, detail, .. } => json!({ "file": name, "detail": detail }),
-        BackupFault::Account {
-            address,
-            messages,
-            at,
-        } => {
+        BackupFault::Account { address, messages, at } => {
             json!({ "account": address.as_str(), "messages": messages, "until": at.map(time) })
         }
     }

@@ -108,10 +108,7 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
         ("Epoch", topology.epoch.0.to_string()),
         ("Nodes", topology.nodes.len().to_string()),
         ("Zones", zone_summary(topology)),
-        (
-            "Groups",
-            format!("{}, target voters {}", topology.groups.len(), topology.voters),
-        ),
+        ("Groups", format!("{}, target voters {}", topology.groups.len(), topology.voters)),
         ("Feature level", describe_level(topology.feature_level, possible)),
         ("Changes under way", changes.to_string()),
         ("Balancing", describe_balancing(snapshot).to_owned()),
@@ -123,21 +120,14 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
 
 fn describe_first_expiry(first_to_expire: Option<(String, &CertificateView)>) -> String {
     match first_to_expire {
-        Some((node, end)) => format!(
-            "the first {} ({node}, for {})",
-            describe_expiry(end),
-            end.used_for
-        ),
+        Some((node, end)) => format!("the first {} ({node}, for {})", describe_expiry(end), end.used_for),
         None => "no node reports an expiry date".to_owned(),
     }
 }
 
 fn describe_level(level: FeatureLevel, possible: FeatureLevel) -> String {
     if possible > level {
-        format!(
-            "{}; all nodes support {} (cluster finalize-upgrade)",
-            level.0, possible.0
-        )
+        format!("{}; all nodes support {} (cluster finalize-upgrade)", level.0, possible.0)
     } else {
         level.0.to_string()
     }
@@ -154,9 +144,8 @@ fn describe_balancing(state: &ClusterState) -> &'static str {
 }
 
 fn describe_splits(state: &ClusterState) -> String {
-    let rule = state
-        .split_limit()
-        .map_or_else(|| "off".to_owned(), |limit| format!("above {}", human(limit)));
+    let rule =
+        state.split_limit().map_or_else(|| "off".to_owned(), |limit| format!("above {}", human(limit)));
     let begun = state.topology.layout.splits.len();
     match state.splits().len() {
         0 => rule,
@@ -177,9 +166,7 @@ fn members(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>
             node.name.clone(),
             id.to_string(),
             if has_sites {
-                format!("{}/{}", node.site, node.zone)
-                    .trim_end_matches('/')
-                    .to_owned()
+                format!("{}/{}", node.site, node.zone).trim_end_matches('/').to_owned()
             } else {
                 node.zone.clone()
             },
@@ -240,26 +227,13 @@ async fn finalize(
     let topology = announced(service).await?;
     let level = topology.feature_level;
     let possible = topology.feature_level_possible();
-    let present = topology
-        .nodes
-        .values()
-        .filter(|node| node.state != NodeState::Lost);
-    let highest = present
-        .clone()
-        .map(|node| node.feature_level_max)
-        .max()
-        .unwrap_or(level);
+    let present = topology.nodes.values().filter(|node| node.state != NodeState::Lost);
+    let highest = present.clone().map(|node| node.feature_level_max).max().unwrap_or(level);
     let behind = present.filter(|node| node.feature_level_max < highest);
-    let behind: BTreeSet<String> = behind
-        .map(|node| format!("{} ({})", node.name, node.version))
-        .collect();
+    let behind: BTreeSet<String> = behind.map(|node| format!("{} ({})", node.name, node.version)).collect();
     if !behind.is_empty() {
         let behind = behind.into_iter().collect::<Vec<_>>().join(", ");
-        writeln!(
-            console.errors,
-            "facteur: level {} is held back by {behind}",
-            highest.0
-        )?;
+        writeln!(console.errors, "facteur: level {} is held back by {behind}", highest.0)?;
     }
     if possible > level {
         service.submit(Command::RaiseFeatureLevel(possible)).await??;
@@ -267,9 +241,7 @@ async fn finalize(
         return confirm(format, console, &sentence);
     }
     if highest > level {
-        return Err(CliError::InvalidState(
-            "not every node supports a higher feature level",
-        ));
+        return Err(CliError::InvalidState("not every node supports a higher feature level"));
     }
     if level < FeatureLevel::NEWEST {
         return Err(CliError::InvalidState(

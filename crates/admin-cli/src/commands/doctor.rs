@@ -75,13 +75,7 @@ pub(crate) async fn run(
     if arguments.prints_bundle() {
         bundle::write(&diagnosis, &mut *console.output)?;
     } else if arguments.common.output == Format::Json {
-        write_json(
-            Some(&diagnosis),
-            |check| diagnosis.check_state(check),
-            problems,
-            unchecked,
-            console,
-        )?;
+        write_json(Some(&diagnosis), |check| diagnosis.check_state(check), problems, unchecked, console)?;
     } else {
         let mut table = TableWriter::begin(console.output, [("CHECK", Align::Left), ("STATE", Align::Left)]);
         for check in Check::ALL {
@@ -108,10 +102,7 @@ pub(crate) async fn run(
     match (problems.len(), unchecked.len()) {
         (0, 0) => Ok(()),
         (0, _) => Err(CliError::Unhealthy("not everything could be checked".to_owned())),
-        (count, _) => Err(CliError::Unhealthy(format!(
-            "found {}",
-            counted(count, "problem")
-        ))),
+        (count, _) => Err(CliError::Unhealthy(format!("found {}", counted(count, "problem")))),
     }
 }
 
@@ -149,11 +140,7 @@ pub(crate) fn explain_failure(
     );
     let problem = Problem::new(Check::Nodes, &text, Fix::new(advice, command));
     let state = |check| {
-        if check == Check::Nodes {
-            CheckState::Problem
-        } else {
-            CheckState::Unknown
-        }
+        if check == Check::Nodes { CheckState::Problem } else { CheckState::Unknown }
     };
     match format {
         Format::Json => write_json(None, state, &[problem], &[], console)?,
@@ -169,14 +156,8 @@ pub(super) fn write_problem(problem: &Problem, console: &mut Console<'_>) -> Res
 
 fn write_finding(heading: &str, problem: &Problem, console: &mut Console<'_>) -> Result<(), CliError> {
     let Fix { advice, command, on } = &problem.fix;
-    let place = on
-        .as_ref()
-        .map_or_else(|| "Run".to_owned(), |on| format!("On {on}, run"));
-    Ok(writeln!(
-        console.output,
-        "{heading}: {}\n  {advice}\n  {place}: {command}\n",
-        problem.text
-    )?)
+    let place = on.as_ref().map_or_else(|| "Run".to_owned(), |on| format!("On {on}, run"));
+    Ok(writeln!(console.output, "{heading}: {}\n  {advice}\n  {place}: {command}\n", problem.text)?)
 }
 
 pub(super) fn write_unchecked(diagnosis: &Diagnosis, console: &mut Console<'_>) -> Result<(), CliError> {

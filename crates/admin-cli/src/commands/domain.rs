@@ -117,11 +117,7 @@ impl From<&Domain> for DomainView {
         let settings = &domain.settings;
         Self {
             domain: domain.name.to_string(),
-            state: if settings.is_suspended {
-                "suspended"
-            } else {
-                "active"
-            },
+            state: if settings.is_suspended { "suspended" } else { "active" },
             accounts: domain.accounts,
             accounts_limit: settings.accounts_max,
             unlimited_accounts: domain.unlimited_accounts,
@@ -149,13 +145,7 @@ pub(crate) async fn run(
     let sentence = match command {
         DomainCommand::List => {
             let domains = service.domain_list().await?;
-            return list_all(
-                domains.iter().map(DomainView::from),
-                COLUMNS,
-                row,
-                format,
-                console,
-            );
+            return list_all(domains.iter().map(DomainView::from), COLUMNS, row, format, console);
         }
         DomainCommand::Show(argument) => return show(&argument.domain, format, service, console).await,
         DomainCommand::Usage(argument) => {
@@ -164,10 +154,7 @@ pub(crate) async fn run(
         DomainCommand::Add { domain, settings } => {
             let change = settings.change_of(domain);
             check_target(&change, service).await?;
-            service
-                .domain_add(domain, change.settings)
-                .await
-                .map_err(|error| explain(error, domain))?;
+            service.domain_add(domain, change.settings).await.map_err(|error| explain(error, domain))?;
             format!("Added {domain}.")
         }
         DomainCommand::Set { domain, settings } => {
@@ -197,10 +184,7 @@ pub(crate) async fn run(
                 "The settings of {name} will be lost. If it is an alias domain, its mail will bounce."
             );
             consent.obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
-            service
-                .domain_remove(name)
-                .await
-                .map_err(|error| explain(error, name))?;
+            service.domain_remove(name).await.map_err(|error| explain(error, name))?;
             format!("Removed {name}.")
         }
     };
@@ -210,10 +194,7 @@ pub(crate) async fn run(
 fn suspension(name: &DomainName, is_suspended: bool) -> DomainChange {
     DomainChange {
         name: name.clone(),
-        settings: DomainSettings {
-            is_suspended,
-            ..DomainSettings::default()
-        },
+        settings: DomainSettings { is_suspended, ..DomainSettings::default() },
         fields: vec![DomainField::Suspended],
     }
 }
@@ -224,14 +205,8 @@ pub(crate) async fn check_available(
     command: &AdminCommand,
     cluster: &dyn ClusterService,
 ) -> Result<(), CliError> {
-    let domains = (
-        FeatureLevel::TENANTS,
-        "domains need `facteur cluster finalize-upgrade`",
-    );
-    let newer = (
-        FeatureLevel::CUSTOMER_BORDERS,
-        "this command needs `facteur cluster finalize-upgrade`",
-    );
+    let domains = (FeatureLevel::TENANTS, "domains need `facteur cluster finalize-upgrade`");
+    let newer = (FeatureLevel::CUSTOMER_BORDERS, "this command needs `facteur cluster finalize-upgrade`");
     let members = (FeatureLevel::MEMBERS, newer.1);
     let (level, refusal) = match command {
         AdminCommand::Domain(family) => match &family.command {
@@ -275,13 +250,7 @@ async fn check_target(change: &DomainChange, service: &dyn Administration) -> Re
     let Some(target) = &change.settings.alias_of else {
         return Ok(());
     };
-    match service
-        .domain_show(target)
-        .await
-        .map_err(|error| explain(error, target))?
-        .settings
-        .alias_of
-    {
+    match service.domain_show(target).await.map_err(|error| explain(error, target))?.settings.alias_of {
         Some(_) => Err(explain(DomainError::IsAlias.into(), target)),
         None if *target == change.name => Err(CliError::Explained {
             message: format!("{target} cannot be an alias of itself"),
@@ -294,20 +263,15 @@ async fn check_target(change: &DomainChange, service: &dyn Administration) -> Re
 /// Changes a domain, and waits until the change has reached its accounts.
 async fn set(change: DomainChange, service: &dyn Administration) -> Result<(), CliError> {
     let name = change.name.clone();
-    let steps = service
-        .domain_set(change)
-        .await
-        .map_err(|error| explain(error, &name))?;
+    let steps = service.domain_set(change).await.map_err(|error| explain(error, &name))?;
     let applied = steps.try_for_each(|_| std::future::ready(Ok(()))).await;
-    applied
-        .map_err(CliError::from)
-        .map_err(|error| CliError::Explained {
-            message: format!(
-                "{name} is changed, but some of its accounts are not yet: {}; repeat the command",
-                error.line()
-            ),
-            exit: error.exit(),
-        })
+    applied.map_err(CliError::from).map_err(|error| CliError::Explained {
+        message: format!(
+            "{name} is changed, but some of its accounts are not yet: {}; repeat the command",
+            error.line()
+        ),
+        exit: error.exit(),
+    })
 }
 
 /// Warns of limits that the existing accounts already exceed. They only refuse growth.
@@ -316,17 +280,10 @@ fn warn_of_excess(domain: &Domain, console: &mut Console<'_>) {
     let settings = &domain.settings;
     let mut warnings = Vec::new();
     if settings.accounts_max.is_some_and(|max| domain.accounts > max) {
-        warnings.push(format!(
-            "{name} has more accounts than its limit allows; they are kept"
-        ));
+        warnings.push(format!("{name} has more accounts than its limit allows; they are kept"));
     }
-    if settings
-        .assigned_bytes_max
-        .is_some_and(|max| domain.assigned_bytes > u128::from(max))
-    {
-        warnings.push(format!(
-            "{name} has assigned more storage than its limit allows; the quotas are kept"
-        ));
+    if settings.assigned_bytes_max.is_some_and(|max| domain.assigned_bytes > u128::from(max)) {
+        warnings.push(format!("{name} has assigned more storage than its limit allows; the quotas are kept"));
     }
     if settings.assigned_bytes_max.is_some() && domain.unlimited_accounts > 0 {
         warnings.push(format!(
@@ -386,11 +343,7 @@ fn row(view: DomainView) -> [String; 8] {
         ),
         view.accounts.to_string(),
         view.accounts_limit.map_or_else(none, |limit| limit.to_string()),
-        if view.unlimited_accounts > 0 {
-            "unlimited".to_owned()
-        } else {
-            human(view.assigned_bytes)
-        },
+        if view.unlimited_accounts > 0 { "unlimited".to_owned() } else { human(view.assigned_bytes) },
         view.assigned_bytes_limit.map_or_else(none, human),
         view.sharing.unwrap_or("site").to_owned(),
         view.alias_of.unwrap_or_default(),
@@ -403,12 +356,7 @@ async fn show(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let mut view = DomainView::from(
-        &service
-            .domain_show(name)
-            .await
-            .map_err(|error| explain(error, name))?,
-    );
+    let mut view = DomainView::from(&service.domain_show(name).await.map_err(|error| explain(error, name))?);
     let aliases = service
         .domain_list()
         .await?
@@ -423,18 +371,8 @@ async fn show(
     let number = |number: u64| number.to_string();
     let mut fields = vec![
         ("Domain", view.domain),
-        (
-            "State",
-            format!("{}{}", view.state, if view.hosted { "" } else { ", not hosted" }),
-        ),
-        (
-            "Accounts",
-            format!(
-                "{} (limit {})",
-                view.accounts,
-                view.accounts_limit.map_or_else(none, number)
-            ),
-        ),
+        ("State", format!("{}{}", view.state, if view.hosted { "" } else { ", not hosted" })),
+        ("Accounts", format!("{} (limit {})", view.accounts, view.accounts_limit.map_or_else(none, number))),
         (
             "Assigned",
             format!(
@@ -444,33 +382,19 @@ async fn show(
             ),
         ),
         ("Without quota", view.unlimited_accounts.to_string()),
-        (
-            "Default storage",
-            view.default_storage_bytes.map_or_else(site, human),
-        ),
-        (
-            "Default messages",
-            view.default_messages.map_or_else(site, number),
-        ),
-        (
-            "Default mailboxes",
-            view.default_mailboxes.map_or_else(site, number),
-        ),
+        ("Default storage", view.default_storage_bytes.map_or_else(site, human)),
+        ("Default messages", view.default_messages.map_or_else(site, number)),
+        ("Default mailboxes", view.default_mailboxes.map_or_else(site, number)),
         ("Sharing", view.sharing.map_or_else(site, str::to_owned)),
     ];
     fields.extend(view.teams.map(|teams| ("Team addresses", number(teams))));
     fields.extend(view.alias_of.map(|target| ("Alias of", target)));
     fields.extend(
-        view.aliases
-            .filter(|aliases| !aliases.is_empty())
-            .map(|aliases| ("Aliases", aliases.join(", "))),
+        view.aliases.filter(|aliases| !aliases.is_empty()).map(|aliases| ("Aliases", aliases.join(", "))),
     );
-    fields.extend(view.pending.then(|| {
-        (
-            "Pending",
-            "state or sharing has yet to reach some accounts".to_owned(),
-        )
-    }));
+    fields.extend(
+        view.pending.then(|| ("Pending", "state or sharing has yet to reach some accounts".to_owned())),
+    );
     Ok(write_fields(console.output, &fields)?)
 }
 

@@ -98,13 +98,9 @@ pub(crate) async fn forward(
 ) -> Result<(), CliError> {
     let account = &command.account().account;
     let (forward, done) = match command {
-        ForwardCommand::Set { targets, no_copy, .. } => (
-            Forward {
-                targets: targets.iter().cloned().collect(),
-                keeps_copy: !no_copy,
-            },
-            "Set",
-        ),
+        ForwardCommand::Set { targets, no_copy, .. } => {
+            (Forward { targets: targets.iter().cloned().collect(), keeps_copy: !no_copy }, "Set")
+        }
         ForwardCommand::Remove(_) => (Forward::default(), "Removed"),
         ForwardCommand::Show(_) => {
             let forward = forwarding_of(account, service).await?.forward;
@@ -137,11 +133,7 @@ pub(crate) async fn forward(
     } else {
         pending_note(account, service).await
     };
-    confirm(
-        format,
-        console,
-        &format!("{done} the forward of {}.{note}", named(account)),
-    )
+    confirm(format, console, &format!("{done} the forward of {}.{note}", named(account)))
 }
 
 pub(crate) async fn vacation(
@@ -163,10 +155,7 @@ pub(crate) async fn vacation(
                 start: arguments.from,
                 end: arguments.until,
             };
-            (
-                Some(vacation.checked().map_err(|cause| invalid(cause.to_owned()))?),
-                "Set",
-            )
+            (Some(vacation.checked().map_err(|cause| invalid(cause.to_owned()))?), "Set")
         }
         VacationCommand::Remove(_) => (None, "Removed"),
         VacationCommand::Show(_) => {
@@ -179,11 +168,7 @@ pub(crate) async fn vacation(
     } else {
         String::new()
     };
-    confirm(
-        format,
-        console,
-        &format!("{done} the vacation reply of {}.{note}", named(account)),
-    )
+    confirm(format, console, &format!("{done} the vacation reply of {}.{note}", named(account)))
 }
 
 async fn forwarding_of(
@@ -191,11 +176,7 @@ async fn forwarding_of(
     service: &dyn Administration,
 ) -> Result<Forwarding, StoreError> {
     let info = service.account_show(account).await?;
-    if info.account.is_team() {
-        Err(ForwardingError::IsTeam.into())
-    } else {
-        Ok(info.forwarding)
-    }
+    if info.account.is_team() { Err(ForwardingError::IsTeam.into()) } else { Ok(info.forwarding) }
 }
 
 async fn show_vacation(
@@ -213,18 +194,12 @@ async fn show_vacation(
         }
         (Format::Table, None) => {
             let scripts = RunningScripts::of(account, service).await.note_on_replies();
-            writeln!(
-                console.output,
-                "{} has no vacation reply.{scripts}",
-                named(account)
-            )?;
+            writeln!(console.output, "{} has no vacation reply.{scripts}", named(account))?;
         }
         (Format::Table, Some((start, end, vacation))) => {
             let fields = [("From", start), ("Until", end), ("Subject", vacation.subject)];
-            let mut fields: Vec<_> = fields
-                .into_iter()
-                .filter_map(|(name, value)| Some((name, value?)))
-                .collect();
+            let mut fields: Vec<_> =
+                fields.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
             fields.extend(vacation.text.lines().map(|line| ("Text", line.to_owned())));
             write_fields(console.output, &fields)?;
         }

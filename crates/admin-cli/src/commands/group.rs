@@ -133,11 +133,7 @@ pub(crate) async fn run(
         }
         GroupCommand::Unpin { group } => {
             change_layout(LayoutStep::Unpin(*group), service).await?;
-            confirm(
-                format,
-                console,
-                &format!("Balancing may move group {} again.", group.0),
-            )
+            confirm(format, console, &format!("Balancing may move group {} again.", group.0))
         }
         GroupCommand::Add { wait } => add(*wait, format, service, console).await,
         GroupCommand::MoveSlots(arguments) => slots::move_slots(arguments, format, services, console).await,
@@ -146,12 +142,7 @@ pub(crate) async fn run(
         GroupCommand::RebuildTextIndex { group, on } => {
             text_index::rebuild(*group, on.as_deref(), format, services, console).await
         }
-        GroupCommand::Move {
-            group,
-            from,
-            to,
-            force,
-        } => {
+        GroupCommand::Move { group, from, to, force } => {
             begin_move(*group, from, to, *force, service, console).await?;
             let sentence = format!(
                 "Moving a replica of group {} from {from} to {to}; check progress with `facteur group \
@@ -195,10 +186,7 @@ fn group_value(snapshot: &ClusterSnapshot, id: GroupId, group: &Group) -> Value 
 fn list(snapshot: &ClusterSnapshot, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
     if format == Format::Json {
         let groups = snapshot.topology.groups.iter();
-        return write_array(
-            groups.map(|(id, group)| group_value(snapshot, *id, group)),
-            console,
-        );
+        return write_array(groups.map(|(id, group)| group_value(snapshot, *id, group)), console);
     }
     let mut table = TableWriter::begin(console.output, COLUMNS);
     for (id, group) in &snapshot.topology.groups {
@@ -220,11 +208,7 @@ fn role(snapshot: &ClusterSnapshot, node: NodeId, replica: ReplicaId) -> &'stati
     match snapshot.replica(node, replica) {
         Some(report) if report.leads => "leader",
         Some(report) if report.votes => "follower",
-        Some(report)
-            if snapshot
-                .group(report.group)
-                .is_ok_and(|group| group.standby_on(node).is_some()) =>
-        {
+        Some(report) if snapshot.group(report.group).is_ok_and(|group| group.standby_on(node).is_some()) => {
             "standby"
         }
         Some(_) => "learner",
@@ -257,9 +241,8 @@ fn show(
     let replicas = group.members().map(|(replica, node)| (node, replica));
     if format == Format::Json {
         let mut value = group_value(snapshot, id, group);
-        let replicas: Vec<Value> = replicas
-            .map(|(node, replica)| replica_value(snapshot, node, replica))
-            .collect();
+        let replicas: Vec<Value> =
+            replicas.map(|(node, replica)| replica_value(snapshot, node, replica)).collect();
         if let Some(members) = value.as_object_mut() {
             members.insert("replicas".to_owned(), Value::Array(replicas));
         }
@@ -271,10 +254,7 @@ fn show(
         ("Leader", leader.unwrap_or_else(|| "none".to_owned())),
         ("Slots", snapshot.topology.slots.count(id).to_string()),
         ("Mail", snapshot.size_cell(id)),
-        (
-            "Change",
-            change(snapshot, group).unwrap_or_else(|| "none".to_owned()),
-        ),
+        ("Change", change(snapshot, group).unwrap_or_else(|| "none".to_owned())),
     ];
     write_fields(console.output, &fields)?;
     writeln!(console.output)?;
@@ -297,9 +277,7 @@ fn replica_row(snapshot: &ClusterSnapshot, node: NodeId, replica: ReplicaId) -> 
         number(report.and_then(|report| report.committed_index)),
         number(report.and_then(|report| report.applied_index)),
         number(report.and_then(|report| report.missing_blobs)),
-        report
-            .and_then(|report| report.content_bytes)
-            .map_or_else(|| "-".to_owned(), human),
+        report.and_then(|report| report.content_bytes).map_or_else(|| "-".to_owned(), human),
     ]
 }
 
@@ -311,9 +289,7 @@ async fn add(
 ) -> Result<(), CliError> {
     let diagnosis::ClusterState { topology, reports } = ClusterSnapshot::take(service).await?.0;
     let next = topology.next_group();
-    let group = next.ok_or(CliError::InvalidState(
-        "the maximum number of groups has been reached",
-    ))?;
+    let group = next.ok_or(CliError::InvalidState("the maximum number of groups has been reached"))?;
     let takes_more = |node: &NodeId| {
         let is_reachable = reports.get(node).is_some_and(|report| report.reachable);
         is_reachable && topology.nodes.get(node).map(|node| node.state) == Some(NodeState::Active)
@@ -324,19 +300,12 @@ async fn add(
         "no node accepts new replicas; `facteur cluster members` shows their states",
     ))?;
     service.submit(Command::CreateGroup { group, on }).await??;
-    let advice = format!(
-        "`facteur group move-slots {}` assigns it a share of the slots.",
-        group.0
-    );
+    let advice = format!("`facteur group move-slots {}` assigns it a share of the slots.", group.0);
     if wait.no_wait {
         let sentence = format!("Creating group {}. Once it has its replicas, {advice}", group.0);
         return confirm(format, console, &sentence);
     }
-    writeln!(
-        console.errors,
-        "waiting for the replicas of group {}; Ctrl-C only stops waiting",
-        group.0
-    )?;
+    writeln!(console.errors, "waiting for the replicas of group {}; Ctrl-C only stops waiting", group.0)?;
     while !is_fully_replicated(&known(service).await?, group) {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -394,23 +363,13 @@ async fn transfer(
 }
 
 fn note_pin(group: GroupId, console: &mut Console<'_>) -> std::io::Result<()> {
-    writeln!(
-        console.errors,
-        "balancing leaves the group alone until `facteur group unpin {}`",
-        group.0
-    )
+    writeln!(console.errors, "balancing leaves the group alone until `facteur group unpin {}`", group.0)
 }
 
 fn replica_error(node: &str, problem: &'static str, group: GroupId, exit: Exit) -> CliError {
     let node = node.to_owned();
     let group = group.0;
-    ClusterError::Replica {
-        node,
-        problem,
-        group,
-        exit,
-    }
-    .into()
+    ClusterError::Replica { node, problem, group, exit }.into()
 }
 
 async fn begin_move(
@@ -428,10 +387,9 @@ async fn begin_move(
     let placed = snapshot.group(group)?;
     let invalid = |node, problem| replica_error(node, problem, group, Exit::Data);
     let remove = placed.on(from).ok_or_else(|| match placed.standby_on(from) {
-        Some(_) => invalid(
-            source,
-            "has a standby, which only `layout apply` and `node decommission` move, of",
-        ),
+        Some(_) => {
+            invalid(source, "has a standby, which only `layout apply` and `node decommission` move, of")
+        }
         None => invalid(source, "has no replica of"),
     })?;
     if placed.on(to).is_some() {
@@ -453,12 +411,8 @@ async fn begin_move(
         is_standby: false,
     };
     quorum::require(Disruption::Moves(&[step]), force, service, console).await?;
-    let command = Command::BeginChange {
-        group,
-        add_on: Some(to),
-        remove: Some(remove),
-        reason: ChangeReason::Order,
-    };
+    let command =
+        Command::BeginChange { group, add_on: Some(to), remove: Some(remove), reason: ChangeReason::Order };
     quorum::submit(command, force, service).await?;
     if topology.records_layout() {
         note_pin(group, console)?;

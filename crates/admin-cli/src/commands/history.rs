@@ -57,16 +57,8 @@ pub(super) async fn run(
     service: &dyn Administration,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let HistoryArguments {
-        account,
-        since,
-        before,
-        kind,
-        mailbox,
-        transaction,
-        from,
-        limit,
-    } = arguments.clone();
+    let HistoryArguments { account, since, before, kind, mailbox, transaction, from, limit } =
+        arguments.clone();
     let query = HistoryQuery {
         since,
         before,
@@ -77,26 +69,15 @@ pub(super) async fn run(
         after: None,
         limit,
     };
-    let history = History::from(
-        service
-            .account_history(&account.account, &query)
-            .await
-            .map_err(refused)?,
-    );
+    let history = History::from(service.account_history(&account.account, &query).await.map_err(refused)?);
     if format == Format::Json {
         return Ok(json::write_value(console.output, &history)?);
     }
     let mut table = TableWriter::begin(console.output, COLUMNS);
-    history
-        .items
-        .into_iter()
-        .try_for_each(|item| table.push(row(item)))?;
+    history.items.into_iter().try_for_each(|item| table.push(row(item)))?;
     table.finish()?;
     if history.next.is_some() {
-        writeln!(
-            console.errors,
-            "not shown: earlier items; use --before or --limit to list more"
-        )?;
+        writeln!(console.errors, "not shown: earlier items; use --before or --limit to list more")?;
     }
     let since = history.complete_since;
     Ok(writeln!(
@@ -107,14 +88,7 @@ pub(super) async fn run(
 }
 
 fn row(item: HistoryItem) -> [String; 6] {
-    let Actor {
-        party,
-        name,
-        protocol,
-        address,
-        program,
-        app_password,
-    } = item.actor;
+    let Actor { party, name, protocol, address, program, app_password } = item.actor;
     let labelled = |label: &str, value: Option<String>| value.map(|value| format!("{label} {value}"));
     let detail = [
         item.detail,
@@ -149,9 +123,5 @@ fn row(item: HistoryItem) -> [String; 6] {
 
 fn joined(parts: impl IntoIterator<Item = Option<String>>, separator: &str) -> String {
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    if parts.is_empty() {
-        "-".to_owned()
-    } else {
-        parts.join(separator)
-    }
+    if parts.is_empty() { "-".to_owned() } else { parts.join(separator) }
 }

@@ -125,11 +125,7 @@ fn standstill(now: &ClusterSnapshot, steps: &[ReplicaChange], splits: &[SplitSta
 fn check_splits(now: &ClusterSnapshot, splits: &[SplitState]) -> Result<(), CliError> {
     let lasting = |split: &SplitState| {
         let hold = split.hold.filter(|hold| hold.is_lasting())?;
-        Some(format!(
-            "group {} is not split, because {}",
-            split.from.0,
-            now.describe_hold(hold)
-        ))
+        Some(format!("group {} is not split, because {}", split.from.0, now.describe_hold(hold)))
     };
     // Balancing may make room for a split.
     let may_move = || {
@@ -137,10 +133,7 @@ fn check_splits(now: &ClusterSnapshot, splits: &[SplitState]) -> Result<(), CliE
     };
     match splits.iter().map(lasting).collect::<Option<Vec<_>>>() {
         Some(causes) if !causes.is_empty() && now.topology.changes_in_progress() == 0 && !may_move() => {
-            Err(CliError::MovesLeft {
-                count: causes.len(),
-                causes,
-            })
+            Err(CliError::MovesLeft { count: causes.len(), causes })
         }
         Some(_) | None => Ok(()),
     }
@@ -184,25 +177,14 @@ async fn apply(
         let sentence = "Rebalancing started; `facteur layout watch` shows its progress.";
         return confirm(format, console, sentence);
     }
-    writeln!(
-        console.errors,
-        "Ctrl-C only stops the progress display; rerun the command to resume it"
-    )?;
+    writeln!(console.errors, "Ctrl-C only stops the progress display; rerun the command to resume it")?;
     await_balance(&snapshot, &rebalance_plan.steps, force, service, console).await?;
     confirm(format, console, &outcome("The replicas are balanced.", &snapshot))
 }
 
 /// Adds to a success message what balancing has left alone.
 fn outcome(sentence: &str, snapshot: &ClusterSnapshot) -> String {
-    match format_groups(
-        &snapshot
-            .topology
-            .layout
-            .pinned
-            .iter()
-            .copied()
-            .collect::<Vec<_>>(),
-    ) {
+    match format_groups(&snapshot.topology.layout.pinned.iter().copied().collect::<Vec<_>>()) {
         Some(groups) => format!("{sentence} Pinned against balancing (group unpin): {groups}."),
         None => sentence.to_owned(),
     }
@@ -258,11 +240,8 @@ async fn await_balance(
 
 /// Returns whether a balancing move waits for space. By its share, the destination has that space, so garbage takes it.
 fn awaits_compaction(now: &ClusterSnapshot, left: &[ReplicaChange]) -> bool {
-    let balancing: Vec<_> = left
-        .iter()
-        .filter(|step| step.reason == ReplicaChange::BALANCE)
-        .cloned()
-        .collect();
+    let balancing: Vec<_> =
+        left.iter().filter(|step| step.reason == ReplicaChange::BALANCE).cloned().collect();
     now.shares().is_some() && !full_nodes(now, &balancing).is_empty()
 }
 
@@ -275,15 +254,8 @@ fn full_nodes(snapshot: &ClusterSnapshot, steps: &[ReplicaChange]) -> BTreeMap<N
                 && !step.begun
                 && !budget.leaves_room(to, budget.size(step.group)))
     };
-    let full = steps
-        .iter()
-        .filter_map(|step| step.to.filter(|to| lacks_space(step, *to)));
-    let describe = |node| {
-        (
-            node,
-            format!("{} lacks the disk space for more replicas", snapshot.name(node)),
-        )
-    };
+    let full = steps.iter().filter_map(|step| step.to.filter(|to| lacks_space(step, *to)));
+    let describe = |node| (node, format!("{} lacks the disk space for more replicas", snapshot.name(node)));
     full.map(describe).collect()
 }
 
@@ -293,11 +265,7 @@ fn steps_left(now: &ClusterSnapshot, planned: &[ReplicaChange]) -> Vec<ReplicaCh
     let mut left = now.full_rebalance_plan().steps;
     let is_dropped = |step: &&ReplicaChange| {
         let Some(to) = step.to else { return false };
-        let is_active = now
-            .topology
-            .nodes
-            .get(&to)
-            .is_some_and(|node| node.state == NodeState::Active);
+        let is_active = now.topology.nodes.get(&to).is_some_and(|node| node.state == NodeState::Active);
         let has_replica = now.topology.replicas_on(to).any(|(group, _)| group == step.group);
         !is_active && !has_replica
     };
@@ -315,23 +283,16 @@ pub(super) fn check_moves(
         return Ok(());
     }
     let state = |node: &NodeId| end.topology.nodes.get(node).map(|node| node.state);
-    let silent = end
-        .silent()
-        .into_keys()
-        .filter(|node| state(node) != Some(NodeState::Lost));
-    let mut causes: BTreeMap<NodeId, String> = silent
-        .map(|node| (node, format!("{} does not respond", end.name(node))))
-        .collect();
+    let silent = end.silent().into_keys().filter(|node| state(node) != Some(NodeState::Lost));
+    let mut causes: BTreeMap<NodeId, String> =
+        silent.map(|node| (node, format!("{} does not respond", end.name(node)))).collect();
     causes.extend(full_nodes(end, left));
     let destinations = left.iter().filter_map(|step| step.to);
     for node in destinations.filter(|node| state(node) != Some(NodeState::Active)) {
         let state = state(&node).map_or("removed", |state| state.as_str());
         causes.insert(node, format!("{} is {state}", start.name(node)));
     }
-    Err(CliError::MovesLeft {
-        count: left.len(),
-        causes: causes.into_values().collect(),
-    })
+    Err(CliError::MovesLeft { count: left.len(), causes: causes.into_values().collect() })
 }
 
 /// Fails if voters still share a zone because the nodes that could take them accept no replicas now.

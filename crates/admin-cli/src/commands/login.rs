@@ -59,12 +59,8 @@ pub enum AppPasswordCommand {
     },
 }
 
-const COLUMNS: [Column; 4] = [
-    ("NAME", Align::Left),
-    ("PROTOCOLS", Align::Left),
-    ("CREATED", Align::Left),
-    ("USED", Align::Left),
-];
+const COLUMNS: [Column; 4] =
+    [("NAME", Align::Left), ("PROTOCOLS", Align::Left), ("CREATED", Align::Left), ("USED", Align::Left)];
 
 pub(super) async fn allow(
     arguments: &AllowArguments,
@@ -99,11 +95,7 @@ pub(super) async fn app_password(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     match command {
-        AppPasswordCommand::Add {
-            account,
-            name,
-            protocols,
-        } => {
+        AppPasswordCommand::Add { account, name, protocols } => {
             let protocols = protocols.unwrap_or(Protocols::ALL);
             let added = service.app_password_add(&account.account, name.clone(), protocols);
             let password = added.await?;

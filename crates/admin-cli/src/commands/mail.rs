@@ -103,15 +103,8 @@ impl MailCommand {
 
 impl ScopeArguments {
     fn scope(&self) -> AccountScope {
-        let domain = self
-            .domain
-            .clone()
-            .map(|name| AccountScope::Domain(name, AccountPage::default()));
-        self.account
-            .clone()
-            .map(AccountScope::Account)
-            .or(domain)
-            .unwrap_or(AccountScope::Site)
+        let domain = self.domain.clone().map(|name| AccountScope::Domain(name, AccountPage::default()));
+        self.account.clone().map(AccountScope::Account).or(domain).unwrap_or(AccountScope::Site)
     }
 }
 
@@ -126,18 +119,9 @@ pub(crate) async fn run(
             remove(RemoveArguments::clone(arguments), format, service, console).await
         }
         MailCommand::Undo { id, scope } => {
-            let steps = service
-                .mail_undo(&scope.scope(), id.clone())
-                .await
-                .map_err(refused)?;
+            let steps = service.mail_undo(&scope.scope(), id.clone()).await.map_err(refused)?;
             let totals = follow(steps, false, console).await?;
-            report(
-                &totals,
-                Some(id),
-                &format!("Restored {}.", amount(&totals)),
-                format,
-                console,
-            )?;
+            report(&totals, Some(id), &format!("Restored {}.", amount(&totals)), format, console)?;
             match (totals.messages, totals.gone) {
                 (0, 0) if totals.withheld == 0 => Err(invalid(format!(
                     "the removal {id} has no mail here: it is undone already, has expired, or has another ID"
@@ -169,19 +153,14 @@ async fn remove(
         is_duplicate: arguments.duplicates,
         ..MailSelection::default()
     };
-    let id = arguments
-        .id
-        .unwrap_or_else(|| format!("r{:08x}", u32::from_be_bytes(host::random())));
+    let id = arguments.id.unwrap_or_else(|| format!("r{:08x}", u32::from_be_bytes(host::random())));
     let request = RemovalRequest {
         selection: Some(selection),
         expected: arguments.expect,
         may_evict: arguments.evict,
         id: id.clone(),
     };
-    let steps = service
-        .mail_remove(&arguments.scope.scope(), request)
-        .await
-        .map_err(refused)?;
+    let steps = service.mail_remove(&arguments.scope.scope(), request).await.map_err(refused)?;
     if arguments.expect.is_none() {
         let totals = follow(steps, true, console).await?;
         if format == Format::Table {
@@ -191,22 +170,13 @@ async fn remove(
             0 if totals.withheld == 0 => String::new(),
             found => format!(" Nothing was removed; to do that, add --expect {found}."),
         };
-        return report(
-            &totals,
-            None,
-            &format!("Found {}.{advice}", amount(&totals)),
-            format,
-            console,
-        );
+        return report(&totals, None, &format!("Found {}.{advice}", amount(&totals)), format, console);
     }
     writeln!(console.errors, "This removal has the ID {id}.")?;
     let totals = follow(steps, false, console).await?;
     let sentence = match totals.messages {
         0 if totals.withheld == 0 => "Nothing was removed.".to_owned(),
-        _ => format!(
-            "Removed {}. `facteur mail undo {id}` reverses that.",
-            amount(&totals)
-        ),
+        _ => format!("Removed {}. `facteur mail undo {id}` reverses that.", amount(&totals)),
     };
     report(&totals, Some(&id), &sentence, format, console)
 }
@@ -224,11 +194,7 @@ async fn follow(
         let is_last = step.is_count == is_count;
         let label = if step.is_count { "counted" } else { "done" };
         if let Some(failure) = step.failure.as_ref().filter(|_| is_last) {
-            let account = if step.address.is_empty() {
-                "some accounts"
-            } else {
-                &step.address
-            };
+            let account = if step.address.is_empty() { "some accounts" } else { &step.address };
             writeln!(console.errors, "{account}: {failure}")?;
         }
         let totals = if is_last { &mut last } else { &mut earlier };
@@ -241,15 +207,8 @@ async fn follow(
 /// Shows what a removal would take. Scripts read the totals from the standard output, so this goes beside it.
 fn preview(totals: &Removal, console: &mut Console<'_>) -> Result<(), CliError> {
     for found in &totals.matches {
-        let line = format!(
-            "{:>6}  {}  {}  {}",
-            found.messages, found.mailbox, found.sender, found.subject
-        );
-        writeln!(
-            console.errors,
-            "{}",
-            line.trim_end().replace(char::is_control, " ")
-        )?;
+        let line = format!("{:>6}  {}  {}  {}", found.messages, found.mailbox, found.sender, found.subject);
+        writeln!(console.errors, "{}", line.trim_end().replace(char::is_control, " "))?;
     }
     let evicted = match (totals.evicted_bytes, totals.evicted_messages) {
         (0, 0) => return Ok(()),

@@ -105,20 +105,12 @@ pub(crate) async fn run(
             let views = tree.entries.iter().map(MailboxView::from);
             list_all(views, COLUMNS, row, format, console)
         }
-        MailboxCommand::Create {
-            account,
-            name,
-            special_use,
-        } => {
+        MailboxCommand::Create { account, name, special_use } => {
             let uses = special_use.iter().map(|name| name.special_use());
             let uses = SpecialUse(uses.fold(0, |bits, special_use| bits | special_use.0));
             create(&account.account, name, uses, format, service, console).await
         }
-        MailboxCommand::Delete {
-            account,
-            name,
-            consent,
-        } => {
+        MailboxCommand::Delete { account, name, consent } => {
             let loss = format!("{name} and all its messages will be deleted.");
             consent.obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
             service.mailbox_delete(&account.account, name.clone()).await?;

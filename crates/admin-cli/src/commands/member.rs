@@ -35,11 +35,7 @@ pub struct MemberArguments {
     members: Vec<Address>,
 }
 
-const COLUMNS: [Column; 3] = [
-    ("ADDRESS", Align::Left),
-    ("STATE", Align::Left),
-    ("ID", Align::Left),
-];
+const COLUMNS: [Column; 3] = [("ADDRESS", Align::Left), ("STATE", Align::Left), ("ID", Align::Left)];
 
 /// Field names are the JSON keys.
 #[derive(Serialize)]
@@ -71,22 +67,14 @@ pub(crate) async fn run(
             return list_all(views, COLUMNS, row, format, console);
         }
         MemberCommand::Add(arguments) => {
-            service
-                .member_change(account, arguments.members.clone(), Vec::new())
-                .await
+            service.member_change(account, arguments.members.clone(), Vec::new()).await
         }
         MemberCommand::Remove(arguments) => {
-            service
-                .member_change(account, Vec::new(), arguments.members.clone())
-                .await
+            service.member_change(account, Vec::new(), arguments.members.clone()).await
         }
     };
     changed.map_err(refused)?;
-    confirm(
-        format,
-        console,
-        &format!("Changed the members of {}.", named(account)),
-    )
+    confirm(format, console, &format!("Changed the members of {}.", named(account)))
 }
 
 fn view(entry: MemberEntry) -> MemberView {

@@ -111,16 +111,13 @@ fn all(arguments: &AccountsArguments, console: &mut Console<'_>) -> Result<Vec<A
         return Ok(accounts);
     };
     let listed = read(path, console)?;
-    let text = host::text_file::decode(&listed).map_err(|source| CliError::File {
-        path: path.to_owned(),
-        source,
-    })?;
+    let text = host::text_file::decode(&listed)
+        .map_err(|source| CliError::File { path: path.to_owned(), source })?;
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     for line in lines {
         // The file may be an import's account list, whose second word is a password.
-        let shown = line
-            .split_once(char::is_whitespace)
-            .map_or(line.to_owned(), |(first, _)| format!("{first} ..."));
+        let shown =
+            line.split_once(char::is_whitespace).map_or(line.to_owned(), |(first, _)| format!("{first} ..."));
         accounts.push(parse_account(line).map_err(|_| CliError::InvalidAccountName(shown))?);
     }
     Ok(accounts)
@@ -136,16 +133,13 @@ async fn cut_over(selector: &AccountSelector, service: &dyn Administration) -> R
         // Idempotent, so that a bulk cutover can be rerun.
         Some(BackendState::Local) => return Ok(()),
         Some(BackendState::Passthrough) => {
-            let frozen = service
-                .account_change_backend(selector, BackendChange::Freeze(CUTOVER_FREEZE))
-                .await;
+            let frozen =
+                service.account_change_backend(selector, BackendChange::Freeze(CUTOVER_FREEZE)).await;
             frozen.map_err(failed)?;
         }
         Some(BackendState::Frozen { .. }) | None => {}
     }
-    let taken = service
-        .account_change_backend(selector, BackendChange::CutOver)
-        .await;
+    let taken = service.account_change_backend(selector, BackendChange::CutOver).await;
     match (taken, state) {
         (Err(StoreError::Rejected(Rejection::AccountState)), Some(BackendState::Frozen { .. })) => {
             Err(CliError::FreezeExpired(name))
@@ -155,10 +149,7 @@ async fn cut_over(selector: &AccountSelector, service: &dyn Administration) -> R
 }
 
 fn account_error(name: &str, source: StoreError) -> CliError {
-    CliError::Account {
-        account: name.to_owned(),
-        source,
-    }
+    CliError::Account { account: name.to_owned(), source }
 }
 
 fn describe_change(name: &str, change: &BackendChange) -> String {

@@ -128,11 +128,7 @@ pub(crate) async fn run(
         NodeCommand::Add { wait: Some(name) } => await_node(name, format, service, console).await,
         NodeCommand::Cordon(node) => {
             set_state(&node.name, NodeState::Cordoned, service).await?;
-            confirm(
-                format,
-                console,
-                &format!("{} is cordoned and accepts no new replicas.", node.name),
-            )
+            confirm(format, console, &format!("{} is cordoned and accepts no new replicas.", node.name))
         }
         NodeCommand::Uncordon(node) => {
             let sentence = uncordon(&node.name, service).await?;
@@ -178,11 +174,7 @@ async fn print_join_instructions(
 
 /// Returns a `cluster.node_id` above those of all members and blocked nodes.
 fn unused_number(topology: &Topology) -> u64 {
-    let names = topology
-        .nodes
-        .values()
-        .map(|node| &node.name)
-        .chain(&topology.blocked_nodes);
+    let names = topology.nodes.values().map(|node| &node.name).chain(&topology.blocked_nodes);
     let numbers = names.filter_map(|name| name.strip_prefix("node-")?.parse::<u64>().ok());
     numbers.max().unwrap_or(0).saturating_add(1)
 }
@@ -256,12 +248,7 @@ async fn drain(
         }
         let remaining: Vec<Part> = led
             .iter()
-            .map(|(group, _)| Part {
-                name: format!("group {}", group.0),
-                bytes: 0,
-                copied: 0,
-                begun: false,
-            })
+            .map(|(group, _)| Part { name: format!("group {}", group.0), bytes: 0, copied: 0, begun: false })
             .collect();
         progress.show(&remaining, console)?;
         if remaining.is_empty() {
@@ -286,10 +273,8 @@ async fn drain(
 /// Chooses the node that takes over a group's leadership.
 fn successor(snapshot: &ClusterSnapshot, id: GroupId, group: &Group, from: NodeId) -> Option<NodeId> {
     let topology = &snapshot.topology;
-    let preferred = topology
-        .preferred_leaders()
-        .get(&id)
-        .and_then(|replica| group.replicas.get(replica).copied());
+    let preferred =
+        topology.preferred_leaders().get(&id).and_then(|replica| group.replicas.get(replica).copied());
     let voters = group.voters().into_values();
     let candidates = preferred.into_iter().chain(voters).filter(|node| *node != from);
     let reachable_nodes = candidates.filter_map(|node| {
@@ -297,9 +282,7 @@ fn successor(snapshot: &ClusterSnapshot, id: GroupId, group: &Group, from: NodeI
         report.reachable.then_some((report.disk_at_reserve, node))
     });
     // Ties go to the first candidate.
-    reachable_nodes
-        .min_by_key(|(disk_at_reserve, _)| *disk_at_reserve)
-        .map(|(_, node)| node)
+    reachable_nodes.min_by_key(|(disk_at_reserve, _)| *disk_at_reserve).map(|(_, node)| node)
 }
 
 async fn decommission(
@@ -308,13 +291,7 @@ async fn decommission(
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let DecommissionArguments {
-        ref node,
-        wait,
-        consent,
-        reuse,
-        force,
-    } = *arguments;
+    let DecommissionArguments { ref node, wait, consent, reuse, force } = *arguments;
     let name = node.name.as_str();
     let snapshot = ClusterSnapshot::take(service).await?;
     let id = named(&snapshot.topology, name)?;
@@ -411,11 +388,7 @@ async fn await_empty(
         {
             // The pause would distort the rate.
             std::mem::replace(&mut progress, Progress::begin("replicas moved", console)).end();
-            writeln!(
-                console.errors,
-                "facteur: waiting, because {} (doctor)",
-                snapshot.describe(obstacle)
-            )?;
+            writeln!(console.errors, "facteur: waiting, because {} (doctor)", snapshot.describe(obstacle))?;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -455,10 +428,7 @@ async fn replace(
     );
     quorum::require(Disruption::Replace(id), force, service, console).await?;
     let reports = service.report().await.unwrap_or_default();
-    if reports
-        .iter()
-        .any(|report| report.node == id && !report.diverged.is_empty())
-    {
+    if reports.iter().any(|report| report.node == id && !report.diverged.is_empty()) {
         writeln!(
             console.errors,
             "facteur: {name} has diverged, and may have the only copy of some mail; run `facteur salvage` there before \
@@ -487,11 +457,7 @@ fn lost_node_message(topology: &Topology, id: NodeId, name: &str, count: usize) 
     let takes = nodes.filter(|(node, known)| {
         **node != id && known.state == NodeState::Active && Some(&*known.site) == topology.site_of(id)
     });
-    let wanted = if topology.is_remote(id) {
-        1
-    } else {
-        topology.voters
-    };
+    let wanted = if topology.is_remote(id) { 1 } else { topology.voters };
     let next = if takes.count() + 1 > usize::try_from(wanted).unwrap_or(usize::MAX) {
         "They are rebuilt on the other nodes in each group that still has a quorum"
     } else {

@@ -64,9 +64,7 @@ pub(crate) async fn run(
     let mut task = match command {
         OffloadCommand::Status => return status(&doctor::diagnose(services.cluster).await?, format, console),
         OffloadCommand::Run => OffloadTask::Run,
-        OffloadCommand::Verify {
-            delete_orphans: false,
-        } => OffloadTask::Verify,
+        OffloadCommand::Verify { delete_orphans: false } => OffloadTask::Verify,
         OffloadCommand::Verify { delete_orphans: true } => OffloadTask::DeleteOrphans,
         OffloadCommand::Recall => OffloadTask::Recall,
         OffloadCommand::Resume { force: false, .. } => OffloadTask::Resume,
@@ -106,9 +104,7 @@ pub(crate) async fn run(
     if is_complete {
         Ok(())
     } else {
-        Err(CliError::InvalidState(
-            "the work is incomplete; repeat the command when the cause is removed",
-        ))
+        Err(CliError::InvalidState("the work is incomplete; repeat the command when the cause is removed"))
     }
 }
 
@@ -123,12 +119,7 @@ pub(super) async fn follow(
     let mut last = Ok(OffloadProgress::default());
     while let Some(step) = steps.next().await {
         last = step;
-        let Ok(OffloadProgress {
-            bytes_done,
-            bytes_total,
-            ..
-        }) = last
-        else {
+        let Ok(OffloadProgress { bytes_done, bytes_total, .. }) = last else {
             break;
         };
         let line = format!("{} of {}", human(bytes_done), human(bytes_total.max(bytes_done)));
@@ -144,10 +135,7 @@ fn summary(task: OffloadTask, progress: &OffloadProgress) -> String {
     let count = |count: u64, noun| counted(usize::try_from(count).unwrap_or(usize::MAX), noun);
     let size = human(progress.bytes_done);
     let repaired = progress.repaired;
-    let verified = format!(
-        "Verified {}, and repaired {repaired}.",
-        count(progress.verified, "object")
-    );
+    let verified = format!("Verified {}, and repaired {repaired}.", count(progress.verified, "object"));
     let orphans = count(progress.orphans, "orphan");
     match task {
         OffloadTask::Verify if progress.orphans > 0 => {
@@ -155,10 +143,9 @@ fn summary(task: OffloadTask, progress: &OffloadProgress) -> String {
         }
         OffloadTask::Verify => verified,
         OffloadTask::DeleteOrphans => format!("{verified} Deleted {orphans}."),
-        OffloadTask::Recall => format!(
-            "Recalled {} ({size} in the bucket).",
-            count(progress.recalled, "message")
-        ),
+        OffloadTask::Recall => {
+            format!("Recalled {} ({size} in the bucket).", count(progress.recalled, "message"))
+        }
         OffloadTask::Run | OffloadTask::Resume | OffloadTask::TakeOver => format!(
             "Offloaded {} ({size}). Rewrote {}, repaired {repaired} and deleted {}.",
             count(progress.offloaded, "message"),
@@ -185,10 +172,9 @@ fn value(progress: &OffloadProgress) -> Value {
 fn status(cluster: &Diagnosis, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
     let topology = &cluster.state.topology;
     let (state, note) = match topology.bucket_claim.phase {
-        OffloadPhase::Recalling(_) => (
-            "recalling",
-            "A recall is running or unfinished; `facteur offload recall` continues it.",
-        ),
+        OffloadPhase::Recalling(_) => {
+            ("recalling", "A recall is running or unfinished; `facteur offload recall` continues it.")
+        }
         OffloadPhase::Recalled => ("recalled", STOPPED),
         OffloadPhase::Offloading if cluster.processes.iter().any(|process| process.offload.is_some()) => (
             "on",
@@ -196,15 +182,9 @@ fn status(cluster: &Diagnosis, format: Format, console: &mut Console<'_>) -> Res
         ),
         OffloadPhase::Offloading => ("off", "Offloading is off: `offload.destination` is not set."),
     };
-    let nodes = topology
-        .nodes
-        .iter()
-        .map(|(id, node)| (&node.name, cluster.tiers(*id)));
-    let problems: Vec<_> = cluster
-        .problems
-        .iter()
-        .filter(|problem| problem.check == Check::Offload)
-        .collect();
+    let nodes = topology.nodes.iter().map(|(id, node)| (&node.name, cluster.tiers(*id)));
+    let problems: Vec<_> =
+        cluster.problems.iter().filter(|problem| problem.check == Check::Offload).collect();
     if format == Format::Json {
         let nodes = nodes.map(|(name, [disk, bucket, backlog])| {
             json!({ "node": name, "disk_bytes": disk, "bucket_bytes": bucket, "backlog_bytes": backlog })
@@ -228,15 +208,10 @@ fn status(cluster: &Diagnosis, format: Format, console: &mut Console<'_>) -> Res
         }
         table.finish()?;
         writeln!(console.output, "\n{note}")?;
-        problems
-            .iter()
-            .try_for_each(|problem| doctor::write_problem(problem, console))?;
+        problems.iter().try_for_each(|problem| doctor::write_problem(problem, console))?;
     }
     match problems.len() {
         0 => crate::output::list::check_complete(cluster.silent_nodes(), console),
-        count => Err(CliError::Unhealthy(format!(
-            "found {}",
-            counted(count, "problem")
-        ))),
+        count => Err(CliError::Unhealthy(format!("found {}", counted(count, "problem")))),
     }
 }

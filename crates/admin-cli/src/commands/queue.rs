@@ -84,10 +84,7 @@ pub struct QueuedArguments {
 
 impl QueuedArguments {
     pub(crate) fn filter(&self) -> QueueFilter {
-        QueueFilter {
-            number: self.number,
-            domain: self.domain.clone(),
-        }
+        QueueFilter { number: self.number, domain: self.domain.clone() }
     }
 }
 
@@ -158,17 +155,9 @@ pub(crate) async fn run(
             show(QueuedView::from(&found), format, console)
         }
         QueueCommand::Retry(queued) => change(queued, Change::Retry, format, service, console).await,
-        QueueCommand::Remove {
-            queued,
-            report,
-            discard,
-            consent,
-        } => {
+        QueueCommand::Remove { queued, report, discard, consent } => {
             confirm_removal(queued, *consent, console)?;
-            let removal = QueueRemoval {
-                report: *report,
-                discard: *discard,
-            };
+            let removal = QueueRemoval { report: *report, discard: *discard };
             change(queued, Change::Remove(removal), format, service, console).await
         }
     }
@@ -220,10 +209,7 @@ fn confirm_removal(
     consent: ConsentArguments,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    let owner = queued
-        .account
-        .as_ref()
-        .map(|account| format!(" of {}", named(account)));
+    let owner = queued.account.as_ref().map(|account| format!(" of {}", named(account)));
     let owner = owner.unwrap_or_default();
     if let Some(number) = queued.number {
         let number = number.0.to_string();
@@ -231,11 +217,7 @@ fn confirm_removal(
         return consent.obtain(console.prompt, &loss, Answer::Given(&number));
     }
     let domain = queued.domain.as_ref().map(|domain| format!(" to {domain}"));
-    let exception = if queued.account.is_none() {
-        ", except scheduled mail that is not due,"
-    } else {
-        ""
-    };
+    let exception = if queued.account.is_none() { ", except scheduled mail that is not due," } else { "" };
     let loss = format!(
         "All queued mail{owner}{}{exception} will be removed and never sent.",
         domain.unwrap_or_default()
@@ -277,11 +259,7 @@ async fn change(
                 "scheduled mail that is not due stays. To remove it, run `facteur queue remove ACCOUNT` for each account in `facteur queue list`"
             }
         };
-        writeln!(
-            console.errors,
-            "Skipped {}: {reason}.",
-            counted(scheduled, "message")
-        )?;
+        writeln!(console.errors, "Skipped {}: {reason}.", counted(scheduled, "message"))?;
     } else if count == 0 && queued.number.is_some() {
         outcome = outcome.and(Err(Rejection::NoSuchMessage.into()));
     }
@@ -295,7 +273,5 @@ async fn change(
 }
 
 fn parse_number(text: &str) -> Result<OutgoingNumber, &'static str> {
-    text.parse()
-        .map(OutgoingNumber)
-        .map_err(|_| "invalid message number")
+    text.parse().map(OutgoingNumber).map_err(|_| "invalid message number")
 }

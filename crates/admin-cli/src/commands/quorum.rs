@@ -87,15 +87,9 @@ async fn await_state(
     let may_be_gone = matches!(state, NodeState::Lost | NodeState::Leaving);
     while Instant::now() < deadline {
         if let Ok(Some(topology)) = service.topology().await
-            && topology
-                .nodes
-                .get(&node)
-                .map_or(may_be_gone, |known| known.state == state)
+            && topology.nodes.get(&node).map_or(may_be_gone, |known| known.state == state)
         {
-            return Ok(CommandApplied {
-                epoch: topology.epoch,
-                node: None,
-            });
+            return Ok(CommandApplied { epoch: topology.epoch, node: None });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

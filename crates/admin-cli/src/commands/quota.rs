@@ -49,11 +49,7 @@ impl LimitArguments {
     }
 }
 
-const COLUMNS: [Column; 3] = [
-    ("RESOURCE", Align::Left),
-    ("USED", Align::Right),
-    ("LIMIT", Align::Right),
-];
+const COLUMNS: [Column; 3] = [("RESOURCE", Align::Left), ("USED", Align::Right), ("LIMIT", Align::Right)];
 
 pub(crate) async fn run(
     command: &QuotaCommand,
@@ -82,10 +78,7 @@ fn show(quota: &QuotaView, format: Format, console: &mut Console<'_>) -> Result<
     let names = ["storage", "messages", "mailboxes"];
     let mut table = TableWriter::begin(console.output, COLUMNS);
     let mut cells = write_quota_cells(quota);
-    let of_storage = QuotaLimits {
-        storage_bytes: quota.storage_bytes_limit,
-        ..QuotaLimits::default()
-    };
+    let of_storage = QuotaLimits { storage_bytes: quota.storage_bytes_limit, ..QuotaLimits::default() };
     if let (None, Some(implied)) = (quota.messages_limit, of_storage.with_implied_messages().messages) {
         cells[1][1] = format!("{implied} (implied)");
     }
@@ -146,10 +139,7 @@ pub(super) fn write_quota_cells(quota: &QuotaView) -> [[String; 2]; 3] {
     let none = || "none".to_owned();
     let limit = |limit: Option<u64>| limit.map_or_else(none, |limit| limit.to_string());
     [
-        [
-            human(quota.storage_bytes),
-            quota.storage_bytes_limit.map_or_else(none, human),
-        ],
+        [human(quota.storage_bytes), quota.storage_bytes_limit.map_or_else(none, human)],
         [quota.messages.to_string(), limit(quota.messages_limit)],
         [quota.mailboxes.to_string(), limit(quota.mailboxes_limit)],
     ]

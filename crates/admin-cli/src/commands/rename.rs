@@ -36,9 +36,7 @@ pub(super) async fn run(
     let address = &arguments.address;
     // The rename reports any error itself.
     let before = service.account_show(account).await.ok();
-    service
-        .account_rename(account, address.clone(), arguments.keep_aliases)
-        .await?;
+    service.account_rename(account, address.clone(), arguments.keep_aliases).await?;
     let mut warnings = Vec::new();
     if let Some(before) = before.filter(|before| before.account.address != *address) {
         let former = &before.account.address;
@@ -56,11 +54,7 @@ pub(super) async fn run(
         // A failure to print a warning does not fail the command.
         let _ = writeln!(console.errors, "facteur: warning: {warning}");
     }
-    confirm(
-        format,
-        console,
-        &format!("Renamed {} to {address}.", named(account)),
-    )
+    confirm(format, console, &format!("Renamed {} to {address}.", named(account)))
 }
 
 /// Describes who gains access because the account has moved to another domain.
@@ -71,15 +65,10 @@ async fn effects_of_new_domain(
 ) -> Vec<String> {
     let mut warnings = Vec::new();
     if AccountView::from(before).suspended_by_domain {
-        warnings.push(format!(
-            "the suspension of its old domain no longer applies to {address}"
-        ));
+        warnings.push(format!("the suspension of its old domain no longer applies to {address}"));
     }
     let old_domain = DomainName::of(&before.account.address);
-    let aliases = before
-        .aliases
-        .iter()
-        .filter(|alias| DomainName::of(alias) == old_domain);
+    let aliases = before.aliases.iter().filter(|alias| DomainName::of(alias) == old_domain);
     warnings.extend(aliases.map(|alias| format!("it still receives the mail for {alias}")));
     // An earlier version has no borders, and cannot list the entries.
     let entries = service.acl_list(&AccountSelector::Id(before.account.id)).await;

@@ -115,19 +115,14 @@ pub(crate) async fn run(
         }
     }
     // The server names the tokens that the backup lists. Earlier versions list none, and no backup those since its last run.
-    let names_tokens = restored
-        .iter()
-        .any(|step| step.address.is_none() && !step.notes.is_empty());
+    let names_tokens = restored.iter().any(|step| step.address.is_none() && !step.notes.is_empty());
     let replaces_cluster = arguments.account.is_none() && arguments.cluster.from.is_some();
     if replaces_cluster && !names_tokens && restored.iter().any(|step| step.address.is_some()) {
         writeln!(console.errors, "{TOKENS_NOT_RESTORED}")?;
     }
     let outcome = outcome.and_then(|()| verdict(&restored));
     let found_nothing = restored.iter().all(|step| step.address.is_none())
-        && matches!(
-            outcome,
-            Err(CliError::NotInBackup(_) | CliError::BackupIncomplete)
-        );
+        && matches!(outcome, Err(CliError::NotInBackup(_) | CliError::BackupIncomplete));
     if found_nothing {
         name_other_clusters(arguments, service, console).await?;
     }
@@ -136,10 +131,8 @@ pub(crate) async fn run(
 
 fn verdict(restored: &[RestoreProgress]) -> Result<(), CliError> {
     let is_part = |step: &&RestoreProgress| step.skipped + failed(step) > 0 || !step.failures.is_empty();
-    let (accounts, others): (Vec<_>, Vec<_>) = restored
-        .iter()
-        .filter(is_part)
-        .partition(|step| step.address.is_some());
+    let (accounts, others): (Vec<_>, Vec<_>) =
+        restored.iter().filter(is_part).partition(|step| step.address.is_some());
     // A catch-up reports an account once for each stage in which it fails.
     let accounts: BTreeSet<_> = accounts.iter().map(|step| &step.address).collect();
     match (accounts.len(), others.len()) {
@@ -160,10 +153,7 @@ async fn name_other_clusters(
     let own = match (service.backup_list(None, None).await, arguments.cluster.from) {
         (own, None) => own?,
         (Ok(own), Some(from)) if from == own.cluster => {
-            writeln!(
-                console.errors,
-                "{from} is the ID of this cluster, not of a lost one"
-            )?;
+            writeln!(console.errors, "{from} is the ID of this cluster, not of a lost one")?;
             own
         }
         (_, Some(_)) => return Ok(()),
@@ -215,21 +205,11 @@ async fn restore(
 
 /// Returns the status line, given that of the current account.
 fn with_outlook(account: String, outlook: Option<RestoreOutlook>) -> String {
-    let Some(RestoreOutlook {
-        stage,
-        done,
-        total,
-        remaining,
-    }) = outlook
-    else {
+    let Some(RestoreOutlook { stage, done, total, remaining }) = outlook else {
         return account;
     };
-    let remaining = remaining
-        .filter(|time| !time.is_zero())
-        .map(humantime::format_duration);
-    let left = remaining
-        .map(|time| format!(", about {time} left"))
-        .unwrap_or_default();
+    let remaining = remaining.filter(|time| !time.is_zero()).map(humantime::format_duration);
+    let left = remaining.map(|time| format!(", about {time} left")).unwrap_or_default();
     match stage {
         RestoreStage::Accounts => format!("step 1 of 2, creating accounts: {done} of {total}{left}"),
         RestoreStage::Mail => {
@@ -248,13 +228,7 @@ pub(super) fn message_counts(step: &RestoreProgress) -> [u64; 5] {
     let present = step.present;
     let skipped = step.skipped;
     let failed = failed(step);
-    [
-        stored + present + skipped + failed,
-        stored,
-        present,
-        skipped,
-        failed,
-    ]
+    [stored + present + skipped + failed, stored, present, skipped, failed]
 }
 
 fn write_table(
@@ -266,10 +240,7 @@ fn write_table(
     let mut total = [0; 5];
     for step in restored {
         let counts = message_counts(step);
-        total
-            .iter_mut()
-            .zip(counts)
-            .for_each(|(total, count)| *total += count);
+        total.iter_mut().zip(counts).for_each(|(total, count)| *total += count);
         if let Some(address) = &step.address {
             let [found, stored, present, skipped, failed] = counts.map(|count| count.to_string());
             table.push([
@@ -288,11 +259,7 @@ fn write_table(
         let subject = step.address.as_ref().map_or("backup", Address::as_str);
         let notes = step.notes.iter().map(|note| format!("note: {note}"));
         for line in step.failures.iter().cloned().chain(notes) {
-            writeln!(
-                console.errors,
-                "{subject}: {}",
-                line.replace(char::is_control, " ")
-            )?;
+            writeln!(console.errors, "{subject}: {}", line.replace(char::is_control, " "))?;
         }
     }
     write_total(total, console)?;
@@ -346,9 +313,7 @@ pub(super) fn value(step: &RestoreProgress) -> Value {
 fn parse_uid_range(text: &str) -> Result<(Uid, Uid), &'static str> {
     let (first, last) = text.split_once(':').unwrap_or((text, text));
     let uid = |text: &str| text.parse().ok().and_then(Uid::new);
-    uid(first)
-        .zip(uid(last))
-        .ok_or("expected a UID or a UID range such as 4:9")
+    uid(first).zip(uid(last)).ok_or("expected a UID or a UID range such as 4:9")
 }
 
 #[cfg(test)]
@@ -361,20 +326,9 @@ mod tests {
     fn status_line_of_all_accounts_has_the_remaining_time() {
         let line = |stage| {
             let remaining = Some(Duration::from_secs(3720));
-            with_outlook(
-                "anna: 5".to_owned(),
-                Some(RestoreOutlook {
-                    stage,
-                    done: 7,
-                    total: 90,
-                    remaining,
-                }),
-            )
+            with_outlook("anna: 5".to_owned(), Some(RestoreOutlook { stage, done: 7, total: 90, remaining }))
         };
-        assert_eq!(
-            line(RestoreStage::Accounts),
-            "step 1 of 2, creating accounts: 7 of 90, about 1h 2m left"
-        );
+        assert_eq!(line(RestoreStage::Accounts), "step 1 of 2, creating accounts: 7 of 90, about 1h 2m left");
         assert_eq!(
             line(RestoreStage::Mail),
             "step 2 of 2, storing mail: 7 of 90 accounts, about 1h 2m left; anna: 5"

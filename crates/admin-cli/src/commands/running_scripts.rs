@@ -11,10 +11,7 @@ pub(super) struct RunningScripts(Option<Vec<InventoryItem>>);
 impl RunningScripts {
     pub(super) async fn of(account: &AccountSelector, service: &dyn Administration) -> Self {
         let runs = |item: &InventoryItem| {
-            matches!(
-                item.kind(),
-                InventoryKind::ActiveScript | InventoryKind::ImapsieveScript
-            )
+            matches!(item.kind(), InventoryKind::ActiveScript | InventoryKind::ImapsieveScript)
         };
         Self(
             service
@@ -41,9 +38,7 @@ impl RunningScripts {
     }
 
     pub(super) fn note_on_forwarding(&self) -> String {
-        self.note("can still pass mail on", |item| {
-            item.has_unknown_targets || !item.targets.is_empty()
-        })
+        self.note("can still pass mail on", |item| item.has_unknown_targets || !item.targets.is_empty())
     }
 
     pub(super) fn note_on_replies(&self) -> String {
@@ -55,11 +50,7 @@ impl RunningScripts {
         let Some(scripts) = &self.0 else {
             return format!(" It was not checked whether Sieve scripts {activity}.");
         };
-        let names: BTreeSet<_> = scripts
-            .iter()
-            .filter(applies)
-            .map(|item| item.name.as_str())
-            .collect();
+        let names: BTreeSet<_> = scripts.iter().filter(applies).map(|item| item.name.as_str()).collect();
         if names.is_empty() {
             return String::new();
         }

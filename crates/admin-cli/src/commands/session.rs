@@ -63,9 +63,7 @@ pub(crate) async fn run(
             let views = sessions.iter().map(SessionView::from);
             list_all(views, COLUMNS, row, format, console)?;
             let members = known(services.cluster).await?.nodes.into_values();
-            let expected = members
-                .filter(|node| node.state != NodeState::Lost)
-                .map(|node| node.name);
+            let expected = members.filter(|node| node.state != NodeState::Lost).map(|node| node.name);
             let silent = expected.filter(|name| nodes.iter().all(|status| status.node != *name));
             check_complete(silent, console)
         }

@@ -97,12 +97,8 @@ impl ScriptCommand {
     }
 }
 
-const COLUMNS: [Column; 4] = [
-    ("NAME", Align::Left),
-    ("ACTIVE", Align::Left),
-    ("SIZE", Align::Right),
-    ("LAST FAILURE", Align::Left),
-];
+const COLUMNS: [Column; 4] =
+    [("NAME", Align::Left), ("ACTIVE", Align::Left), ("SIZE", Align::Right), ("LAST FAILURE", Align::Left)];
 
 pub(crate) async fn run(
     command: &ScriptCommand,
@@ -116,10 +112,8 @@ pub(crate) async fn run(
         ScriptCommand::List(_) => {
             let scripts = service.script_list(account).await?;
             let running = RunningScripts::of(account, service).await;
-            let views = ScriptView::each(&scripts).map(|view| ScriptView {
-                imapsieve: running.is_of_imapsieve(&view.name),
-                ..view
-            });
+            let views = ScriptView::each(&scripts)
+                .map(|view| ScriptView { imapsieve: running.is_of_imapsieve(&view.name), ..view });
             list_all(views, COLUMNS, row, format, console)
         }
         ScriptCommand::Get(script) => {
@@ -134,17 +128,12 @@ pub(crate) async fn run(
         ScriptCommand::Deactivate(_) => {
             service.script_activate(account, None).await?;
             let others = RunningScripts::of(account, service).await.note_on_filtering();
-            confirm(
-                format,
-                console,
-                &format!("No script of {owner} filters incoming mail.{others}"),
-            )
+            confirm(format, console, &format!("No script of {owner} filters incoming mail.{others}"))
         }
         ScriptCommand::Delete(old) => {
             let name = &old.script.name;
             let loss = format!("The script {name} of {owner} will be deleted.");
-            old.consent
-                .obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
+            old.consent.obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
             service.script_delete(account, name.clone()).await?;
             confirm(format, console, &format!("Deleted {name} of {owner}."))
         }
@@ -201,15 +190,11 @@ async fn put(
 ) -> Result<(), CliError> {
     let name = &new.script.name;
     let owner = named(account);
-    let script = Script {
-        name: name.clone(),
-        content: read(&new.file, console)?.into(),
-    };
+    let script = Script { name: name.clone(), content: read(&new.file, console)?.into() };
     let known = service.script_list(account).await?;
     if known.sizes.contains_key(name) {
         let loss = format!("The script {name} of {owner} will be replaced.");
-        new.consent
-            .obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
+        new.consent.obtain(console.prompt, &loss, Answer::Given(name.as_str()))?;
     }
     let diagnostics = service.script_put(account, script).await?;
     if !diagnostics.is_empty() {

@@ -85,10 +85,9 @@ pub(crate) async fn run(
             return takeover::run(arguments, &snapshot, format, services, console).await;
         }
         SiteCommand::Finish { site, .. } => (SiteChange::Finish(site.name.clone()), false),
-        SiteCommand::Add { site, standbys, wait } => (
-            addition(&site.name, *standbys, &snapshot, console)?,
-            !wait.no_wait,
-        ),
+        SiteCommand::Add { site, standbys, wait } => {
+            (addition(&site.name, *standbys, &snapshot, console)?, !wait.no_wait)
+        }
         SiteCommand::Switchover { site, wait, .. } => {
             check_bucket(&site.name, &snapshot, service).await?;
             (SiteChange::SwitchOver(site.name.clone()), !wait.no_wait)
@@ -96,9 +95,7 @@ pub(crate) async fn run(
         SiteCommand::Remove { site, .. } => (SiteChange::Remove(site.name.clone()), false),
     };
     if snapshot.topology.feature_level < FeatureLevel::SECOND_SITE {
-        return Err(CliError::InvalidState(
-            "a second site needs `facteur cluster finalize-upgrade`",
-        ));
+        return Err(CliError::InvalidState("a second site needs `facteur cluster finalize-upgrade`"));
     }
     let submitted = Command::ChangeSites(change.clone());
     snapshot.check_command(&submitted, None)?;
@@ -156,16 +153,13 @@ fn addition(
     let fits = |change: &SiteChange| snapshot.check_command(&Command::ChangeSites(change.clone()), None);
     match (standbys, topology.feature_level >= FeatureLevel::STANDBY_SETS) {
         (Some(count), _) if count > topology.voters => Err(CliError::Explained {
-            message: format!(
-                "a group has at most as many standbys as voters: {}",
-                topology.voters
-            ),
+            message: format!("a group has at most as many standbys as voters: {}", topology.voters),
             exit: Exit::Usage,
         }),
         (Some(_), true) => Ok(counted),
-        (Some(2..), false) => Err(CliError::InvalidState(
-            "several standbys need `facteur cluster finalize-upgrade`",
-        )),
+        (Some(2..), false) => {
+            Err(CliError::InvalidState("several standbys need `facteur cluster finalize-upgrade`"))
+        }
         (None, true) if topology.sites.standby.is_none() => {
             fits(&plain)?;
             if fits(&counted).is_ok() {
@@ -194,26 +188,16 @@ async fn check_bucket(
     }
     let processes = service.processes(false).await?;
     let bucket_problem = |node| {
-        let process = processes
-            .iter()
-            .find(|process| process.name == snapshot.name(node))?;
-        let bucket = process
-            .services
-            .iter()
-            .find(|service| service.check == Check::Offload.as_str());
+        let process = processes.iter().find(|process| process.name == snapshot.name(node))?;
+        let bucket = process.services.iter().find(|service| service.check == Check::Offload.as_str());
         bucket?.problem.clone()
     };
     // An outage of the bucket must not keep the mail in a site that is about to fail.
-    let has_bucket = topology
-        .primary_nodes()
-        .all(|node| bucket_problem(node).is_none());
+    let has_bucket = topology.primary_nodes().all(|node| bucket_problem(node).is_none());
     for node in topology.nodes_in(site) {
         if let Some(problem) = bucket_problem(node).filter(|_| has_bucket) {
             let message = format!("{}: {problem}; nothing was changed", snapshot.name(node));
-            return Err(CliError::Explained {
-                message,
-                exit: Exit::Configuration,
-            });
+            return Err(CliError::Explained { message, exit: Exit::Configuration });
         }
     }
     Ok(())
@@ -225,28 +209,19 @@ fn obtain_consent(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     match command {
-        SiteCommand::Switchover {
-            site: SiteArgument { name },
-            consent,
-            ..
-        } if *name != snapshot.topology.sites.primary => {
+        SiteCommand::Switchover { site: SiteArgument { name }, consent, .. }
+            if *name != snapshot.topology.sites.primary =>
+        {
             let what = format!(
                 "All voters will move to site {name}. While a group changes sites, a failure of the link stops its accounts."
             );
             consent.obtain(console.prompt, &what, Answer::Given(name))
         }
-        SiteCommand::Remove {
-            site: SiteArgument { name },
-            consent,
-        } => {
+        SiteCommand::Remove { site: SiteArgument { name }, consent } => {
             let what = format!("The copy of all mail in site {name} will be erased.");
             consent.obtain(console.prompt, &what, Answer::Open(name))
         }
-        SiteCommand::Finish {
-            site: SiteArgument { name },
-            give_up_groups,
-            consent,
-        } => {
+        SiteCommand::Finish { site: SiteArgument { name }, give_up_groups, consent } => {
             if snapshot.topology.sites.former.as_ref() != Some(name) {
                 return Err(CliError::InvalidState(
                     "no takeover has replaced a site of this name; see `facteur site status`",
@@ -255,14 +230,7 @@ fn obtain_consent(
             let mut what = format!(
                 "Mail that only site {name} has may no longer be salvageable, because its offloaded part may be deleted."
             );
-            let lost: Vec<_> = snapshot
-                .topology
-                .sites
-                .reconciliation
-                .lost
-                .iter()
-                .copied()
-                .collect();
+            let lost: Vec<_> = snapshot.topology.sites.reconciliation.lost.iter().copied().collect();
             if let Some(groups) = cluster_state::format_groups(&lost) {
                 if !give_up_groups {
                     return Err(CliError::InvalidState(
@@ -291,10 +259,7 @@ async fn await_completion(
     service: &dyn ClusterService,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
-    writeln!(
-        console.errors,
-        "Ctrl-C only stops the progress display; rerun the command to resume it"
-    )?;
+    writeln!(console.errors, "Ctrl-C only stops the progress display; rerun the command to resume it")?;
     let mut progress = Progress::begin("groups", console);
     let mut reported = None;
     loop {
@@ -317,10 +282,7 @@ async fn await_completion(
             }
             let obstacle = now.obstacle_to_sites();
             if let Some(cause) = obstacle.as_ref().filter(|_| obstacle != reported) {
-                writeln!(
-                    console.errors,
-                    "facteur: this may have to wait, because {cause} (site status)"
-                )?;
+                writeln!(console.errors, "facteur: this may have to wait, because {cause} (site status)")?;
             }
             reported = obstacle;
         }
@@ -341,10 +303,8 @@ fn parts(now: &ClusterSnapshot) -> Vec<Part> {
         } else {
             (topology.sites.standby.as_deref()?, wanted)
         };
-        let there: Vec<_> = group
-            .members()
-            .filter(|(_, node)| topology.site_of(*node) == Some(site))
-            .collect();
+        let there: Vec<_> =
+            group.members().filter(|(_, node)| topology.site_of(*node) == Some(site)).collect();
         Some(Part {
             name: format!("group {}", id.0),
             bytes: now.size(id) * copies as u64,

@@ -48,18 +48,11 @@ pub struct MoveSlotsArguments {
     pub(crate) wait: WaitArguments,
 }
 
-const MOVE_COLUMNS: [Column; 4] = [
-    ("FROM", Align::Right),
-    ("TO", Align::Right),
-    ("SLOTS", Align::Right),
-    ("ESTIMATED SIZE", Align::Right),
-];
+const MOVE_COLUMNS: [Column; 4] =
+    [("FROM", Align::Right), ("TO", Align::Right), ("SLOTS", Align::Right), ("ESTIMATED SIZE", Align::Right)];
 
-const GROUP_COLUMNS: [Column; 3] = [
-    ("GROUP", Align::Right),
-    ("SLOTS", Align::Right),
-    ("PLANNED", Align::Right),
-];
+const GROUP_COLUMNS: [Column; 3] =
+    [("GROUP", Align::Right), ("SLOTS", Align::Right), ("PLANNED", Align::Right)];
 
 /// Planned slot moves and the snapshot that they are based on.
 struct SlotMovePlan<'a> {
@@ -81,32 +74,17 @@ pub(super) async fn move_slots(
     if arguments.to.0 == 0 {
         return Err(crate::ClusterError::TopologyGroup.into());
     }
-    let request = SlotMoveRequest {
-        to: arguments.to,
-        choice: choice(arguments, services.administration).await?,
-    };
-    let planned = SlotMovePlan {
-        parts: plan_slots(&snapshot.topology, &request),
-        snapshot: &snapshot,
-    };
+    let request =
+        SlotMoveRequest { to: arguments.to, choice: choice(arguments, services.administration).await? };
+    let planned = SlotMovePlan { parts: plan_slots(&snapshot.topology, &request), snapshot: &snapshot };
     if arguments.dry_run {
         return planned.show(format, console);
     }
     if planned.parts.is_empty() {
-        if snapshot
-            .topology
-            .moves
-            .values()
-            .any(|moved| moved.to == arguments.to)
-        {
-            let message = format!(
-                "slots are still moving to group {}; see `facteur cluster status`",
-                arguments.to.0
-            );
-            return Err(CliError::Explained {
-                message,
-                exit: crate::Exit::TemporaryFailure,
-            });
+        if snapshot.topology.moves.values().any(|moved| moved.to == arguments.to) {
+            let message =
+                format!("slots are still moving to group {}; see `facteur cluster status`", arguments.to.0);
+            return Err(CliError::Explained { message, exit: crate::Exit::TemporaryFailure });
         }
         return confirm(format, console, "Nothing to move.");
     }
@@ -116,11 +94,7 @@ pub(super) async fn move_slots(
         planned.show(Format::Table, console)?;
         console.output.flush()?;
     }
-    consent.obtain(
-        console.prompt,
-        "The slots listed above will be moved.",
-        Answer::Open("yes"),
-    )?;
+    consent.obtain(console.prompt, "The slots listed above will be moved.", Answer::Open("yes"))?;
     let mut begun = Epoch::default();
     for part in &planned.parts {
         begun = service.submit(part.clone().into()).await??.epoch;
@@ -139,10 +113,7 @@ async fn choice(
     administration: &dyn Administration,
 ) -> Result<SlotChoice, CliError> {
     if arguments.accounts.is_empty() {
-        return Ok(SlotChoice::Share {
-            from: arguments.from,
-            count: arguments.slots,
-        });
+        return Ok(SlotChoice::Share { from: arguments.from, count: arguments.slots });
     }
     let mut slots = Vec::new();
     for account in &arguments.accounts {
@@ -174,20 +145,14 @@ pub(super) async fn cancel(
             cancelled += moved.slots.len();
         }
     }
-    confirm(
-        format,
-        console,
-        &format!("Cancelled the move of {}.", counted(cancelled, "slot")),
-    )
+    confirm(format, console, &format!("Cancelled the move of {}.", counted(cancelled, "slot")))
 }
 
 impl SlotMovePlan<'_> {
     /// Fails unless all parts fit. The server checks each part too, but only once the earlier ones have begun.
     fn check_space(&self) -> Result<(), CliError> {
-        let mut state = ClusterState {
-            topology: self.snapshot.topology.clone(),
-            reports: self.snapshot.reports.clone(),
-        };
+        let mut state =
+            ClusterState { topology: self.snapshot.topology.clone(), reports: self.snapshot.reports.clone() };
         for part in &self.parts {
             let command = Command::from(part.clone());
             state.check_command(&command, None)?;
@@ -223,9 +188,7 @@ impl SlotMovePlan<'_> {
             part.slots.iter().for_each(|slot| then.assign(slot, part.to));
         }
         let groups = topology.groups.keys().filter(|group| group.0 != 0);
-        groups
-            .map(|group| (*group, (topology.slots.count(*group), then.count(*group))))
-            .collect()
+        groups.map(|group| (*group, (topology.slots.count(*group), then.count(*group)))).collect()
     }
 
     fn show(&self, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
@@ -237,12 +200,7 @@ impl SlotMovePlan<'_> {
             Some(SlotBatch { to, .. }) => {
                 let mut table = TableWriter::begin(console.output, MOVE_COLUMNS);
                 for (from, (slots, bytes)) in self.by_source() {
-                    table.push([
-                        from.0.to_string(),
-                        to.0.to_string(),
-                        slots.to_string(),
-                        human(bytes),
-                    ])?;
+                    table.push([from.0.to_string(), to.0.to_string(), slots.to_string(), human(bytes)])?;
                 }
                 table.finish()?;
                 writeln!(console.output)?;
@@ -312,9 +270,10 @@ impl SlotMovePlan<'_> {
     /// attributed to the next one.
     fn remaining(&self, now: &ClusterSnapshot) -> Vec<Part> {
         let mut remaining = Vec::new();
-        let mut arrived = self.parts.first().map_or(0, |part| {
-            now.size(part.to).saturating_sub(self.snapshot.size(part.to))
-        });
+        let mut arrived = self
+            .parts
+            .first()
+            .map_or(0, |part| now.size(part.to).saturating_sub(self.snapshot.size(part.to)));
         for part in &self.parts {
             let bytes = self.bytes(part);
             let copied = arrived.min(bytes);

@@ -63,15 +63,8 @@ pub(crate) async fn run(
     match format {
         Format::Table => tables(&views, &unreachable, console)?,
         Format::Json => {
-            let up = views.iter().map(|view| Row::Reachable {
-                view,
-                reachable: true,
-            });
-            let down = unreachable.iter().map(|node| Row::Unreachable {
-                node,
-                groups: [],
-                reachable: false,
-            });
+            let up = views.iter().map(|view| Row::Reachable { view, reachable: true });
+            let down = unreachable.iter().map(|node| Row::Unreachable { node, groups: [], reachable: false });
             write_array(up.chain(down), console)?;
         }
     }
@@ -80,9 +73,7 @@ pub(crate) async fn run(
         // Without the list of members, a missing one would go unnoticed.
         None => Err(CliError::NoCluster),
         Some(_) if unreachable.is_empty() => Ok(()),
-        Some(_) => Err(CliError::NodesUnreachable(
-            unreachable.into_iter().map(str::to_owned).collect(),
-        )),
+        Some(_) => Err(CliError::NodesUnreachable(unreachable.into_iter().map(str::to_owned).collect())),
     }
 }
 

@@ -80,11 +80,7 @@ pub(super) async fn run(
         SupportCommand::Secure { secret, .. } => secure(account, secret, format, service, console).await,
         SupportCommand::SendingLimit { limit, .. } => {
             service.account_set_sending_limit(account, limit.0).await?;
-            confirm(
-                format,
-                console,
-                &format!("Changed the sending limit of {}.", named(account)),
-            )
+            confirm(format, console, &format!("Changed the sending limit of {}.", named(account)))
         }
     }
 }
@@ -99,28 +95,18 @@ async fn secure(
     let is_given = secret.password_stdin || secret.hash.is_some();
     let is_needed = is_given || !service.account_inventory(account).await?.has_external_password;
     let secret = is_needed.then(|| password::secret(secret, console)).transpose()?;
-    let mut ended = service
-        .account_secure(account, secret.clone())
-        .await
-        .map_err(|error| match &secret {
-            Some(secret) => explain_secret_error(error, secret),
-            None => refused(error),
-        })?;
+    let mut ended = service.account_secure(account, secret.clone()).await.map_err(|error| match &secret {
+        Some(secret) => explain_secret_error(error, secret),
+        None => refused(error),
+    })?;
     let name = named(account);
     let is_external = ended.has_external_password;
     let is_bare = format == Format::Table && ended.items.is_empty();
     if format == Format::Table {
         // It stays in force.
         ended.recipients_per_hour = None;
-        let rest = if is_bare {
-            "there was nothing to disable"
-        } else {
-            "the following is disabled"
-        };
-        writeln!(
-            console.output,
-            "Secured {name}. Its sessions are terminated, and {rest}."
-        )?;
+        let rest = if is_bare { "there was nothing to disable" } else { "the following is disabled" };
+        writeln!(console.output, "Secured {name}. Its sessions are terminated, and {rest}.")?;
     }
     if !is_bare {
         print(ended.into(), format, console)?;
@@ -132,9 +118,7 @@ async fn secure(
              change it and repeat this command"
         )?;
     }
-    secret.map_or(Ok(()), |secret| {
-        PasswordWarning::of(&secret, account).print(&name, format, console)
-    })
+    secret.map_or(Ok(()), |secret| PasswordWarning::of(&secret, account).print(&name, format, console))
 }
 
 fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
@@ -142,17 +126,10 @@ fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Res
         return Ok(json::write_value(console.output, &inventory)?);
     }
     let mut table = TableWriter::begin(console.output, COLUMNS);
-    inventory
-        .items
-        .into_iter()
-        .try_for_each(|item| table.push(row(item)))?;
+    inventory.items.into_iter().try_for_each(|item| table.push(row(item)))?;
     table.finish()?;
     if inventory.omitted > 0 {
-        writeln!(
-            console.output,
-            "Not shown: {}.",
-            counted(inventory.omitted, "further item")
-        )?;
+        writeln!(console.output, "Not shown: {}.", counted(inventory.omitted, "further item"))?;
     }
     match inventory.recipients_per_hour {
         Some(0) => writeln!(console.output, "The account has no sending limit.")?,
@@ -167,8 +144,7 @@ fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Res
 }
 
 fn row(mut item: InventoryItem) -> [String; 5] {
-    item.targets
-        .extend(item.unknown_targets.then(|| "(computed)".to_owned()));
+    item.targets.extend(item.unknown_targets.then(|| "(computed)".to_owned()));
     let targets = (!item.targets.is_empty()).then(|| item.targets.join(", "));
     let cells = [
         Some(item.kind),

@@ -97,12 +97,8 @@ pub struct ChangeArguments {
     targets: TargetArguments,
 }
 
-const COLUMNS: [Column; 4] = [
-    ("ADDRESS", Align::Left),
-    ("STATE", Align::Left),
-    ("TARGETS", Align::Right),
-    ("ID", Align::Left),
-];
+const COLUMNS: [Column; 4] =
+    [("ADDRESS", Align::Left), ("STATE", Align::Left), ("TARGETS", Align::Right), ("ID", Align::Left)];
 
 /// Field names are the JSON keys.
 #[derive(Serialize)]
@@ -123,11 +119,7 @@ struct TeamView {
 impl From<&AccountInfo> for TeamView {
     fn from(info: &AccountInfo) -> Self {
         let account = AccountView::from(info);
-        let TargetList {
-            targets,
-            pending,
-            inactive,
-        } = TargetList::from(&info.forwarding.forward.targets);
+        let TargetList { targets, pending, inactive } = TargetList::from(&info.forwarding.forward.targets);
         Self {
             id: account.id,
             address: account.address,
@@ -154,30 +146,15 @@ pub(crate) async fn run(
     let sentence = match command {
         TeamCommand::Add { address, targets } => {
             let team = AccountSelector::Id(service.team_add(address.clone(), targets.read(console)?).await?);
-            format!(
-                "Added the team address {address}.{}",
-                pending_note(&team, service).await
-            )
+            format!("Added the team address {address}.{}", pending_note(&team, service).await)
         }
         TeamCommand::List { domain } => {
             let teams = service.domain_teams(domain, AccountPage::default()).await;
             let teams = teams.map_err(|error| domain::explain(error, domain))?;
-            return list(
-                teams,
-                |info| vec![TeamView::from(info)],
-                COLUMNS,
-                row,
-                format,
-                console,
-            )
-            .await;
+            return list(teams, |info| vec![TeamView::from(info)], COLUMNS, row, format, console).await;
         }
         TeamCommand::Show(argument) => {
-            return show(
-                TeamView::from(&team(&argument.team, service).await?),
-                format,
-                console,
-            );
+            return show(TeamView::from(&team(&argument.team, service).await?), format, console);
         }
         TeamCommand::Set(arguments) | TeamCommand::Include(arguments) | TeamCommand::Exclude(arguments) => {
             let selector = &arguments.team.team;
@@ -186,10 +163,7 @@ pub(crate) async fn run(
             let change = match command {
                 TeamCommand::Exclude(_) => {
                     check_are_targets(&info, &given, service).await?;
-                    TargetChange {
-                        removed: given,
-                        ..TargetChange::default()
-                    }
+                    TargetChange { removed: given, ..TargetChange::default() }
                 }
                 _ => TargetChange {
                     replaces: matches!(command, TeamCommand::Set(_)),
@@ -198,17 +172,10 @@ pub(crate) async fn run(
                 },
             };
             service.team_change(selector, change).await?;
-            format!(
-                "Changed the targets of {}.{}",
-                named(selector),
-                pending_note(selector, service).await
-            )
+            format!("Changed the targets of {}.{}", named(selector), pending_note(selector, service).await)
         }
         TeamCommand::Convert { team, consent } => convert(&team.team, *consent, service, console).await?,
-        TeamCommand::Remove {
-            team: argument,
-            consent,
-        } => {
+        TeamCommand::Remove { team: argument, consent } => {
             let name = named(&argument.team);
             let info = team(&argument.team, service).await?;
             consent.obtain(
@@ -260,10 +227,7 @@ async fn check_are_targets(
         let is_known =
             |owner: AccountInfo| known.contains(&owner.account.address) || !known.is_disjoint(&owner.aliases);
         if !service.address_owner(other).await.is_ok_and(is_known) {
-            return Err(invalid(format!(
-                "{other} is not a target of {}",
-                team.account.address
-            )));
+            return Err(invalid(format!("{other} is not a target of {}", team.account.address)));
         }
     }
     Ok(())
@@ -276,11 +240,7 @@ pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Admini
     };
     let list = TargetList::from(&info.forwarding.forward.targets);
     let note = |cause, targets: Vec<String>| {
-        if targets.is_empty() {
-            String::new()
-        } else {
-            format!(" {cause}: {}.", targets.join(", "))
-        }
+        if targets.is_empty() { String::new() } else { format!(" {cause}: {}.", targets.join(", ")) }
     };
     note("Pending, because nobody has the address", list.pending)
         + &note("Inactive, and skipped", list.inactive)
@@ -289,29 +249,17 @@ pub(super) async fn pending_note(account: &AccountSelector, service: &dyn Admini
 /// Returns the targets for a table, each with its state.
 pub(super) fn described(list: TargetList) -> impl Iterator<Item = String> {
     let listed = list.targets.into_iter().map(move |target| {
-        if list.pending.contains(&target) {
-            format!("{target} (pending)")
-        } else {
-            target
-        }
+        if list.pending.contains(&target) { format!("{target} (pending)") } else { target }
     });
-    listed.chain(
-        list.inactive
-            .into_iter()
-            .map(|target| format!("{target} (inactive)")),
-    )
+    listed.chain(list.inactive.into_iter().map(|target| format!("{target} (inactive)")))
 }
 
 /// Removes a team address, and says what is left of it.
 async fn remove(team: &AccountInfo, service: &dyn Administration) -> Result<String, CliError> {
     let Account { id, address, .. } = &team.account;
     let selector = AccountSelector::Id(*id);
-    let has_queue = service
-        .queue_list(Some(&selector), QueueFilter::default())
-        .await?
-        .try_next()
-        .await?
-        .is_some();
+    let has_queue =
+        service.queue_list(Some(&selector), QueueFilter::default()).await?.try_next().await?.is_some();
     service.team_remove(&selector).await?;
     let notes = [
         (
@@ -320,19 +268,13 @@ async fn remove(team: &AccountInfo, service: &dyn Administration) -> Result<Stri
                 " It keeps its address and its mail for the retention period; `facteur account restore {id}` brings it back."
             ),
         ),
-        (
-            has_queue,
-            format!(" It has queued mail; see `facteur queue list {id}`."),
-        ),
+        (has_queue, format!(" It has queued mail; see `facteur queue list {id}`.")),
         (
             team.is_from_source,
             " It returns with the next message if its users still share the alias.".to_owned(),
         ),
     ];
-    let notes: String = notes
-        .into_iter()
-        .filter_map(|(applies, note)| applies.then_some(note))
-        .collect();
+    let notes: String = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect();
     Ok(format!("Removed the team address {address}.{notes}"))
 }
 
@@ -341,10 +283,7 @@ async fn team(selector: &AccountSelector, service: &dyn Administration) -> Resul
         Ok(info) if info.account.is_team() => Ok(info),
         Ok(_) => Err(StoreError::from(ForwardingError::NotTeam).into()),
         Err(error @ StoreError::Rejected(Rejection::NoSuchAccount)) => Err(CliError::Explained {
-            message: format!(
-                "no such team address: {}; see `facteur team list`",
-                named(selector)
-            ),
+            message: format!("no such team address: {}; see `facteur team list`", named(selector)),
             exit: CliError::from(error).exit(),
         }),
         Err(error) => Err(error.into()),
@@ -381,49 +320,20 @@ impl TargetArguments {
 }
 
 fn row(view: TeamView) -> [String; 4] {
-    [
-        view.address,
-        view.state.to_owned(),
-        view.targets.len().to_string(),
-        view.id,
-    ]
+    [view.address, view.state.to_owned(), view.targets.len().to_string(), view.id]
 }
 
 fn show(view: TeamView, format: Format, console: &mut Console<'_>) -> Result<(), CliError> {
     if format == Format::Json {
         return Ok(json::write_value(console.output, &view)?);
     }
-    let mut fields = vec![
-        ("Address", view.address),
-        ("Id", view.id),
-        ("State", view.state.to_owned()),
-    ];
-    fields.extend(
-        view.from_source
-            .then(|| ("Source", "an identity source determines the targets".to_owned())),
-    );
+    let mut fields = vec![("Address", view.address), ("Id", view.id), ("State", view.state.to_owned())];
+    fields
+        .extend(view.from_source.then(|| ("Source", "an identity source determines the targets".to_owned())));
     fields.extend((view.kept_messages > 0).then(|| {
-        (
-            "Kept",
-            format!(
-                "{} (undeliverable messages, and the reports about them)",
-                view.kept_messages
-            ),
-        )
+        ("Kept", format!("{} (undeliverable messages, and the reports about them)", view.kept_messages))
     }));
-    let TeamView {
-        targets,
-        pending,
-        inactive,
-        ..
-    } = view;
-    fields.extend(
-        described(TargetList {
-            targets,
-            pending,
-            inactive,
-        })
-        .map(|target| ("Target", target)),
-    );
+    let TeamView { targets, pending, inactive, .. } = view;
+    fields.extend(described(TargetList { targets, pending, inactive }).map(|target| ("Target", target)));
     Ok(write_fields(console.output, &fields)?)
 }

@@ -66,9 +66,7 @@ pub(crate) async fn show(
     let statuses = services.administration.text_index_list(group).await?;
     let groups = topology.groups.iter();
     let groups = groups.filter(|(id, _)| **id != TOPOLOGY_GROUP && group.is_none_or(|group| group == **id));
-    let rows: Vec<Row<'_>> = groups
-        .flat_map(|(id, known)| rows(&topology, *id, known, &statuses))
-        .collect();
+    let rows: Vec<Row<'_>> = groups.flat_map(|(id, known)| rows(&topology, *id, known, &statuses)).collect();
     if format == Format::Json {
         write_array(rows.iter().map(value), console)?;
     } else {
@@ -85,9 +83,7 @@ pub(crate) async fn show(
 /// Looks up a group, rejecting the topology group.
 fn check(topology: &Topology, id: GroupId) -> Result<&Group, CliError> {
     if id == TOPOLOGY_GROUP {
-        return Err(CliError::InvalidState(
-            "group 0 is the topology group and stores no mail",
-        ));
+        return Err(CliError::InvalidState("group 0 is the topology group and stores no mail"));
     }
     topology.groups.get(&id).ok_or(CliError::NoSuchGroup(id.0))
 }
@@ -101,9 +97,7 @@ fn rows<'a>(
     let nodes = group.replicas.values().map(|node| name_of(topology, *node));
     let row = |node: String| Row {
         group: id,
-        status: statuses
-            .iter()
-            .find(|status| status.group == id && status.node == node),
+        status: statuses.iter().find(|status| status.group == id && status.node == node),
         node,
     };
     nodes.map(row).collect()
@@ -186,15 +180,8 @@ mod tests {
             written: None,
             damaged: Some(Timestamp(1_700_000_000_000)),
         };
-        let row = Row {
-            group: status.group,
-            node: status.node.clone(),
-            status: Some(&status),
-        };
-        assert_eq!(
-            cells(&row).join("|"),
-            "2|node-1|growing|90000|10000|300.0 MiB|-|2023-11-14T22:13:20Z"
-        );
+        let row = Row { group: status.group, node: status.node.clone(), status: Some(&status) };
+        assert_eq!(cells(&row).join("|"), "2|node-1|growing|90000|10000|300.0 MiB|-|2023-11-14T22:13:20Z");
         let expected = json!({
             "group": 2, "node": "node-1", "state": "growing", "messages": 90_000, "waiting": 10_000,
             "bytes": 300 << 20, "written": null, "damaged": "2023-11-14T22:13:20Z",

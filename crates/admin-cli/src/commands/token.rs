@@ -87,36 +87,24 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let topology = known(services.cluster).await?;
     if topology.feature_level.max(topology.founding_level) < FeatureLevel::REST_API {
-        return Err(CliError::InvalidState(
-            "tokens need `facteur cluster finalize-upgrade`",
-        ));
+        return Err(CliError::InvalidState("tokens need `facteur cluster finalize-upgrade`"));
     }
     match command {
         TokenCommand::Add(new) => add(new, format, services, console).await,
         TokenCommand::List => {
-            let mut views: Vec<_> = topology
-                .api_tokens
-                .values()
-                .map(|token| view(token, None))
-                .collect();
+            let mut views: Vec<_> = topology.api_tokens.values().map(|token| view(token, None)).collect();
             views.sort_unstable_by_key(|view| view.name);
             list_all(views, COLUMNS, row, format, console)
         }
         TokenCommand::Revoke { name } => {
-            services
-                .cluster
-                .submit(Command::RevokeApiToken(name.clone()))
-                .await??;
+            services.cluster.submit(Command::RevokeApiToken(name.clone())).await??;
             let issued = topology
                 .api_tokens
                 .values()
                 .filter(|token| token.stems_from(name) && token.name != *name)
                 .count();
-            let others = if issued > 0 {
-                format!(", and {issued} that descended from it")
-            } else {
-                String::new()
-            };
+            let others =
+                if issued > 0 { format!(", and {issued} that descended from it") } else { String::new() };
             confirm(format, console, &format!("Revoked the token {name}{others}."))
         }
     }
@@ -144,19 +132,14 @@ async fn add(
     let created = now();
     let token = ApiToken {
         name: new.name.clone(),
-        hash: person.map_or_else(
-            || tokens::hash(&secret),
-            |(issuer, subject)| tokens::subject_hash(issuer, subject),
-        ),
+        hash: person
+            .map_or_else(|| tokens::hash(&secret), |(issuer, subject)| tokens::subject_hash(issuer, subject)),
         role: new.role,
         domains: new.domains.iter().cloned().collect(),
         created,
         expires: created.after(new.expires),
     };
-    services
-        .cluster
-        .submit(Command::AddApiToken(token.clone()))
-        .await??;
+    services.cluster.submit(Command::AddApiToken(token.clone())).await??;
     if format == Format::Json {
         return Ok(json::write_value(
             console.output,
@@ -164,18 +147,10 @@ async fn add(
         )?);
     }
     if let Some((_, subject)) = person {
-        return confirm(
-            format,
-            console,
-            &format!("{subject} has this role until {}.", time(token.expires)),
-        );
+        return confirm(format, console, &format!("{subject} has this role until {}.", time(token.expires)));
     }
     writeln!(console.output, "{}", *secret)?;
-    writeln!(
-        console.errors,
-        "This token expires at {}, and cannot be shown again.",
-        time(token.expires)
-    )?;
+    writeln!(console.errors, "This token expires at {}, and cannot be shown again.", time(token.expires))?;
     Ok(())
 }
 
@@ -201,16 +176,8 @@ fn row(view: TokenView<'_>) -> [String; 5] {
         view.name.to_owned(),
         view.role.to_owned(),
         view.created,
-        if view.expired {
-            "expired".to_owned()
-        } else {
-            view.expires
-        },
-        if view.domains.is_empty() {
-            "all".to_owned()
-        } else {
-            view.domains.join(",")
-        },
+        if view.expired { "expired".to_owned() } else { view.expires },
+        if view.domains.is_empty() { "all".to_owned() } else { view.domains.join(",") },
     ]
 }
 
@@ -220,9 +187,7 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
 }
 
 fn parse_role(text: &str) -> Result<AdminRole, &'static str> {
-    let role = AdminRole::ALL
-        .into_iter()
-        .find(|role| role.as_str().eq_ignore_ascii_case(text));
+    let role = AdminRole::ALL.into_iter().find(|role| role.as_str().eq_ignore_ascii_case(text));
     role.ok_or("expected site-admin, domain-admin, help-desk or read-only")
 }
 

@@ -49,10 +49,7 @@ pub(super) async fn transfer(
 ) -> Result<(), CliError> {
     let from = &arguments.from;
     let to = &arguments.to;
-    let tree = service
-        .mailbox_list(from)
-        .await
-        .map_err(|error| account_error(from, error))?;
+    let tree = service.mailbox_list(from).await.map_err(|error| account_error(from, error))?;
     let last = last_uid(&tree, arguments).map_err(|error| account_error(from, error))?;
     let destination = Subject::account(to);
     if let Err(error) = service.account_show(to).await {
@@ -60,11 +57,7 @@ pub(super) async fn transfer(
     }
     let target = arguments.to_mailbox.as_ref().unwrap_or(&arguments.mailbox);
     let mut request = TransferRequest {
-        kind: if arguments.copy {
-            TransferKind::Copy
-        } else {
-            TransferKind::Move
-        },
+        kind: if arguments.copy { TransferKind::Copy } else { TransferKind::Move },
         mailbox: arguments.mailbox.clone(),
         first: Uid::MIN,
         last,
@@ -76,11 +69,7 @@ pub(super) async fn transfer(
         let begun = service.transfer_begin(from, request.clone()).await?;
         if let Err(error) = await_transfer(from, begun.number, service).await {
             if arrived > 0 {
-                writeln!(
-                    console.errors,
-                    "transferred {} before the failure",
-                    counted(arrived, "message")
-                )?;
+                writeln!(console.errors, "transferred {} before the failure", counted(arrived, "message"))?;
             }
             return Err(destination.explain(account_error(to, error), service).await);
         }
@@ -118,10 +107,7 @@ fn account_error(account: &AccountSelector, source: StoreError) -> CliError {
 
 /// Returns the highest UID assigned so far. Messages that arrive later are not transferred.
 fn last_uid(tree: &MailboxTree, arguments: &TransferArguments) -> Result<Uid, StoreError> {
-    let mut named = tree
-        .entries
-        .iter()
-        .filter(|entry| entry.name == arguments.mailbox);
+    let mut named = tree.entries.iter().filter(|entry| entry.name == arguments.mailbox);
     let mailbox = named.find_map(|entry| entry.mailbox.as_ref());
     let next = mailbox.ok_or(Rejection::NoSuchMailbox)?.uid_next;
     Ok(next.map_or(Uid::MAX, |next| Uid::new(next.get() - 1).unwrap_or(Uid::MIN)))

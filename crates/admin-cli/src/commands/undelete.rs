@@ -85,11 +85,8 @@ impl DeletedArguments {
     }
 }
 
-const MAILBOX_COLUMNS: [Column; 3] = [
-    ("DELETED", Align::Left),
-    ("MESSAGES", Align::Right),
-    ("NAME", Align::Left),
-];
+const MAILBOX_COLUMNS: [Column; 3] =
+    [("DELETED", Align::Left), ("MESSAGES", Align::Right), ("NAME", Align::Left)];
 const MESSAGE_COLUMNS: [Column; 5] = [
     ("DELETED", Align::Left),
     ("SIZE", Align::Right),
@@ -111,11 +108,7 @@ pub(crate) async fn run(
         }
         UndeleteCommand::Restore { account, deleted } => {
             let query = deleted.query();
-            if query
-                == (DeletedQuery {
-                    includes_old_drafts: deleted.old_drafts,
-                    ..DeletedQuery::default()
-                })
+            if query == (DeletedQuery { includes_old_drafts: deleted.old_drafts, ..DeletedQuery::default() })
             {
                 return Err(CliError::NoFilter);
             }

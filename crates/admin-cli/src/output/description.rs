@@ -45,10 +45,7 @@ pub async fn describe_account(
         ("inventory", json!(inventory.map(Inventory::from))),
         ("history", json!(history.map(History::from))),
     ];
-    Ok(sections
-        .into_iter()
-        .map(|(key, value)| (key.to_owned(), value))
-        .collect())
+    Ok(sections.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())
 }
 
 /// Returns `None` for a report that this cluster does not keep, because it is switched off or needs a higher feature level.

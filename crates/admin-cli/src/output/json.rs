@@ -18,10 +18,7 @@ pub(crate) struct ArrayWriter<'a> {
 
 impl<'a> ArrayWriter<'a> {
     pub(crate) fn begin(output: &'a mut dyn Write) -> Self {
-        Self {
-            output,
-            separator: "[\n  ",
-        }
+        Self { output, separator: "[\n  " }
     }
 
     pub(crate) fn push(&mut self, value: &impl Serialize) -> io::Result<()> {

@@ -84,9 +84,7 @@ async fn list_table<T, V, const N: usize>(
     let mut outcome = Ok(());
     while let Some(item) = items.next().await {
         match item {
-            Ok(item) => views(&item)
-                .into_iter()
-                .try_for_each(|view| table.push(row(view)))?,
+            Ok(item) => views(&item).into_iter().try_for_each(|view| table.push(row(view)))?,
             Err(error) => outcome = Err(error),
         }
     }
@@ -120,11 +118,7 @@ pub(crate) fn check_complete(
 ) -> Result<(), CliError> {
     console.output.flush()?;
     let silent: BTreeSet<String> = silent.collect();
-    if silent.is_empty() {
-        Ok(())
-    } else {
-        Err(CliError::ListIncomplete(silent.into_iter().collect()))
-    }
+    if silent.is_empty() { Ok(()) } else { Err(CliError::ListIncomplete(silent.into_iter().collect())) }
 }
 
 #[cfg(test)]

@@ -65,14 +65,7 @@ impl Progress {
     }
 
     fn on(noun: &'static str, screen: Screen) -> Self {
-        Self {
-            noun,
-            began: Instant::now(),
-            parts: 0,
-            bytes: 0,
-            bytes_before: None,
-            screen,
-        }
+        Self { noun, began: Instant::now(), parts: 0, bytes: 0, bytes_before: None, screen }
     }
 
     /// Updates the display from the remaining parts.
@@ -106,14 +99,8 @@ impl Progress {
     fn measure(&mut self, remaining: &[Part]) -> Measure {
         // Newly discovered work increases the total, so that progress never becomes negative.
         self.parts = self.parts.max(remaining.len());
-        let missing: u64 = remaining
-            .iter()
-            .map(|part| part.bytes.saturating_sub(part.copied))
-            .sum();
-        self.bytes = self
-            .bytes
-            .max(missing)
-            .max(remaining.iter().map(|part| part.bytes).sum());
+        let missing: u64 = remaining.iter().map(|part| part.bytes.saturating_sub(part.copied)).sum();
+        self.bytes = self.bytes.max(missing).max(remaining.iter().map(|part| part.bytes).sum());
         let done = self.parts - remaining.len();
         let bytes_done = self.bytes - missing;
         let took = self.began.elapsed();
@@ -123,13 +110,7 @@ impl Progress {
             (0, _) => estimate_remaining(took, remaining.len() as u64, done as u64),
             _ => estimate_remaining(took, missing, bytes_since),
         };
-        Measure {
-            done,
-            parts: self.parts,
-            bytes_done,
-            bytes: self.bytes,
-            left,
-        }
+        Measure { done, parts: self.parts, bytes_done, bytes: self.bytes, left }
     }
 }
 
@@ -243,12 +224,7 @@ mod tests {
     use super::*;
 
     fn part(bytes: u64, copied: u64) -> Part {
-        Part {
-            name: String::new(),
-            bytes,
-            copied,
-            begun: true,
-        }
+        Part { name: String::new(), bytes, copied, begun: true }
     }
 
     #[tokio::test(start_paused = true)]
@@ -259,15 +235,9 @@ mod tests {
         };
         check(&[part(2048, 0), part(2048, 0)], "0 of 2 replicas, 0 B of 4.0 KiB");
         tokio::time::advance(Duration::from_secs(10)).await;
-        check(
-            &[part(2048, 1024), part(2048, 0)],
-            "0 of 2 replicas, 1.0 KiB of 4.0 KiB, about 30s left",
-        );
+        check(&[part(2048, 1024), part(2048, 0)], "0 of 2 replicas, 1.0 KiB of 4.0 KiB, about 30s left");
         tokio::time::advance(Duration::from_secs(10)).await;
-        check(
-            &[part(2048, 0)],
-            "1 of 2 replicas, 2.0 KiB of 4.0 KiB, about 20s left",
-        );
+        check(&[part(2048, 0)], "1 of 2 replicas, 2.0 KiB of 4.0 KiB, about 20s left");
         check(&[], "2 of 2 replicas, 4.0 KiB of 4.0 KiB");
     }
 
@@ -276,10 +246,7 @@ mod tests {
         let mut progress = Progress::on("replicas", Screen::Lines { last_printed: None });
         assert_eq!(progress.measure(&[part(1000, 500)]).left, None);
         tokio::time::advance(Duration::from_secs(10)).await;
-        assert_eq!(
-            progress.measure(&[part(1000, 600)]).left,
-            Some(Duration::from_secs(40))
-        );
+        assert_eq!(progress.measure(&[part(1000, 600)]).left, Some(Duration::from_secs(40)));
     }
 
     #[tokio::test(start_paused = true)]

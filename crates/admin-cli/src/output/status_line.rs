@@ -18,9 +18,7 @@ impl StatusLine {
     pub(crate) fn begin(console: &Console<'_>) -> Self {
         let spinner = || ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
         Self {
-            spinner: console
-                .bars
-                .then(|| spinner().with_style(ProgressStyle::default_spinner())),
+            spinner: console.bars.then(|| spinner().with_style(ProgressStyle::default_spinner())),
             last_printed: Instant::now(),
         }
     }

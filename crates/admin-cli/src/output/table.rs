@@ -30,13 +30,7 @@ pub(crate) struct TableWriter<'a, const N: usize> {
 
 impl<'a, const N: usize> TableWriter<'a, N> {
     pub(crate) fn begin(output: &'a mut dyn Write, columns: [Column; N]) -> Self {
-        Self {
-            output,
-            columns,
-            widths: [0; N],
-            rows: Vec::new(),
-            pages: 0,
-        }
+        Self { output, columns, widths: [0; N], rows: Vec::new(), pages: 0 }
     }
 
     pub(crate) fn push(&mut self, row: [String; N]) -> io::Result<()> {

@@ -141,12 +141,7 @@ impl From<&AccountInfo> for AccountView {
             login_names: info.login_names.iter().map(ToString::to_string).collect(),
             forward: TargetList::from(&info.forwarding.forward.targets).targets,
             protocols: some_protocols(info.login_rules.protocols),
-            networks: info
-                .login_rules
-                .networks
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            networks: info.login_rules.networks.iter().map(ToString::to_string).collect(),
         }
     }
 }

@@ -31,11 +31,7 @@ use crate::console::Console;
 use crate::error::Exit;
 
 fn services<'a>(administration: &'a dyn Administration, cluster: &'a FakeCluster) -> Services<'a> {
-    Services {
-        administration,
-        cluster,
-        backups: &FakeBackups,
-    }
+    Services { administration, cluster, backups: &FakeBackups }
 }
 
 async fn check(node: &Node, name: &str) {
@@ -106,10 +102,8 @@ async fn accounts() {
     let node = Node::empty().await;
     check(&node, "account").await;
     let router = node.world.router();
-    for (user, password) in [
-        ("second.person@example.org", "typed twice"),
-        ("third@example.org", "imported"),
-    ] {
+    for (user, password) in [("second.person@example.org", "typed twice"), ("third@example.org", "imported")]
+    {
         let login = log_in(&router, user, password).await.expect("a response");
         assert!(login.is_ok(), "{user}");
     }
@@ -125,10 +119,7 @@ async fn late_restore_says_that_the_retention_is_over() {
     tokio::time::advance(Duration::from_secs(2)).await;
     let restore = Case::typed("account restore demo@example.org", &[]);
     let text = run_case(&restore, services(&router, &cluster)).await;
-    assert!(
-        text.contains("! facteur: the retention period of demo@example.org is over"),
-        "{text}"
-    );
+    assert!(text.contains("! facteur: the retention period of demo@example.org is over"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,12 +149,7 @@ async fn outage() {
 async fn mailboxes() {
     let (node, mut session) = Node::with_demo().await;
     let name = mailbox("löngst/weg");
-    let subscribed = session
-        .mailbox(MailboxCommand::Subscribe {
-            name,
-            subscribed: true,
-        })
-        .await;
+    let subscribed = session.mailbox(MailboxCommand::Subscribe { name, subscribed: true }).await;
     subscribed.expect("subscribed");
     check(&node, "mailbox").await;
 }
@@ -198,22 +184,13 @@ async fn transfers() {
     for _ in 0..2 {
         append(&mut session, "Lists", &message("ada@example.net", "News"), 600).await;
     }
-    for (address, messages) in [
-        ("ada@example.org", None),
-        ("full@example.org", Some(0)),
-        ("small@example.org", Some(1100)),
-    ] {
+    for (address, messages) in
+        [("ada@example.org", None), ("full@example.org", Some(0)), ("small@example.org", Some(1100))]
+    {
         node.add_account(address).await;
         let account = AccountSelector::Address(Address::parse(address).expect("an address"));
-        let limits = QuotaLimits {
-            messages,
-            ..QuotaLimits::default()
-        };
-        let changed = node
-            .world
-            .router()
-            .account_set_limits(&account, limits.into())
-            .await;
+        let limits = QuotaLimits { messages, ..QuotaLimits::default() };
+        let changed = node.world.router().account_set_limits(&account, limits.into()).await;
         changed.expect("limits");
     }
     node.world.with_maintenance(check(&node, "transfer")).await;
@@ -230,8 +207,7 @@ async fn sessions_and_status() {
 async fn user_scripts() {
     let (node, _session) = Node::with_demo().await;
     node.activate("Urlaub", "keep;").await;
-    node.activate("main", "require \"include\";\ninclude \"lists\";\n")
-        .await;
+    node.activate("main", "require \"include\";\ninclude \"lists\";\n").await;
     node.deliver("News").await;
     check(&node, "sieve").await;
 }
@@ -290,16 +266,11 @@ async fn size_of_a_leaderless_group_is_unknown() {
 
 #[tokio::test(start_paused = true)]
 async fn domain_commands_name_the_missing_step_of_an_upgrade() {
-    for command in [
-        "domain list",
-        "account list --domain example.org",
-        "acl set a@example.org INBOX *@example.org l",
-    ] {
+    for command in
+        ["domain list", "account list --domain example.org", "acl set a@example.org INBOX *@example.org l"]
+    {
         let text = run_on(&FakeCluster::default().upgraded(), command).await;
-        assert!(
-            text.contains("domains need `facteur cluster finalize-upgrade`"),
-            "{text}"
-        );
+        assert!(text.contains("domains need `facteur cluster finalize-upgrade`"), "{text}");
     }
 }
 
@@ -330,10 +301,7 @@ async fn exit_code(command: &str, typed: &[&str]) -> Option<String> {
     node.activate("main", "redirect \"eve@example.com\";").await;
     node.deliver("Queued").await;
     let (router, cluster) = (node.world.router(), FakeCluster::default());
-    node.world
-        .add_account("gone@example.org", "password")
-        .await
-        .expect("an account");
+    node.world.add_account("gone@example.org", "password").await.expect("an account");
     for setup in [
         "domain add example.net",
         "account remove gone@example.org",
@@ -355,17 +323,9 @@ async fn destructive_commands_confirm_consistently() {
     assert_eq!(commands.filter(asks).count(), CONFIRMING_COMMANDS.len() + 6);
     for (command, word, unasked) in CONFIRMING_COMMANDS {
         assert_eq!(exit_code(command, &[word]).await, None, "{command}");
-        assert_eq!(
-            exit_code(command, &["no"]).await.as_deref(),
-            Some("65"),
-            "{command}"
-        );
+        assert_eq!(exit_code(command, &["no"]).await.as_deref(), Some("65"), "{command}");
         assert_eq!(exit_code(command, &[]).await.as_deref(), unasked, "{command}");
-        assert_eq!(
-            exit_code(&format!("{command} --yes"), &[]).await,
-            None,
-            "{command}"
-        );
+        assert_eq!(exit_code(&format!("{command} --yes"), &[]).await, None, "{command}");
     }
 }
 
@@ -397,11 +357,7 @@ async fn server_option_requires_certificate_files() {
     let words = ["facteur", "status", "--server", "mail.example.org:1"];
     let command = parsed(words).expect("a command");
     let connection = &command.common().connection;
-    let error = connection
-        .connect(Path::new("unused"))
-        .await
-        .err()
-        .expect("an error");
+    let error = connection.connect(Path::new("unused")).await.err().expect("an error");
     assert_eq!(error.exit(), Exit::Usage);
 }
 
@@ -419,10 +375,9 @@ async fn broken_pipe_succeeds_and_full_disk_fails() {
     }
     let node = Node::empty().await;
     let (router, cluster) = (node.world.router(), FakeCluster::default());
-    for (kind, expected) in [
-        (io::ErrorKind::BrokenPipe, Exit::Success),
-        (io::ErrorKind::StorageFull, Exit::InputOutput),
-    ] {
+    for (kind, expected) in
+        [(io::ErrorKind::BrokenPipe, Exit::Success), (io::ErrorKind::StorageFull, Exit::InputOutput)]
+    {
         for format in ["table", "json"] {
             let command = parsed(["facteur", "status", "-o", format]).expect("a command");
             let mut console = Console {
@@ -445,19 +400,12 @@ fn command_line_is_consistent() {
 
 #[test]
 fn completions_include_commands() {
-    for shell in [
-        clap_complete::Shell::Bash,
-        clap_complete::Shell::Zsh,
-        clap_complete::Shell::Fish,
-    ] {
+    for shell in [clap_complete::Shell::Bash, clap_complete::Shell::Zsh, clap_complete::Shell::Fish] {
         let mut output = Vec::new();
         let arguments = CompletionsArguments { shell };
         write_completions(&arguments, &mut Program::command(), &mut output).expect("memory");
         let text = String::from_utf8(output).expect("text");
-        assert!(
-            text.contains("passwd") && text.contains("password-stdin"),
-            "{shell}"
-        );
+        assert!(text.contains("passwd") && text.contains("password-stdin"), "{shell}");
     }
 }
 
@@ -481,17 +429,9 @@ fn released_command_names_are_aliases() {
 #[test]
 fn help_examples_parse() {
     let program = Program::command();
-    for path in [
-        "account",
-        "account add",
-        "undelete",
-        "backup",
-        "restore",
-        "queue",
-        "cluster",
-        "node",
-        "layout",
-    ] {
+    for path in
+        ["account", "account add", "undelete", "backup", "restore", "queue", "cluster", "node", "layout"]
+    {
         let mut command = &program;
         for name in path.split(' ') {
             command = command.find_subcommand(name).expect(path);

@@ -58,9 +58,7 @@ impl HttpClient {
         mut connection: HttpConnection,
         mut request: Request<Bytes>,
     ) -> Result<Response<Bytes>, HttpError> {
-        request
-            .headers_mut()
-            .insert(CONNECTION, HeaderValue::from_static("close"));
+        request.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         let response = connection.sender.send_request(request.map(Full::new)).await?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, self.response_bytes_max).collect().await;
@@ -97,10 +95,8 @@ impl HttpClient {
                 }
             };
             let (head, body) = response.into_parts();
-            let rest = tokio::time::timeout(
-                BODY_WAIT_MAX,
-                Limited::new(body, self.response_bytes_max).collect(),
-            );
+            let rest =
+                tokio::time::timeout(BODY_WAIT_MAX, Limited::new(body, self.response_bytes_max).collect());
             *idle = matches!(rest.await, Ok(Ok(_))).then_some(connection);
             Ok(Response::from_parts(head, ()))
         })
@@ -110,10 +106,7 @@ impl HttpClient {
         let host = endpoint.host();
         let connected = bulkhead::connect(host, endpoint.port()).await;
         let connected = connected.and_then(|stream| stream.set_nodelay(true).map(|()| stream));
-        let stream = connected.map_err(|source| HttpError::Connect {
-            host: host.to_owned(),
-            source,
-        })?;
+        let stream = connected.map_err(|source| HttpError::Connect { host: host.to_owned(), source })?;
         if !endpoint.is_secure() {
             return HttpConnection::on(stream).await;
         }
@@ -135,10 +128,7 @@ impl HttpConnection {
         let (sender, connection) = builder.handshake(TokioIo::new(stream)).await?;
         let mut driver = JoinSet::new();
         driver.spawn(connection);
-        Ok(Self {
-            sender,
-            _driver: driver,
-        })
+        Ok(Self { sender, _driver: driver })
     }
 }
 
@@ -164,10 +154,7 @@ mod tests {
 
     fn client() -> HttpClient {
         let now: SystemTime = UNIX_EPOCH + Duration::from_secs(1_767_225_600);
-        let validity = tls::pki::Validity {
-            issued: now,
-            lasts: Duration::from_secs(86_400),
-        };
+        let validity = tls::pki::Validity { issued: now, lasts: Duration::from_secs(86_400) };
         let authority = tls::pki::CertificateAuthority::create("test", validity).unwrap();
         let trusted = authority.certificate_pem().as_bytes();
         HttpClient {
@@ -188,20 +175,15 @@ mod tests {
             String::from_utf8_lossy(&received[..length]).into_owned()
         };
         let client = client();
-        let exchange = client.exchange(
-            HttpConnection::on(near).await.unwrap(),
-            addressed(request, &endpoint).unwrap(),
-        );
+        let exchange =
+            client.exchange(HttpConnection::on(near).await.unwrap(), addressed(request, &endpoint).unwrap());
         tokio::join!(serve, exchange)
     }
 
     #[tokio::test]
     async fn request_uses_endpoint_path() {
-        let (received, answer) = ask(
-            Request::default(),
-            "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}",
-        )
-        .await;
+        let (received, answer) =
+            ask(Request::default(), "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}").await;
         assert!(received.starts_with("GET /keys?v=1 HTTP/1.1\r\n"), "{received}");
         assert!(received.contains("host: id.example.org:8443\r\n"), "{received}");
         assert_eq!(answer.unwrap().body(), "{}");

@@ -86,12 +86,8 @@ impl FromStr for Endpoint {
 #[must_use]
 pub fn without_secrets(url: &str) -> String {
     let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + 3));
-    let (user, rest) = rest
-        .rsplit_once('@')
-        .map_or(("", rest), |(_, rest)| ("...@", rest));
-    let (rest, query) = rest
-        .split_once('?')
-        .map_or((rest, ""), |(rest, _)| (rest, "?..."));
+    let (user, rest) = rest.rsplit_once('@').map_or(("", rest), |(_, rest)| ("...@", rest));
+    let (rest, query) = rest.split_once('?').map_or((rest, ""), |(rest, _)| (rest, "?..."));
     [scheme, user, rest, query].concat()
 }
 
@@ -115,10 +111,7 @@ mod tests {
             let shown = url
                 .parse::<Endpoint>()
                 .map_or_else(|error| error.to_string(), |endpoint| endpoint.to_string());
-            assert!(
-                shown.contains("id.example") && !shown.contains("SECRET"),
-                "{shown}"
-            );
+            assert!(shown.contains("id.example") && !shown.contains("SECRET"), "{shown}");
         }
     }
 
@@ -126,10 +119,7 @@ mod tests {
     fn endpoint_requires_tls_or_loopback() {
         let check = |text: &str, host: &str, port: u16, path: &str| {
             let endpoint: Endpoint = text.parse().unwrap();
-            assert_eq!(
-                (endpoint.host(), endpoint.port(), endpoint.path().as_str()),
-                (host, port, path)
-            );
+            assert_eq!((endpoint.host(), endpoint.port(), endpoint.path().as_str()), (host, port, path));
         };
         check(
             "https://id.example.org/realms/mail/certs?x=1",

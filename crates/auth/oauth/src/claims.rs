@@ -81,25 +81,14 @@ impl Claims {
         client: &str,
         now: SystemTime,
     ) -> Result<Identity, AccessTokenFault> {
-        let rules = TokenRules {
-            audiences: vec![client.to_owned()],
-            scope: None,
-            ..rules.clone()
-        };
+        let rules = TokenRules { audiences: vec![client.to_owned()], scope: None, ..rules.clone() };
         self.check_issuer(&rules)?;
         self.check_audience(&rules)?;
         self.check_time(&rules, now)?;
         // Some issuers add every client of the user to the audience of a mail client's token.
-        let has_one_audience = self
-            .fields
-            .get("aud")
-            .and_then(Value::as_array)
-            .is_none_or(|all| all.len() == 1);
-        if !self
-            .text("azp")
-            .or(self.text("client_id"))
-            .map_or(has_one_audience, |party| party == client)
-        {
+        let has_one_audience =
+            self.fields.get("aud").and_then(Value::as_array).is_none_or(|all| all.len() == 1);
+        if !self.text("azp").or(self.text("client_id")).map_or(has_one_audience, |party| party == client) {
             return Err(AccessTokenFault::Audience);
         }
         for claim in LOGIN_TIMES {
@@ -160,11 +149,7 @@ impl Claims {
             None => false,
         };
         let may_be_any = rules.audiences.is_empty() && self.source == ClaimsOrigin::Introspection;
-        if is_for_us || may_be_any {
-            Ok(())
-        } else {
-            Err(AccessTokenFault::Audience)
-        }
+        if is_for_us || may_be_any { Ok(()) } else { Err(AccessTokenFault::Audience) }
     }
 
     /// RFC 7519 §4.1.4 and §4.1.5.
@@ -208,11 +193,7 @@ impl Claims {
             Value::Array(several) => several.iter().filter_map(Value::as_str).any(is_wanted),
             _ => false,
         });
-        if has_it {
-            Ok(())
-        } else {
-            Err(AccessTokenFault::Scope)
-        }
+        if has_it { Ok(()) } else { Err(AccessTokenFault::Scope) }
     }
 }
 
@@ -239,11 +220,7 @@ mod tests {
             }
         }
         let user = Claims { fields, source }.user(&rules(), now());
-        assert_eq!(
-            user.as_ref().map(Address::as_str),
-            expected.as_ref().copied(),
-            "{change}"
-        );
+        assert_eq!(user.as_ref().map(Address::as_str), expected.as_ref().copied(), "{change}");
     }
 
     fn signed(change: Value, expected: Result<&str, AccessTokenFault>) {
@@ -256,10 +233,7 @@ mod tests {
     #[test]
     fn issuer_audience_and_expiry_are_required() {
         signed(json!({}), DEMO);
-        signed(
-            json!({"iss": "https://evil.example"}),
-            Err(AccessTokenFault::Issuer),
-        );
+        signed(json!({"iss": "https://evil.example"}), Err(AccessTokenFault::Issuer));
         signed(json!({"iss": null}), Err(AccessTokenFault::Issuer));
         signed(json!({"aud": ["account", "mail"]}), DEMO);
         signed(json!({"aud": ["account"]}), Err(AccessTokenFault::Audience));
@@ -282,15 +256,9 @@ mod tests {
     fn scope_is_found_in_every_format() {
         signed(json!({"scope": "openid mail.read"}), DEMO);
         signed(json!({"scope": null, "scp": ["mail.read"]}), DEMO);
-        signed(
-            json!({"scope": "openid mail.reader"}),
-            Err(AccessTokenFault::Scope),
-        );
+        signed(json!({"scope": "openid mail.reader"}), Err(AccessTokenFault::Scope));
         signed(json!({"scope": null}), Err(AccessTokenFault::Scope));
-        let microsoft = TokenRules {
-            scope: Some("api://mail/IMAP.AccessAsUser.All".to_owned()),
-            ..rules()
-        };
+        let microsoft = TokenRules { scope: Some("api://mail/IMAP.AccessAsUser.All".to_owned()), ..rules() };
         let mut fields = good_claims();
         fields.insert("scp".to_owned(), "IMAP.AccessAsUser.All".into());
         let source = ClaimsOrigin::Token;
@@ -312,17 +280,10 @@ mod tests {
     fn introspection_may_omit_claims() {
         let introspected = |change, expected| check(ClaimsOrigin::Introspection, change, expected);
         introspected(json!({"iss": null, "exp": null}), DEMO);
-        introspected(
-            json!({"iss": "https://evil.example"}),
-            Err(AccessTokenFault::Issuer),
-        );
+        introspected(json!({"iss": "https://evil.example"}), Err(AccessTokenFault::Issuer));
         introspected(json!({"aud": null}), Err(AccessTokenFault::Audience));
         introspected(json!({"exp": NOW - 60.0}), Err(AccessTokenFault::Expired));
-        let anybody = TokenRules {
-            audiences: Vec::new(),
-            leeway: Duration::ZERO,
-            ..rules()
-        };
+        let anybody = TokenRules { audiences: Vec::new(), leeway: Duration::ZERO, ..rules() };
         let (mut fields, source) = (good_claims(), ClaimsOrigin::Introspection);
         fields.remove("aud");
         assert!(Claims { fields, source }.user(&anybody, now()).is_ok());

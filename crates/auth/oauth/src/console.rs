@@ -61,10 +61,7 @@ impl ConsoleClient {
         issuer: &IssuerOptions,
         transport: Arc<dyn Transport>,
     ) -> Self {
-        let credentials = secret.map(|secret| ClientCredentials {
-            id: id.clone(),
-            secret,
-        });
+        let credentials = secret.map(|secret| ClientCredentials { id: id.clone(), secret });
         Self {
             id,
             credentials,
@@ -103,11 +100,7 @@ impl ConsoleClient {
                 "failed to read the identity provider's endpoints; single sign-on may fail"
             );
         }
-        let ttl = if outcome.is_ok() {
-            DISCOVERY_TTL
-        } else {
-            FAILURE_TTL
-        };
+        let ttl = if outcome.is_ok() { DISCOVERY_TTL } else { FAILURE_TTL };
         let earlier = discovered.take().and_then(|(_, earlier)| earlier.ok());
         let outcome = outcome.or_else(|reason| earlier.ok_or(reason));
         *discovered = Some((Instant::now() + ttl, outcome.clone()));
@@ -119,10 +112,7 @@ impl ConsoleClient {
     /// # Errors
     /// Why there is none.
     pub async fn redeem(&self, grant: &AuthorizationCode) -> Result<Secret<String>, String> {
-        let _permit = self
-            .redemptions
-            .try_acquire()
-            .map_err(|_| OAuthError::Busy.detail())?;
+        let _permit = self.redemptions.try_acquire().map_err(|_| OAuthError::Busy.detail())?;
         let [code, verifier, redirect_uri] =
             [grant.code.expose(), grant.verifier.expose(), &grant.redirect_uri]
                 .map(|value| utf8_percent_encode(value, FORM));
@@ -159,10 +149,7 @@ impl ConsoleClient {
 
     /// Reads the discovery document (OpenID Connect Discovery §4).
     pub(crate) async fn discover(&self) -> Result<ProviderEndpoints, String> {
-        let url = format!(
-            "{}/.well-known/openid-configuration",
-            self.issuer.trim_end_matches('/')
-        );
+        let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
         let failed = |error: OAuthError| format!("{url}: {}", error.detail());
         let request = IssuerRequest {
             endpoint: url.parse::<Endpoint>().map_err(|error| failed(error.into()))?,
@@ -173,19 +160,14 @@ impl ConsoleClient {
         let text = |name| document.get(name).and_then(Value::as_str).unwrap_or_default();
         // §4.3.
         if text("issuer") != self.issuer {
-            return Err(format!(
-                "{url} names the issuer {:?}, which is not `oauth.issuer`",
-                text("issuer")
-            ));
+            return Err(format!("{url} names the issuer {:?}, which is not `oauth.issuer`", text("issuer")));
         }
         let endpoint = |name| {
             let parsed = text(name).parse::<Endpoint>();
             parsed.map_err(|_| format!("{url} has no `{name}` that uses HTTPS"))
         };
         // §3: without a list, HTTP Basic is the default.
-        let methods = document
-            .get("token_endpoint_auth_methods_supported")
-            .and_then(Value::as_array);
+        let methods = document.get("token_endpoint_auth_methods_supported").and_then(Value::as_array);
         let offers =
             |method: &str| methods.is_some_and(|methods| methods.iter().any(|offered| offered == method));
         Ok(ProviderEndpoints {
@@ -242,12 +224,7 @@ mod tests {
         let sent = script.requests.lock().pop().unwrap();
         assert_eq!(sent.endpoint.host(), "tokens.example.net");
         assert_eq!(sent.authorization.unwrap().expose(), "Basic eDp5");
-        assert!(
-            sent.form
-                .unwrap()
-                .expose()
-                .contains("&code=1%26grant_type%3Dpassword&")
-        );
+        assert!(sent.form.unwrap().expose().contains("&code=1%26grant_type%3Dpassword&"));
         tokio::time::advance(DISCOVERY_TTL).await;
         assert!(client.endpoints().await.is_ok());
         assert_eq!(script.request_count(), 2, "the discovery was repeated");
@@ -255,41 +232,27 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn secret_is_sent_as_the_discovery_offers() {
-        for (methods, is_in_form) in [
-            (&["client_secret_post"][..], true),
-            (&["client_secret_post", "client_secret_basic"], false),
-        ] {
+        for (methods, is_in_form) in
+            [(&["client_secret_post"][..], true), (&["client_secret_post", "client_secret_basic"], false)]
+        {
             let (script, client) = client();
             let mut document = document(&rules().issuer, "https://id.example.org/token");
             document["token_endpoint_auth_methods_supported"] = json!(methods);
             script.answer(&document);
             script.answer(&json!({"id_token": "a.b.c"}));
             let secret = || Secret::new("s".to_owned());
-            let grant = AuthorizationCode {
-                code: secret(),
-                verifier: secret(),
-                redirect_uri: String::new(),
-            };
+            let grant = AuthorizationCode { code: secret(), verifier: secret(), redirect_uri: String::new() };
             client.redeem(&grant).await.unwrap();
             let sent = script.requests.lock().pop().unwrap();
             assert_eq!(sent.authorization.is_none(), is_in_form);
-            assert_eq!(
-                sent.form
-                    .unwrap()
-                    .expose()
-                    .ends_with("&client_id=x&client_secret=y"),
-                is_in_form
-            );
+            assert_eq!(sent.form.unwrap().expose().ends_with("&client_id=x&client_secret=y"), is_in_form);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn discovery_names_what_is_wrong() {
         let (script, client) = client();
-        script.answer(&document(
-            "https://other.example.org",
-            "https://id.example.org/token",
-        ));
+        script.answer(&document("https://other.example.org", "https://id.example.org/token"));
         script.answer(&document(&rules().issuer, "http://id.example.org/token"));
         for cause in ["is not `oauth.issuer`", "no `token_endpoint`", "status 503"] {
             let reason = client.discover().await.unwrap_err();

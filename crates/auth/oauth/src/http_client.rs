@@ -13,9 +13,7 @@ use crate::error::OAuthError;
 #[async_trait]
 impl Transport for HttpClient {
     async fn fetch(&self, issuer_request: IssuerRequest) -> Result<Bytes, OAuthError> {
-        let response = self
-            .send(&issuer_request.endpoint, request(&issuer_request)?)
-            .await?;
+        let response = self.send(&issuer_request.endpoint, request(&issuer_request)?).await?;
         match response.status() {
             StatusCode::OK => Ok(response.into_body()),
             status => Err(failure(status.as_u16(), response.body())),
@@ -32,9 +30,7 @@ fn failure(status: u16, body: &[u8]) -> OAuthError {
     if text.is_empty() {
         return OAuthError::Status(status);
     }
-    let printable = text
-        .chars()
-        .map(|character| if character.is_control() { ' ' } else { character });
+    let printable = text.chars().map(|character| if character.is_control() { ' ' } else { character });
     OAuthError::Refused(status, printable.take(CHARACTERS_MAX).collect())
 }
 
@@ -47,9 +43,7 @@ fn request(issuer_request: &IssuerRequest) -> Result<Request<Bytes>, HttpError> 
     }
     let form = issuer_request.form.as_ref().map(Secret::expose);
     if form.is_some() {
-        request = request
-            .method(Method::POST)
-            .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        request = request.method(Method::POST).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
     }
     let body = form.map_or_else(Bytes::new, |form| Bytes::copy_from_slice(form.as_bytes()));
     Ok(request.body(body)?)
@@ -70,10 +64,7 @@ mod tests {
     #[test]
     fn error_response_keeps_the_reason_on_one_line() {
         let body = br#"{"error": "invalid_client", "error_description": "wrong\nmethod"}"#;
-        assert_eq!(
-            failure(401, body).to_string(),
-            "HTTP status 401, invalid_client: wrong method"
-        );
+        assert_eq!(failure(401, body).to_string(), "HTTP status 401, invalid_client: wrong method");
         assert!(matches!(failure(502, b"<html>"), OAuthError::Status(502)));
     }
 

@@ -35,11 +35,7 @@ const LOCK_STRIPES: usize = 64;
 
 /// The characters to percent-encode in a form. Four punctuation marks are exempt, because some issuers compare a
 /// password without decoding it. A space becomes `%20`, which every issuer understands, unlike `+`.
-pub(crate) const FORM: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'*');
+pub(crate) const FORM: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'*');
 
 /// The issuer's verdict on a token.
 type IntrospectionResult = Result<Claims, AccessTokenFault>;
@@ -113,10 +109,7 @@ impl Introspection {
             serde_json::from_slice(&result).map_err(|_| OAuthError::Malformed("JSON object"))?;
         // RFC 7662 §2.2: the response for an inactive token has no other claims.
         Ok(match fields.get("active") {
-            Some(Value::Bool(true)) => Ok(Claims {
-                fields,
-                source: ClaimsOrigin::Introspection,
-            }),
+            Some(Value::Bool(true)) => Ok(Claims { fields, source: ClaimsOrigin::Introspection }),
             Some(Value::Bool(false)) => Err(AccessTokenFault::Inactive),
             _ => return Err(OAuthError::Malformed("introspection response")),
         })
@@ -126,10 +119,6 @@ impl Introspection {
 /// Returns the `Authorization` value per RFC 6749 §2.3.1: id and secret are form-encoded first.
 pub(crate) fn authorization(credentials: &ClientCredentials) -> Secret<String> {
     let encoded = |text| utf8_percent_encode(text, FORM).to_string();
-    let both = Secret::new(format!(
-        "{}:{}",
-        encoded(&credentials.id),
-        encoded(credentials.secret.expose())
-    ));
+    let both = Secret::new(format!("{}:{}", encoded(&credentials.id), encoded(credentials.secret.expose())));
     Secret::new(format!("Basic {}", STANDARD.encode(both.expose())))
 }

@@ -91,9 +91,7 @@ impl Issuer {
     }
 
     pub(crate) fn unavailable(&self, error: &OAuthError) -> AuthError {
-        AuthError::SourceUnavailable {
-            detail: format!("issuer {}: {}", self.url(), error.detail()),
-        }
+        AuthError::SourceUnavailable { detail: format!("issuer {}: {}", self.url(), error.detail()) }
     }
 
     async fn claims(&self, token: &Secret<String>) -> Result<Result<Claims, AccessTokenFault>, OAuthError> {
@@ -130,10 +128,7 @@ impl TokenIssuer for Issuer {
         &self,
         token: &Secret<String>,
     ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
-        let claims = self
-            .claims(token)
-            .await
-            .map_err(|error| self.unavailable(&error))?;
+        let claims = self.claims(token).await.map_err(|error| self.unavailable(&error))?;
         Ok(claims.and_then(|claims| {
             Ok(TokenUser {
                 address: claims.user(&self.options.rules, self.clock.now())?,

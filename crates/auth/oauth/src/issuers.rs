@@ -27,13 +27,7 @@ pub struct Issuers {
 impl Issuers {
     /// Refreshes the keys of all issuers periodically.
     pub async fn run_key_refresh(&self) {
-        join_all(
-            self.others
-                .iter()
-                .chain([&self.main])
-                .map(Issuer::run_key_refresh),
-        )
-        .await;
+        join_all(self.others.iter().chain([&self.main]).map(Issuer::run_key_refresh)).await;
     }
 
     /// Tests all issuers, and returns one line for each.
@@ -42,29 +36,15 @@ impl Issuers {
     ///
     /// The line of the first that does not work.
     pub async fn probe(&self) -> Result<Vec<String>, String> {
-        let probes = [&self.main]
-            .into_iter()
-            .chain(&self.others)
-            .map(|issuer| async move {
-                let line = |text: &str| format!("token issuer {}: {text}", issuer.url());
-                issuer
-                    .probe()
-                    .await
-                    .map(|()| line("reachable"))
-                    .map_err(|error| line(&error.detail()))
-            });
-        let mut lines = join_all(probes)
-            .await
-            .into_iter()
-            .collect::<Result<Vec<_>, _>>()?;
+        let probes = [&self.main].into_iter().chain(&self.others).map(|issuer| async move {
+            let line = |text: &str| format!("token issuer {}: {text}", issuer.url());
+            issuer.probe().await.map(|()| line("reachable")).map_err(|error| line(&error.detail()))
+        });
+        let mut lines = join_all(probes).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         if let Some(console) = &self.console {
             let line = |text: &str| format!("single sign-on: {text}");
             let found = console.discover().await.map_err(|reason| line(&reason))?;
-            let redeemer = if console.is_confidential() {
-                "the server"
-            } else {
-                "the browser"
-            };
+            let redeemer = if console.is_confidential() { "the server" } else { "the browser" };
             lines.push(line(&format!("{redeemer} redeems codes at {}", found.token)));
         }
         Ok(lines)
@@ -93,11 +73,7 @@ impl Issuers {
 
     fn speaks_for(&self, issuer: &Issuer, user: &Address) -> bool {
         let own = user.domain();
-        let mut listed = self
-            .domains
-            .iter()
-            .filter(|(_, url)| url == issuer.url())
-            .peekable();
+        let mut listed = self.domains.iter().filter(|(_, url)| url == issuer.url()).peekable();
         match listed.peek() {
             None => issuer.url() == self.main.url(),
             Some(_) => listed.any(|(domain, _)| own == Some(domain)),
@@ -112,10 +88,7 @@ impl TokenIssuer for Issuers {
         token: &Secret<String>,
     ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
         let claimed = jwt::unverified_issuer(token.expose());
-        let other = self
-            .others
-            .iter()
-            .find(|issuer| Some(issuer.url()) == claimed.as_deref());
+        let other = self.others.iter().find(|issuer| Some(issuer.url()) == claimed.as_deref());
         let issuer = other.unwrap_or(&self.main);
         Ok(match issuer.user_of(token).await? {
             Ok(user) if !self.speaks_for(issuer, &user.address) => Err(AccessTokenFault::Issuer),
@@ -127,10 +100,7 @@ impl TokenIssuer for Issuers {
         &self,
         token: &Secret<String>,
     ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
-        let identity = self
-            .identity(token)
-            .await
-            .map_err(|error| self.main.unavailable(&error))?;
+        let identity = self.identity(token).await.map_err(|error| self.main.unavailable(&error))?;
         Ok(identity.and_then(|identity| {
             Ok(TokenUser {
                 address: identity.user.map_err(|_| AccessTokenFault::User)?,

@@ -51,12 +51,8 @@ pub(crate) fn claims(token: &str, header: &Header, keys: &[PublicKey]) -> Result
     validation.required_spec_claims = HashSet::new();
     validation.validate_exp = false;
     validation.validate_aud = false;
-    let mut signed = keys
-        .iter()
-        .filter_map(|key| decode::<Map<String, Value>>(token, &key.key, &validation).ok());
+    let mut signed =
+        keys.iter().filter_map(|key| decode::<Map<String, Value>>(token, &key.key, &validation).ok());
     let fields = signed.next().ok_or(AccessTokenFault::Signature)?.claims;
-    Ok(Claims {
-        fields,
-        source: ClaimsOrigin::Token,
-    })
+    Ok(Claims { fields, source: ClaimsOrigin::Token })
 }

@@ -117,22 +117,13 @@ impl KeyCache {
     async fn refresh(&self, last: &mut Option<RefreshAttempt>) -> Result<(), OAuthError> {
         // Record a failure first, in case this future is cancelled. Otherwise a client could disconnect and immediately
         // trigger another refresh.
-        *last = Some(RefreshAttempt {
-            at: Instant::now(),
-            has_failed: true,
-        });
-        let issuer_request = IssuerRequest {
-            endpoint: self.endpoint.clone(),
-            form: None,
-            authorization: None,
-        };
+        *last = Some(RefreshAttempt { at: Instant::now(), has_failed: true });
+        let issuer_request =
+            IssuerRequest { endpoint: self.endpoint.clone(), form: None, authorization: None };
         let response = self.client.fetch(issuer_request).await;
         let keys = response.and_then(|response| KeySet::parse(&response));
         self.client.log_transition(&self.endpoint, &keys);
-        *last = Some(RefreshAttempt {
-            at: Instant::now(),
-            has_failed: keys.is_err(),
-        });
+        *last = Some(RefreshAttempt { at: Instant::now(), has_failed: keys.is_err() });
         *self.keys.write() = Arc::new(keys?);
         Ok(())
     }

@@ -23,10 +23,8 @@ impl PublicKey {
     fn of(jwk: &Value) -> Option<Self> {
         let jwk: Jwk = serde_json::from_value(jwk.clone()).ok()?;
         let common = &jwk.common;
-        let is_for_signatures = common
-            .public_key_use
-            .as_ref()
-            .is_none_or(|usage| *usage == PublicKeyUse::Signature);
+        let is_for_signatures =
+            common.public_key_use.as_ref().is_none_or(|usage| *usage == PublicKeyUse::Signature);
         let verifies = common
             .key_operations
             .as_ref()
@@ -86,10 +84,7 @@ mod tests {
     use crate::testing::SigningKey;
 
     fn header(kid: Option<&str>, algorithm: Algorithm) -> Header {
-        Header {
-            kid: kid.map(str::to_owned),
-            ..Header::new(algorithm)
-        }
+        Header { kid: kid.map(str::to_owned), ..Header::new(algorithm) }
     }
 
     #[test]

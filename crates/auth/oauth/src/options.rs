@@ -21,9 +21,7 @@ impl FromStr for SignatureAlgorithm {
     fn from_str(name: &str) -> Result<Self, OAuthError> {
         let known = name.parse::<Algorithm>().ok();
         let known = known.filter(|algorithm| algorithm.family() != AlgorithmFamily::Hmac);
-        known
-            .map(Self)
-            .ok_or_else(|| OAuthError::Algorithm(name.to_owned()))
+        known.map(Self).ok_or_else(|| OAuthError::Algorithm(name.to_owned()))
     }
 }
 

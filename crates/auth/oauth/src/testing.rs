@@ -56,10 +56,7 @@ impl SigningKey {
     pub(crate) fn new(id: &str) -> Self {
         let random = SystemRandom::new();
         let pair = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
-        Self {
-            id: id.to_owned(),
-            key: EncodingKey::from_ec_der(pair.as_ref()),
-        }
+        Self { id: id.to_owned(), key: EncodingKey::from_ec_der(pair.as_ref()) }
     }
 
     /// Returns the public key as a JWK.
@@ -71,10 +68,7 @@ impl SigningKey {
     }
 
     pub(crate) fn header(&self) -> Header {
-        Header {
-            kid: Some(self.id.clone()),
-            ..Header::new(Algorithm::ES256)
-        }
+        Header { kid: Some(self.id.clone()), ..Header::new(Algorithm::ES256) }
     }
 
     pub(crate) fn sign(&self, header: &Header, claims: &Map<String, Value>) -> String {

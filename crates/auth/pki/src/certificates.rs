@@ -119,9 +119,7 @@ impl Certificates {
             in_use: Mutex::default(),
             warnings: Mutex::default(),
         };
-        Ok(Self {
-            inner: Arc::new(inner),
-        })
+        Ok(Self { inner: Arc::new(inner) })
     }
 
     fn authority(&self) -> Option<Arc<LocalCa>> {
@@ -157,10 +155,7 @@ impl Certificates {
         let fingerprint = self.inner.in_use.lock().keys;
         let secret = fingerprint.map(|fingerprint| digest("cluster.secret", &fingerprint));
         let shared = settings.shared().into_iter();
-        shared
-            .map(|(key, value)| digest(key, value.as_bytes()))
-            .chain(secret)
-            .collect()
+        shared.map(|(key, value)| digest(key, value.as_bytes())).chain(secret).collect()
     }
 
     /// Returns the client-facing TLS server for this host name.
@@ -174,9 +169,7 @@ impl Certificates {
             (Some(files), _) => files.clone(),
             (None, Some(authority)) => {
                 let stored = self.mail_certificate(&authority, host);
-                stored
-                    .or_exit(Exit::CannotCreate, "client-facing certificate")?
-                    .files
+                stored.or_exit(Exit::CannotCreate, "client-facing certificate")?.files
             }
             (None, None) => CertificateFiles {
                 chain: inner.directory.join("server.pem"),
@@ -228,16 +221,10 @@ impl Certificates {
                 let stored = authority.role_certificate(&identity, inner.clock.now());
                 stored.or_exit(Exit::CannotCreate, &identity)?.files
             }
-            None => CertificateFiles {
-                chain: file("pem"),
-                key: file("key"),
-            },
+            None => CertificateFiles { chain: file("pem"), key: file("key") },
         };
-        let files = ClusterFiles {
-            authorities: inner.directory.join("ca.pem"),
-            chain: own.chain,
-            key: own.key,
-        };
+        let files =
+            ClusterFiles { authorities: inner.directory.join("ca.pem"), chain: own.chain, key: own.key };
         let cluster = Arc::new(load_cluster_certificate(files, &identity, inner.clock.clone())?);
         in_use.cluster.push((identity, Arc::clone(&cluster)));
         Ok(cluster)
@@ -249,16 +236,13 @@ impl Certificates {
         let alone = in_use.cluster.is_empty() && self.inner.given.is_none();
         let authority = self.authority().filter(|_| alone);
         let mail = in_use.mail.iter().filter_map(|(server, _)| server.lifetime());
-        let signer = authority
-            .iter()
-            .filter_map(|local| local.authority().lifetime().ok());
+        let signer = authority.iter().filter_map(|local| local.authority().lifetime().ok());
         let cluster = in_use.cluster.iter().flat_map(|(identity, cluster)| {
             let own = (identity.role.as_str(), cluster.lifetime());
             [own, ("authority", cluster.ca_lifetime())]
         });
-        let alone = mail
-            .map(|lifetime| ("mail", lifetime))
-            .chain(signer.map(|lifetime| ("authority", lifetime)));
+        let alone =
+            mail.map(|lifetime| ("mail", lifetime)).chain(signer.map(|lifetime| ("authority", lifetime)));
         let mut first = BTreeMap::new();
         for (used_for, lifetime) in alone.chain(cluster) {
             let known = first.entry(used_for).or_insert(lifetime);
@@ -272,23 +256,13 @@ impl Certificates {
     /// Returns the number of CAs trusted within the cluster, or `None` for a standalone process.
     pub fn authorities(&self) -> Option<usize> {
         let in_use = self.inner.in_use.lock();
-        in_use
-            .cluster
-            .iter()
-            .map(|(_, cluster)| cluster.authorities())
-            .min()
+        in_use.cluster.iter().map(|(_, cluster)| cluster.authorities()).min()
     }
 
     /// Returns the cluster certificates that are in use.
     #[must_use]
     pub fn of_cluster(&self) -> Vec<Arc<ClusterTls>> {
-        self.inner
-            .in_use
-            .lock()
-            .cluster
-            .iter()
-            .map(|(_, tls)| Arc::clone(tls))
-            .collect()
+        self.inner.in_use.lock().cluster.iter().map(|(_, tls)| Arc::clone(tls)).collect()
     }
 
     /// Returns the overdue certificate that expires first, or else any that does, for the admin API.
@@ -341,18 +315,11 @@ fn unusable(files: &CertificateFiles, named_by: CertificateSetting<'_>, error: &
     let mut defects = files.diagnose(host::now());
     // These do not prevent serving it.
     defects.retain(|(_, defect)| {
-        !matches!(
-            defect,
-            CertificateProblem::Expired(_) | CertificateProblem::NotYetValid(_)
-        )
+        !matches!(defect, CertificateProblem::Expired(_) | CertificateProblem::NotYetValid(_))
     });
     let mut lines = diagnostics::of_certificate(files, named_by, &defects, "this user");
     if lines.is_empty() {
-        lines.push(format!(
-            "certificate {}: {}",
-            files.chain.display(),
-            with_causes(error)
-        ));
+        lines.push(format!("certificate {}: {}", files.chain.display(), with_causes(error)));
     }
     let failure = Failure::of_lines(Exit::Config, lines);
     match named_by {
@@ -364,11 +331,7 @@ fn unusable(files: &CertificateFiles, named_by: CertificateSetting<'_>, error: &
 }
 
 fn no_authority(directory: &std::path::Path) -> Failure {
-    Failure::new(
-        Exit::Config,
-        format!("{}: no cluster CA found", directory.display()),
-    )
-    .advise(
+    Failure::new(Exit::Config, format!("{}: no cluster CA found", directory.display())).advise(
         "create one with `facteur pki init`, then a certificate for each process with `facteur pki issue`",
     )
 }
@@ -404,17 +367,11 @@ pub(super) mod tests {
         tls::init();
         let directory = tempfile::tempdir().expect("a directory");
         let certificates = open(directory.path(), "").expect("made");
-        assert_eq!(
-            certificates.authority_path(),
-            Some(directory.path().join("tls/ca.pem"))
-        );
+        assert_eq!(certificates.authority_path(), Some(directory.path().join("tls/ca.pem")));
         certificates.mail_server("mx.example.org").expect("a certificate");
         certificates.keys().expect("a secret");
         let lifetimes = certificates.lifetimes();
-        assert_eq!(
-            lifetimes.keys().copied().collect::<Vec<_>>(),
-            ["authority", "mail"]
-        );
+        assert_eq!(lifetimes.keys().copied().collect::<Vec<_>>(), ["authority", "mail"]);
         assert!(lifetimes["mail"].ends < lifetimes["authority"].ends);
         let first = certificates.first_to_expire().expect("a certificate");
         assert_eq!((&*first.used_for, first.is_overdue), ("mail", false));
@@ -426,18 +383,13 @@ pub(super) mod tests {
         tls::init();
         let directory = tempfile::tempdir().expect("a directory");
         let missing = |name: &str| directory.path().join(name).display().to_string();
-        let given = [
-            ("tls.cert_file", missing("mail.pem")),
-            ("tls.key_file", missing("mail.key")),
-        ];
+        let given = [("tls.cert_file", missing("mail.pem")), ("tls.key_file", missing("mail.key"))];
         let certificates = open_with(directory.path(), &given, Clock::system()).expect("made");
         let refused = certificates.mail_server("mx.example.org");
         let failure = refused.map(drop).expect_err("refused");
         assert_eq!(failure.exit(), Exit::Config);
-        for (line, (setting, file)) in failure
-            .lines()
-            .iter()
-            .zip([("`tls.cert_file`", "mail.pem"), ("`tls.key_file`", "mail.key")])
+        for (line, (setting, file)) in
+            failure.lines().iter().zip([("`tls.cert_file`", "mail.pem"), ("`tls.key_file`", "mail.key")])
         {
             assert!(line.contains(setting) && line.contains(file), "{line}");
         }
@@ -450,11 +402,7 @@ pub(super) mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let failure = open(directory.path(), "1=127.0.0.1:7700").err().expect("refused");
         assert_eq!(failure.exit(), Exit::Config);
-        assert!(
-            failure.lines()[1].contains("facteur pki init"),
-            "{:?}",
-            failure.lines()
-        );
+        assert!(failure.lines()[1].contains("facteur pki init"), "{:?}", failure.lines());
     }
 
     #[test]
@@ -462,20 +410,11 @@ pub(super) mod tests {
         tls::init();
         let directory = tempfile::tempdir().expect("a directory");
         let node: NodeName = "node-1".parse().expect("a name");
-        open(directory.path(), "")
-            .expect("made")
-            .cluster(Role::Storage, &node)
-            .expect("issued");
+        open(directory.path(), "").expect("made").cluster(Role::Storage, &node).expect("issued");
         std::fs::remove_file(directory.path().join("tls/ca.key")).expect("removed");
         let certificates = open(directory.path(), "1=127.0.0.1:7700").expect("opened");
-        assert!(
-            certificates.cluster(Role::Storage, &node).is_ok(),
-            "issued before"
-        );
+        assert!(certificates.cluster(Role::Storage, &node).is_ok(), "issued before");
         assert!(certificates.cluster(Role::Proxy, &node).is_err(), "never issued");
-        assert!(
-            certificates.keys().is_err(),
-            "a newly generated secret would differ from the cluster's"
-        );
+        assert!(certificates.keys().is_err(), "a newly generated secret would differ from the cluster's");
     }
 }

@@ -82,10 +82,7 @@ impl ClusterKeys {
         let (secrets, rest) = bytes.as_chunks::<SECRET_BYTES>();
         let whole = rest.is_empty() && secrets.len() <= SECRETS_MAX;
         let mut secrets = secrets.iter().filter(|_| whole).copied().map(Secret::new);
-        Some(Self {
-            secret: secrets.next()?,
-            other: secrets.next(),
-        })
+        Some(Self { secret: secrets.next()?, other: secrets.next() })
     }
 
     /// Returns a fingerprint that identifies the secrets without revealing them.
@@ -146,11 +143,7 @@ mod tests {
         assert_eq!(first.secret.expose(), second.secret.expose());
         let metadata = fs::metadata(ClusterKeys::path(directory.path())).expect("a file");
         assert_eq!(metadata.permissions().mode() & 0o777, 0o600);
-        assert_eq!(
-            fs::read_dir(directory.path()).expect("a list").count(),
-            1,
-            "no temporary file is left"
-        );
+        assert_eq!(fs::read_dir(directory.path()).expect("a list").count(), 1, "no temporary file is left");
     }
 
     #[test]
@@ -165,12 +158,7 @@ mod tests {
     #[test]
     fn nodes_with_one_secret_verify_each_others_tokens() {
         let directory = tempfile::tempdir().expect("a directory");
-        let keys = || {
-            ClusterKeys::open(directory.path())
-                .expect("keys")
-                .tokens()
-                .expect("tokens")
-        };
+        let keys = || ClusterKeys::open(directory.path()).expect("keys").tokens().expect("tokens");
         let (one, two) = (keys(), keys());
         assert_eq!(one.0.public_key(), two.0.public_key());
     }

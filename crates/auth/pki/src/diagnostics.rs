@@ -62,11 +62,7 @@ fn describe(file: CertificateFile, defect: &CertificateProblem, path: &Path, use
         CertificateProblem::Der => ("it is DER, not PEM".to_owned(), converted("x509 -inform DER")),
         CertificateProblem::Archive => (
             "it is a PKCS #12 archive, not PEM".to_owned(),
-            converted(if is_key {
-                "pkcs12 -nocerts -nodes"
-            } else {
-                "pkcs12 -nokeys"
-            }),
+            converted(if is_key { "pkcs12 -nocerts -nodes" } else { "pkcs12 -nokeys" }),
         ),
         CertificateProblem::Passphrase => (
             "the key is protected by a passphrase, which is not supported".to_owned(),
@@ -111,11 +107,8 @@ fn unreadable_hint(error: &io::Error) -> String {
 /// Formats a certificate's expiry, with a hint if its renewal is overdue.
 pub fn expiry(path: &Path, lifetime: &Lifetime, now: SystemTime) -> String {
     let days = lifetime.left(now).as_secs() / (24 * 60 * 60);
-    let advice = if lifetime.is_overdue(now) {
-        "; renew it and check why automatic renewal failed"
-    } else {
-        ""
-    };
+    let advice =
+        if lifetime.is_overdue(now) { "; renew it and check why automatic renewal failed" } else { "" };
     let path = path.display();
     let ends = day(lifetime.ends);
     format!("certificate {path}: expires on {ends}, in {days} days{advice}")
@@ -135,15 +128,9 @@ mod tests {
     #[test]
     fn near_expiry_gets_a_hint() {
         let day = |day: u64| UNIX_EPOCH + Duration::from_secs(86_400 * day);
-        let lifetime = Lifetime {
-            begins: day(19_635),
-            ends: day(20_000),
-        };
+        let lifetime = Lifetime { begins: day(19_635), ends: day(20_000) };
         let line = |now| expiry(Path::new("/etc/mail.pem"), &lifetime, day(now));
-        assert_eq!(
-            line(19_900),
-            "certificate /etc/mail.pem: expires on 2024-10-04, in 100 days"
-        );
+        assert_eq!(line(19_900), "certificate /etc/mail.pem: expires on 2024-10-04, in 100 days");
         assert_eq!(
             line(19_988),
             "certificate /etc/mail.pem: expires on 2024-10-04, in 12 days; renew it and check why \
@@ -153,10 +140,7 @@ mod tests {
 
     #[test]
     fn each_line_has_setting_path_problem_and_hint() {
-        let files = CertificateFiles {
-            chain: "/etc/mail.pem".into(),
-            key: "/etc/mail.key".into(),
-        };
+        let files = CertificateFiles { chain: "/etc/mail.pem".into(), key: "/etc/mail.key".into() };
         let refused = || io::Error::from(io::ErrorKind::PermissionDenied);
         let defects = [
             (

@@ -23,10 +23,7 @@ impl AppVerifier {
     pub fn all(passwords: &[AppPassword]) -> Result<Vec<Self>, AuthError> {
         let verifiers = passwords.iter().map(|password| {
             let scram = Verifiers::decode(&password.credentials)?.scram;
-            Ok(Self {
-                number: password.number,
-                scram: scram.ok_or(AuthError::MalformedVerifiers)?,
-            })
+            Ok(Self { number: password.number, scram: scram.ok_or(AuthError::MalformedVerifiers)? })
         });
         verifiers.collect()
     }
@@ -59,18 +56,12 @@ mod tests {
     use crate::verifiers::{hmac_sha256, sha256};
     use crate::{Authenticated, Exchange, Mechanism, PasswordLocation, Salts, Step};
 
-    const SALTS: Salts = Salts {
-        password: [1; 16],
-        scram: [2; 16],
-    };
+    const SALTS: Salts = Salts { password: [1; 16], scram: [2; 16] };
 
     /// Returns the verifiers of a user with the password "pencil" and two app passwords.
     fn user() -> (Verifiers, Vec<AppVerifier>) {
         let own = Verifiers::derive("pencil", &cheap(), &SALTS).unwrap();
-        let other_salts = Salts {
-            scram: [9; 16],
-            ..SALTS
-        };
+        let other_salts = Salts { scram: [9; 16], ..SALTS };
         let app = |number: u8| {
             let password = app_password([number; 16]);
             let verifiers =
@@ -114,11 +105,7 @@ mod tests {
     }
 
     fn plain(message: &str, at: Option<&PasswordLocation>) -> Option<(Option<u32>, bool)> {
-        let done = drive(
-            Exchange::new(options(Mechanism::Plain)),
-            (message.as_bytes(), at),
-            |_| Vec::new(),
-        )?;
+        let done = drive(Exchange::new(options(Mechanism::Plain)), (message.as_bytes(), at), |_| Vec::new())?;
         Some((done.app_password.map(|number| number.0), done.upgrade.is_some()))
     }
 
@@ -136,11 +123,7 @@ mod tests {
         check(&app, None, None);
         // This user has no main password here, and a matching app password needs no request to the source.
         check(&app, Some(&PasswordLocation::Source), Some((Some(2), false)));
-        check(
-            "of the source",
-            Some(&PasswordLocation::Source),
-            Some((None, false)),
-        );
+        check("of the source", Some(&PasswordLocation::Source), Some((None, false)));
         check(&app_password([3; 16]), Some(&PasswordLocation::Source), None);
     }
 
@@ -157,12 +140,7 @@ mod tests {
         let bare = "n=user,r=abc";
         let respond = |challenge: &Bytes| {
             let first = std::str::from_utf8(challenge).unwrap();
-            let value = |name: &str| {
-                first
-                    .split(',')
-                    .find_map(|field| field.strip_prefix(name))
-                    .unwrap()
-            };
+            let value = |name: &str| first.split(',').find_map(|field| field.strip_prefix(name)).unwrap();
             let (nonce, salt) = (value("r="), STANDARD.decode(value("s=")).unwrap());
             let keys = ScramVerifier::derive(password, value("i=").parse().unwrap(), &salt);
             let last = format!("c=biws,r={nonce}");
@@ -178,18 +156,12 @@ mod tests {
             );
             let mut proof = hmac_sha256(&salted, b"Client Key");
             assert_eq!(sha256(&proof), keys.stored_key);
-            proof
-                .iter_mut()
-                .zip(signature)
-                .for_each(|(key, byte)| *key ^= byte);
+            proof.iter_mut().zip(signature).for_each(|(key, byte)| *key ^= byte);
             format!("{last},p={}", STANDARD.encode(proof)).into_bytes()
         };
         let first = format!("n,,{bare}");
-        let done = drive(
-            Exchange::new(options(Mechanism::ScramSha256)),
-            (first.as_bytes(), Some(at)),
-            respond,
-        )?;
+        let done =
+            drive(Exchange::new(options(Mechanism::ScramSha256)), (first.as_bytes(), Some(at)), respond)?;
         Some(done.app_password.map(|number| number.0))
     }
 
@@ -198,16 +170,10 @@ mod tests {
         let here = PasswordLocation::Local(user().0);
         assert_eq!(scram("pencil", &here), Some(None));
         for number in [1, 2] {
-            assert_eq!(
-                scram(&app_password([number; 16]), &here),
-                Some(Some(number.into()))
-            );
+            assert_eq!(scram(&app_password([number; 16]), &here), Some(Some(number.into())));
         }
         assert_eq!(scram(&app_password([3; 16]), &here), None);
-        assert_eq!(
-            scram(&app_password([1; 16]), &PasswordLocation::Source),
-            Some(Some(1))
-        );
+        assert_eq!(scram(&app_password([1; 16]), &PasswordLocation::Source), Some(Some(1)));
         assert_eq!(scram("of the source", &PasswordLocation::Source), None);
     }
 

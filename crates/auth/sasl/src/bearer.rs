@@ -28,10 +28,7 @@ impl<'a> BearerMessage<'a> {
             let (header, pairs) = text.split_once(SEPARATOR)?;
             (authorization_identity(header)?, pairs)
         };
-        Some(Self {
-            named,
-            token: token(value(pairs, "auth")?)?,
-        })
+        Some(Self { named, token: token(value(pairs, "auth")?)? })
     }
 }
 
@@ -86,11 +83,7 @@ impl TokenHint {
             return object(&[("status", Some("400")), ("schemes", Some("bearer")), scope]);
         }
         // RFC 7628 §3.2.2, with the error codes of RFC 6750 §3.1.
-        let status = if fault == AccessTokenFault::Scope {
-            "insufficient_scope"
-        } else {
-            "invalid_token"
-        };
+        let status = if fault == AccessTokenFault::Scope { "insufficient_scope" } else { "invalid_token" };
         let configuration = ("openid-configuration", self.discovery_url.as_deref());
         object(&[("status", Some(status)), scope, configuration])
     }
@@ -98,9 +91,8 @@ impl TokenHint {
 
 /// Encodes the fields that are present as a JSON object, preserving their order.
 fn object(fields: &[(&str, Option<&str>)]) -> Bytes {
-    let fields = fields
-        .iter()
-        .filter_map(|(name, value)| Some(format!("\"{name}\":{}", Value::from((*value)?))));
+    let fields =
+        fields.iter().filter_map(|(name, value)| Some(format!("\"{name}\":{}", Value::from((*value)?))));
     let fields: Vec<String> = fields.collect();
     format!("{{{}}}", fields.join(",")).into()
 }
@@ -135,11 +127,7 @@ mod tests {
     fn name_is_optional_and_may_contain_comma() {
         let bearer = Mechanism::OAuthBearer;
         check(bearer, b"n,,\x01auth=bearer x\x01\x01", Some((None, "x")));
-        check(
-            bearer,
-            b"y,a=a=2Cb,\x01auth=BEARER x\x01\x01",
-            Some((Some("a,b"), "x")),
-        );
+        check(bearer, b"y,a=a=2Cb,\x01auth=BEARER x\x01\x01", Some((Some("a,b"), "x")));
     }
 
     /// Google's format: `user=` and `auth=`, each terminated by control-A, then a final control-A.
@@ -148,11 +136,7 @@ mod tests {
         let message =
             b"user=someuser@example.com\x01auth=Bearer ya29.vF9dft4qmTc2Nvb3RlckBhdHRhdmlzdGEuY29tCg\x01\x01";
         let token = "ya29.vF9dft4qmTc2Nvb3RlckBhdHRhdmlzdGEuY29tCg";
-        check(
-            Mechanism::XOAuth2,
-            message,
-            Some((Some("someuser@example.com"), token)),
-        );
+        check(Mechanism::XOAuth2, message, Some((Some("someuser@example.com"), token)));
     }
 
     #[test]
@@ -191,11 +175,6 @@ mod tests {
         let expected = "{\"status\":\"400\",\"schemes\":\"bearer\",\"scope\":\"example_scope\"}";
         check(&hint, Mechanism::XOAuth2, AccessTokenFault::Expired, expected);
         let expected = "{\"status\":\"insufficient_scope\"}";
-        check(
-            &TokenHint::default(),
-            Mechanism::OAuthBearer,
-            AccessTokenFault::Scope,
-            expected,
-        );
+        check(&TokenHint::default(), Mechanism::OAuthBearer, AccessTokenFault::Scope, expected);
     }
 }

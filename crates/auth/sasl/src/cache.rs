@@ -20,10 +20,7 @@ pub struct LoginCacheOptions {
 
 impl Default for LoginCacheOptions {
     fn default() -> Self {
-        Self {
-            entries_max: 10_000,
-            lifetime: Duration::from_secs(600),
-        }
+        Self { entries_max: 10_000, lifetime: Duration::from_secs(600) }
     }
 }
 
@@ -44,11 +41,7 @@ impl LoginCache {
     /// Creates an empty cache. `key` must be random and used only for this cache.
     pub fn new(key: Secret<[u8; 32]>, options: LoginCacheOptions) -> Self {
         let entries = NonZeroUsize::new(options.entries_max).map(LruCache::sparse);
-        Self {
-            key,
-            lifetime: options.lifetime,
-            entries,
-        }
+        Self { key, lifetime: options.lifetime, entries }
     }
 
     /// Returns the cached verdict if an identical check matched recently. `now` is monotonic time since any fixed
@@ -88,47 +81,22 @@ mod tests {
     use crate::password::{PasswordHash, Salts};
     use crate::verifiers::Verifiers;
 
-    const MATCH: Verdict = Verdict {
-        matched: true,
-        app_password: None,
-    };
-    const MISS: Verdict = Verdict {
-        matched: false,
-        app_password: None,
-    };
+    const MATCH: Verdict = Verdict { matched: true, app_password: None };
+    const MISS: Verdict = Verdict { matched: false, app_password: None };
 
     fn hash(salt: u8) -> PasswordHash {
-        let salts = Salts {
-            password: [salt; 16],
-            scram: [0; 16],
-        };
-        Verifiers::derive("pencil", &cheap(), &salts)
-            .unwrap()
-            .password
-            .unwrap()
+        let salts = Salts { password: [salt; 16], scram: [0; 16] };
+        Verifiers::derive("pencil", &cheap(), &salts).unwrap().password.unwrap()
     }
 
     fn check(name: &str, password: &str) -> PasswordCheck {
         let (name, password) = (login_name(name).unwrap(), Secret::new(password.to_owned()));
-        PasswordCheck {
-            name,
-            password,
-            hash: Some(hash(1)),
-            apps: Vec::new(),
-            genuine: true,
-            proven: None,
-        }
+        PasswordCheck { name, password, hash: Some(hash(1)), apps: Vec::new(), genuine: true, proven: None }
     }
 
     fn cache(entries_max: usize) -> LoginCache {
         let lifetime = Duration::from_secs(10);
-        LoginCache::new(
-            Secret::new([4; 32]),
-            LoginCacheOptions {
-                entries_max,
-                lifetime,
-            },
-        )
+        LoginCache::new(Secret::new([4; 32]), LoginCacheOptions { entries_max, lifetime })
     }
 
     fn at(seconds: u64) -> Duration {
@@ -151,10 +119,7 @@ mod tests {
         assert_eq!(cache.get(&check("a", "bcd"), at(1)), None);
         assert_eq!(cache.get(&check("ab", "ce"), at(1)), None);
         assert_eq!(cache.get(&check("b", "cd"), at(1)), None);
-        let changed = PasswordCheck {
-            hash: Some(hash(2)),
-            ..check("ab", "cd")
-        };
+        let changed = PasswordCheck { hash: Some(hash(2)), ..check("ab", "cd") };
         assert_eq!(cache.get(&changed, at(1)), None);
     }
 
@@ -163,10 +128,7 @@ mod tests {
         let mut cache = cache(10);
         cache.insert(&check("a", "pencil"), MISS, at(0));
         assert_eq!(cache.get(&check("a", "pencil"), at(1)), None);
-        let decoy = PasswordCheck {
-            genuine: false,
-            ..check("a", "pencil")
-        };
+        let decoy = PasswordCheck { genuine: false, ..check("a", "pencil") };
         cache.insert(&decoy, MATCH, at(0));
         assert_eq!(cache.get(&decoy, at(1)), None);
         assert_eq!(cache.get(&check("a", "pencil"), at(1)), None);

@@ -70,10 +70,7 @@ impl ClaimedNames {
 
     /// Builds the names from a message that has only one.
     fn alone(user: &str, rules: &NameRules) -> Self {
-        Self {
-            user: rules.qualify(user).into_owned(),
-            acts_for: None,
-        }
+        Self { user: rules.qualify(user).into_owned(), acts_for: None }
     }
 }
 
@@ -109,23 +106,11 @@ mod tests {
         check(Mechanism::Login, b"user\0", Some("user"));
         check(Mechanism::Login, b"", None);
         check(Mechanism::ScramSha256, b"n,,n=us=2Cer,r=abc", Some("us,er"));
-        check(
-            Mechanism::ScramSha256Plus,
-            b"p=tls-exporter,,n=user,r=abc",
-            Some("user"),
-        );
+        check(Mechanism::ScramSha256Plus, b"p=tls-exporter,,n=user,r=abc", Some("user"));
         check(Mechanism::ScramSha256, b"n,,r=abc", None);
-        check(
-            Mechanism::OAuthBearer,
-            b"n,a=us=2Cer,\x01auth=Bearer x\x01\x01",
-            Some("us,er"),
-        );
+        check(Mechanism::OAuthBearer, b"n,a=us=2Cer,\x01auth=Bearer x\x01\x01", Some("us,er"));
         check(Mechanism::OAuthBearer, b"n,,\x01auth=Bearer x\x01\x01", Some(""));
-        check(
-            Mechanism::XOAuth2,
-            b"user=user\x01auth=Bearer x\x01\x01",
-            Some("user"),
-        );
+        check(Mechanism::XOAuth2, b"user=user\x01auth=Bearer x\x01\x01", Some("user"));
         // RFC 4422 appendix A.2: empty, or the requested identity.
         check(Mechanism::External, b"", Some(""));
         check(Mechanism::External, b"user", Some("user"));
@@ -136,10 +121,7 @@ mod tests {
     #[test]
     fn authzid_is_separated_from_authcid() {
         let check = |mechanism, message: &[u8], separator, user: &str, acts_for: Option<&str>| {
-            let rules = NameRules {
-                master_separator: separator,
-                default_domain: None,
-            };
+            let rules = NameRules { master_separator: separator, default_domain: None };
             let named = claimed_names(mechanism, message, &rules).unwrap();
             assert_eq!((named.user.as_str(), named.acts_for.as_deref()), (user, acts_for));
         };
@@ -158,10 +140,7 @@ mod tests {
 
     #[test]
     fn names_without_domain_get_default_domain() {
-        let rules = NameRules {
-            master_separator: Some('*'),
-            default_domain: Some("example.org".into()),
-        };
+        let rules = NameRules { master_separator: Some('*'), default_domain: Some("example.org".into()) };
         let check = |mechanism, message: &[u8], user: &str, acts_for: Option<&str>| {
             let named = claimed_names(mechanism, message, &rules).unwrap();
             assert_eq!((named.user.as_str(), named.acts_for.as_deref()), (user, acts_for));
@@ -171,12 +150,7 @@ mod tests {
         let both = Some("u@example.org");
         check(Mechanism::Plain, b"\0u*m\0p", "m@example.org", both);
         check(Mechanism::Plain, b"u\0m@example.com\0p", "m@example.com", both);
-        check(
-            Mechanism::XOAuth2,
-            b"user=jdoe\x01auth=Bearer x\x01\x01",
-            "jdoe@example.org",
-            None,
-        );
+        check(Mechanism::XOAuth2, b"user=jdoe\x01auth=Bearer x\x01\x01", "jdoe@example.org", None);
         // The name stays empty if the certificate is to identify the user.
         check(Mechanism::External, b"", "", None);
     }

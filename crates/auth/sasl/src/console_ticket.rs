@@ -66,10 +66,7 @@ impl TokenSigner {
         body.put_u32(self.id().0);
         body.put_u64(claims.expires.0);
         match claims.holder {
-            TicketHolder::User {
-                account,
-                credentials_version,
-            } => {
+            TicketHolder::User { account, credentials_version } => {
                 body.put_u8(USER);
                 body.put_slice(&account.0);
                 body.put_u64(credentials_version);
@@ -114,14 +111,10 @@ impl KeyRing {
 fn decode(reader: &mut Reader<'_>) -> Option<ConsoleClaims> {
     let expires = Timestamp(reader.u64()?);
     let holder = match reader.u8()? {
-        USER => TicketHolder::User {
-            account: AccountId(reader.array()?),
-            credentials_version: reader.u64()?,
-        },
-        STAFF => TicketHolder::Staff {
-            token: reader.array()?,
-            created: Timestamp(reader.u64()?),
-        },
+        USER => {
+            TicketHolder::User { account: AccountId(reader.array()?), credentials_version: reader.u64()? }
+        }
+        STAFF => TicketHolder::Staff { token: reader.array()?, created: Timestamp(reader.u64()?) },
         _ => return None,
     };
     let mut claims = ConsoleClaims {
@@ -155,20 +148,12 @@ mod tests {
         let signer = TokenSigner::from_seed(KeyId(1), &Secret::new([1; 32])).unwrap();
         let mut ring = KeyRing::default();
         ring.insert(signer.id(), signer.public_key());
-        let user = TicketHolder::User {
-            account: AccountId([2; 16]),
-            credentials_version: 3,
-        };
-        let staff = TicketHolder::Staff {
-            token: [4; 32],
-            created: Timestamp(5),
-        };
+        let user = TicketHolder::User { account: AccountId([2; 16]), credentials_version: 3 };
+        let staff = TicketHolder::Staff { token: [4; 32], created: Timestamp(5) };
         let dated = Some(Timestamp(6));
-        for (holder, authenticated, hash_digest) in [
-            (user, None, None),
-            (user, dated, Some([7; 32])),
-            (staff, dated, None),
-        ] {
+        for (holder, authenticated, hash_digest) in
+            [(user, None, None), (user, dated, Some([7; 32])), (staff, dated, None)]
+        {
             let claims = ConsoleClaims {
                 holder,
                 expires: Timestamp(100),

@@ -27,11 +27,7 @@ impl DecoyCredentials {
     /// parameters are out of range.
     pub fn new(secret: Secret<[u8; 32]>, parameters: HashParameters) -> Result<Self, AuthError> {
         let template = PasswordHash::decoy(&parameters, &[0; 16], &[0; 32])?;
-        Ok(Self {
-            secret,
-            parameters,
-            template,
-        })
+        Ok(Self { secret, parameters, template })
     }
 
     /// Returns the parameters for new passwords.
@@ -49,12 +45,8 @@ impl DecoyCredentials {
 
     /// Returns verifiers for a name.
     pub(crate) fn verifiers(&self, name: &Address) -> Verifiers {
-        let derive = |purpose: u8| {
-            hmac_sha256(
-                self.secret.expose(),
-                &[&[purpose], name.as_str().as_bytes()].concat(),
-            )
-        };
+        let derive =
+            |purpose: u8| hmac_sha256(self.secret.expose(), &[&[purpose], name.as_str().as_bytes()].concat());
         let [salt, stored_key, server_key, digest] = [0, 1, 2, 3].map(derive);
         let salt = salt.first_chunk::<16>().expect("invariant: SHA-256 has 32 bytes");
         let hash = PasswordHash::decoy(&self.parameters, salt, &digest);
@@ -84,10 +76,7 @@ pub(crate) mod tests {
 
     #[test]
     fn same_name_gets_same_verifiers() {
-        let (one, two) = (
-            login_name("a@example.org").unwrap(),
-            login_name("b@example.org").unwrap(),
-        );
+        let (one, two) = (login_name("a@example.org").unwrap(), login_name("b@example.org").unwrap());
         assert_eq!(decoy().verifiers(&one), decoy().verifiers(&one));
         assert_ne!(decoy().verifiers(&one), decoy().verifiers(&two));
         let elsewhere = DecoyCredentials::new(Secret::new([8; 32]), cheap()).unwrap();
@@ -103,10 +92,7 @@ pub(crate) mod tests {
 
     #[test]
     fn invalid_parameters_are_rejected_by_new() {
-        let zero = HashParameters {
-            argon2_kib: 0,
-            ..cheap()
-        };
+        let zero = HashParameters { argon2_kib: 0, ..cheap() };
         assert!(DecoyCredentials::new(Secret::new([9; 32]), zero).is_err());
     }
 }

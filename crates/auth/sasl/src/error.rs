@@ -26,10 +26,7 @@ pub enum AuthError {
     #[error("the password is empty or too long")]
     ForbiddenPassword,
     /// A password hash has an unsupported or unspecified scheme.
-    #[error(
-        "expected a password hash such as {{SSHA512}}...; supported schemes: {}",
-        HASH_SCHEMES
-    )]
+    #[error("expected a password hash such as {{SSHA512}}...; supported schemes: {}", HASH_SCHEMES)]
     UnsupportedHash,
     /// A password hash does not follow its scheme's format.
     #[error("malformed password hash")]

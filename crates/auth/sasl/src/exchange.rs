@@ -29,9 +29,7 @@ pub struct Limits {
 impl Default for Limits {
     /// Fits two names and a password of maximum length.
     fn default() -> Self {
-        Self {
-            message_bytes_max: 4096,
-        }
+        Self { message_bytes_max: 4096 }
     }
 }
 
@@ -181,13 +179,7 @@ impl Claim {
 
     fn done(self) -> Authenticated {
         let Self { authcid, authzid } = self;
-        Authenticated {
-            authcid,
-            authzid,
-            additional: None,
-            upgrade: None,
-            app_password: None,
-        }
+        Authenticated { authcid, authzid, additional: None, upgrade: None, app_password: None }
     }
 }
 
@@ -210,11 +202,7 @@ impl Exchange {
     /// Creates an exchange that waits for the client's first message. If there is no initial response, send the client
     /// [`Mechanism::opening_challenge`].
     pub fn new(options: ExchangeOptions) -> Self {
-        Self {
-            options,
-            state: State::First,
-            apps: Vec::new(),
-        }
+        Self { options, state: State::First, apps: Vec::new() }
     }
 
     /// Returns the mechanism that the client chose.
@@ -392,10 +380,7 @@ impl Exchange {
         let named = named.filter(|text| !text.is_empty());
         let named = named.map(|text| login_name(&self.options.names.qualify(text)));
         let named = named.transpose().map_err(|_| Failure::Credentials)?;
-        let proof = ExternalCredential {
-            named: named.clone(),
-            credential,
-        };
+        let proof = ExternalCredential { named: named.clone(), credential };
         Ok((State::ExternalCredential(named), Step::VerifyExternal(proof)))
     }
 
@@ -456,19 +441,13 @@ fn login_password(claim: Claim, found: &ResolvedVerifiers, message: &[u8]) -> Tr
 
 /// Rejects a password that is too long to have been set, without checking it.
 fn password(text: &str) -> Result<Secret<String>, Failure> {
-    if text.len() > PASSWORD_BYTES_MAX {
-        Err(Failure::TooLong)
-    } else {
-        Ok(Secret::new(text.to_owned()))
-    }
+    if text.len() > PASSWORD_BYTES_MAX { Err(Failure::TooLong) } else { Ok(Secret::new(text.to_owned())) }
 }
 
 fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<String>) -> Transition {
     let may_be_app = !found.apps.is_empty() && normalise_app_password(password.expose()).is_some();
-    let at_source = found.at_source.then(|| SourceCheck {
-        name: claim.authcid.clone(),
-        password: password.clone(),
-    });
+    let at_source =
+        found.at_source.then(|| SourceCheck { name: claim.authcid.clone(), password: password.clone() });
     if let Some(check) = at_source.clone().filter(|_| !may_be_app) {
         return Ok((State::Check(claim, None, None), Step::AskSource(check)));
     }
@@ -480,11 +459,7 @@ fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<Stri
         name: claim.authcid.clone(),
         password,
         hash: found.verifiers.password.clone().filter(|_| !found.at_source),
-        apps: if may_be_app {
-            found.apps.clone()
-        } else {
-            Vec::new()
-        },
+        apps: if may_be_app { found.apps.clone() } else { Vec::new() },
         genuine: (found.genuine && !is_marker) || found.at_source,
         proven: None,
     };
@@ -502,11 +477,7 @@ fn scram_proof(
     if !genuine {
         return Err(Failure::Credentials);
     }
-    let done = Authenticated {
-        additional: Some(last.into()),
-        app_password,
-        ..claim.done()
-    };
+    let done = Authenticated { additional: Some(last.into()), app_password, ..claim.done() };
     if suspect.is_none() || app_password.is_some() {
         return Ok((State::Finished, Step::Done(done)));
     }

@@ -36,12 +36,7 @@ pub struct IdentityQuery {
 impl IdentityQuery {
     /// Returns a query for the user who receives mail at this address.
     pub fn for_mail(name: Address) -> Self {
-        Self {
-            name,
-            protocol: FOR_MAIL,
-            secure: false,
-            bypasses_cache: false,
-        }
+        Self { name, protocol: FOR_MAIL, secure: false, bypasses_cache: false }
     }
 
     /// Returns whether the query is for delivery rather than login.
@@ -52,10 +47,7 @@ impl IdentityQuery {
 
 /// Where a user's password is checked.
 #[derive(Debug, Clone)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "one per login, and nearly always the large variant"
-)]
+#[expect(clippy::large_enum_variant, reason = "one per login, and nearly always the large variant")]
 pub enum PasswordLocation {
     /// Locally, against these verifiers.
     Local(Verifiers),
@@ -170,10 +162,9 @@ impl IdentitySource for StoredAccounts {
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, AuthError> {
         let verifiers = account.map(|account| Verifiers::decode(&account.credentials));
-        Ok(verifiers.transpose()?.map(|verifiers| KnownUser {
-            password_at: PasswordLocation::Local(verifiers),
-            profile: None,
-        }))
+        Ok(verifiers
+            .transpose()?
+            .map(|verifiers| KnownUser { password_at: PasswordLocation::Local(verifiers), profile: None }))
     }
 
     async fn login_names(&self, _: &Address) -> Result<Vec<Address>, AuthError> {

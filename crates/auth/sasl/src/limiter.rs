@@ -50,10 +50,7 @@ impl Default for LimiterOptions {
     /// Ten failures per minute per user. An address gets more, because several people may be behind it, and a shared
     /// address enough for the morning after all passwords have expired.
     fn default() -> Self {
-        let a_minute = |failures_max| RateLimit {
-            failures_max,
-            window: Duration::from_secs(60),
-        };
+        let a_minute = |failures_max| RateLimit { failures_max, window: Duration::from_secs(60) };
         Self {
             per_user: a_minute(10),
             per_address: a_minute(60),
@@ -127,24 +124,16 @@ impl FailureLimiter {
     /// Returns whether `user` may attempt a login from `origin`.
     pub fn admit(&mut self, user: &Address, origin: Origin, now: Duration) -> Admission {
         let per_user = self.options.per_user;
-        let known = self
-            .known_networks
-            .get(&(user.clone(), subscriber_network(origin.address)));
+        let known = self.known_networks.get(&(user.clone(), subscriber_network(origin.address)));
         let known = known.map(|score| score.decayed(per_user, now));
         let (user_failures, user_wait) = match known {
             Some(failures) => (failures, per_user.wait(failures)),
             None => {
                 let user_address = (user.clone(), subscriber(origin.address));
-                let alone = failures(
-                    &mut self.user_addresses,
-                    &user_address,
-                    per_user.per_address_share(),
-                    now,
-                );
+                let alone =
+                    failures(&mut self.user_addresses, &user_address, per_user.per_address_share(), now);
                 let together = failures(&mut self.users, user, per_user, now);
-                let wait = per_user
-                    .wait(together)
-                    .max(per_user.per_address_share().wait(alone));
+                let wait = per_user.wait(together).max(per_user.per_address_share().wait(alone));
                 (together, wait)
             }
         };
@@ -168,14 +157,8 @@ impl FailureLimiter {
             return refused(address_wait, limit);
         }
         // Behind a shared address, a user is not delayed by other users' failures.
-        let slowed_by = if uses_shared_limit {
-            user_failures
-        } else {
-            user_failures.max(address_failures)
-        };
-        Admission::Allowed {
-            failure_delay: self.delay(slowed_by),
-        }
+        let slowed_by = if uses_shared_limit { user_failures } else { user_failures.max(address_failures) };
+        Admission::Allowed { failure_delay: self.delay(slowed_by) }
     }
 
     /// Counts a failed attempt.
@@ -187,12 +170,7 @@ impl FailureLimiter {
             add(&mut self.known_networks, key, per_user, now);
         } else {
             let user_address = (user.clone(), subscriber(origin.address));
-            add(
-                &mut self.user_addresses,
-                user_address,
-                per_user.per_address_share(),
-                now,
-            );
+            add(&mut self.user_addresses, user_address, per_user.per_address_share(), now);
             add(&mut self.users, user.clone(), per_user, now);
         }
         if origin.is_shared {
@@ -212,9 +190,7 @@ impl FailureLimiter {
     /// Counts an exchange that was aborted before a verdict. It reveals nothing about the password, but it cost
     /// lookups.
     pub fn record_abort(&mut self, user: &Address, origin: Origin, now: Duration) {
-        let known = self
-            .known_networks
-            .contains(&(user.clone(), subscriber_network(origin.address)));
+        let known = self.known_networks.contains(&(user.clone(), subscriber_network(origin.address)));
         self.count_address(origin, known, now);
     }
 
@@ -237,20 +213,14 @@ impl FailureLimiter {
 
     /// Records a network from which the user has logged in before, on any node.
     pub fn record_known_network(&mut self, user: &Address, address: IpAddr, now: Duration) {
-        if self
-            .known_networks
-            .get(&(user.clone(), subscriber_network(address)))
-            .is_none()
-        {
+        if self.known_networks.get(&(user.clone(), subscriber_network(address))).is_none() {
             self.mark_known(user, address, now);
         }
     }
 
     /// Marks the address's network as known for the user, with no failures.
     fn mark_known(&mut self, user: &Address, address: IpAddr, now: Duration) {
-        let before = self
-            .known_networks
-            .put((user.clone(), subscriber_network(address)), Score::none(now));
+        let before = self.known_networks.put((user.clone(), subscriber_network(address)), Score::none(now));
         if before.is_none() {
             let users_by_address = self.users_by_address.get_or_insert_mut(subscriber(address), || 0);
             *users_by_address = users_by_address.saturating_add(1);
@@ -266,28 +236,16 @@ impl FailureLimiter {
     fn count_address(&mut self, origin: Origin, known: bool, now: Duration) {
         let uses_shared_limit = known || self.is_shared_address(origin);
         let limit = self.per_address(uses_shared_limit);
-        add(
-            &mut self.addresses,
-            (subscriber(origin.address), uses_shared_limit),
-            limit,
-            now,
-        );
+        add(&mut self.addresses, (subscriber(origin.address), uses_shared_limit), limit, now);
     }
 
     fn per_address(&self, uses_shared_limit: bool) -> RateLimit {
-        if uses_shared_limit {
-            self.options.per_shared_address
-        } else {
-            self.options.per_address
-        }
+        if uses_shared_limit { self.options.per_shared_address } else { self.options.per_address }
     }
 
     fn delay(&self, failures: f64) -> Duration {
         let doublings = failures.clamp(0.0, 30.0);
-        self.options
-            .delay_base
-            .mul_f64(doublings.exp2())
-            .min(self.options.delay_max)
+        self.options.delay_base.mul_f64(doublings.exp2()).min(self.options.delay_max)
     }
 }
 
@@ -300,10 +258,7 @@ struct Score {
 
 impl Score {
     fn none(now: Duration) -> Self {
-        Self {
-            failures: 0.0,
-            at: now,
-        }
+        Self { failures: 0.0, at: now }
     }
 
     fn decayed(self, limit: RateLimit, now: Duration) -> f64 {
@@ -315,19 +270,12 @@ impl Score {
 impl RateLimit {
     /// Returns the share of this limit that one address may consume, leaving some for the others.
     fn per_address_share(self) -> Self {
-        Self {
-            failures_max: self.failures_max - self.failures_max / 3,
-            ..self
-        }
+        Self { failures_max: self.failures_max - self.failures_max / 3, ..self }
     }
 
     fn decay_per_second(self) -> f64 {
         let window = self.window.as_secs_f64();
-        if window > 0.0 {
-            f64::from(self.failures_max) / window
-        } else {
-            f64::MAX
-        }
+        if window > 0.0 { f64::from(self.failures_max) / window } else { f64::MAX }
     }
 
     /// Returns the time until another failure is tolerated.
@@ -347,13 +295,7 @@ fn failures<K: Hash + Eq>(scores: &mut LruCache<K, Score>, key: &K, limit: RateL
 
 fn add<K: Hash + Eq>(scores: &mut LruCache<K, Score>, key: K, limit: RateLimit, now: Duration) {
     let before = scores.get(&key).map_or(0.0, |score| score.decayed(limit, now));
-    scores.put(
-        key,
-        Score {
-            failures: before + 1.0,
-            at: now,
-        },
-    );
+    scores.put(key, Score { failures: before + 1.0, at: now });
 }
 
 #[cfg(test)]

@@ -94,10 +94,7 @@ impl FromStr for Mechanism {
     /// Mechanism names are upper case (RFC 4422 §3.1), but IMAP arguments are not case-sensitive
     /// (RFC 3501 §9).
     fn from_str(name: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|m| m.as_str().eq_ignore_ascii_case(name))
-            .ok_or(UnknownMechanism)
+        Self::ALL.into_iter().find(|m| m.as_str().eq_ignore_ascii_case(name)).ok_or(UnknownMechanism)
     }
 }
 

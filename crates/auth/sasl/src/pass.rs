@@ -159,10 +159,7 @@ mod tests {
         let pass = signer.mint_pass(&claims);
         let at = |seconds: u64| Timestamp(NOW.0 + seconds * 1000);
         assert_eq!(ring.verify_pass(&pass, "proxy-1", at(59)), Ok(claims));
-        assert_eq!(
-            ring.verify_pass(&pass, "proxy-1", at(60)),
-            Err(TokenError::Expired)
-        );
+        assert_eq!(ring.verify_pass(&pass, "proxy-1", at(60)), Err(TokenError::Expired));
         assert_eq!(ring.verify_pass(&pass, "proxy-2", NOW), Err(TokenError::Audience));
     }
 
@@ -171,12 +168,9 @@ mod tests {
         let (signer, ring, claims) = parts();
         for (is_entitled, credentials_version) in [(false, None), (true, None), (true, Some(7))] {
             let name = Address::parse("web12p1");
-            for (authenticated, login_name) in [
-                (None, None),
-                (Some(NOW), None),
-                (None, name.clone()),
-                (Some(NOW), name),
-            ] {
+            for (authenticated, login_name) in
+                [(None, None), (Some(NOW), None), (None, name.clone()), (Some(NOW), name)]
+            {
                 let claims = PassClaims {
                     login_name,
                     is_entitled,
@@ -200,26 +194,16 @@ mod tests {
             assert!(ring.verify_pass(&tampered, "proxy-1", NOW).is_err());
             assert!(ring.verify_pass(&pass[..position], "proxy-1", NOW).is_err());
         }
-        let permit = signer.mint_read_permit(&ReadPermitClaims::new(
-            AccountId([1; 16]),
-            "proxy-1",
-            [7; 32],
-            NOW,
-        ));
-        assert_eq!(
-            ring.verify_pass(&permit, "proxy-1", NOW),
-            Err(TokenError::Malformed)
-        );
+        let permit =
+            signer.mint_read_permit(&ReadPermitClaims::new(AccountId([1; 16]), "proxy-1", [7; 32], NOW));
+        assert_eq!(ring.verify_pass(&permit, "proxy-1", NOW), Err(TokenError::Malformed));
     }
 
     #[test]
     fn own_account_is_checked_before_target_account() {
         let (_, _, claims) = parts();
         assert_eq!(claims.next_account(), &claims.user);
-        let entitled = PassClaims {
-            is_entitled: true,
-            ..claims
-        };
+        let entitled = PassClaims { is_entitled: true, ..claims };
         assert_eq!(Some(entitled.next_account()), entitled.acts_for.as_ref());
     }
 }

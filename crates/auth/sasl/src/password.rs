@@ -61,12 +61,7 @@ impl Default for HashParameters {
     /// the OWASP password storage cheat sheet. RFC 7677 §4 requires at least 4096 iterations; phones compute 10,000
     /// without noticeable delay.
     fn default() -> Self {
-        Self {
-            argon2_kib: 19 * 1024,
-            argon2_passes: 2,
-            argon2_lanes: 1,
-            scram_iterations: 10_000,
-        }
+        Self { argon2_kib: 19 * 1024, argon2_passes: 2, argon2_lanes: 1, scram_iterations: 10_000 }
     }
 }
 
@@ -105,10 +100,7 @@ impl PasswordHash {
     /// Parses a hash in Dovecot or crypt(3) format: `{SCHEME}value`, where the name is case-insensitive and may end in
     /// `.HEX` or `.B64`, or a bare value starting with `$`. Also fails if the hash exceeds the cost limits.
     pub fn parse(text: &str) -> Result<Self, AuthError> {
-        let named = text
-            .trim_start()
-            .strip_prefix('{')
-            .and_then(|text| text.split_once('}'));
+        let named = text.trim_start().strip_prefix('{').and_then(|text| text.split_once('}'));
         let value = named.map_or(text.trim(), |(_, value)| value);
         if value.len() > HASH_BYTES_MAX {
             return Err(AuthError::MalformedHash);
@@ -122,20 +114,13 @@ impl PasswordHash {
             (None, Some((name, value))) => format!("{{{}}}{value}", name.to_ascii_uppercase()),
             (None, None) => value.to_owned(),
         };
-        Ok(Self {
-            scheme,
-            text: text.into(),
-        })
+        Ok(Self { scheme, text: text.into() })
     }
 
     /// Like [`parse`](Self::parse), with the lower cost limits for a hash that is to be stored.
     pub fn parse_new(text: &str) -> Result<Self, AuthError> {
         let hash = Self::parse(text)?;
-        if hash.scheme.is_cheap_enough_to_store() {
-            Ok(hash)
-        } else {
-            Err(AuthError::ExcessiveHashCost)
-        }
+        if hash.scheme.is_cheap_enough_to_store() { Ok(hash) } else { Err(AuthError::ExcessiveHashCost) }
     }
 
     /// Returns whether this is [`LOCKED_HASH`].
@@ -160,19 +145,12 @@ impl PasswordHash {
             .hash_password_with_salt(password.expose().as_bytes(), salt)
             .map_err(|_| AuthError::MalformedHash)?;
         let text = hash.to_string();
-        Ok(Self {
-            scheme: Scheme::Argon2(text.clone()),
-            text: text.into(),
-        })
+        Ok(Self { scheme: Scheme::Argon2(text.clone()), text: text.into() })
     }
 
     /// For a plaintext scheme, returns the password and whether it was truncated.
     pub(crate) fn plaintext(&self) -> Option<(&str, bool)> {
-        let Scheme::Plain {
-            password,
-            is_truncated,
-        } = &self.scheme
-        else {
+        let Scheme::Plain { password, is_truncated } = &self.scheme else {
             return None;
         };
         Some((password.as_str(), *is_truncated))
@@ -209,12 +187,7 @@ impl PasswordHash {
     ) -> Result<Self, AuthError> {
         let salt = Salt::new(salt).map_err(|_| AuthError::MalformedHash)?;
         let output = Output::new(digest).map_err(|_| AuthError::MalformedHash)?;
-        let HashParameters {
-            argon2_kib,
-            argon2_passes,
-            argon2_lanes,
-            ..
-        } = parameters;
+        let HashParameters { argon2_kib, argon2_passes, argon2_lanes, .. } = parameters;
         Self::parse(&format!(
             "$argon2id$v=19$m={argon2_kib},t={argon2_passes},p={argon2_lanes}${salt}${output}"
         ))
@@ -229,12 +202,7 @@ impl PasswordHash {
     /// Returns whether a matching password should be rehashed because the algorithm or cost differs from the current
     /// settings.
     pub(crate) fn is_outdated(&self, parameters: &HashParameters) -> bool {
-        let HashParameters {
-            argon2_kib,
-            argon2_passes,
-            argon2_lanes,
-            ..
-        } = parameters;
+        let HashParameters { argon2_kib, argon2_passes, argon2_lanes, .. } = parameters;
         let wanted = format!("$argon2id$v=19$m={argon2_kib},t={argon2_passes},p={argon2_lanes}$");
         !self.text.starts_with(&wanted)
     }
@@ -248,11 +216,7 @@ impl PasswordHash {
 /// Normalizes a new password for hashing with SASLprep (RFC 4616 §4, RFC 5802 §2.2). That knows no character since Unicode 3.2, and
 /// forbids mixing directions, so such a password is hashed as it is typed.
 pub(crate) fn prepare_new(password: &str) -> Result<Secret<String>, AuthError> {
-    let prepared = Secret::new(
-        stringprep::saslprep(password)
-            .unwrap_or(password.into())
-            .into_owned(),
-    );
+    let prepared = Secret::new(stringprep::saslprep(password).unwrap_or(password.into()).into_owned());
     let cannot_be_typed =
         |character: &char| character.is_control() || mailstore::pasted::is_invisible(*character);
     if let Some(character) = prepared.expose().chars().find(cannot_be_typed) {
@@ -276,11 +240,7 @@ fn verify_argon2(text: &str, password: &str) -> bool {
     let Ok(hash) = PhcString::new(text) else {
         return false;
     };
-    let matches = |password: &str| {
-        Argon2::default()
-            .verify_password(password.as_bytes(), &hash)
-            .is_ok()
-    };
+    let matches = |password: &str| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
     let prepared = stringprep::saslprep(password).unwrap_or(password.into());
     let prepared = Secret::new(prepared.into_owned());
     // Other servers hash the password without normalizing it.

@@ -64,10 +64,7 @@ pub struct Verdict {
 impl Verdict {
     /// Returns the verdict for a check of the main password.
     pub(crate) fn new(matched: bool) -> Self {
-        Self {
-            matched,
-            app_password: None,
-        }
+        Self { matched, app_password: None }
     }
 
     /// Returns whether the password matched.
@@ -85,10 +82,7 @@ impl PasswordCheck {
         let password = self.password.expose();
         let app_password = matching(&self.apps, password);
         if app_password.is_some() {
-            return Verdict {
-                matched: true,
-                app_password,
-            };
+            return Verdict { matched: true, app_password };
         }
         let hash = self.hash.as_ref();
         let matched = hash.is_some_and(|hash| hash.verify(self.name.as_str(), password));

@@ -21,11 +21,7 @@ impl<'a> PlainMessage<'a> {
         let authcid = fields.next()?;
         let password = fields.next()?;
         let complete = fields.next().is_none() && !authcid.is_empty() && !password.is_empty();
-        complete.then_some(Self {
-            authzid,
-            authcid,
-            password,
-        })
+        complete.then_some(Self { authzid, authcid, password })
     }
 
     pub(crate) fn named(&self, rules: &NameRules) -> ClaimedNames {
@@ -61,19 +57,12 @@ mod tests {
     fn plain_messages_are_parsed() {
         let check = |message: &[u8], expected| {
             let parsed = PlainMessage::parse(message);
-            assert_eq!(
-                parsed.map(|p| (p.authzid, p.authcid, p.password)),
-                expected,
-                "{message:?}"
-            );
+            assert_eq!(parsed.map(|p| (p.authzid, p.authcid, p.password)), expected, "{message:?}");
         };
         // The examples of RFC 4616 §4.
         check(b"\0tim\0tanstaaftanstaaf", Some(("", "tim", "tanstaaftanstaaf")));
         check(b"Ursel\0Kurt\0xipj3plmq", Some(("Ursel", "Kurt", "xipj3plmq")));
-        check(
-            "\0user\0pässword with space".as_bytes(),
-            Some(("", "user", "pässword with space")),
-        );
+        check("\0user\0pässword with space".as_bytes(), Some(("", "user", "pässword with space")));
         for malformed in [
             &b""[..],
             b"\0",

@@ -100,11 +100,7 @@ mod tests {
         let signer = TokenSigner::from_seed(KeyId(1), &Secret::new([1; 32])).unwrap();
         let mut ring = KeyRing::default();
         ring.insert(signer.id(), signer.public_key());
-        (
-            signer,
-            ring,
-            ReadPermitClaims::new(AccountId([1; 16]), "proxy-1", [7; 32], NOW),
-        )
+        (signer, ring, ReadPermitClaims::new(AccountId([1; 16]), "proxy-1", [7; 32], NOW))
     }
 
     #[test]
@@ -113,14 +109,8 @@ mod tests {
         let permit = signer.mint_read_permit(&claims);
         let at = |seconds: u64| Timestamp(NOW.0 + seconds * 1000);
         assert_eq!(ring.verify_read_permit(&permit, "proxy-1", at(59)), Ok(claims));
-        assert_eq!(
-            ring.verify_read_permit(&permit, "proxy-1", at(60)),
-            Err(TokenError::Expired)
-        );
-        assert_eq!(
-            ring.verify_read_permit(&permit, "proxy-2", NOW),
-            Err(TokenError::Audience)
-        );
+        assert_eq!(ring.verify_read_permit(&permit, "proxy-1", at(60)), Err(TokenError::Expired));
+        assert_eq!(ring.verify_read_permit(&permit, "proxy-2", NOW), Err(TokenError::Audience));
     }
 
     #[test]
@@ -133,10 +123,7 @@ mod tests {
                 tampered[position] ^= 1 << bit;
                 assert!(ring.verify_read_permit(&tampered, "proxy-1", NOW).is_err());
             }
-            assert!(
-                ring.verify_read_permit(&permit[..position], "proxy-1", NOW)
-                    .is_err()
-            );
+            assert!(ring.verify_read_permit(&permit[..position], "proxy-1", NOW).is_err());
         }
     }
 
@@ -145,10 +132,7 @@ mod tests {
         let (signer, ring, claims) = parts();
         let session = SessionClaims::new(claims.account, mailstore::SessionId([2; 16]), "proxy-1", NOW);
         let token = signer.mint(&session);
-        assert_eq!(
-            ring.verify_read_permit(&token, "proxy-1", NOW),
-            Err(TokenError::Malformed)
-        );
+        assert_eq!(ring.verify_read_permit(&token, "proxy-1", NOW), Err(TokenError::Malformed));
         let permit = signer.mint_read_permit(&claims);
         assert_eq!(ring.verify(&permit, "proxy-1", NOW), Err(TokenError::Malformed));
     }

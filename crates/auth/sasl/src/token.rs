@@ -88,10 +88,7 @@ impl SessionClaims {
 
     /// Returns the credentials that the login has proved.
     pub fn proof(&self) -> Proof {
-        Proof {
-            credentials_version: self.credentials_version,
-            app_password: self.app_password,
-        }
+        Proof { credentials_version: self.credentials_version, app_password: self.app_password }
     }
 
     /// Returns claims that are valid from `issued` for [`TOKEN_LIFETIME`]. The audience is truncated to 255 bytes,
@@ -118,11 +115,7 @@ impl SessionClaims {
     /// truncated like the audience.
     #[must_use]
     pub fn with_client(self, protocol: &str, peer: &str) -> Self {
-        Self {
-            protocol: truncate_text(protocol),
-            peer: truncate_text(peer),
-            ..self
-        }
+        Self { protocol: truncate_text(protocol), peer: truncate_text(peer), ..self }
     }
 
     fn encode(&self, key: KeyId) -> Vec<u8> {
@@ -204,10 +197,7 @@ pub(crate) fn optional_address(reader: &mut Reader<'_>) -> Option<Option<Address
 }
 
 pub(crate) fn after(time: Timestamp, duration: Duration) -> Timestamp {
-    Timestamp(
-        time.0
-            .saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)),
-    )
+    Timestamp(time.0.saturating_add(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
 }
 
 /// Signs tokens with one private key.
@@ -218,9 +208,7 @@ pub struct TokenSigner {
 
 impl fmt::Debug for TokenSigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenSigner")
-            .field("id", &self.id)
-            .finish_non_exhaustive()
+        f.debug_struct("TokenSigner").field("id", &self.id).finish_non_exhaustive()
     }
 }
 
@@ -238,11 +226,7 @@ impl TokenSigner {
 
     /// Returns the public key, which is published in the topology.
     pub fn public_key(&self) -> [u8; 32] {
-        self.pair
-            .public_key()
-            .as_ref()
-            .try_into()
-            .expect("invariant: Ed25519 public keys have 32 bytes")
+        self.pair.public_key().as_ref().try_into().expect("invariant: Ed25519 public keys have 32 bytes")
     }
 
     /// Returns a signed token.
@@ -289,10 +273,7 @@ impl KeyRing {
 
     /// Verifies the kind and signature of a token, and returns a reader positioned after the kind and key id.
     pub(crate) fn signed_body<'t>(&self, token: &'t [u8], kind: u8) -> Result<Reader<'t>, TokenError> {
-        let body_length = token
-            .len()
-            .checked_sub(SIGNATURE_BYTES)
-            .ok_or(TokenError::Malformed)?;
+        let body_length = token.len().checked_sub(SIGNATURE_BYTES).ok_or(TokenError::Malformed)?;
         let (body, signature) = token.split_at_checked(body_length).ok_or(TokenError::Malformed)?;
         let mut reader = Reader::new(body);
         if reader.u8() != Some(kind) {
@@ -307,11 +288,7 @@ impl KeyRing {
             let key = UnparsedPublicKey::new(&ED25519, key);
             key.verify(body, signature).is_ok()
         };
-        if keys.any(|(_, key)| is_by(key)) {
-            Ok(reader)
-        } else {
-            Err(TokenError::Signature)
-        }
+        if keys.any(|(_, key)| is_by(key)) { Ok(reader) } else { Err(TokenError::Signature) }
     }
 }
 
@@ -335,16 +312,8 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
     let audience = text(&mut reader)?;
     let protocol = text(&mut reader)?;
     let peer = text(&mut reader)?;
-    let credentials_version = if reader.is_empty() {
-        CREDENTIALS_VERSION_UNKNOWN
-    } else {
-        reader.u64()?
-    };
-    let master = if reader.is_empty() {
-        None
-    } else {
-        optional_address(&mut reader)?
-    };
+    let credentials_version = if reader.is_empty() { CREDENTIALS_VERSION_UNKNOWN } else { reader.u64()? };
+    let master = if reader.is_empty() { None } else { optional_address(&mut reader)? };
     let passthrough = match version {
         PASSTHROUGH_VERSION => Some(PassthroughClaims {
             address: optional_address(&mut reader)??,
@@ -354,11 +323,7 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
     };
     // The number of an app password alone is too short to be read as this.
     let master_version = reader.u64();
-    let app_password = if reader.is_empty() {
-        None
-    } else {
-        Some(AppPasswordNumber(reader.u32()?))
-    };
+    let app_password = if reader.is_empty() { None } else { Some(AppPasswordNumber(reader.u32()?)) };
     reader.is_empty().then_some(SessionClaims {
         account,
         session,
@@ -390,9 +355,7 @@ mod tests {
 
     fn ring(signers: &[&TokenSigner]) -> KeyRing {
         let mut ring = KeyRing::default();
-        signers
-            .iter()
-            .for_each(|signer| ring.insert(signer.id(), signer.public_key()));
+        signers.iter().for_each(|signer| ring.insert(signer.id(), signer.public_key()));
         ring
     }
 
@@ -417,20 +380,10 @@ mod tests {
             (None, false, Some(passthrough.clone())),
             (Some(long), false, Some(passthrough)),
         ] {
-            let claims = SessionClaims {
-                credentials_version: 7,
-                master,
-                submits,
-                passthrough,
-                ..claims()
-            };
+            let claims = SessionClaims { credentials_version: 7, master, submits, passthrough, ..claims() };
             for app_password in [None, Some(AppPasswordNumber(3))] {
                 for master_version in [None, claims.master.as_ref().map(|_| 9)] {
-                    let claims = SessionClaims {
-                        master_version,
-                        app_password,
-                        ..claims.clone()
-                    };
+                    let claims = SessionClaims { master_version, app_password, ..claims.clone() };
                     let token = signer.mint(&claims);
                     assert_eq!(ring(&[&signer]).verify(&token, "proxy-1", NOW), Ok(claims));
                 }
@@ -444,10 +397,7 @@ mod tests {
         let mut body = claims().encode(signer.id());
         body.truncate(body.len() - 8);
         let read = ring(&[&signer]).verify(&signer.sign(body), "proxy-1", NOW);
-        let expected = SessionClaims {
-            credentials_version: CREDENTIALS_VERSION_UNKNOWN,
-            ..claims()
-        };
+        let expected = SessionClaims { credentials_version: CREDENTIALS_VERSION_UNKNOWN, ..claims() };
         assert_eq!(read, Ok(expected));
     }
 
@@ -505,15 +455,9 @@ mod tests {
             for bit in 0..8 {
                 let mut tampered = token.to_vec();
                 tampered[position] ^= 1 << bit;
-                assert!(
-                    ring.verify(&tampered, "proxy-1", NOW).is_err(),
-                    "byte {position} bit {bit}"
-                );
+                assert!(ring.verify(&tampered, "proxy-1", NOW).is_err(), "byte {position} bit {bit}");
             }
-            assert!(
-                ring.verify(&token[..position], "proxy-1", NOW).is_err(),
-                "truncated at {position}"
-            );
+            assert!(ring.verify(&token[..position], "proxy-1", NOW).is_err(), "truncated at {position}");
         }
         assert!(ring.verify(&[&token[..], b"x"].concat(), "proxy-1", NOW).is_err());
     }

@@ -68,38 +68,14 @@ mod tests {
         assert!(verify_urlauth_token(&KEY, &link(), &token));
         assert!(!verify_urlauth_token(&AccessKey([8; 32]), &link(), &token));
         let others = [
-            UrlAuth {
-                text: link().text.to_uppercase(),
-                ..link()
-            },
-            UrlAuth {
-                mailbox: MailboxName::parse("Sent").unwrap(),
-                ..link()
-            },
-            UrlAuth {
-                uid_validity: UidValidity::new(1),
-                ..link()
-            },
-            UrlAuth {
-                uid: Uid::new(21).unwrap(),
-                ..link()
-            },
-            UrlAuth {
-                expires: Some(Timestamp(1)),
-                ..link()
-            },
-            UrlAuth {
-                audience: UrlAuthAudience::User(AccountId([1; 16])),
-                ..link()
-            },
-            UrlAuth {
-                audience: UrlAuthAudience::User(AccountId([2; 16])),
-                ..link()
-            },
-            UrlAuth {
-                audience: UrlAuthAudience::Submission,
-                ..link()
-            },
+            UrlAuth { text: link().text.to_uppercase(), ..link() },
+            UrlAuth { mailbox: MailboxName::parse("Sent").unwrap(), ..link() },
+            UrlAuth { uid_validity: UidValidity::new(1), ..link() },
+            UrlAuth { uid: Uid::new(21).unwrap(), ..link() },
+            UrlAuth { expires: Some(Timestamp(1)), ..link() },
+            UrlAuth { audience: UrlAuthAudience::User(AccountId([1; 16])), ..link() },
+            UrlAuth { audience: UrlAuthAudience::User(AccountId([2; 16])), ..link() },
+            UrlAuth { audience: UrlAuthAudience::Submission, ..link() },
         ];
         let mut tokens: Vec<_> = others.iter().map(|other| urlauth_token(&KEY, other)).collect();
         for (other, own) in others.iter().zip(&tokens) {

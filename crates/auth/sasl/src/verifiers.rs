@@ -37,9 +37,7 @@ pub struct ScramVerifier {
 
 impl std::fmt::Debug for ScramVerifier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ScramVerifier")
-            .field("iterations", &self.iterations)
-            .finish_non_exhaustive()
+        f.debug_struct("ScramVerifier").field("iterations", &self.iterations).finish_non_exhaustive()
     }
 }
 
@@ -58,13 +56,7 @@ impl ScramVerifier {
     /// Derives the keys from a normalized password. Slow: run it on the bounded pool.
     pub(crate) fn derive(prepared: &str, iterations: NonZeroU32, salt: &[u8]) -> Self {
         let mut salted = Zeroizing::new([0; 32]);
-        pbkdf2::derive(
-            pbkdf2::PBKDF2_HMAC_SHA256,
-            iterations,
-            salt,
-            prepared.as_bytes(),
-            &mut *salted,
-        );
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, salt, prepared.as_bytes(), &mut *salted);
         let client_key = Zeroizing::new(hmac_sha256(&*salted, b"Client Key"));
         Self {
             iterations,
@@ -119,10 +111,7 @@ impl Verifiers {
     /// SCRAM works only after the first plaintext login.
     pub fn import(hash: &str) -> Result<Self, AuthError> {
         let password = PasswordHash::parse(hash)?;
-        Ok(Self {
-            scram: password.scram().cloned(),
-            password: Some(password),
-        })
+        Ok(Self { scram: password.scram().cloned(), password: Some(password) })
     }
 
     /// Returns whether an earlier build derived the verifiers, so that the password may be a lock marker.
@@ -150,11 +139,7 @@ impl Verifiers {
             None => Ok(self),
             Some((password, false)) => Self::derive_with_shared_salt(password, parameters, salts, other),
             Some((beginning, true)) => Ok(Self {
-                password: Some(PasswordHash::derive_truncated(
-                    beginning,
-                    parameters,
-                    &salts.password,
-                )?),
+                password: Some(PasswordHash::derive_truncated(beginning, parameters, &salts.password)?),
                 scram: None,
             }),
         }
@@ -167,20 +152,13 @@ impl Verifiers {
             Some(other) => scram.has_salt_of(other),
             None => scram.iterations.get() == parameters.scram_iterations,
         });
-        !scram_current
-            || self
-                .password
-                .as_ref()
-                .is_some_and(|hash| hash.is_outdated(parameters))
+        !scram_current || self.password.as_ref().is_some_and(|hash| hash.is_outdated(parameters))
     }
 
     /// Encodes the record that the account stores: version, length-prefixed hash, then SCRAM's presence flag,
     /// iterations, length-prefixed salt and both keys.
     pub fn encode(&self) -> Credentials {
-        let is_old = self
-            .password
-            .as_ref()
-            .is_none_or(PasswordHash::is_readable_by_first_release);
+        let is_old = self.password.as_ref().is_none_or(PasswordHash::is_readable_by_first_release);
         let mut record = vec![if is_old { VERSION } else { LATER_VERSION }];
         let hash = self.password.as_ref().map_or("", PasswordHash::as_str);
         record.put_u16(u16::try_from(hash.len()).expect("invariant: hash texts are short"));
@@ -208,11 +186,7 @@ impl Verifiers {
             Some(version) => return Err(AuthError::UnknownVerifiersVersion(version)),
         }
         let verifiers = decode_fields(&mut reader).ok_or(AuthError::MalformedVerifiers)?;
-        if reader.is_empty() {
-            Ok(verifiers)
-        } else {
-            Err(AuthError::MalformedVerifiers)
-        }
+        if reader.is_empty() { Ok(verifiers) } else { Err(AuthError::MalformedVerifiers) }
     }
 }
 
@@ -240,12 +214,7 @@ fn decode_scram(reader: &mut Reader<'_>) -> Option<ScramVerifier> {
     let iterations = NonZeroU32::new(reader.u32()?).filter(|n| n.get() <= SCRAM_ITERATIONS_MAX)?;
     let salt_length = reader.u8()?;
     let salt = reader.bytes(salt_length.into())?.into();
-    Some(ScramVerifier {
-        iterations,
-        salt,
-        stored_key: reader.array()?,
-        server_key: reader.array()?,
-    })
+    Some(ScramVerifier { iterations, salt, stored_key: reader.array()?, server_key: reader.array()? })
 }
 
 /// HMAC-SHA-256 (RFC 2104).
@@ -257,10 +226,7 @@ pub(crate) fn hmac_sha256(key: &[u8], message: &[u8]) -> [u8; 32] {
 /// SHA-256.
 pub(crate) fn sha256(message: &[u8]) -> [u8; 32] {
     let digest = digest::digest(&digest::SHA256, message);
-    digest
-        .as_ref()
-        .try_into()
-        .expect("invariant: SHA-256 has 32 bytes")
+    digest.as_ref().try_into().expect("invariant: SHA-256 has 32 bytes")
 }
 
 #[cfg(test)]
@@ -271,20 +237,14 @@ mod tests {
     use crate::password::tests::cheap;
 
     fn salts() -> Salts {
-        Salts {
-            password: [1; 16],
-            scram: [2; 16],
-        }
+        Salts { password: [1; 16], scram: [2; 16] }
     }
 
     #[test]
     fn records_round_trip() {
         let derived = Verifiers::derive("pencil", &cheap(), &salts()).unwrap();
         assert_eq!(Verifiers::decode(&derived.encode()).unwrap(), derived);
-        let imported = Verifiers {
-            scram: None,
-            ..derived.clone()
-        };
+        let imported = Verifiers { scram: None, ..derived.clone() };
         assert_eq!(Verifiers::decode(&imported.encode()).unwrap(), imported);
         let empty = Verifiers::default();
         assert_eq!(Verifiers::decode(&empty.encode()).unwrap(), empty);
@@ -294,55 +254,31 @@ mod tests {
     #[test]
     fn newer_version_is_rejected() {
         let record = Credentials(Bytes::from_static(&[3, 0, 0, 0]));
-        assert!(matches!(
-            Verifiers::decode(&record),
-            Err(AuthError::UnknownVerifiersVersion(3))
-        ));
+        assert!(matches!(Verifiers::decode(&record), Err(AuthError::UnknownVerifiersVersion(3))));
     }
 
     #[test]
     fn truncated_record_is_rejected() {
-        let record = Verifiers::derive("pencil", &cheap(), &salts())
-            .unwrap()
-            .encode()
-            .0;
+        let record = Verifiers::derive("pencil", &cheap(), &salts()).unwrap().encode().0;
         for length in 1..record.len() {
             let cut = Credentials(record.slice(..length));
-            assert!(
-                matches!(Verifiers::decode(&cut), Err(AuthError::MalformedVerifiers)),
-                "{length}"
-            );
+            assert!(matches!(Verifiers::decode(&cut), Err(AuthError::MalformedVerifiers)), "{length}");
         }
         let longer = Credentials([&record[..], b"x"].concat().into());
-        assert!(matches!(
-            Verifiers::decode(&longer),
-            Err(AuthError::MalformedVerifiers)
-        ));
+        assert!(matches!(Verifiers::decode(&longer), Err(AuthError::MalformedVerifiers)));
     }
 
     #[test]
     fn changed_parameters_or_missing_scram_mark_outdated() {
         let derived = Verifiers::derive("pencil", &cheap(), &salts()).unwrap();
         assert!(!derived.is_outdated(&cheap(), None));
-        let more_rounds = HashParameters {
-            scram_iterations: 5000,
-            ..cheap()
-        };
-        let more_memory = HashParameters {
-            argon2_kib: 16,
-            ..cheap()
-        };
+        let more_rounds = HashParameters { scram_iterations: 5000, ..cheap() };
+        let more_memory = HashParameters { argon2_kib: 16, ..cheap() };
         assert!(derived.is_outdated(&more_rounds, None));
         assert!(derived.is_outdated(&more_memory, None));
         // App passwords cannot be derived again, so the main password keeps their salt and iterations.
         assert!(!derived.is_outdated(&more_rounds, derived.scram.as_ref()));
-        assert!(
-            Verifiers {
-                scram: None,
-                ..derived
-            }
-            .is_outdated(&cheap(), None)
-        );
+        assert!(Verifiers { scram: None, ..derived }.is_outdated(&cheap(), None));
     }
 
     #[test]
@@ -368,10 +304,7 @@ mod tests {
     fn debug_output_is_redacted() {
         let derived = Verifiers::derive("pencil", &cheap(), &salts()).unwrap();
         let printed = format!("{derived:?}");
-        assert!(
-            !printed.contains("$argon2id$") && !printed.contains("stored_key"),
-            "{printed}"
-        );
+        assert!(!printed.contains("$argon2id$") && !printed.contains("stored_key"), "{printed}");
     }
 
     proptest! {

@@ -71,13 +71,11 @@ pub fn is_weak(password: &str, address: Option<&Address>) -> bool {
         parts.chain([address.local_part(), address.as_str()])
     });
     COMMON.iter().copied().chain(names).any(|word| {
-        password
-            .split_at_checked(word.len())
-            .is_some_and(|(start, added)| {
-                start.eq_ignore_ascii_case(word)
-                    && added.len() <= SUFFIX_BYTES_MAX
-                    && !added.contains(char::is_alphabetic)
-            })
+        password.split_at_checked(word.len()).is_some_and(|(start, added)| {
+            start.eq_ignore_ascii_case(word)
+                && added.len() <= SUFFIX_BYTES_MAX
+                && !added.contains(char::is_alphabetic)
+        })
     })
 }
 

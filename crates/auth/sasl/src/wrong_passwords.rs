@@ -22,10 +22,7 @@ pub struct WrongPasswords {
 impl WrongPasswords {
     /// Creates an empty cache. `key` must be random and used only for this cache.
     pub fn new(key: Secret<[u8; 32]>, entries_max: NonZeroUsize) -> Self {
-        Self {
-            key,
-            entries: LruCache::new(entries_max),
-        }
+        Self { key, entries: LruCache::new(entries_max) }
     }
 
     /// Returns a negative verdict if an identical check failed recently. This reveals nothing new to the client.
@@ -59,10 +56,7 @@ mod tests {
     use crate::verifiers::Verifiers;
 
     fn hash(password: &str) -> PasswordHash {
-        let salts = Salts {
-            password: [1; 16],
-            scram: [0; 16],
-        };
+        let salts = Salts { password: [1; 16], scram: [0; 16] };
         let verifiers = Verifiers::derive(password, &cheap(), &salts).unwrap();
         verifiers.password.unwrap()
     }

@@ -36,16 +36,10 @@ impl LookupCache {
         let mut entries = self.entries.lock();
         // A login that finds another user or address shows that the result for deliveries is out of date.
         if let Some(new) = &result {
-            for name in Address::prepared(&new.address)
-                .into_iter()
-                .chain([query.name.clone()])
-            {
+            for name in Address::prepared(&new.address).into_iter().chain([query.name.clone()]) {
                 let mail = IdentityQuery::for_mail(name);
                 let is_current = |old: &Arc<Entry>| (&old.id, &old.address) == (&new.id, &new.address);
-                if entries
-                    .peek(&mail)
-                    .is_some_and(|(_, old)| !old.as_ref().is_some_and(is_current))
-                {
+                if entries.peek(&mail).is_some_and(|(_, old)| !old.as_ref().is_some_and(is_current)) {
                     entries.pop(&mail);
                 }
             }

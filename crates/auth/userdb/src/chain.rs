@@ -56,12 +56,7 @@ impl IdentitySources {
         key: &Secret<[u8; 32]>,
     ) -> Result<Self, IdentityError> {
         let external = |name, source: Box<dyn Source>| {
-            ChainEntry::Other(Box::new(SourceClient::new(
-                name,
-                source,
-                client.clone(),
-                key.clone(),
-            )))
+            ChainEntry::Other(Box::new(SourceClient::new(name, source, client.clone(), key.clone())))
         };
         let ranked = ranked.into_iter().map(|source| {
             Ok::<_, IdentityError>(match source {
@@ -73,10 +68,7 @@ impl IdentitySources {
                 }
             })
         });
-        Ok(Self {
-            ranked: ranked.collect::<Result<_, _>>()?,
-            default_scheme: default_scheme.to_owned(),
-        })
+        Ok(Self { ranked: ranked.collect::<Result<_, _>>()?, default_scheme: default_scheme.to_owned() })
     }
 
     /// Registers the sources' metrics with this meter.
@@ -136,9 +128,7 @@ impl IdentitySources {
 }
 
 fn unavailable(client: &SourceClient, error: &IdentityError) -> AuthError {
-    AuthError::SourceUnavailable {
-        detail: format!("{}: {}", client.name(), error.detail()),
-    }
+    AuthError::SourceUnavailable { detail: format!("{}: {}", client.name(), error.detail()) }
 }
 
 /// Returns whether an account has its own password.
@@ -171,11 +161,7 @@ impl IdentitySource for IdentitySources {
         }
         // A local account without a main password may still have app passwords.
         let own = account.filter(|account| !sasl::are_at_source(&account.credentials));
-        if self
-            .ranked
-            .iter()
-            .any(|ranked| matches!(ranked, ChainEntry::Accounts))
-        {
+        if self.ranked.iter().any(|ranked| matches!(ranked, ChainEntry::Accounts)) {
             StoredAccounts.look_up(query, own).await
         } else {
             Ok(None)
@@ -215,12 +201,7 @@ mod tests {
     fn sources(scripts: &[&Script], with_accounts: bool) -> IdentitySources {
         let lines = scripts.iter().map(|script| {
             let source = Box::new((*script).clone());
-            ChainEntry::Other(Box::new(SourceClient::new(
-                "ldap",
-                source,
-                options(),
-                Secret::new([7; 32]),
-            )))
+            ChainEntry::Other(Box::new(SourceClient::new("ldap", source, options(), Secret::new([7; 32]))))
         });
         let accounts = with_accounts.then_some(ChainEntry::Accounts);
         IdentitySources {
@@ -253,10 +234,7 @@ mod tests {
         account: Option<&Account>,
     ) -> Result<Option<String>, AuthError> {
         let user = sources.look_up(&imap("ann"), account).await?;
-        Ok(user.map(|user| {
-            user.profile
-                .map_or_else(String::new, |profile| profile.address.to_string())
-        }))
+        Ok(user.map(|user| user.profile.map_or_else(String::new, |profile| profile.address.to_string())))
     }
 
     #[tokio::test(start_paused = true)]
@@ -265,14 +243,8 @@ mod tests {
         first.then(Act::Unknown).then(Act::Know("a@example.org"));
         second.then(Act::Know("b@example.org"));
         let both = sources(&[&first, &second], false);
-        assert_eq!(
-            known(&both, None).await.expect("answers"),
-            Some("b@example.org".to_owned())
-        );
-        assert_eq!(
-            known(&both, None).await.expect("answers"),
-            Some("a@example.org".to_owned())
-        );
+        assert_eq!(known(&both, None).await.expect("answers"), Some("b@example.org".to_owned()));
+        assert_eq!(known(&both, None).await.expect("answers"), Some("a@example.org".to_owned()));
         assert_eq!(second.lookups(), 1);
     }
 
@@ -315,29 +287,16 @@ mod tests {
         script.then(Act::Know("ann@example.org"));
         let sources = sources(&[&script], true);
         let own = account(Verifiers::import(HASH).expect("a hash").encode());
-        assert_eq!(
-            known(&sources, Some(&own)).await.expect("an answer"),
-            Some(String::new())
-        );
+        assert_eq!(known(&sources, Some(&own)).await.expect("an answer"), Some(String::new()));
         let shared = account(Credentials::NO_LOGIN);
-        assert_eq!(
-            known(&sources, Some(&shared)).await.expect("an answer"),
-            Some(String::new())
-        );
+        assert_eq!(known(&sources, Some(&shared)).await.expect("an answer"), Some(String::new()));
         assert_eq!(script.lookups(), 0);
         let made = account(sasl::credentials_at_source());
         let address = Some("ann@example.org".to_owned());
         assert_eq!(known(&sources, Some(&made)).await.expect("an answer"), address);
-        assert_eq!(
-            known(&sources, Some(&made)).await.expect("an answer"),
-            None,
-            "the user was removed"
-        );
+        assert_eq!(known(&sources, Some(&made)).await.expect("an answer"), None, "the user was removed");
         let open = account(Credentials::default());
-        assert_eq!(
-            known(&sources, Some(&open)).await.expect("an answer"),
-            Some(String::new())
-        );
+        assert_eq!(known(&sources, Some(&open)).await.expect("an answer"), Some(String::new()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -350,11 +309,7 @@ mod tests {
         let check = async |password: &str| both.check(&imap("ann"), &Secret::new(password.to_owned())).await;
         assert!(check("right").await.expect("an answer"));
         assert!(!check("wrong").await.expect("an answer"));
-        assert_eq!(
-            (first.lookups(), second.lookups()),
-            (1, 1),
-            "the lookup results are reused"
-        );
+        assert_eq!((first.lookups(), second.lookups()), (1, 1), "the lookup results are reused");
     }
 
     #[tokio::test]

@@ -136,10 +136,8 @@ impl SourceClient {
         let Some(listing) = self.source.login_names(address) else {
             return Ok(Vec::new());
         };
-        let listed = self.request(
-            listing,
-            |names: &Vec<Address>| if names.is_empty() { "unknown" } else { "known" },
-        );
+        let listed =
+            self.request(listing, |names: &Vec<Address>| if names.is_empty() { "unknown" } else { "known" });
         listed.await
     }
 
@@ -184,23 +182,15 @@ impl SourceClient {
     ) -> Result<T, IdentityError> {
         let _permit = self.permits.try_acquire().map_err(|_| IdentityError::Busy)?;
         let timeout = self.options.timeout;
-        let timed_out = self
-            .last_timeout
-            .lock()
-            .is_some_and(|since| since.elapsed() < timeout);
+        let timed_out = self.last_timeout.lock().is_some_and(|since| since.elapsed() < timeout);
         if timed_out {
             return Err(IdentityError::BackingOff);
         }
         let asked = Instant::now();
-        let span = tracing::debug_span!(
-            "user.lookup",
-            source = self.name,
-            "error.type" = tracing::field::Empty
-        );
+        let span =
+            tracing::debug_span!("user.lookup", source = self.name, "error.type" = tracing::field::Empty);
         // Client libraries may panic on a malformed response.
-        let result = AssertUnwindSafe(operation)
-            .catch_unwind()
-            .instrument(span.clone());
+        let result = AssertUnwindSafe(operation).catch_unwind().instrument(span.clone());
         let result = match tokio::time::timeout(timeout, result).await {
             Ok(result) => result.unwrap_or(Err(IdentityError::Malformed)),
             Err(_) => Err(IdentityError::Timeout(timeout)),
@@ -220,11 +210,7 @@ impl SourceClient {
     fn warn_of_field(&self, field: &str) {
         let mut warned = self.warned_fields.lock();
         if warned.len() < WARNED_FIELDS_MAX && warned.insert(field.to_owned()) {
-            tracing::warn!(
-                source = self.name,
-                field,
-                "ignoring an unknown field of an identity source"
-            );
+            tracing::warn!(source = self.name, field, "ignoring an unknown field of an identity source");
         }
     }
 
@@ -266,24 +252,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn cached_result_is_used_during_outage() {
         let script = Script::default();
-        script
-            .then(Act::Know("a@example.org"))
-            .then(Act::Fail)
-            .then(Act::Panic);
+        script.then(Act::Know("a@example.org")).then(Act::Fail).then(Act::Panic);
         let (line, known) = (line(&script), Some("a@example.org".to_owned()));
         for _ in 0..3 {
             assert_eq!(found(&line, &imap("a")).await.expect("an answer"), known);
         }
         assert_eq!(script.lookups(), 3);
         script.then(Act::Fail).then(Act::Fail);
-        let insecure = IdentityQuery {
-            secure: false,
-            ..imap("a")
-        };
-        assert!(
-            found(&line, &insecure).await.is_err(),
-            "this query was never cached"
-        );
+        let insecure = IdentityQuery { secure: false, ..imap("a") };
+        assert!(found(&line, &insecure).await.is_err(), "this query was never cached");
         tokio::time::advance(options().outage_ttl).await;
         assert!(found(&line, &imap("a")).await.is_err());
     }
@@ -298,10 +275,7 @@ mod tests {
         }
         assert_eq!(script.lookups(), 1);
         tokio::time::advance(options().mail_ttl).await;
-        assert!(
-            found(&line, &mail).await.expect("an answer").is_none(),
-            "the user was removed"
-        );
+        assert!(found(&line, &mail).await.expect("an answer").is_none(), "the user was removed");
         for _ in 0..3 {
             assert!(found(&line, &imap("a")).await.expect("an answer").is_none());
         }
@@ -312,10 +286,7 @@ mod tests {
     async fn lookup_that_bypasses_the_cache_leaves_no_result_for_deliveries() {
         let script = Script::default();
         let (line, mail) = (line(&script), IdentityQuery::for_mail(imap("a@example.org").name));
-        let current = IdentityQuery {
-            bypasses_cache: true,
-            ..mail.clone()
-        };
+        let current = IdentityQuery { bypasses_cache: true, ..mail.clone() };
         assert!(found(&line, &current).await.expect("an answer").is_none());
         script.then(Act::Know("a@example.org"));
         assert!(found(&line, &mail).await.expect("an answer").is_some());
@@ -351,10 +322,7 @@ mod tests {
         script.then(Act::Fail).then(Act::Fail);
         let checked = line.check(&query, &right).await;
         assert_eq!(checked.expect("a cached verdict"), Some(true));
-        assert!(
-            line.check(&query, &wrong).await.is_err(),
-            "an outage is not a wrong password"
-        );
+        assert!(line.check(&query, &wrong).await.is_err(), "an outage is not a wrong password");
         let checked = line.check(&query, &wrong).await;
         assert_eq!(checked.expect("an answer"), Some(false));
         let checked = line.check(&imap("b"), &right).await;

@@ -81,11 +81,8 @@ impl Entry {
             address if address.contains('@') => parse_target(address),
             local => parse_target(&format!("{local}@{domain}")),
         };
-        let members = found
-            .iter()
-            .map(qualified)
-            .collect::<Option<BTreeSet<_>>>()
-            .ok_or(IdentityError::Ambiguous)?;
+        let members =
+            found.iter().map(qualified).collect::<Option<BTreeSet<_>>>().ok_or(IdentityError::Ambiguous)?;
         let is_alias = parse_target(query.name.as_str()).is_some_and(|name| !members.contains(&name));
         if !query.is_for_mail() || members.len() <= 1 || !is_alias {
             return Err(IdentityError::Ambiguous);
@@ -130,10 +127,8 @@ impl Entry {
     /// Fails if the address is not valid for an account, or if a login finds its hash unusable.
     pub(crate) fn user(&self, query: &IdentityQuery, default_scheme: &str) -> Result<KnownUser, AuthError> {
         let suffix = self.inherited_domain(&query.name);
-        let key = self
-            .id
-            .as_ref()
-            .and_then(|(kind, id)| SourceKey::new(kind, &[id, suffix.as_bytes()].concat()));
+        let key =
+            self.id.as_ref().and_then(|(kind, id)| SourceKey::new(kind, &[id, suffix.as_bytes()].concat()));
         let mut restrictions = self.restrictions.clone();
         let address = self.address_under(&query.name).ok_or(AuthError::InvalidName)?;
         let aliases = self.aliases.iter();
@@ -222,18 +217,12 @@ mod tests {
     fn unusable_hash_does_not_block_delivery() {
         let user = |hash: &str, query: &IdentityQuery| {
             let password = StoredPassword::Hash(hash.to_owned().into());
-            let entry = Entry {
-                password,
-                ..entry("a@example.org")
-            };
+            let entry = Entry { password, ..entry("a@example.org") };
             entry.user(query, "CRYPT")
         };
         let mail = IdentityQuery::for_mail(imap("a@example.org").name);
         assert!(user(HASH, &imap("a")).is_ok());
-        assert!(matches!(
-            user("{WHAT}abc", &imap("a")),
-            Err(AuthError::UnsupportedHash)
-        ));
+        assert!(matches!(user("{WHAT}abc", &imap("a")), Err(AuthError::UnsupportedHash)));
         assert!(user("{WHAT}abc", &mail).is_ok());
     }
 

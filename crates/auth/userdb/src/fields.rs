@@ -68,14 +68,8 @@ impl Entry {
 
 /// Applies `allow_nets` as Dovecot does: an invalid item matches no client, and neither does an empty list.
 pub(crate) fn restrict_networks(restrictions: &mut Restrictions, name: &str, value: &str) {
-    let network = |item: &str| {
-        item.parse()
-            .or_else(|_| item.parse::<IpAddr>().map(IpNet::from))
-            .ok()
-    };
-    restrictions.rules.networks = items(&value.replace(['[', ']'], ""))
-        .filter_map(network)
-        .collect();
+    let network = |item: &str| item.parse().or_else(|_| item.parse::<IpAddr>().map(IpNet::from)).ok();
+    restrictions.rules.networks = items(&value.replace(['[', ']'], "")).filter_map(network).collect();
     if restrictions.rules.networks.is_empty() {
         restrictions.locked_by = Some(name.to_owned());
     }

@@ -23,10 +23,7 @@ impl Instruments {
     pub(crate) fn record_into(&self, meter: &Meter, source: &'static str) {
         let registered = self.registered.get_or_init(|| Registered {
             answers: meter.u64_counter("facteur_identity_answers").build(),
-            duration: meter
-                .f64_histogram("facteur_identity_duration")
-                .with_unit("s")
-                .build(),
+            duration: meter.f64_histogram("facteur_identity_duration").with_unit("s").build(),
             up: meter.u64_gauge("facteur_identity_source_up").build(),
         });
         // Initialize the series to zero, so that the first change is visible.
@@ -44,9 +41,7 @@ impl Instruments {
         let source_label = [KeyValue::new("source", source)];
         registered.answers.add(1, &labels(source, outcome));
         registered.duration.record(took.as_secs_f64(), &source_label);
-        registered
-            .up
-            .record(u64::from(outcome != "failed"), &source_label);
+        registered.up.record(u64::from(outcome != "failed"), &source_label);
     }
 }
 

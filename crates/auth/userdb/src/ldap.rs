@@ -90,11 +90,7 @@ struct Connection {
 impl LdapSource {
     pub(crate) fn new(options: LdapOptions) -> Self {
         let pool = || Pool::new(options.urls.len(), options.connections_max, options.timeout);
-        Self {
-            searching: pool(),
-            checking: pool(),
-            options,
-        }
+        Self { searching: pool(), checking: pool(), options }
     }
 
     /// Returns the connection of a route. A new one binds with `login`.
@@ -123,9 +119,7 @@ impl LdapSource {
             }
         });
         if let Some(login) = login {
-            ldap.simple_bind(&login.dn, login.password.expose())
-                .await?
-                .success()?;
+            ldap.simple_bind(&login.dn, login.password.expose()).await?.success()?;
         }
         Ok(Connection { ldap, _reader: tasks })
     }
@@ -142,23 +136,12 @@ impl LdapSource {
         let found = connection
             .ldap
             .with_search_options(SearchOptions::new().sizelimit(Entry::read_max(query).into()))
-            .search(
-                &options.base,
-                Scope::Subtree,
-                &filter,
-                attributes::wanted(options),
-            );
+            .search(&options.base, Scope::Subtree, &filter, attributes::wanted(options));
         let SearchResult(entries, result) = found.await?;
         if ![SUCCESS, SIZE_LIMIT_EXCEEDED].contains(&result.rc) {
             return Err(LdapError::from(result).into());
         }
-        Ok((
-            connection,
-            (
-                entries.into_iter().map(SearchEntry::construct).collect(),
-                result.rc == SUCCESS,
-            ),
-        ))
+        Ok((connection, (entries.into_iter().map(SearchEntry::construct).collect(), result.rc == SUCCESS)))
     }
 
     async fn bind(
@@ -182,14 +165,9 @@ impl Source for LdapSource {
     }
 
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        let (found, is_complete) = self
-            .searching
-            .run(|route| Box::pin(self.search(route, query)))
-            .await?;
-        let entries: Vec<_> = found
-            .iter()
-            .filter_map(|found| attributes::entry(found, &self.options))
-            .collect();
+        let (found, is_complete) = self.searching.run(|route| Box::pin(self.search(route, query))).await?;
+        let entries: Vec<_> =
+            found.iter().filter_map(|found| attributes::entry(found, &self.options)).collect();
         let has_more = !is_complete || (found.len() > 1 && entries.len() < found.len());
         Entry::of_all(entries, has_more, query)
     }
@@ -199,18 +177,13 @@ impl Source for LdapSource {
         if password.expose().is_empty() {
             return Ok(false);
         }
-        self.checking
-            .run(|route| Box::pin(self.bind(route, dn, password)))
-            .await
+        self.checking.run(|route| Box::pin(self.bind(route, dn, password))).await
     }
 }
 
 /// Reads the root entry without attributes. A refusal shows that the server responds, too.
 async fn ping(mut connection: Connection) -> Result<(Connection, ()), IdentityError> {
-    connection
-        .ldap
-        .search("", Scope::Base, "(objectClass=*)", ["1.1"])
-        .await?;
+    connection.ldap.search("", Scope::Base, "(objectClass=*)", ["1.1"]).await?;
     Ok((connection, ()))
 }
 
@@ -226,9 +199,7 @@ fn verdict(result: LdapResult) -> Result<bool, IdentityError> {
 /// Returns the host of a URL, unless it is a socket or an IPv6 address.
 fn host_name(url: &str) -> Option<&str> {
     let rest = url.strip_prefix("ldap://").or(url.strip_prefix("ldaps://"))?;
-    rest.split([':', '/'])
-        .next()
-        .filter(|host| !host.is_empty() && !host.starts_with('['))
+    rest.split([':', '/']).next().filter(|host| !host.is_empty() && !host.starts_with('['))
 }
 
 #[cfg(test)]

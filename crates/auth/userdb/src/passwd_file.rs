@@ -40,10 +40,7 @@ struct Content {
 impl Content {
     fn new(users: Users) -> Self {
         let mut login_names: HashMap<_, Vec<_>> = HashMap::new();
-        for (name, entry) in users
-            .iter()
-            .filter(|(name, entry)| entry.address != name.as_str())
-        {
+        for (name, entry) in users.iter().filter(|(name, entry)| entry.address != name.as_str()) {
             if let Some(address) = entry.address_under(name).filter(|address| address != name) {
                 login_names.entry(address).or_default().push(name.clone());
             }
@@ -66,12 +63,7 @@ fn stamp(metadata: &Metadata) -> Stamp {
 
 impl PasswdFile {
     pub(crate) fn new(path: PathBuf, default_domain: Option<Arc<str>>) -> Self {
-        Self {
-            path,
-            default_domain,
-            read: Mutex::new(None),
-            bulkhead: Bulkhead::new(1),
-        }
+        Self { path, default_domain, read: Mutex::new(None), bulkhead: Bulkhead::new(1) }
     }
 
     async fn access<T: Send + 'static>(&self, call: fn(&Path) -> std::io::Result<T>) -> std::io::Result<T> {
@@ -80,10 +72,7 @@ impl PasswdFile {
     }
 
     async fn content(&self) -> Result<Arc<Content>, IdentityError> {
-        let failed = |source| IdentityError::File {
-            path: self.path.clone(),
-            source,
-        };
+        let failed = |source| IdentityError::File { path: self.path.clone(), source };
         // Held while reading, so that concurrent logins read the file only once.
         let mut read = self.read.lock().await;
         loop {
@@ -180,19 +169,13 @@ fn entry(name: &Address, password: &str, fields: &str) -> Entry {
 /// Parses a password field. The PAM module for these files appends the scheme as a number.
 fn stored(password: &str) -> StoredPassword {
     let schemes = [("[13]", "CRYPT"), ("[34]", "PLAIN-MD5"), ("[56]", "DIGEST-MD5")];
-    let numbered = schemes
-        .iter()
-        .find_map(|(suffix, scheme)| Some((password.strip_suffix(suffix)?, scheme)));
+    let numbered = schemes.iter().find_map(|(suffix, scheme)| Some((password.strip_suffix(suffix)?, scheme)));
     let hash = match numbered {
         Some((hash, _)) if sasl::has_scheme_prefix(hash) => hash.to_owned(),
         Some((hash, scheme)) => format!("{{{scheme}}}{hash}"),
         None => password.to_owned(),
     };
-    if hash.is_empty() {
-        StoredPassword::None
-    } else {
-        StoredPassword::Hash(Secret::new(hash))
-    }
+    if hash.is_empty() { StoredPassword::None } else { StoredPassword::Hash(Secret::new(hash)) }
 }
 
 #[cfg(test)]
@@ -213,10 +196,7 @@ mod tests {
                     anna@example.org:x::::::user=anna\nben@example.org:x";
         let content = Content::new(parse(text, None).0);
         let names = vec![imap("web1").name, imap("web2@example.org").name];
-        assert_eq!(
-            content.login_names,
-            HashMap::from([(imap("anna@example.org").name, names)])
-        );
+        assert_eq!(content.login_names, HashMap::from([(imap("anna@example.org").name, names)]));
     }
 
     /// Uses a byte order mark and CRLF line endings, as Windows editors do.
@@ -234,10 +214,7 @@ mod tests {
         let (users, skipped) = parse(&text, Some("example.org"));
         let user = |name: &str| users.get(&imap(name).name).expect(name);
         let ann = user("ann@example.org");
-        assert_eq!(
-            (ann.address.as_str(), ann.quota_bytes),
-            ("a@example.org", Some(10 << 20))
-        );
+        assert_eq!((ann.address.as_str(), ann.quota_bytes), ("a@example.org", Some(10 << 20)));
         assert_eq!(hash_of(ann), Some(HASH));
         assert_eq!(hash_of(user("bob@example.org")), Some("{PLAIN-MD5}0123"));
         assert!(user("eve@example.com").restrictions.locked_by.is_some());
@@ -282,10 +259,7 @@ mod tests {
         std::fs::write(&path, "").expect("written");
         assert!(knows("ann").await.is_err(), "an interrupted rewrite");
         std::fs::remove_file(&path).expect("removed");
-        assert!(
-            knows("ann").await.is_err(),
-            "a missing file is an error, not an unknown user"
-        );
+        assert!(knows("ann").await.is_err(), "a missing file is an error, not an unknown user");
     }
 
     /// Opening a FIFO without a writer hangs, as a file on a dead share does.
@@ -299,18 +273,10 @@ mod tests {
         let source = PasswdFile::new(directory.path().join("users"), None);
         mkfifoat(CWD, &source.path, Mode::RUSR).expect("a FIFO");
         let mut builder = tokio::runtime::Builder::new_current_thread();
-        let runtime = builder
-            .max_blocking_threads(2)
-            .enable_time()
-            .build()
-            .expect("a runtime");
+        let runtime = builder.max_blocking_threads(2).enable_time().build().expect("a runtime");
         let other = runtime.block_on(async {
             for _ in 0..8 {
-                assert!(
-                    timeout(Duration::from_millis(10), source.content())
-                        .await
-                        .is_err()
-                );
+                assert!(timeout(Duration::from_millis(10), source.content()).await.is_err());
             }
             timeout(Duration::from_secs(30), tokio::task::spawn_blocking(|| ())).await
         });

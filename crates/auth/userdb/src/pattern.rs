@@ -79,9 +79,7 @@ pub(crate) fn pieces(text: &str) -> Result<Vec<Piece>, PatternError> {
     while let Some(part) = parts.next() {
         // `%%`: the next part starts after the second percent sign.
         if part.is_empty() {
-            let rest = parts
-                .next()
-                .ok_or_else(|| PatternError::Variable(String::new()))?;
+            let rest = parts.next().ok_or_else(|| PatternError::Variable(String::new()))?;
             pieces.push(Piece::Text(format!("%{rest}")));
             continue;
         }
@@ -156,11 +154,7 @@ mod tests {
     #[test]
     fn variables_are_expanded() {
         check("(mail=%u)", "jdoe@example.org", "(mail=jdoe@example.org)");
-        check(
-            "(&(uid=%n)(o=%d))",
-            "jdoe@example.org",
-            "(&(uid=jdoe)(o=example.org))",
-        );
+        check("(&(uid=%n)(o=%d))", "jdoe@example.org", "(&(uid=jdoe)(o=example.org))");
         check("(&(uid=%n)(o=%d))", "jdoe", "(&(uid=jdoe)(o=))");
         // iRedMail.
         check("(enabledService=%Ls%Lc)", "a", "(enabledService=imapsecured)");
@@ -179,21 +173,14 @@ mod tests {
     fn unknown_variable_is_reported() {
         for (text, expected) in [("(x=%w)", "w)"), ("%", ""), ("(x=%Uu)", "Uu"), ("%L", "L")] {
             let refused = text.parse::<Pattern>();
-            assert_eq!(
-                refused,
-                Err(PatternError::Variable(expected.to_owned())),
-                "{text}"
-            );
+            assert_eq!(refused, Err(PatternError::Variable(expected.to_owned())), "{text}");
         }
     }
 
     #[test]
     fn services_use_dovecot_names() {
         let service = |protocol| {
-            let query = IdentityQuery {
-                protocol,
-                ..imap("a")
-            };
+            let query = IdentityQuery { protocol, ..imap("a") };
             Variable::Service.value(&query).to_owned()
         };
         let services = ["imap", "pop3", "managesieve", "submission", "lmtp"].map(service);

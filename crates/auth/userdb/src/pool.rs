@@ -57,11 +57,7 @@ struct State<C> {
 
 impl<C> State<C> {
     fn new(server: usize) -> Self {
-        Self {
-            server,
-            since: Instant::now(),
-            idle: Vec::new(),
-        }
+        Self { server, since: Instant::now(), idle: Vec::new() }
     }
 }
 
@@ -132,23 +128,15 @@ impl<C> Pool<C> {
         }
         state.idle.retain(|(_, used)| used.elapsed() < IDLE_MAX);
         let current = state.server;
-        let idle = state
-            .idle
-            .pop()
-            .map(|(connection, _)| (current, Route::Idle(connection)));
-        let new = (current..self.servers)
-            .chain(0..current)
-            .map(|server| (server, Route::New(server)));
+        let idle = state.idle.pop().map(|(connection, _)| (current, Route::Idle(connection)));
+        let new = (current..self.servers).chain(0..current).map(|server| (server, Route::New(server)));
         idle.into_iter().chain(new).collect()
     }
 
     fn put(&self, server: usize, connection: C) {
         let mut state = self.state.lock();
         if state.server != server {
-            tracing::info!(
-                position = server + 1,
-                "switched to another server of an identity source"
-            );
+            tracing::info!(position = server + 1, "switched to another server of an identity source");
             *state = State::new(server);
         }
         state.idle.push((connection, Instant::now()));
@@ -184,8 +172,7 @@ mod tests {
         ask(&pool, [Some(0); 3]).await;
         for _ in 0..5 {
             tokio::time::advance(KEEPALIVE_INTERVAL).await;
-            pool.keep_alive(|connection| Box::pin(async move { Ok((connection, ())) }))
-                .await;
+            pool.keep_alive(|connection| Box::pin(async move { Ok((connection, ())) })).await;
         }
         assert_eq!(ask(&pool, only_idle).await, Some((0, 0)));
         pool.keep_alive(|_| Box::pin(std::future::pending())).await;

@@ -55,16 +55,7 @@ mod tests {
         for text in ["1.5G", "1,5 GB", "1610612736.0", "*:storage=1.5G:messages=10"] {
             check(text, 1, Some(3 << 29));
         }
-        for nothing in [
-            "1,024M",
-            "1.2.3G",
-            "",
-            "none",
-            "-1",
-            "*:messages=10",
-            "10X",
-            "99999999999999T",
-        ] {
+        for nothing in ["1,024M", "1.2.3G", "", "none", "-1", "*:messages=10", "10X", "99999999999999T"] {
             check(nothing, 1, None);
         }
     }

@@ -54,9 +54,7 @@ impl SqlSource {
     pub(crate) fn new(options: SqlOptions) -> Result<Self, IdentityError> {
         let hosts =
             std::iter::once(None).chain(options.fallback_hosts.iter().map(|host| Some(host.as_str())));
-        let servers: Vec<Server> = hosts
-            .map(|host| Server::new(&options, host))
-            .collect::<Result<_, _>>()?;
+        let servers: Vec<Server> = hosts.map(|host| Server::new(&options, host)).collect::<Result<_, _>>()?;
         Ok(Self {
             pool: Pool::new(servers.len(), options.connections_max as usize, options.timeout),
             servers,
@@ -71,13 +69,7 @@ impl SqlSource {
     ) -> Result<(Connection, Vec<Row>), IdentityError> {
         let mut connection = match route {
             Route::Idle(connection) => connection,
-            Route::New(server) => {
-                self.servers
-                    .get(server)
-                    .ok_or(IdentityError::NoServer)?
-                    .connect()
-                    .await?
-            }
+            Route::New(server) => self.servers.get(server).ok_or(IdentityError::NoServer)?.connect().await?,
         };
         match connection.select(&self.query, identity).await {
             // No user can have a name that the database cannot represent.
@@ -92,16 +84,11 @@ impl SqlSource {
 #[async_trait]
 impl Source for SqlSource {
     async fn keep_alive(&self) {
-        self.pool
-            .keep_alive(|connection| Box::pin(connection.ping()))
-            .await;
+        self.pool.keep_alive(|connection| Box::pin(connection.ping())).await;
     }
 
     async fn find(&self, identity: &IdentityQuery) -> Result<Option<Entry>, IdentityError> {
-        let rows = self
-            .pool
-            .run(|route| Box::pin(self.select(route, identity)))
-            .await?;
+        let rows = self.pool.run(|route| Box::pin(self.select(route, identity))).await?;
         Entry::of_all(rows.iter().map(entry).collect::<Result<_, _>>()?, false, identity)
     }
 }
@@ -129,17 +116,11 @@ fn entry(row: &Row) -> Result<Entry, IdentityError> {
     }
     // The database's collation may match a name that is not identical to the requested one. The returned name is
     // authoritative.
-    if entry.address.is_empty() {
-        Err(IdentityError::MissingField("user".to_owned()))
-    } else {
-        Ok(entry)
-    }
+    if entry.address.is_empty() { Err(IdentityError::MissingField("user".to_owned())) } else { Ok(entry) }
 }
 
 fn is_false(text: &str) -> bool {
-    ["0", "f", "false", "n", "no"]
-        .iter()
-        .any(|word| text.trim().eq_ignore_ascii_case(word))
+    ["0", "f", "false", "n", "no"].iter().any(|word| text.trim().eq_ignore_ascii_case(word))
 }
 
 #[cfg(test)]
@@ -168,9 +149,7 @@ mod tests {
     /// Creates a PostfixAdmin-style database with iRedMail-style service columns.
     async fn database(path: &Path) -> String {
         let url = format!("sqlite:{}", path.display());
-        let pool = SqlitePool::connect(&format!("{url}?mode=rwc"))
-            .await
-            .expect("a database");
+        let pool = SqlitePool::connect(&format!("{url}?mode=rwc")).await.expect("a database");
         let user = format!("INSERT INTO mailbox VALUES ('ann@example.org', '{HASH}', 1024, 1, 0)");
         for statement in [
             "CREATE TABLE mailbox (username TEXT, password TEXT, quota INTEGER, enableimap INTEGER, enablelmtp INTEGER)",
@@ -194,10 +173,7 @@ mod tests {
         let source = source(&url, QUERY).expect("a source");
         let ann = source.find(&imap("ann@example.org")).await.expect("an answer");
         let ann = ann.expect("the user");
-        assert_eq!(
-            (ann.address.as_str(), ann.quota_bytes),
-            ("ann@example.org", Some(1 << 30))
-        );
+        assert_eq!((ann.address.as_str(), ann.quota_bytes), ("ann@example.org", Some(1 << 30)));
         assert!(matches!(&ann.password, StoredPassword::Hash(hash) if hash.expose() == HASH));
         let bob = source.find(&imap("bob@example.org")).await.expect("an answer");
         assert!(matches!(bob.expect("the user").password, StoredPassword::None));
@@ -206,10 +182,7 @@ mod tests {
         assert!(found.is_none(), "delivery is disabled for the user");
         // User input is matched literally.
         for name in ["'", "'or'1'='1", "ann@example.org'--", "%"] {
-            assert!(
-                source.find(&imap(name)).await.expect("an answer").is_none(),
-                "{name}"
-            );
+            assert!(source.find(&imap(name)).await.expect("an answer").is_none(), "{name}");
         }
     }
 
@@ -218,22 +191,13 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let url = database(&directory.path().join("users.db")).await;
         let several = source(&url, "SELECT username AS user FROM mailbox").expect("a source");
-        assert!(matches!(
-            several.find(&imap("ann")).await,
-            Err(IdentityError::Ambiguous)
-        ));
+        assert!(matches!(several.find(&imap("ann")).await, Err(IdentityError::Ambiguous)));
         let unnamed = source(&url, "SELECT password FROM mailbox LIMIT 1").expect("a source");
-        assert!(matches!(
-            unnamed.find(&imap("ann")).await,
-            Err(IdentityError::MissingField(_))
-        ));
+        assert!(matches!(unnamed.find(&imap("ann")).await, Err(IdentityError::MissingField(_))));
         let wrong = source(&url, "SELECT x FROM nothing").expect("a source");
         assert!(wrong.find(&imap("ann")).await.is_err());
         for url in ["ldap://db.example.org", "users.db", ""] {
-            assert!(
-                matches!(source(url, QUERY), Err(IdentityError::DatabaseUrl)),
-                "{url}"
-            );
+            assert!(matches!(source(url, QUERY), Err(IdentityError::DatabaseUrl)), "{url}");
         }
     }
 

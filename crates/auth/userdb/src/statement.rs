@@ -111,19 +111,9 @@ mod tests {
             "SELECT a FROM mailbox WHERE username = $1 AND active = '1'",
             &[name],
         );
-        check(
-            "WHERE u = %n AND d = %d",
-            "a@b.org",
-            "WHERE u = $1 AND d = $2",
-            &["a", "b.org"],
-        );
+        check("WHERE u = %n AND d = %d", "a@b.org", "WHERE u = $1 AND d = $2", &["a", "b.org"]);
         check("u = '%n@%d'", "a@b.org", "u = $1", &["a@b.org"]);
-        check(
-            "u LIKE 'a%%' AND x = 'it''s'",
-            "a",
-            "u LIKE 'a%' AND x = 'it''s'",
-            &[],
-        );
+        check("u LIKE 'a%%' AND x = 'it''s'", "a", "u LIKE 'a%' AND x = 'it''s'", &[]);
     }
 
     /// iRedMail and ISPConfig have a column for each service.
@@ -131,12 +121,7 @@ mod tests {
     fn service_may_be_part_of_column_name() {
         let column = "`enable%Ls%Lc`=1 AND disable%Ls='n'";
         check(column, "a", "`enableimapsecured`=1 AND disableimap='n'", &[]);
-        check(
-            "(active=1 OR '%s'='lmtp')",
-            "a",
-            "(active=1 OR $1='lmtp')",
-            &["imap"],
-        );
+        check("(active=1 OR '%s'='lmtp')", "a", "(active=1 OR $1='lmtp')", &["imap"]);
     }
 
     #[test]

@@ -27,11 +27,7 @@ pub(crate) fn imap(name: &str) -> IdentityQuery {
 }
 
 pub(crate) fn entry(address: &str) -> Entry {
-    Entry::new(
-        address.to_owned(),
-        StoredPassword::BindDn("here".to_owned()),
-        Vec::new(),
-    )
+    Entry::new(address.to_owned(), StoredPassword::BindDn("here".to_owned()), Vec::new())
 }
 
 pub(crate) fn options() -> SourceLimits {

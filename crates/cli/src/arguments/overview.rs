@@ -9,22 +9,8 @@ use super::{Arguments, HELP_WIDTH_MAX};
 
 /// The heading of each group, and its commands. A test checks that every visible command is in exactly one.
 pub const GROUPS: &[(&str, &[&str])] = &[
-    (
-        "Run a server",
-        &[
-            "serve",
-            "demo",
-            "config",
-            "pki",
-            "encryption",
-            "autoconfig",
-            "completions",
-        ],
-    ),
-    (
-        "See whether all is well",
-        &["doctor", "status", "identity", "webhook"],
-    ),
+    ("Run a server", &["serve", "demo", "config", "pki", "encryption", "autoconfig", "completions"]),
+    ("See whether all is well", &["doctor", "status", "identity", "webhook"]),
     (
         "Manage accounts and addresses",
         &[
@@ -32,14 +18,8 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "sieve", "token",
         ],
     ),
-    (
-        "Help a user",
-        &["mailbox", "acl", "undelete", "mail", "session", "queue"],
-    ),
-    (
-        "Back up and move mail",
-        &["backup", "restore", "import", "export", "offload"],
-    ),
+    ("Help a user", &["mailbox", "acl", "undelete", "mail", "session", "queue"]),
+    ("Back up and move mail", &["backup", "restore", "import", "export", "offload"]),
     ("Run a cluster", &["cluster", "node", "group", "layout", "site"]),
     ("Rescue a stopped node", &["repair", "recover", "salvage"]),
 ];
@@ -91,10 +71,7 @@ mod tests {
         let program = Arguments::command();
         let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
         let mut visible: Vec<_> = visible.map(Command::get_name).collect();
-        let mut grouped: Vec<_> = GROUPS
-            .iter()
-            .flat_map(|(_, names)| names.iter().copied())
-            .collect();
+        let mut grouped: Vec<_> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
         visible.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, visible);
@@ -105,16 +82,9 @@ mod tests {
         let help = program().render_help().to_string();
         let headings: Vec<_> = help.lines().filter_map(|line| line.strip_suffix(':')).collect();
         let groups = GROUPS.iter().map(|(heading, _)| *heading);
-        let expected: Vec<_> = ["Start here"]
-            .into_iter()
-            .chain(groups)
-            .chain(["Options"])
-            .collect();
+        let expected: Vec<_> = ["Start here"].into_iter().chain(groups).chain(["Options"]).collect();
         assert_eq!(headings, expected, "{help}");
-        assert!(
-            help.contains("Run the server until SIGTERM") && help.contains("--config"),
-            "{help}"
-        );
+        assert!(help.contains("Run the server until SIGTERM") && help.contains("--config"), "{help}");
     }
 
     #[test]
@@ -129,13 +99,8 @@ mod tests {
 
     #[test]
     fn help_of_a_command_keeps_its_own_layout() {
-        let error = program()
-            .try_get_matches_from(["facteur", "account", "--help"])
-            .expect_err("the help");
+        let error = program().try_get_matches_from(["facteur", "account", "--help"]).expect_err("the help");
         let help = error.to_string();
-        assert!(
-            help.contains("Commands:") && !help.contains("Start here"),
-            "{help}"
-        );
+        assert!(help.contains("Commands:") && !help.contains("Start here"), "{help}");
     }
 }

@@ -68,22 +68,12 @@ fn help_headings_cover_only_their_own_options() {
     let mut program = Arguments::command();
     program.build();
     let under = |command: &str, heading: &str| {
-        let options = program
-            .find_subcommand(command)
-            .expect("a command")
-            .get_arguments();
+        let options = program.find_subcommand(command).expect("a command").get_arguments();
         let options = options.filter(|option| option.get_help_heading() == Some(heading));
-        options
-            .map(|option| option.get_id().as_str())
-            .collect::<Vec<_>>()
-            .join(" ")
+        options.map(|option| option.get_id().as_str()).collect::<Vec<_>>().join(" ")
     };
     for command in ["backup", "restore", "import"] {
-        assert_eq!(
-            under(command, "Connection"),
-            "socket server ca cert key",
-            "{command}"
-        );
+        assert_eq!(under(command, "Connection"), "socket server ca cert key", "{command}");
     }
     for command in ["import", "export"] {
         let expected = "user password_file master proxyauth token trust clear_text";
@@ -114,9 +104,7 @@ fn destructive_commands_ask_for_confirmation() {
 fn commands_in(text: &str) -> impl Iterator<Item = &str> {
     // Commands appear in backticks or on lines of their own.
     let quoted = text.lines().flat_map(|line| line.split('`').skip(1).step_by(2));
-    let alone = text
-        .lines()
-        .map(|line| line.trim_start().trim_start_matches("$ "));
+    let alone = text.lines().map(|line| line.trim_start().trim_start_matches("$ "));
     let all = quoted.chain(alone);
     // As in `kubectl exec POD -- facteur status`.
     let inner = all.map(|command| command.rsplit_once(" -- ").map_or(command, |(_, inner)| inner));
@@ -128,13 +116,9 @@ fn unknown<'a>(program: &clap::Command, command: &'a str) -> Option<&'a str> {
     let mut known = program;
     let words = command.split_whitespace();
     for word in words.take_while(|word| !["|", ">", "<", "#"].contains(word)) {
-        let option = word
-            .strip_prefix("--")
-            .and_then(|option| option.split('=').next());
+        let option = word.strip_prefix("--").and_then(|option| option.split('=').next());
         let is_known = match (option, known.find_subcommand(word)) {
-            (Some(option), _) => known
-                .get_arguments()
-                .any(|argument| argument.get_long() == Some(option)),
+            (Some(option), _) => known.get_arguments().any(|argument| argument.get_long() == Some(option)),
             (None, Some(next)) => {
                 known = next;
                 true
@@ -202,28 +186,18 @@ fn arguments_become_settings_overrides() {
     let arguments = arguments.expect("valid");
     let overrides = arguments.settings.overrides();
     assert_eq!(overrides[0], Override::new("log.level", "debug", "--set"));
-    assert_eq!(
-        overrides[1],
-        Override::new("server.data_dir", "/srv/mail", "--data-dir")
-    );
+    assert_eq!(overrides[1], Override::new("server.data_dir", "/srv/mail", "--data-dir"));
     let Command::Serve(serve) = arguments.command else {
         panic!("not serve");
     };
-    assert_eq!(
-        serve.overrides(),
-        Some(Override::new("server.roles", "storage,lmtp", "--role"))
-    );
+    assert_eq!(serve.overrides(), Some(Override::new("server.roles", "storage,lmtp", "--role")));
 }
 
 #[test]
 fn admin_commands_are_parsed() {
-    for line in [
-        "account list -o json",
-        "status",
-        "session list",
-        "quota show demo@example.org",
-        "queue list",
-    ] {
+    for line in
+        ["account list -o json", "status", "session list", "quota show demo@example.org", "queue list"]
+    {
         let arguments = parse(line).unwrap_or_else(|error| panic!("{line}: {error}"));
         assert!(matches!(arguments.command, Command::Admin(_)), "{line}");
     }
@@ -239,20 +213,9 @@ fn invalid_arguments_are_rejected_with_a_hint() {
     check("serve --demo --role proxy", "cannot be used with");
     check("serve --set level=debug", "expected SECTION.KEY=VALUE");
     check("pki issue storage Node_1", "lower-case");
-    check(
-        "pki issue root node-1",
-        "expected storage, proxy, lmtp, admin or server",
-    );
-    check(
-        "pki replace authority now",
-        "possible values: prepare, activate, retire",
-    );
-    for wrong in [
-        "bad_name",
-        "https://mail.example.org",
-        "mail:993",
-        "bücher.example",
-    ] {
+    check("pki issue root node-1", "expected storage, proxy, lmtp, admin or server");
+    check("pki replace authority now", "possible values: prepare, activate, retire");
+    for wrong in ["bad_name", "https://mail.example.org", "mail:993", "bücher.example"] {
         check(&format!("pki secret --host-name {wrong}"), "expected a host name");
     }
     check("config show -o xml", "possible values: table, json");

@@ -48,9 +48,7 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
     let is_unreachable = exit == admin_cli::Exit::Unavailable && file.is_none();
     if let Some(file) = socket_discovery::settings_file(run).filter(|_| is_unreachable && !has_target) {
         let file = file.display();
-        output::print_error(&format!(
-            "to reach the service on this machine, pass --config {file}"
-        ));
+        output::print_error(&format!("to reach the service on this machine, pass --config {file}"));
     }
     Ok(exit.into())
 }

@@ -57,16 +57,8 @@ mod tests {
         for (setting, value, expected) in [
             ("jmap.url", "", None),
             ("jmap.https", "[::]:8443", Some("8443 mail.example.org.")),
-            (
-                "jmap.url",
-                "https://web.example.org/",
-                Some("443 web.example.org."),
-            ),
-            (
-                "jmap.url",
-                "https://web.example.org:444",
-                Some("444 web.example.org."),
-            ),
+            ("jmap.url", "https://web.example.org/", Some("443 web.example.org.")),
+            ("jmap.url", "https://web.example.org:444", Some("444 web.example.org.")),
             ("jmap.url", "https://web.example.org/mail", None),
             ("jmap.url", "http://web.example.org", None),
         ] {

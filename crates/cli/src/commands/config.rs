@@ -32,9 +32,7 @@ pub fn run(arguments: &SettingsArguments, command: &ConfigCommand) -> Result<(),
                 .chain(Otlp::of(&settings).warnings)
                 .chain(settings::ignored_variables());
             let warnings = warnings.map(|warning| format!("warning: {warning}"));
-            let lines = std::iter::once("settings are valid".to_owned())
-                .chain(warnings)
-                .chain(findings);
+            let lines = std::iter::once("settings are valid".to_owned()).chain(warnings).chain(findings);
             lines.map(|line| line + "\n").collect()
         }
         ConfigCommand::Show { output } => {
@@ -59,9 +57,7 @@ fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> R
         settings_file,
         data: is_known.then_some(data),
         is_service: service.is_some(),
-        user: service
-            .as_ref()
-            .map_or_else(|| "this user".to_owned(), ServiceUser::description),
+        user: service.as_ref().map_or_else(|| "this user".to_owned(), ServiceUser::description),
     };
     let all = || (file_check.problems(), file_check.expiries());
     let (files, expiries) = match &service {
@@ -100,11 +96,7 @@ fn with_options(settings: &Settings, of_files: Vec<String>) -> Result<(), Failur
     let parts = server::options::check(settings).err();
     let parts = parts.iter().flat_map(Failure::lines).cloned();
     let problems: Vec<String> = parts.chain(of_files).collect();
-    if problems.is_empty() {
-        Ok(())
-    } else {
-        Err(Failure::of_lines(Exit::Config, problems))
-    }
+    if problems.is_empty() { Ok(()) } else { Err(Failure::of_lines(Exit::Config, problems)) }
 }
 
 fn render(settings: &Settings, format: Format) -> String {
@@ -135,20 +127,15 @@ mod tests {
     use super::*;
 
     fn settings() -> Settings {
-        let sources = Sources {
-            overrides: vec![Override::new("log.level", "debug", "--set")],
-            ..Sources::default()
-        };
+        let sources =
+            Sources { overrides: vec![Override::new("log.level", "debug", "--set")], ..Sources::default() };
         Settings::from_sources(&sources).expect("valid")
     }
 
     #[test]
     fn every_option_is_shown_with_its_origin() {
         let text = render(&settings(), Format::Table);
-        assert!(
-            text.contains("log.level = \"debug\"  # argument --set\n"),
-            "{text}"
-        );
+        assert!(text.contains("log.level = \"debug\"  # argument --set\n"), "{text}");
         assert!(text.contains("storage.groups = 16  # default\n"), "{text}");
     }
 
@@ -156,11 +143,7 @@ mod tests {
     fn json_includes_origin() {
         let text = render(&settings(), Format::Json);
         let options: serde_json::Value = serde_json::from_str(&text).expect("JSON");
-        let level = options
-            .as_array()
-            .expect("a list")
-            .iter()
-            .find(|option| option["key"] == "log.level");
+        let level = options.as_array().expect("a list").iter().find(|option| option["key"] == "log.level");
         assert_eq!(level.expect("the option")["origin"], "argument --set");
     }
 

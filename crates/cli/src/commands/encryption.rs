@@ -54,14 +54,12 @@ fn encrypted(settings: &Settings) -> Result<(PathBuf, DataKeyNumber), Failure> {
     let named = &settings.server.data_dir;
     let data = std::path::absolute(named).or_exit(Exit::Data, named.display())?;
     let file = data.join(KEYS_FILE);
-    let text = fs::read_to_string(&file)
-        .or_exit(Exit::Data, file.display())
-        .map_err(|failure| {
-            failure.advise(
-                "a data directory is encrypted only after a server has run in it with \
+    let text = fs::read_to_string(&file).or_exit(Exit::Data, file.display()).map_err(|failure| {
+        failure.advise(
+            "a data directory is encrypted only after a server has run in it with \
                  `encryption.keys_file` set",
-            )
-        })?;
+        )
+    })?;
     let newest = DataKeys::newest_in(&text);
     let damaged = || Failure::new(Exit::Data, format!("{}: file is corrupt", file.display()));
     Ok((data, newest.ok_or_else(damaged)?))
@@ -126,11 +124,8 @@ mod tests {
             bytes,
             key: key.map(DataKeyNumber),
         };
-        let files = [
-            file("log/1", 5 << 20, Some(2)),
-            file("blobs/1", 1, None),
-            file("blobs/2", 3 << 20, Some(1)),
-        ];
+        let files =
+            [file("log/1", 5 << 20, Some(2)), file("blobs/1", 1, None), file("blobs/2", 3 << 20, Some(1))];
         let expected = "current data key: 2
 
                   encrypted  by an older key    not encrypted

@@ -16,11 +16,7 @@ use crate::commands;
 /// Fails if no external source is configured or a source is unavailable.
 pub fn run(arguments: &SettingsArguments, command: &IdentityCommand) -> Result<(), Failure> {
     let settings = commands::load(arguments, None)?;
-    let IdentityCommand::Test {
-        name,
-        protocol,
-        insecure,
-    } = command;
+    let IdentityCommand::Test { name, protocol, insecure } = command;
     let query = IdentityQuery {
         name: qualified(&settings, name)?,
         protocol,
@@ -50,11 +46,7 @@ fn describe(user: Option<&KnownUser>) -> String {
     let Some(user) = user else {
         return "user not found".to_owned();
     };
-    if let Some(shared) = user
-        .profile
-        .as_ref()
-        .filter(|profile| !profile.members.is_empty())
-    {
+    if let Some(shared) = user.profile.as_ref().filter(|profile| !profile.members.is_empty()) {
         let members: Vec<_> = shared.members.iter().map(ToString::to_string).collect();
         return format!("team address of {}", members.join(", "));
     }
@@ -69,38 +61,16 @@ fn describe(user: Option<&KnownUser>) -> String {
         });
         words.extend(profile.aliases.iter().map(|alias| format!("alias {alias}")));
         let restrictions = &profile.restrictions;
+        words.extend(restrictions.locked_by.iter().map(|field| format!("logins forbidden by `{field}`")));
         words.extend(
-            restrictions
-                .locked_by
-                .iter()
-                .map(|field| format!("logins forbidden by `{field}`")),
+            restrictions.bind_only_by.iter().map(|field| format!("logins only by bind because of `{field}`")),
         );
-        words.extend(
-            restrictions
-                .bind_only_by
-                .iter()
-                .map(|field| format!("logins only by bind because of `{field}`")),
-        );
-        words.extend(
-            restrictions
-                .rules
-                .networks
-                .iter()
-                .map(|network| format!("logins from {network}")),
-        );
-        words.extend(
-            restrictions
-                .ignored
-                .iter()
-                .map(|field| format!("unknown field {field:?} is ignored")),
-        );
+        words.extend(restrictions.rules.networks.iter().map(|network| format!("logins from {network}")));
+        words.extend(restrictions.ignored.iter().map(|field| format!("unknown field {field:?} is ignored")));
     }
     let password = match &user.password_at {
         PasswordLocation::Source => "password verified by the source",
-        PasswordLocation::Local(Verifiers {
-            password: None,
-            scram: None,
-        }) => "no password",
+        PasswordLocation::Local(Verifiers { password: None, scram: None }) => "no password",
         PasswordLocation::Local(_) => "password verified against its hash",
     };
     words.push(password.to_owned());
@@ -120,11 +90,8 @@ mod tests {
     fn each_source_reports_its_record() {
         let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("users");
-        fs::write(
-            &file,
-            "ann:::::::userdb_quota_rule=*:bytes=7\nbob:::::::quota_rule=lots\n",
-        )
-        .expect("written");
+        fs::write(&file, "ann:::::::userdb_quota_rule=*:bytes=7\nbob:::::::quota_rule=lots\n")
+            .expect("written");
         let file = file.display().to_string();
         let settings = settings_of(&[
             ("identity.sources", "passwd-file"),
@@ -137,10 +104,7 @@ mod tests {
             assert!(failures(&responses).is_none());
             describe(responses[0].1.as_ref().expect("a response").as_ref())
         };
-        assert_eq!(
-            describe_user("Ann"),
-            "account ann@example.org, quota 7 bytes, no password"
-        );
+        assert_eq!(describe_user("Ann"), "account ann@example.org, quota 7 bytes, no password");
         assert!(describe_user("bob").contains("invalid quota \"lots\" is ignored"));
         assert_eq!(describe_user("ann@example.com"), "user not found");
         assert_eq!(probe_all(&settings).expect("reached"), ["passwd-file: reachable"]);

@@ -67,16 +67,11 @@ impl Cluster {
     /// Returns whether this cluster can restore the accounts of another one, and so may have replaced it.
     async fn is_successor_of(&self, other: &str) -> Result<bool, StoreError> {
         let listed =
-            self.predecessors
-                .get_or_init(async || match self.backups.backup_list(None, None).await {
-                    Ok(list) => Ok(list
-                        .others
-                        .iter()
-                        .map(|other| other.cluster.to_string())
-                        .collect()),
-                    Err(mailstore::StoreError::Unavailable(Outage::NoBackups)) => Ok(Vec::new()),
-                    Err(error) => Err(error),
-                });
+            self.predecessors.get_or_init(async || match self.backups.backup_list(None, None).await {
+                Ok(list) => Ok(list.others.iter().map(|other| other.cluster.to_string()).collect()),
+                Err(mailstore::StoreError::Unavailable(Outage::NoBackups)) => Ok(Vec::new()),
+                Err(error) => Err(error),
+            });
         Ok(listed.await.clone()?.iter().any(|known| known == other))
     }
 }
@@ -103,11 +98,7 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
         only_new: arguments.only_new,
         follow_source: arguments.follow_source,
         force: arguments.force,
-        ownership: if arguments.same_user {
-            Ownership::Own
-        } else {
-            Ownership::Presumed
-        },
+        ownership: if arguments.same_user { Ownership::Own } else { Ownership::Presumed },
         sieve: Some(server::options::sieve::language(&own)),
         names: SiteNames {
             style: server::options::sieve::filter(&own, "").name_style,
@@ -143,10 +134,7 @@ pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Resu
         return complete::export(settings, arguments);
     }
     if arguments.all && matches!(arguments.to, MailLocation::Imap(_)) && arguments.access.master.is_none() {
-        return Err(Failure::new(
-            Exit::Usage,
-            "--all needs --master to log in to an IMAP server",
-        ));
+        return Err(Failure::new(Exit::Usage, "--all needs --master to log in to an IMAP server"));
     }
     let logs_in = matches!(arguments.to, MailLocation::Imap(_));
     let named = (!arguments.all).then(|| AccountList::named(&arguments.accounts, &arguments.access, logs_in));
@@ -183,11 +171,8 @@ fn connected(
     work: impl AsyncFnOnce(Arc<dyn Storage>, Cluster) -> Result<ExitCode, Failure>,
 ) -> Result<ExitCode, Failure> {
     let settings = commands::load(arguments, None)?;
-    let socket = socket_discovery::socket(
-        Path::new(RUNTIME_DIRECTORY),
-        arguments.config.as_deref(),
-        &settings,
-    );
+    let socket =
+        socket_discovery::socket(Path::new(RUNTIME_DIRECTORY), arguments.config.as_deref(), &settings);
     let runtime = tokio::runtime::Runtime::new().or_exit(Exit::Software, "runtime")?;
     runtime.block_on(Box::pin(async {
         let clients = connection.connect(&socket).await;
@@ -223,10 +208,7 @@ fn site(
         ("--clear-text", access.clear_text),
     ];
     if let Some((option, _)) = logins.iter().find(|(_, is_given)| *is_given && !is_remote) {
-        return Err(Failure::new(
-            Exit::Usage,
-            format!("{option} applies only to a server, not to files"),
-        ));
+        return Err(Failure::new(Exit::Usage, format!("{option} applies only to a server, not to files")));
     }
     let trusting = || {
         let client = MailClient::pinning_file(&access.trust, Clock::system());
@@ -252,16 +234,10 @@ fn site(
 fn options(arguments: &AccountsArguments) -> Result<MoveOptions, Failure> {
     let excluded = arguments.exclude.iter().map(|name| import::Pattern::new(name));
     Ok(MoveOptions {
-        excluded: excluded
-            .collect::<Result<_, _>>()
-            .or_exit(Exit::Usage, "--exclude")?,
+        excluded: excluded.collect::<Result<_, _>>().or_exit(Exit::Usage, "--exclude")?,
         into: arguments.into.clone(),
         skipped: arguments.skip.clone(),
-        mode: if arguments.dry_run {
-            Mode::DryRun
-        } else {
-            Mode::Write
-        },
+        mode: if arguments.dry_run { Mode::DryRun } else { Mode::Write },
         ..MoveOptions::default()
     })
 }
@@ -270,11 +246,7 @@ fn options(arguments: &AccountsArguments) -> Result<MoveOptions, Failure> {
 fn state(arguments: &AccountsArguments, default: &str, location: &MailLocation) -> PathBuf {
     let root = arguments.state.clone().unwrap_or_else(|| default.into());
     let plain = |c: char| {
-        if c.is_ascii_alphanumeric() || matches!(c, '.' | '-') {
-            c
-        } else {
-            '_'
-        }
+        if c.is_ascii_alphanumeric() || matches!(c, '.' | '-') { c } else { '_' }
     };
     root.join(location.to_string().chars().map(plain).collect::<String>())
 }
@@ -329,12 +301,8 @@ impl Job {
         // Earlier exports record the operator's spelling.
         holder.address = account.address.clone();
         let into = self.options.into.as_ref();
-        let owner = format!(
-            "{}\n{}\n{}",
-            self.site.location,
-            account.user,
-            into.map_or("", MailboxName::as_str)
-        );
+        let owner =
+            format!("{}\n{}\n{}", self.site.location, account.user, into.map_or("", MailboxName::as_str));
         let path = self.state.join(import::file_name(account.address.as_str()));
         let location = &self.site.location;
         let mode = self.options.mode;
@@ -345,9 +313,7 @@ impl Job {
             }
             (Direction::Import(_), _) | (Direction::Export, MailLocation::Imap(_)) => {
                 let is_predecessor = async |other: &str| self.cluster.is_successor_of(other).await;
-                location
-                    .check_exported_account(&account.user, &holder, is_predecessor)
-                    .await?;
+                location.check_exported_account(&account.user, &holder, is_predecessor).await?;
                 State::open_bound(&path, &owner, &holder, mode)?
             }
         };
@@ -365,14 +331,8 @@ impl Job {
             }
             Direction::Export => {
                 import::check_restored(info.account.restoration, self.options.follow_source)?;
-                let source = AccountSource {
-                    account: local,
-                    without_imported: self.options.only_new,
-                };
-                (
-                    Box::new(source),
-                    self.site.target(account, holder, state.clone())?,
-                )
+                let source = AccountSource { account: local, without_imported: self.options.only_new };
+                (Box::new(source), self.site.target(account, holder, state.clone())?)
             }
         };
         let mover = Mover {
@@ -382,10 +342,7 @@ impl Job {
             options: &MoveOptions {
                 scripts: self.site.scripts(account)?,
                 ownership,
-                names: SiteNames {
-                    user: account.user.clone(),
-                    ..self.options.names.clone()
-                },
+                names: SiteNames { user: account.user.clone(), ..self.options.names.clone() },
                 ..self.options.clone()
             },
             progress,

@@ -22,12 +22,7 @@ use crate::commands;
 pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Failure> {
     match command {
         PkiCommand::Init { directory } => init(&ca_directory(arguments, directory)?),
-        PkiCommand::Issue {
-            role,
-            name,
-            renew,
-            directory,
-        } => {
+        PkiCommand::Issue { role, name, renew, directory } => {
             let directory = ca_directory(arguments, directory)?;
             if renew {
                 require_ca(&directory)?;
@@ -35,11 +30,7 @@ pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Fai
             issue(&directory, role, &name, renew)
         }
         PkiCommand::Renew { directory } => renew::run(&ca_directory(arguments, directory)?),
-        PkiCommand::Replace {
-            subject,
-            step,
-            directory,
-        } => {
+        PkiCommand::Replace { subject, step, directory } => {
             let instructions = replace::run(&ca_directory(arguments, directory)?, subject, step)?;
             output::print(&instructions)
         }
@@ -96,11 +87,7 @@ fn issue(
             authority.role_certificate(&PeerIdentity { role, node }, host::now())
         }
         CertificateSubject::MailServer => {
-            let kept = if keeps_names {
-                authority.server_names()
-            } else {
-                Vec::new()
-            };
+            let kept = if keeps_names { authority.server_names() } else { Vec::new() };
             authority.server_certificate(&[vec![name.to_string()], kept].concat(), host::now())
         }
     };
@@ -112,26 +99,16 @@ fn issue(
     }
     let chain = stored.files.chain;
     let key = stored.files.key;
-    output::print(&format!(
-        "certificate: {}\nkey: {}\n",
-        chain.display(),
-        key.display()
-    ))
+    output::print(&format!("certificate: {}\nkey: {}\n", chain.display(), key.display()))
 }
 
 fn require_ca(directory: &Path) -> Result<(), Failure> {
-    if ["ca.pem", "ca.key"]
-        .iter()
-        .all(|file| directory.join(file).exists())
-    {
+    if ["ca.pem", "ca.key"].iter().all(|file| directory.join(file).exists()) {
         Ok(())
     } else {
         Err(Failure::new(
             Exit::Config,
-            format!(
-                "{}: the cluster's ca.pem and ca.key are not here",
-                directory.display()
-            ),
+            format!("{}: the cluster's ca.pem and ca.key are not here", directory.display()),
         )
         .advise("nothing was changed; repeat this in the directory in which the CA was created"))
     }
@@ -168,20 +145,9 @@ mod tests {
         let ca_directory = directory.path().join("tls");
         init(&ca_directory).expect("made");
         let identity: PeerIdentity = "facteur://storage/node-1".parse().expect("an identity");
-        issue(
-            &ca_directory,
-            CertificateSubject::Process(identity.role),
-            &identity.node,
-            false,
-        )
-        .expect("issued");
-        issue(
-            &ca_directory,
-            CertificateSubject::MailServer,
-            &identity.node,
-            false,
-        )
-        .expect("issued");
+        issue(&ca_directory, CertificateSubject::Process(identity.role), &identity.node, false)
+            .expect("issued");
+        issue(&ca_directory, CertificateSubject::MailServer, &identity.node, false).expect("issued");
         for file in [
             "ca.pem",
             "ca.key",

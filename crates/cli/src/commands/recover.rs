@@ -41,18 +41,11 @@ pub fn run(arguments: &SettingsArguments, recover: &RecoverArguments, build: &Bu
     let known = replicas::persisted_topology(&*context.data.disk()).ok().flatten();
     check_complete(
         &placement,
-        known
-            .as_ref()
-            .map(|known| server::compose::remedy(known, |node| node == placement.this).advice),
+        known.as_ref().map(|known| server::compose::remedy(known, |node| node == placement.this).advice),
     )?;
     warn_of_awaited_nodes(&context);
     check_name(&placement, recover)?;
-    let witnessed = runtime.block_on(Box::pin(ask_witnesses(
-        &context,
-        &configured,
-        build,
-        recover.force,
-    )))?;
+    let witnessed = runtime.block_on(Box::pin(ask_witnesses(&context, &configured, build, recover.force)))?;
     if recover.confirm.is_none() {
         let name = placement.name(placement.this).unwrap_or_default();
         let effect = loss(&placement, name) + effect_on_backup(recover, &witnessed);
@@ -91,14 +84,9 @@ fn claim_backup(context: &ProcessContext, recover: &RecoverArguments) -> Result<
     let disk = context.data.disk();
     let recorded = replicas::recorded_contradiction(&*disk).or_exit(Exit::Data, "recover")?;
     if let Some(other) = recorded.filter(|recorded| *recorded != Contradiction::RolledBack) {
-        return Err(Failure::new(
-            Exit::Config,
-            format!("cannot claim the backup: {other}"),
-        ));
+        return Err(Failure::new(Exit::Config, format!("cannot claim the backup: {other}")));
     }
-    let agreed = recover
-        .consent
-        .obtain(&mut TerminalPrompt, CLAIM_EFFECT, Answer::Open("claim"));
+    let agreed = recover.consent.obtain(&mut TerminalPrompt, CLAIM_EFFECT, Answer::Open("claim"));
     agreed.or_exit(Exit::Usage, "recover")?;
     if !replicas::overrule_rollback(&*disk).or_exit(Exit::Io, "recover")? {
         let failure = Failure::new(
@@ -116,19 +104,12 @@ fn claim_backup(context: &ProcessContext, recover: &RecoverArguments) -> Result<
 /// Returns the line that leads into the catch-up, if one may be needed.
 fn next_step(context: &ProcessContext) -> String {
     let known = context.known.get();
-    let forks: Vec<_> = known
-        .iter()
-        .flat_map(|known| known.backup.forks.values())
-        .flat_map(|forks| forks.values())
-        .collect();
+    let forks: Vec<_> =
+        known.iter().flat_map(|known| known.backup.forks.values()).flat_map(|forks| forks.values()).collect();
     if forks.is_empty() {
         return String::new();
     }
-    let has = if forks.iter().any(|fork| fork.point().is_some()) {
-        "has"
-    } else {
-        "may have"
-    };
+    let has = if forks.iter().any(|fork| fork.point().is_some()) { "has" } else { "may have" };
     let action = if known.as_ref().is_some_and(|known| known.backup.job.is_enabled()) {
         "it merges them, and `facteur doctor` shows that catch-up"
     } else {
@@ -166,11 +147,7 @@ fn check_complete(placement: &Placement, remedy: Option<String>) -> Result<(), F
 
 fn check_name(placement: &Placement, recover: &RecoverArguments) -> Result<(), Failure> {
     let name = placement.name(placement.this).unwrap_or_default();
-    if recover
-        .confirm
-        .as_ref()
-        .is_some_and(|confirmed| confirmed != name)
-    {
+    if recover.confirm.as_ref().is_some_and(|confirmed| confirmed != name) {
         return Err(Failure::new(
             Exit::Usage,
             format!("not confirmed: this node is {name}; nothing was changed"),
@@ -190,10 +167,7 @@ fn effect_on_backup(recover: &RecoverArguments, witnessed: &Witnessed) -> &'stat
 }
 
 fn loss(placement: &Placement, name: &str) -> String {
-    let others = placement
-        .nodes
-        .iter()
-        .filter(|(node, _)| **node != placement.this);
+    let others = placement.nodes.iter().filter(|(node, _)| **node != placement.this);
     let others: Vec<&str> = others.map(|(_, node)| node.name.as_str()).collect();
     if others.is_empty() {
         return format!(
@@ -219,10 +193,7 @@ async fn ask_witnesses(
     force: bool,
 ) -> Result<Witnessed, Failure> {
     let disk = context.data.disk();
-    let mut witnessed = Witnessed {
-        is_overruled: force,
-        ..Witnessed::default()
-    };
+    let mut witnessed = Witnessed { is_overruled: force, ..Witnessed::default() };
 
     // A recovery depends on neither file.
     if let Ok(Some(Contradiction::Superseded(takeover))) = replicas::recorded_contradiction(&*disk) {
@@ -234,9 +205,7 @@ async fn ask_witnesses(
         );
         return Ok(witnessed);
     };
-    witnessed
-        .ask_nodes(configured, &context.data, build, &known)
-        .await;
+    witnessed.ask_nodes(configured, &context.data, build, &known).await;
     let announce_wait = |time: Duration| {
         output::print_error(&format!(
             "waiting up to {} seconds for a node that still uses the backup",
@@ -244,19 +213,15 @@ async fn ask_witnesses(
         ));
     };
     let should_wait = !force && witnessed.signs_of_life.is_empty();
-    witnessed
-        .ask_backup(configured, &known, should_wait.then_some(&announce_wait))
-        .await;
+    witnessed.ask_backup(configured, &known, should_wait.then_some(&announce_wait)).await;
     for witness in &witnessed.unasked {
         output::print_error(&format!("warning: failed to ask {witness}"));
     }
     if force || witnessed.signs_of_life.is_empty() {
         return Ok(witnessed);
     }
-    let line = format!(
-        "the cluster is still running: {}; nothing was changed",
-        witnessed.signs_of_life.join(", ")
-    );
+    let line =
+        format!("the cluster is still running: {}; nothing was changed", witnessed.signs_of_life.join(", "));
     Err(Failure::new(Exit::TemporaryFailure, line).advise(
         "stop its storage nodes first. To rehearse on a copy, cut the copy off from them and from the backup destination, and keep \
          it so. With --force, the recovery stops those nodes permanently",

@@ -87,9 +87,8 @@ fn check_destination(destination: &Path) -> Result<(), Failure> {
         let path = entry.or_exit(Exit::Io, destination.display())?.path();
         let is_account = FileTarget::layout_of(&path) == Some(Layout::NestedMaildir);
         let is_empty = || fs::read_dir(&path).is_ok_and(|mut entries| entries.next().is_none());
-        let is_incomplete = path
-            .file_name()
-            .is_some_and(|name| name.to_string_lossy().starts_with(INCOMPLETE));
+        let is_incomplete =
+            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(INCOMPLETE));
         let is_known = is_account
             || is_incomplete
             || path.ends_with(SCRATCH)
@@ -118,9 +117,7 @@ fn create_scratch(salvage: &SalvageArguments) -> io::Result<(PathBuf, fs::File)>
     import::make_private(&scratch)?;
     let lock = fs::File::create(scratch.join("lock"))?;
     if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        return Err(io::Error::other(
-            "another salvage is writing there; give each node its own directory",
-        ));
+        return Err(io::Error::other("another salvage is writing there; give each node its own directory"));
     }
     // An interrupted run leaves its tables behind, possibly those of another node.
     if scratch.join(TABLES).exists() {
@@ -150,10 +147,7 @@ async fn write_all(
     for group in storage.node.groups() {
         // After a switchover, the bodies that a standby lacks are in the surviving site.
         let is_standby = context.known.get().is_some_and(|known| {
-            known
-                .groups
-                .get(&group)
-                .is_some_and(|group| group.standby_on(this).is_some())
+            known.groups.get(&group).is_some_and(|group| group.standby_on(this).is_some())
         });
         let mut to = salvage.to.clone();
         if let Some(gap) = losses.gaps.get(&group) {
@@ -165,16 +159,9 @@ async fn write_all(
             );
             summary.add_failed_group(group, &io::Error::other(cause));
         }
-        if let Err(error) = write_group(
-            &storage.node,
-            group,
-            is_standby,
-            &to,
-            losses.gaps.get(&group),
-            salvage,
-            &mut summary,
-        )
-        .await
+        if let Err(error) =
+            write_group(&storage.node, group, is_standby, &to, losses.gaps.get(&group), salvage, &mut summary)
+                .await
         {
             summary.add_failed_group(group, &error);
         }
@@ -192,11 +179,7 @@ async fn write_group(
     salvage: &SalvageArguments,
     summary: &mut Summary,
 ) -> Result<(), StoreError> {
-    let mode = if salvage.dry_run {
-        Mode::DryRun
-    } else {
-        Mode::Write
-    };
+    let mode = if salvage.dry_run { Mode::DryRun } else { Mode::Write };
     let mut accounts = node.accounts(group).await?;
     while let Some(info) = accounts.try_next().await? {
         let queued = Box::pin(queue::salvage(node, info.account.id, salvage)).await;

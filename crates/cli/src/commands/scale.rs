@@ -57,15 +57,8 @@ fn dropped<'a>(known: &'a Topology, kept: &RangeInclusive<u64>) -> Vec<&'a str> 
         .filter_map(|node| Some((node.name.strip_prefix("node-")?.parse::<u64>().ok()?, node)))
         .collect();
     // The other site's release has the other numbers.
-    let site = numbered
-        .iter()
-        .find(|(number, _)| kept.contains(number))
-        .map(|(_, node)| &node.site);
-    let higher = numbered
-        .iter()
-        .filter(|(number, node)| number > kept.end() && Some(&node.site) == site);
-    let by_number: BTreeMap<_, _> = higher
-        .map(|(number, node)| (number, node.name.as_str()))
-        .collect();
+    let site = numbered.iter().find(|(number, _)| kept.contains(number)).map(|(_, node)| &node.site);
+    let higher = numbered.iter().filter(|(number, node)| number > kept.end() && Some(&node.site) == site);
+    let by_number: BTreeMap<_, _> = higher.map(|(number, node)| (number, node.name.as_str())).collect();
     by_number.into_values().collect()
 }

@@ -23,10 +23,7 @@ pub fn run(arguments: &SettingsArguments, serve: &ServeArguments, build: &Build)
         return demo::cluster::run(arguments, size, warning);
     }
     let mut ports = demo::ReservedPorts::default();
-    let prepared = serve
-        .demo
-        .then(|| demo::prepare(arguments, &mut ports))
-        .transpose()?;
+    let prepared = serve.demo.then(|| demo::prepare(arguments, &mut ports)).transpose()?;
     let arguments = prepared.as_ref().unwrap_or(arguments);
     let sink = prepared.as_ref().map(demo::start_sink).transpose()?.flatten();
     let seed: Greeter<'_> = &|server| Box::pin(demo::seed(server, sink.clone(), warning));

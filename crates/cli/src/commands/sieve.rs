@@ -76,21 +76,12 @@ fn dry_run(settings: &Settings, test: &SieveTestArguments) -> Result<TestReport,
     let site = site.current();
     let message = Bytes::from(read(&test.message)?);
     let options = options::sieve::filter(settings, &compose::host_name(settings));
-    let run = RunOptions {
-        trace: true,
-        ..options.run.clone()
-    };
+    let run = RunOptions { trace: true, ..options.run.clone() };
     let mut context = context(test, message, options, Arc::clone(&site));
     let domain = mailstore::address::domain_of(&context.envelope.to).unwrap_or_default();
-    let scripts = if test.alone {
-        vec![own]
-    } else {
-        site.chain(domain, Some(own))
-    };
+    let scripts = if test.alone { vec![own] } else { site.chain(domain, Some(own)) };
     context.included = included(settings, &test.script, &scripts)?;
-    let outcome = context
-        .run(&scripts, &run)
-        .or_exit(Exit::TemporaryFailure, "scripts")?;
+    let outcome = context.run(&scripts, &run).or_exit(Exit::TemporaryFailure, "scripts")?;
     Ok(TestReport { scripts, outcome })
 }
 
@@ -226,14 +217,8 @@ mod tests {
     fn site_wide_and_included_scripts_run() {
         let files = [
             ("own.sieve", "require \"include\"; include \"more\";"),
-            (
-                "more.sieve",
-                "require \"mailbox\"; if mailboxexists \"Cats\" { discard; }",
-            ),
-            (
-                "site/domains/example.org/before/a.sieve",
-                "redirect \"eve@example.net\"; keep;",
-            ),
+            ("more.sieve", "require \"mailbox\"; if mailboxexists \"Cats\" { discard; }"),
+            ("site/domains/example.org/before/a.sieve", "redirect \"eve@example.net\"; keep;"),
         ];
         let first = |arguments: &str| {
             let (text, _) = try_script(&files, arguments);
@@ -241,10 +226,7 @@ mod tests {
         };
         assert_eq!(first("--alone").as_deref(), Some("keep in INBOX"));
         assert_eq!(first("--alone --mailbox Cats").as_deref(), Some("drop"));
-        assert_eq!(
-            first("").as_deref(),
-            Some("redirect to eve@example.net\nkeep in INBOX")
-        );
+        assert_eq!(first("").as_deref(), Some("redirect to eve@example.net\nkeep in INBOX"));
         assert_eq!(first("--to user@example.com").as_deref(), Some("keep in INBOX"));
     }
 

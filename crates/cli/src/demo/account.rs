@@ -42,11 +42,7 @@ pub fn password(data: &DataDir) -> Result<String, Failure> {
 /// Returns 100 bits of randomness in 20 characters.
 fn choose() -> String {
     let bytes: [u8; 20] = host::random();
-    let character = |random: &u8| {
-        ALPHABET
-            .get(usize::from(random % 32))
-            .map(|byte| char::from(*byte))
-    };
+    let character = |random: &u8| ALPHABET.get(usize::from(random % 32)).map(|byte| char::from(*byte));
     bytes.iter().filter_map(character).collect()
 }
 
@@ -57,9 +53,7 @@ fn choose() -> String {
 /// Fails on a storage error.
 pub async fn ensure(router: &AccountRouter, password: &str) -> Result<AccountId, Failure> {
     let address = Address::parse(USER).expect("invariant: the demo address is valid");
-    ensure_user(router, address, password)
-        .await
-        .or_exit(Exit::Unavailable, "demo account")
+    ensure_user(router, address, password).await.or_exit(Exit::Unavailable, "demo account")
 }
 
 /// Returns the account with this address, creating it if necessary.
@@ -72,10 +66,7 @@ pub async fn ensure_user(
     address: Address,
     password: &str,
 ) -> Result<AccountId, StoreError> {
-    match router
-        .account_show(&AccountSelector::Address(address.clone()))
-        .await
-    {
+    match router.account_show(&AccountSelector::Address(address.clone())).await {
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
         found => return Ok(found?.account.id),
     }

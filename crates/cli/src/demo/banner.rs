@@ -36,10 +36,7 @@ impl Banner<'_> {
         let password = self.password;
         let mut addresses = self.addresses.abridged();
         // Metrics come last, because few users need them.
-        let metrics = Addresses {
-            metrics: std::mem::take(&mut addresses.metrics),
-            ..Addresses::default()
-        };
+        let metrics = Addresses { metrics: std::mem::take(&mut addresses.metrics), ..Addresses::default() };
         let mut text = addresses.lines();
         // Writing to a string cannot fail.
         let _ = writeln!(text, "user: {USER}\npassword: {password}");
@@ -57,11 +54,8 @@ impl Banner<'_> {
         }
         text.push_str(&metrics.lines());
         if let Some(sink) = self.sink {
-            let _ = writeln!(
-                text,
-                "outgoing mail: {} (forwards and vacation replies end here)",
-                sink.display()
-            );
+            let _ =
+                writeln!(text, "outgoing mail: {} (forwards and vacation replies end here)", sink.display());
         }
         let _ = writeln!(
             text,
@@ -77,10 +71,7 @@ impl Banner<'_> {
     /// Returns the line with the console's link, which ends the output, so that nobody misses it.
     pub fn console_line(&self) -> String {
         // A browser sends no fragment to the server, and the page removes the token from its history.
-        let login = self
-            .token
-            .map(|token| format!("?token={token}"))
-            .unwrap_or_default();
+        let login = self.token.map(|token| format!("?token={token}")).unwrap_or_default();
         let line = |address| format!("\nconsole: https://{address}/console#/staff{login}\n");
         self.pages.console.map(line).unwrap_or_default()
     }
@@ -109,12 +100,8 @@ mod tests {
 
     #[test]
     fn banner_matches_the_docs() {
-        let both = |port: u16| {
-            vec![
-                SocketAddr::from(([127, 0, 0, 1], port)),
-                SocketAddr::from(([0; 8], port)),
-            ]
-        };
+        let both =
+            |port: u16| vec![SocketAddr::from(([127, 0, 0, 1], port)), SocketAddr::from(([0; 8], port))];
         let addresses = Addresses {
             imap: both(40_143),
             imaps: both(40_993),
@@ -126,10 +113,7 @@ mod tests {
             admin_socket: Some("/srv/demo/admin.sock".into()),
             ..Addresses::default()
         };
-        let pages = Pages {
-            status: addresses.metrics.first().copied(),
-            console: Some(both(48_443)[0]),
-        };
+        let pages = Pages { status: addresses.metrics.first().copied(), console: Some(both(48_443)[0]) };
         let banner = Banner {
             addresses: &addresses,
             pages,

@@ -128,12 +128,7 @@ impl Demo {
             ended = processes.next_exit() => return Err(console::failed_start(&ended)),
             () = signals.stop() => return Ok(()),
         };
-        output::print(
-            &self
-                .lines
-                .banner(&password, &processes.started, self.warning)
-                .await,
-        )?;
+        output::print(&self.lines.banner(&password, &processes.started, self.warning).await)?;
         notify(State::Ready);
         loop {
             let ended: ExitedProcess = tokio::select! {

@@ -17,9 +17,7 @@ pub async fn wait(admin_socket: Option<&Path>) {
         return;
     };
     let mut doctor = Command::new(program);
-    doctor
-        .args(["doctor", "--output", "json", "--socket"])
-        .arg(socket);
+    doctor.args(["doctor", "--output", "json", "--socket"]).arg(socket);
     doctor.kill_on_drop(true);
     let healthy = async {
         while !doctor.output().await.is_ok_and(|ended| is_ready(&ended.stdout)) {

@@ -28,28 +28,13 @@ const SAMPLES: &[Sample] = &[
     ("INBOX", 300, &[Seen], include_str!("../../demo/no-subject.eml")),
     ("INBOX", 250, &[Seen], include_str!("../../demo/groups.eml")),
     ("INBOX", 200, &[Seen], include_str!("../../demo/bounce.eml")),
-    (
-        "INBOX",
-        170,
-        &[Seen, Flagged],
-        include_str!("../../demo/signed.eml"),
-    ),
+    ("INBOX", 170, &[Seen, Flagged], include_str!("../../demo/signed.eml")),
     ("INBOX", 150, &[Seen], include_str!("../../demo/nested.eml")),
     ("INBOX", 120, &[Seen], include_str!("../../demo/forwarded.eml")),
     ("INBOX", 90, &[Seen], include_str!("../../demo/cafe.eml")),
-    (
-        "INBOX",
-        72,
-        &[Seen, Answered],
-        include_str!("../../demo/figures.eml"),
-    ),
+    ("INBOX", 72, &[Seen, Answered], include_str!("../../demo/figures.eml")),
     ("INBOX", 50, &[Seen], include_str!("../../demo/plan.eml")),
-    (
-        "INBOX",
-        48,
-        &[Seen, Answered],
-        include_str!("../../demo/plan-reply.eml"),
-    ),
+    ("INBOX", 48, &[Seen, Answered], include_str!("../../demo/plan-reply.eml")),
     ("INBOX", 40, &[Flagged], include_str!("../../demo/invitation.eml")),
     ("INBOX", 30, &[], include_str!("../../demo/plan-last.eml")),
     ("INBOX", 20, &[], include_str!("../../demo/newsletter.eml")),
@@ -61,24 +46,9 @@ const SAMPLES: &[Sample] = &[
     ("Archive", 900, &[Seen], include_str!("../../demo/receipt.eml")),
     ("Junk", 60, &[], include_str!("../../demo/junk.eml")),
     ("Trash", 80, &[Seen], include_str!("../../demo/trash.eml")),
-    (
-        "Lists/distributed",
-        26,
-        &[Seen],
-        include_str!("../../demo/list.eml"),
-    ),
-    (
-        "Lists/distributed",
-        25,
-        &[],
-        include_str!("../../demo/list-reply.eml"),
-    ),
-    (
-        "Projects/Facteur",
-        400,
-        &[Seen],
-        include_str!("../../demo/design.eml"),
-    ),
+    ("Lists/distributed", 26, &[Seen], include_str!("../../demo/list.eml")),
+    ("Lists/distributed", 25, &[], include_str!("../../demo/list-reply.eml")),
+    ("Projects/Facteur", 400, &[Seen], include_str!("../../demo/design.eml")),
 ];
 
 /// An account that receives sample mail.
@@ -128,37 +98,23 @@ impl Destination<'_> {
 
     /// Returns a mailbox, if it exists.
     pub async fn mailbox(&self, name: &str) -> Result<Option<Mailbox>, StoreError> {
-        let tree = self
-            .admin
-            .mailbox_list(&AccountSelector::Id(self.account))
-            .await?;
-        let entry = tree
-            .entries
-            .into_iter()
-            .find(|entry| entry.name.to_string() == name);
+        let tree = self.admin.mailbox_list(&AccountSelector::Id(self.account)).await?;
+        let entry = tree.entries.into_iter().find(|entry| entry.name.to_string() == name);
         Ok(entry.and_then(|entry| entry.mailbox))
     }
 
     /// Returns whether a mailbox exists and is not empty.
     pub async fn has_mail(&self, name: &str) -> Result<bool, StoreError> {
-        Ok(self
-            .mailbox(name)
-            .await?
-            .is_some_and(|mailbox| mailbox.messages > 0))
+        Ok(self.mailbox(name).await?.is_some_and(|mailbox| mailbox.messages > 0))
     }
 
     /// Adds messages to a mailbox, which it creates and subscribes to.
     pub async fn append(&self, mailbox: &str, messages: Vec<NewMessage>) -> Result<(), StoreError> {
         let name = MailboxName::parse(mailbox).map_err(mailstore::Rejection::from)?;
-        let append = MessageCommand::Append {
-            mailbox: name.clone(),
-            messages,
-            create: true,
-        };
+        let append = MessageCommand::Append { mailbox: name.clone(), messages, create: true };
         self.propose(Command::Message(append)).await?;
         let subscribed = true;
-        self.propose(Command::Mailbox(MailboxCommand::Subscribe { name, subscribed }))
-            .await
+        self.propose(Command::Mailbox(MailboxCommand::Subscribe { name, subscribed })).await
     }
 
     /// Commits a command in the account.
@@ -193,15 +149,10 @@ pub fn new_message(stored: StoredBlob, hours: u32, flags: &[SystemFlag]) -> NewM
         blob: stored.blob,
         size: stored.size,
         flags: NamedFlags {
-            system: flags
-                .iter()
-                .fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag))),
+            system: flags.iter().fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag))),
             keywords: Vec::new(),
         },
-        internal_date: InternalDate {
-            seconds: seconds_ago(hours),
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: seconds_ago(hours), zone_minutes: 0 },
         email_id: EmailId(host::random()),
     }
 }
@@ -236,10 +187,7 @@ mod tests {
     fn every_sample_has_a_date_and_crlf() {
         for (mailbox, hours, _, text) in SAMPLES {
             let message = message(text, 1_700_000_000);
-            assert!(
-                message.contains("\r\nDate: Tue, 14 Nov 2023"),
-                "{mailbox}, {hours} hours"
-            );
+            assert!(message.contains("\r\nDate: Tue, 14 Nov 2023"), "{mailbox}, {hours} hours");
             assert!(message.contains("\r\n\r\n"), "{mailbox}, {hours} hours");
             assert!(!message.contains('{'), "{mailbox}, {hours} hours");
             assert_eq!(message.matches('\n').count(), message.matches("\r\n").count());

@@ -34,23 +34,18 @@ pub fn start_sink(arguments: &SettingsArguments) -> Result<Option<PathBuf>, Fail
     let listener = match TcpListener::bind(&address) {
         // If a demo runs in this directory, the server says so. Otherwise the doctor names the smarthost.
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Ok(None),
-        bound => bound.or_exit(
-            Exit::Unavailable,
-            format_args!("the demo's smarthost at {address}"),
-        )?,
+        bound => bound.or_exit(Exit::Unavailable, format_args!("the demo's smarthost at {address}"))?,
     };
     let target = directory.clone();
-    let accepting = thread::Builder::new()
-        .name("demo-sink".to_owned())
-        .spawn(move || {
-            thread::scope(|sessions| {
-                for stream in listener.incoming().flatten() {
-                    let target = &target;
-                    // After an error, the server keeps the message and tries again.
-                    sessions.spawn(move || drop(serve(&stream, target)));
-                }
-            });
+    let accepting = thread::Builder::new().name("demo-sink".to_owned()).spawn(move || {
+        thread::scope(|sessions| {
+            for stream in listener.incoming().flatten() {
+                let target = &target;
+                // After an error, the server keeps the message and tries again.
+                sessions.spawn(move || drop(serve(&stream, target)));
+            }
         });
+    });
     accepting.or_exit(Exit::Software, "the demo's smarthost")?;
     Ok(Some(directory))
 }

@@ -7,11 +7,7 @@ use crate::arguments::ServeArguments;
 /// Maximum processes of each kind; each kind has a block of ten loopback addresses.
 const COUNT_MAX: u32 = 9;
 /// The count for whichever option is omitted.
-const DEFAULT: DemoSize = DemoSize {
-    nodes: 3,
-    proxies: 2,
-    has_second_site: false,
-};
+const DEFAULT: DemoSize = DemoSize { nodes: 3, proxies: 2, has_second_site: false };
 
 /// The process counts of a cluster demo.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,12 +63,7 @@ mod tests {
     use super::*;
 
     fn size(demo: bool, nodes: Option<u32>, proxies: Option<u32>) -> Result<Option<DemoSize>, Failure> {
-        DemoSize::of(&ServeArguments {
-            demo,
-            nodes,
-            proxies,
-            ..ServeArguments::default()
-        })
+        DemoSize::of(&ServeArguments { demo, nodes, proxies, ..ServeArguments::default() })
     }
 
     #[test]

@@ -25,10 +25,7 @@ pub async fn replace(admin_socket: Option<&Path>, pages: Pages) -> Option<String
     let added = run(&["add", DEMO_TOKEN, "--role", "site-admin"]).await?;
     if !added.status.success() {
         let cause = String::from_utf8_lossy(&added.stderr);
-        output::print_error(&format!(
-            "warning: the console's link has no token: {}",
-            cause.trim()
-        ));
+        output::print_error(&format!("warning: the console's link has no token: {}", cause.trim()));
         return None;
     }
     Some(String::from_utf8_lossy(&added.stdout).trim().to_owned())

@@ -32,10 +32,7 @@ const FULL: &str = "ines.costa@studio.example";
 const SUSPENDED: &str = "intern@studio.example";
 /// The customers without a problem, by domain.
 const OTHERS: [(&str, &str); 3] = [
-    (
-        "brasserie.example",
-        "camille.roux hugo.petit lea.moreau marc.girard nadia.benali orders",
-    ),
+    ("brasserie.example", "camille.roux hugo.petit lea.moreau marc.girard nadia.benali orders"),
     ("studio.example", "joao.silva maya.klein sofia.rossi tom.weber"),
     (
         "town.example",
@@ -58,11 +55,7 @@ pub struct Stage<'a> {
 impl<'a> Stage<'a> {
     /// Takes a router that may administer, and one that may upload.
     pub fn new(admin: &'a AccountRouter, delivery: &'a AccountRouter, password: &'a str) -> Self {
-        Self {
-            admin,
-            delivery,
-            password,
-        }
+        Self { admin, delivery, password }
     }
 
     /// Creates the customers. It can be repeated after an interruption.
@@ -86,10 +79,7 @@ impl<'a> Stage<'a> {
             let destination = self.add(&user, number % 4 + 1).await?;
             phish(destination, &user, number).await
         });
-        added
-            .buffer_unordered(CONCURRENT_ACCOUNTS)
-            .try_collect::<()>()
-            .await?;
+        added.buffer_unordered(CONCURRENT_ACCOUNTS).try_collect::<()>().await?;
         let shared = AccountSelector::Address(address(SHARED));
         let members = MEMBERS.map(address).into();
         unless_refused(self.admin.member_change(&shared, members, Vec::new()).await)
@@ -107,14 +97,11 @@ impl<'a> Stage<'a> {
         }
         let devices = [("Thunderbird", "198.51.100"), ("iPhone Mail", "192.0.2")];
         let logins = devices.map(|(program, network)| {
-            let actor = Actor {
-                program: program.to_owned(),
-                ..owner_at(&format!("{network}.{}", user.len()))
-            };
+            let actor =
+                Actor { program: program.to_owned(), ..owner_at(&format!("{network}.{}", user.len())) };
             tally(HistoryKind::Login, actor, 1)
         });
-        self.set_quota(destination.account, QUOTA_BYTES, logins.into())
-            .await?;
+        self.set_quota(destination.account, QUOTA_BYTES, logins.into()).await?;
         let login = AccountCommand::ChangeLogin(LoginChange::RecordLogin(Machine::timestamp()));
         destination.propose(Command::Account(login)).await?;
         add_photos(destination, "Archive", photos).await?;
@@ -128,43 +115,19 @@ impl<'a> Stage<'a> {
         bytes: u64,
         tallies: Vec<HistoryItem>,
     ) -> Result<(), StoreError> {
-        let limits = QuotaLimits {
-            storage_bytes: Some(bytes),
-            ..QuotaLimits::default()
-        };
+        let limits = QuotaLimits { storage_bytes: Some(bytes), ..QuotaLimits::default() };
         // Another limit would take a second command, which would count the tallies again.
-        let change = QuotaChange {
-            keeps_messages: true,
-            keeps_mailboxes: true,
-            ..limits.into()
-        };
-        let router = self.admin.clone().attributed_to(Attribution {
-            tallies,
-            ..Attribution::default()
-        });
-        router
-            .account_set_limits(&AccountSelector::Id(account), change)
-            .await
-            .map(drop)
+        let change = QuotaChange { keeps_messages: true, keeps_mailboxes: true, ..limits.into() };
+        let router = self.admin.clone().attributed_to(Attribution { tallies, ..Attribution::default() });
+        router.account_set_limits(&AccountSelector::Id(account), change).await.map(drop)
     }
 
     async fn lose_mail(&self, destination: Destination<'_>) -> Result<(), StoreError> {
-        destination
-            .deliver_to("Lists/distributed", "INBOX", &[SystemFlag::Deleted])
-            .await?;
-        let inbox = destination
-            .mailbox("INBOX")
-            .await?
-            .ok_or(Rejection::NoSuchMailbox)?;
+        destination.deliver_to("Lists/distributed", "INBOX", &[SystemFlag::Deleted]).await?;
+        let inbox = destination.mailbox("INBOX").await?.ok_or(Rejection::NoSuchMailbox)?;
         let expunge = UndeleteCommand::Keep {
-            deletion: Deletion::Messages {
-                mailbox: inbox.id,
-                uids: None,
-            },
-            self_service: SelfServicePolicy {
-                mailbox: None,
-                purge: false,
-            },
+            deletion: Deletion::Messages { mailbox: inbox.id, uids: None },
+            self_service: SelfServicePolicy { mailbox: None, purge: false },
         };
         destination.propose(Command::Undelete(expunge)).await?;
         destination.deliver_to("Projects/Facteur", "INBOX", &[]).await
@@ -174,29 +137,19 @@ impl<'a> Stage<'a> {
     async fn steal(&self, destination: Destination<'_>) -> Result<(), StoreError> {
         destination.deliver_to("Archive", "INBOX", &[]).await?;
         let thief = owner_at(THIEF);
-        let stranger = Actor {
-            party: 0,
-            ..thief.clone()
-        };
+        let stranger = Actor { party: 0, ..thief.clone() };
         let break_in = vec![
             tally(HistoryKind::LoginFailed, stranger, 41).with_detail("wrong password"),
             tally(HistoryKind::Login, thief.clone(), 1),
         ];
-        self.set_quota(destination.account, 2 * QUOTA_BYTES, break_in)
-            .await?;
+        self.set_quota(destination.account, 2 * QUOTA_BYTES, break_in).await?;
         let by = Attribution {
-            actor: Some(Actor {
-                protocol: "api".to_owned(),
-                ..thief
-            }),
+            actor: Some(Actor { protocol: "api".to_owned(), ..thief }),
             ..Attribution::default()
         };
         let router = self.admin.acting_for(Agent::Owner).attributed_to(by);
         let account = AccountSelector::Id(destination.account);
-        let forward = Forward {
-            targets: [address("collector@thief.example")].into(),
-            keeps_copy: true,
-        };
+        let forward = Forward { targets: [address("collector@thief.example")].into(), keeps_copy: true };
         unless_refused(router.forward_set(&account, forward).await)?;
         let name = AppPasswordName::parse("Mail sync").expect("invariant: a short name");
         unless_refused(router.app_password_add(&account, name, Protocols::ALL).await)
@@ -209,16 +162,14 @@ impl<'a> Stage<'a> {
         destination.deliver_to("Archive", "INBOX", &[]).await?;
         if !destination.has_mail(FOLDER).await? {
             // The last one just exceeds the usual quota.
-            self.set_quota(destination.account, 2 * QUOTA_BYTES, Vec::new())
-                .await?;
+            self.set_quota(destination.account, 2 * QUOTA_BYTES, Vec::new()).await?;
             add_photos(destination, FOLDER, 34).await?;
         }
         let refused = HistoryItem {
             sender: "bookings@gallery.example".to_owned(),
             ..tally(HistoryKind::OverQuota, Actor::default(), 1)
         };
-        self.set_quota(destination.account, QUOTA_BYTES, vec![refused])
-            .await
+        self.set_quota(destination.account, QUOTA_BYTES, vec![refused]).await
     }
 }
 
@@ -276,13 +227,7 @@ fn owner_at(address: &str) -> Actor {
 /// Returns what has just happened `count` times.
 fn tally(kind: HistoryKind, actor: Actor, count: u64) -> HistoryItem {
     let now = Machine::timestamp().0;
-    HistoryItem {
-        time: now,
-        until: now,
-        actor: Some(actor),
-        count,
-        ..kind.into()
-    }
+    HistoryItem { time: now, until: now, actor: Some(actor), count, ..kind.into() }
 }
 
 fn address(text: &str) -> Address {

@@ -40,11 +40,7 @@ pub fn observe_node(
     groups: Vec<(GroupId, u64)>,
     report: Option<&LayoutReport>,
 ) {
-    let mut disk = DiskSpace {
-        spare_bytes,
-        groups,
-        usage: None,
-    };
+    let mut disk = DiskSpace { spare_bytes, groups, usage: None };
     if let Some(report) = report {
         disk.usage = Some(DiskUsage {
             body_bytes: report.body_bytes,
@@ -55,25 +51,17 @@ pub fn observe_node(
             let departed = report.departed.iter().find(|(group, _)| group == id);
             *bytes = bytes.saturating_sub(departed.map_or(0, |(_, departed)| *departed));
         }
-        observed
-            .behind
-            .extend(report.behind.iter().map(|group| (*group, node)));
-        observed
-            .usage
-            .extend(report.usage.iter().map(|usage| (usage.group, group_usage(usage))));
-        observed
-            .failing_backups
-            .extend(report.has_failing_backups.then_some(node));
+        observed.behind.extend(report.behind.iter().map(|group| (*group, node)));
+        observed.usage.extend(report.usage.iter().map(|usage| (usage.group, group_usage(usage))));
+        observed.failing_backups.extend(report.has_failing_backups.then_some(node));
         observed.stalled_splits.extend(&report.stalled_splits);
     }
     observed.disks.insert(node, disk);
 }
 
 fn group_usage(report: &UsageReport) -> GroupUsage {
-    let slots = report
-        .slots
-        .iter()
-        .filter_map(|usage| Some((Slot(usage.slot.try_into().ok()?), usage.bytes)));
+    let slots =
+        report.slots.iter().filter_map(|usage| Some((Slot(usage.slot.try_into().ok()?), usage.bytes)));
     GroupUsage {
         slot_count: report.slot_count as usize,
         slot_bytes: slots.collect(),
@@ -87,11 +75,7 @@ impl ClusterState {
     #[must_use]
     pub fn shares(&self) -> Option<Shares> {
         let mut present = self.topology.clone();
-        for change in present
-            .groups
-            .values_mut()
-            .filter_map(|group| group.change.as_mut())
-        {
+        for change in present.groups.values_mut().filter_map(|group| group.change.as_mut()) {
             change.abandoned = true;
         }
         Shares::new(&present, &self.observed().disks)
@@ -114,9 +98,7 @@ impl ClusterState {
     #[must_use]
     pub fn is_measuring(&self) -> bool {
         let measures = |id: &GroupId| {
-            let report = self
-                .leader(*id)
-                .and_then(|(node, _)| self.reports.get(&node)?.layout.as_ref());
+            let report = self.leader(*id).and_then(|(node, _)| self.reports.get(&node)?.layout.as_ref());
             report.is_some_and(|report| report.group_bytes_max > 0)
         };
         self.topology.records_layout()
@@ -161,9 +143,7 @@ impl ClusterState {
     #[must_use]
     pub fn stuck_account(&self, slot: Slot) -> Option<&str> {
         let reports = self.reports.values().filter_map(|report| report.layout.as_ref());
-        let mut accounts = reports
-            .flat_map(|report| &report.usage)
-            .flat_map(|usage| &usage.stuck_accounts);
+        let mut accounts = reports.flat_map(|report| &report.usage).flat_map(|usage| &usage.stuck_accounts);
         let found = accounts.find(|stuck| stuck.slot == u32::from(slot.0))?;
         Some(&found.account)
     }
@@ -172,14 +152,8 @@ impl ClusterState {
     #[must_use]
     pub fn garbage_in_the_way(&self) -> Vec<(NodeId, u64)> {
         let observed = self.observed();
-        let bytes_max = self
-            .controller_report()
-            .map_or(0, |report| report.group_bytes_max);
-        let no_moves = PlanLimits {
-            gone_after: Duration::MAX,
-            changes_per_node_max: 0,
-            balances: false,
-        };
+        let bytes_max = self.controller_report().map_or(0, |report| report.group_bytes_max);
+        let no_moves = PlanLimits { gone_after: Duration::MAX, changes_per_node_max: 0, balances: false };
         let nodes = nodes_to_compact(&self.topology, &observed, &no_moves, bytes_max);
         let with_garbage = |node| Some((node, observed.disks.get(&node)?.garbage_bytes()));
         nodes.into_iter().filter_map(with_garbage).collect()
@@ -190,9 +164,7 @@ impl ClusterState {
     pub fn pause_time(&self) -> Duration {
         let reports = self.reports.values().filter_map(|report| report.layout.as_ref());
         let longest = reports.map(|report| report.paused).max();
-        longest
-            .filter(|_| self.topology.layout.is_paused)
-            .unwrap_or_default()
+        longest.filter(|_| self.topology.layout.is_paused).unwrap_or_default()
     }
 
     /// Returns what keeps a planned change from starting, other than the changes before it.
@@ -202,9 +174,7 @@ impl ClusterState {
         if step.begun || !step.is_optional() {
             None
         } else if step.reason == ReplicaChange::BALANCE && topology.records_layout() {
-            topology
-                .hold_on_balancing(observed)
-                .or_else(|| topology.hold_by_voters(step.group, observed))
+            topology.hold_on_balancing(observed).or_else(|| topology.hold_by_voters(step.group, observed))
         } else {
             topology.layout.is_paused.then_some(Hold::Paused)
         }
@@ -260,19 +230,12 @@ impl ClusterState {
             }
             _ => return Ok(()),
         };
-        Err(Refusal::CannotLead {
-            node: self.name(id),
-            cause,
-        })
+        Err(Refusal::CannotLead { node: self.name(id), cause })
     }
 
     fn hold_by_check(&self, command: &Command, to: GroupId) -> Option<Hold> {
         let refusal = self.check_command(command, Some(Counting::UpToDate)).err()?;
-        Some(if matches!(refusal, Refusal::NoSpace { .. }) {
-            Hold::NoSpace
-        } else {
-            Hold::Redundancy(to)
-        })
+        Some(if matches!(refusal, Refusal::NoSpace { .. }) { Hold::NoSpace } else { Hold::Redundancy(to) })
     }
 
     fn controller_report(&self) -> Option<&LayoutReport> {

@@ -27,15 +27,12 @@ impl ClusterState {
             let mut hosts = self.topology.groups.get(&id)?.replicas.values();
             // A leader that is only changing is no obstacle.
             if self.leader(id).is_none() {
-                return hosts
-                    .find(|host| !self.is_reachable(**host))
-                    .copied()
-                    .map(Obstacle::Silent);
+                return hosts.find(|host| !self.is_reachable(**host)).copied().map(Obstacle::Silent);
             }
             match steps.peek() {
-                Some(_) => steps
-                    .find_map(|step| step.to.filter(|to| !self.is_reachable(*to)))
-                    .map(Obstacle::Silent),
+                Some(_) => {
+                    steps.find_map(|step| step.to.filter(|to| !self.is_reachable(*to))).map(Obstacle::Silent)
+                }
                 None => self.obstacle_to_planning(id, node),
             }
         })
@@ -55,20 +52,16 @@ impl ClusterState {
             state => Some(Obstacle::Closed(*node, state)),
         });
         let silent = usable().filter(|(node, _)| !self.is_reachable(**node));
-        of_spare
-            .chain(silent.map(|(node, _)| Obstacle::Silent(*node)))
-            .next()
+        of_spare.chain(silent.map(|(node, _)| Obstacle::Silent(*node))).next()
     }
 
     /// Describes an obstacle in a clause.
     #[must_use]
     pub fn describe(&self, obstacle: Obstacle) -> String {
         match obstacle {
-            Obstacle::Closed(node, state) => format!(
-                "{} is {} and accepts no replicas",
-                self.name(node),
-                state.as_str()
-            ),
+            Obstacle::Closed(node, state) => {
+                format!("{} is {} and accepts no replicas", self.name(node), state.as_str())
+            }
             Obstacle::Silent(node) => format!("{} does not respond", self.name(node)),
             Obstacle::Full(node) => format!("{} lacks disk space", self.name(node)),
         }

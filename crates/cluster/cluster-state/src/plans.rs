@@ -15,15 +15,9 @@ use crate::state::ClusterState;
 /// Maximum number of planning rounds per group.
 const ROUNDS_PER_GROUP_MAX: usize = 16;
 /// Only the controller decides when an unreachable node is given up.
-const REBALANCE: PlanLimits = PlanLimits {
-    gone_after: Duration::MAX,
-    changes_per_node_max: 1,
-    balances: true,
-};
-pub(crate) const UNBALANCED: PlanLimits = PlanLimits {
-    balances: false,
-    ..REBALANCE
-};
+const REBALANCE: PlanLimits =
+    PlanLimits { gone_after: Duration::MAX, changes_per_node_max: 1, balances: true };
+pub(crate) const UNBALANCED: PlanLimits = PlanLimits { balances: false, ..REBALANCE };
 
 /// All planned replica changes and the resulting topology.
 pub struct RebalancePlan {
@@ -69,11 +63,7 @@ impl ClusterState {
     fn begun(&self, id: GroupId) -> Option<ReplicaChange> {
         let group = self.topology.groups.get(&id)?;
         let change = group.change?;
-        let (add, remove) = if change.abandoned {
-            (None, change.add)
-        } else {
-            (change.add, change.remove)
-        };
+        let (add, remove) = if change.abandoned { (None, change.add) } else { (change.add, change.remove) };
         let node = |replica: Option<ReplicaId>| group.replicas.get(&replica?).copied();
         Some(ReplicaChange {
             group: id,
@@ -90,10 +80,7 @@ impl ClusterState {
         let group = self.topology.groups.get(&id)?;
         let (_, newest) = group.standbys.last_key_value()?;
         (group.standbys.len() > wanted || !group.filling.is_empty() || self.standby(id) == Standby::Filling)
-            .then(|| ReplicaChange {
-                begun: true,
-                ..standby_step(id, *newest)
-            })
+            .then(|| ReplicaChange { begun: true, ..standby_step(id, *newest) })
     }
 
     /// Runs the planner on a copy of the topology until replicas are balanced across zones and nodes.
@@ -118,19 +105,9 @@ impl ClusterState {
         };
         let mut observed = observed.clone();
         let gone = begun(ChangeReason::Repair).filter_map(|step| step.to.and(step.from));
-        observed
-            .unreachable
-            .extend(gone.map(|node| (node, REBALANCE.gone_after)));
+        observed.unreachable.extend(gone.map(|node| (node, REBALANCE.gone_after)));
         let balances = self.balances() || begun(ChangeReason::Balance).next().is_some();
-        let mut steps = self
-            .simulate(
-                &observed,
-                PlanLimits {
-                    balances,
-                    ..REBALANCE
-                },
-            )
-            .steps;
+        let mut steps = self.simulate(&observed, PlanLimits { balances, ..REBALANCE }).steps;
         steps.retain(|step| step.begun || !step.is_optional() || !self.topology.layout.is_paused);
         steps
     }
@@ -177,20 +154,14 @@ impl ClusterState {
             }
         }
         place_leaders(&mut copy, observed);
-        RebalancePlan {
-            steps,
-            end: copy.unwrap_or_else(|| self.topology.clone()),
-        }
+        RebalancePlan { steps, end: copy.unwrap_or_else(|| self.topology.clone()) }
     }
 }
 
 /// Changes the recorded leaders until they are balanced.
 fn place_leaders(copy: &mut Option<Topology>, observed: &NodeLiveness) {
     for _ in 0..ROUNDS_PER_GROUP_MAX {
-        let planned = copy
-            .as_ref()
-            .map(|current| plan_leaders(current, observed))
-            .unwrap_or_default();
+        let planned = copy.as_ref().map(|current| plan_leaders(current, observed)).unwrap_or_default();
         if planned.is_empty() {
             return;
         }
@@ -210,24 +181,16 @@ fn place_standbys(
     let Some(current) = copy.as_ref() else {
         return false;
     };
-    let standbys = current
-        .groups
-        .values()
-        .flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
-    let observed = NodeLiveness {
-        current_standbys: standbys.copied().collect(),
-        ..observed.clone()
-    };
+    let standbys =
+        current.groups.values().flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
+    let observed = NodeLiveness { current_standbys: standbys.copied().collect(), ..observed.clone() };
     let planned = plan_standbys(current, &observed, limits);
     for (id, change) in &planned {
         match *change {
             StandbyChange::Add(to) => steps.push(standby_step(*id, to)),
             StandbyChange::Drop(replica) => {
                 let from = current_group(copy, *id).and_then(|group| group.standbys.get(&replica).copied());
-                if let Some(added) = steps
-                    .iter_mut()
-                    .rfind(|step| step.group == *id && step.is_standby)
-                {
+                if let Some(added) = steps.iter_mut().rfind(|step| step.group == *id && step.is_standby) {
                     added.from = from;
                 }
             }
@@ -250,14 +213,7 @@ fn place_standbys(
 }
 
 fn standby_step(group: GroupId, to: NodeId) -> ReplicaChange {
-    ReplicaChange {
-        group,
-        from: None,
-        to: Some(to),
-        reason: "standby",
-        begun: false,
-        is_standby: true,
-    }
+    ReplicaChange { group, from: None, to: Some(to), reason: "standby", begun: false, is_standby: true }
 }
 
 fn current_group(topology: &Option<Topology>, id: GroupId) -> Option<&Group> {

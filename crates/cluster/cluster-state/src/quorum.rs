@@ -60,12 +60,7 @@ impl ClusterState {
             Command::SetNodeState(node, NodeState::Leaving) => check(Disruption::Decommission(node)),
             Command::ForgetNode(node) => self.check_voteless(node).and(self.check_leaving(node)),
             Command::CreateGroup { on, .. } => self.check_new_group(on),
-            Command::BeginChange {
-                group,
-                add_on,
-                remove,
-                reason,
-            } => {
+            Command::BeginChange { group, add_on, remove, reason } => {
                 if let Some(node) = add_on.filter(|node| !self.space().fits(group, *node)) {
                     return Err(self.no_space(node, group));
                 }
@@ -133,12 +128,8 @@ impl ClusterState {
     /// for the second site.
     fn check_slot_move(&self, slots: &SlotSet, to: GroupId) -> Result<(), Refusal> {
         let from = slots.iter().next().map(|slot| self.topology.slots.group_of(slot));
-        let moved = SlotMove {
-            slots: slots.clone(),
-            from: from.unwrap_or(to),
-            to,
-            outcome: MoveOutcome::Open,
-        };
+        let moved =
+            SlotMove { slots: slots.clone(), from: from.unwrap_or(to), to, outcome: MoveOutcome::Open };
         let is_repeated = self.topology.moves.values().any(|known| *known == moved);
         let voters = |id| Some(self.topology.groups.get(&id)?.current_voters().len());
         if !is_repeated && voters(to).is_some() && voters(to) < voters(moved.from) {
@@ -148,8 +139,7 @@ impl ClusterState {
             self.check_standbys([GroupId(0), moved.from, to].into_iter())?;
         }
         let full = self.space().overflowed_by(&self.topology, &moved);
-        full.filter(|_| !is_repeated)
-            .map_or(Ok(()), |node| Err(self.no_space(node, to)))
+        full.filter(|_| !is_repeated).map_or(Ok(()), |node| Err(self.no_space(node, to)))
     }
 
     /// Fails if the disruption is unsafe in this state.
@@ -158,10 +148,7 @@ impl ClusterState {
     /// The groups at risk, and the voters that do not count.
     pub fn check_quorum(&self, disruption: Disruption<'_>, counting: Counting) -> Result<(), Refusal> {
         if let Disruption::Decommission(node) = disruption
-            && let Some(groups) = self
-                .reports
-                .get(&node)
-                .and_then(|report| format_groups(&report.diverged))
+            && let Some(groups) = self.reports.get(&node).and_then(|report| format_groups(&report.diverged))
         {
             let node = self.name(node);
             return Err(Refusal::Diverged { node, groups });
@@ -236,13 +223,7 @@ impl ClusterState {
     /// # Errors
     /// [`Refusal::NotLeaving`].
     pub fn check_leaving(&self, node: NodeId) -> Result<(), Refusal> {
-        if self.is_usable(node) {
-            Err(Refusal::NotLeaving {
-                node: self.name(node),
-            })
-        } else {
-            Ok(())
-        }
+        if self.is_usable(node) { Err(Refusal::NotLeaving { node: self.name(node) }) } else { Ok(()) }
     }
 
     /// Fails unless a process with an empty disk may take the place of a node.
@@ -304,9 +285,9 @@ impl ClusterState {
             None => Some("does not respond"),
             Some(report) if !report.disk_stall.is_zero() => Some("has a hung disk"),
             Some(_) if self.has_diverged(id, node) => Some("has diverged"),
-            Some(_) => replica
-                .filter(|replica| !group.replicas.contains_key(replica))
-                .map(|_| "has no replica"),
+            Some(_) => {
+                replica.filter(|replica| !group.replicas.contains_key(replica)).map(|_| "has no replica")
+            }
         }
     }
 
@@ -342,14 +323,9 @@ impl ClusterState {
                 after.extend(spare.map(|spare| (spare, None)));
             }
             Disruption::Moves(moves) => {
-                for step in moves
-                    .iter()
-                    .filter(|step| step.group == group && !step.is_standby)
-                {
+                for step in moves.iter().filter(|step| step.group == group && !step.is_standby) {
                     after.retain(|node, _| Some(*node) != step.from);
-                    step.to
-                        .into_iter()
-                        .for_each(|to| _ = after.entry(to).or_default());
+                    step.to.into_iter().for_each(|to| _ = after.entry(to).or_default());
                 }
             }
         }

@@ -229,13 +229,11 @@ pub fn format_groups(groups: &[GroupId]) -> Option<String> {
             _ => runs.push((group.0, group.0)),
         }
     }
-    let texts = runs.iter().map(|(first, last)| {
-        if first == last {
-            first.to_string()
-        } else {
-            format!("{first}-{last}")
-        }
-    });
+    let texts = runs.iter().map(
+        |(first, last)| {
+            if first == last { first.to_string() } else { format!("{first}-{last}") }
+        },
+    );
     let texts = texts.collect::<Vec<_>>().join(", ");
     match groups.len() {
         0 => None,

@@ -59,15 +59,10 @@ impl ClusterState {
         };
         let mut standbys = group.standbys.clone();
         standbys.retain(|_, node| !self.has_diverged(id, *node));
-        let is_silent = standbys
-            .iter()
-            .any(|(replica, node)| self.replica(*node, *replica).is_none());
+        let is_silent = standbys.iter().any(|(replica, node)| self.replica(*node, *replica).is_none());
         let point = |replica, node| self.replica(node, replica)?.recovery_point;
-        let reported = group
-            .replicas
-            .iter()
-            .filter(|_| is_silent)
-            .filter_map(|(replica, node)| point(*replica, *node));
+        let reported =
+            group.replicas.iter().filter(|_| is_silent).filter_map(|(replica, node)| point(*replica, *node));
         match reported.chain(self.topology.quorum_point(group, point)).max() {
             Some(point) => Standby::Filled(point),
             None if standbys.is_empty() => Standby::Absent,
@@ -82,12 +77,7 @@ impl ClusterState {
         let current = self.observed().current_standbys;
         let groups = self.topology.groups.values().zip(self.topology.standbys_wanted());
         let short = groups.filter(|(group, (_, wanted))| {
-            group
-                .filled_standbys()
-                .keys()
-                .filter(|standby| current.contains(standby))
-                .count()
-                < *wanted
+            group.filled_standbys().keys().filter(|standby| current.contains(standby)).count() < *wanted
         });
         short.map(|(_, (id, _))| id).collect()
     }
@@ -102,11 +92,7 @@ impl ClusterState {
     /// Returns the oldest recovery point of the groups that have one.
     #[must_use]
     pub fn recovery_point(&self) -> Option<RecoveryPoint> {
-        let points = self
-            .topology
-            .groups
-            .keys()
-            .filter_map(|id| self.standby(*id).recovery_point());
+        let points = self.topology.groups.keys().filter_map(|id| self.standby(*id).recovery_point());
         points.min_by_key(|point| point.time)
     }
 
@@ -114,9 +100,7 @@ impl ClusterState {
     #[must_use]
     pub fn bodies_in_transit(&self, id: GroupId) -> Option<u64> {
         let standbys = self.topology.groups.get(&id)?.standbys.iter();
-        standbys
-            .filter_map(|(replica, node)| self.replica(*node, *replica)?.missing_blobs)
-            .min()
+        standbys.filter_map(|(replica, node)| self.replica(*node, *replica)?.missing_blobs).min()
     }
 
     /// Describes what the loss of the primary site would lose, as the object of a sentence. `None` without a second site.
@@ -151,9 +135,7 @@ impl ClusterState {
             format_groups(&switching).map(|groups| {
                 format!("possibly the last changes of {groups}, whose switchover is under way")
             }),
-            self.recovery_point()
-                .filter(|_| switching.len() < self.topology.groups.len())
-                .map(recent),
+            self.recovery_point().filter(|_| switching.len() < self.topology.groups.len()).map(recent),
         ];
         Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", and "))
     }
@@ -165,9 +147,8 @@ impl ClusterState {
             return Some(format!("site {site} does not respond"));
         }
         let hosts = self.topology.groups.values().flat_map(topology::Group::members);
-        let mut silent = hosts
-            .map(|(_, node)| node)
-            .filter(|node| self.is_usable(*node) && !self.is_reachable(*node));
+        let mut silent =
+            hosts.map(|(_, node)| node).filter(|node| self.is_usable(*node) && !self.is_reachable(*node));
         match silent.next() {
             Some(node) => Some(format!("{} does not respond", self.name(node))),
             None => self.check_placement().err().map(|refusal| refusal.cause()),
@@ -192,11 +173,7 @@ impl ClusterState {
             return Ok(());
         };
         let lacks_space = unplaced(self.observed().ignoring_space()).is_none();
-        Err(Unplaced {
-            site,
-            groups,
-            lacks_space,
-        })
+        Err(Unplaced { site, groups, lacks_space })
     }
 
     /// Fails if a change of the sites could not be completed. One that the topology rejects anyway passes.
@@ -213,11 +190,7 @@ impl ClusterState {
         let sites = &self.topology.sites;
         let mut changed = Some(self.topology.clone());
         let switching = format_groups(&self.topology.switching_groups());
-        match (
-            change,
-            apply(&mut changed, Command::ChangeSites(change.clone())),
-            switching,
-        ) {
+        match (change, apply(&mut changed, Command::ChangeSites(change.clone())), switching) {
             (SiteChange::Finish(_), ..) => return Ok(()),
             (_, Err(topology::Rejection::NoSuchSite), _) => return Err(self.no_such_site(site)),
             (SiteChange::Remove(_), Err(_), Some(groups)) => return Err(Refusal::Switching { groups }),
@@ -233,13 +206,8 @@ impl ClusterState {
         if matches!(change, SiteChange::SwitchOver(_)) {
             self.check_standbys(self.topology.groups.keys().copied())?;
         }
-        let then = Self {
-            topology: changed,
-            reports: self.reports.clone(),
-        };
-        then.check_placement().map_err(|unplaced| Refusal::Unplaced {
-            cause: unplaced.cause(),
-        })
+        let then = Self { topology: changed, reports: self.reports.clone() };
+        then.check_placement().map_err(|unplaced| Refusal::Unplaced { cause: unplaced.cause() })
     }
 
     /// Fails unless these groups have current standbys, or there is one site.
@@ -262,11 +230,7 @@ impl ClusterState {
             let lacking = voters.min().unwrap_or(0);
             !group.standbys.is_empty() && self.bodies_in_transit(*id).unwrap_or(0) < lacking
         };
-        let needed = self
-            .topology
-            .groups
-            .iter()
-            .filter(|(id, group)| is_needed(id, group));
+        let needed = self.topology.groups.iter().filter(|(id, group)| is_needed(id, group));
         format_groups(&needed.map(|(id, _)| *id).collect::<Vec<_>>())
             .map_or(Ok(()), |groups| Err(Refusal::StandbyNeeded { groups }))
     }
@@ -279,28 +243,16 @@ impl ClusterState {
             node.site == *site && !matches!(node.state, NodeState::Leaving | NodeState::Lost)
         };
         let count = self.topology.nodes.values().filter(stays).count();
-        let wanted = self
-            .topology
-            .groups
-            .values()
-            .map(|group| group.voters().len())
-            .max()?;
+        let wanted = self.topology.groups.values().map(|group| group.voters().len()).max()?;
         (count < wanted).then_some((count, wanted))
     }
 
     /// Fails unless a site could take all voters of a group.
     fn check_nodes_of(&self, site: &str) -> Result<(), Refusal> {
-        let is_active = |node| {
-            self.topology
-                .nodes
-                .get(&node)
-                .is_some_and(|node| node.state == NodeState::Active)
-        };
-        let nodes = || {
-            self.topology
-                .nodes_in(site)
-                .filter(|node| is_active(*node) && self.is_reachable(*node))
-        };
+        let is_active =
+            |node| self.topology.nodes.get(&node).is_some_and(|node| node.state == NodeState::Active);
+        let nodes =
+            || self.topology.nodes_in(site).filter(|node| is_active(*node) && self.is_reachable(*node));
         let voters = self.topology.groups.values().map(|group| group.voters().len());
         let count = nodes().count();
         let wanted = voters.max().unwrap_or(1);

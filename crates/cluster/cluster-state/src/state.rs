@@ -30,10 +30,7 @@ impl ClusterState {
     #[must_use]
     pub fn new(topology: Topology, reports: Vec<NodeReport>) -> Self {
         let reports = reports.into_iter().map(|report| (report.node, report));
-        Self {
-            topology,
-            reports: reports.collect(),
-        }
+        Self { topology, reports: reports.collect() }
     }
 
     /// Returns the name of a node.
@@ -64,9 +61,7 @@ impl ClusterState {
     pub fn size(&self, group: GroupId) -> u64 {
         let largest = || {
             let replicas = self.topology.groups.get(&group)?.replicas.iter();
-            replicas
-                .filter_map(|(replica, node)| self.replica(*node, *replica)?.content_bytes)
-                .max()
+            replicas.filter_map(|(replica, node)| self.replica(*node, *replica)?.content_bytes).max()
         };
         self.known_size(group).or_else(largest).unwrap_or(0)
     }
@@ -88,9 +83,7 @@ impl ClusterState {
     #[must_use]
     pub fn leads(&self, node: NodeId) -> usize {
         let groups = self.topology.groups.keys();
-        groups
-            .filter(|group| self.leader(**group).is_some_and(|(leader, _)| leader == node))
-            .count()
+        groups.filter(|group| self.leader(**group).is_some_and(|(leader, _)| leader == node)).count()
     }
 
     /// Returns whether a node responds.
@@ -140,13 +133,7 @@ impl ClusterState {
             let replicas = report.replicas.iter();
             let groups = replicas.filter_map(|replica| Some((replica.group, replica.content_bytes?)));
             if let Some(spare_bytes) = report.spare_bytes {
-                observe_node(
-                    &mut observed,
-                    *node,
-                    spare_bytes,
-                    groups.collect(),
-                    report.layout.as_ref(),
-                );
+                observe_node(&mut observed, *node, spare_bytes, groups.collect(), report.layout.as_ref());
             }
         }
         observed
@@ -154,12 +141,8 @@ impl ClusterState {
 
     /// Returns the active nodes that respond and could become voters of a group, or are becoming one.
     pub fn destinations(&self, group: GroupId) -> impl Iterator<Item = NodeId> {
-        let voters = self
-            .topology
-            .groups
-            .get(&group)
-            .map(topology::Group::current_voters)
-            .unwrap_or_default();
+        let voters =
+            self.topology.groups.get(&group).map(topology::Group::current_voters).unwrap_or_default();
         let active =
             self.topology.nodes.iter().filter(|(_, node)| {
                 node.state == NodeState::Active && node.site == self.topology.sites.primary
@@ -179,9 +162,6 @@ impl ClusterState {
     #[must_use]
     pub fn is_usable(&self, node: NodeId) -> bool {
         let state = self.topology.nodes.get(&node).map(|node| node.state);
-        matches!(
-            state,
-            Some(NodeState::Active | NodeState::Cordoned | NodeState::Drained)
-        )
+        matches!(state, Some(NodeState::Active | NodeState::Cordoned | NodeState::Drained))
     }
 }

@@ -30,9 +30,7 @@ impl ClusterState {
             return Err(self.no_such_site(site));
         }
         if topology.sites.primary == site && topology.switching_groups().is_empty() {
-            return Err(Refusal::HasAllVoters {
-                site: site.to_owned(),
-            });
+            return Err(Refusal::HasAllVoters { site: site.to_owned() });
         }
         let mut plan = TakeoverPlan {
             site: site.to_owned(),
@@ -45,11 +43,7 @@ impl ClusterState {
         for (&id, group) in &topology.groups {
             points.extend(self.plan_group(id, group, &mut plan)?);
         }
-        let lacking = plan
-            .lost
-            .iter()
-            .copied()
-            .filter(|id| !topology.awaits_first_batch(*id));
+        let lacking = plan.lost.iter().copied().filter(|id| !topology.awaits_first_batch(*id));
         self.check_restorable(request, &lacking.into_iter().collect::<Vec<_>>())?;
         if !request.accepts_risk
             && let Some(groups) = format_groups(&plan.minorities)
@@ -108,10 +102,7 @@ impl ClusterState {
         let point = copies.iter().filter_map(|copy| copy.point).max();
         // The topology may be behind Raft, or ahead of it.
         let sets = voter_sets_of(best.report);
-        if sets
-            .iter()
-            .all(|set| set.keys().filter(|voter| running.contains(voter)).count() * 2 > set.len())
-        {
+        if sets.iter().all(|set| set.keys().filter(|voter| running.contains(voter)).count() * 2 > set.len()) {
             let mut voters: VoterSet = sets.into_iter().flatten().collect();
             // New voters may still lack the last bodies.
             let is_settled = voters == group.current_voters();
@@ -129,9 +120,7 @@ impl ClusterState {
                 !group.filling.contains(replica) && self.topology.site_of(*node) == Some(&plan.site)
             })
             .collect();
-        let surviving = copies
-            .iter()
-            .filter(|copy| counted.contains(&(copy.report.replica, copy.node)));
+        let surviving = copies.iter().filter(|copy| counted.contains(&(copy.report.replica, copy.node)));
         if self.topology.feature_level >= FeatureLevel::STANDBY_SETS
             && !counted.is_empty()
             && surviving.count() * 2 <= counted.len()
@@ -143,12 +132,7 @@ impl ClusterState {
     }
 
     fn remedy_for_live_site(&self) -> &'static str {
-        if self
-            .topology
-            .groups
-            .keys()
-            .all(|group| self.leader(*group).is_some())
-        {
+        if self.topology.groups.keys().all(|group| self.leader(*group).is_some()) {
             "Use `facteur site switchover`, which loses nothing, or stop all its storage nodes first"
         } else {
             "Some group has no quorum: start the nodes that are down, or stop all storage nodes of that site and repeat the command"
@@ -160,10 +144,7 @@ impl ClusterState {
         let topology = &self.topology;
         let answering = topology.nodes.iter().filter(|(id, _)| self.is_reachable(**id));
         let (own, others): (Vec<_>, Vec<_>) = answering.partition(|(_, node)| node.site == site);
-        if let Some((_, node)) = others
-            .iter()
-            .find(|(_, node)| topology.sites.contains(&node.site))
-        {
+        if let Some((_, node)) = others.iter().find(|(_, node)| topology.sites.contains(&node.site)) {
             return Err(Refusal::SiteAnswers {
                 remedy: self.remedy_for_live_site(),
                 sign: format!("{} still answers", node.name),
@@ -178,11 +159,7 @@ impl ClusterState {
         let Some(groups) = format_groups(lacking) else {
             return Ok(());
         };
-        let moving = self
-            .topology
-            .moves
-            .values()
-            .flat_map(|moved| [moved.from, moved.to]);
+        let moving = self.topology.moves.values().flat_map(|moved| [moved.from, moved.to]);
         let remedy = if moving.chain([GroupId(0)]).any(|group| lacking.contains(&group)) {
             "Start its nodes. If they are lost, only a restore into a new cluster is left"
         } else if request.uses_backup {
@@ -190,18 +167,13 @@ impl ClusterState {
         } else {
             "Start its nodes. If they are lost, add --from-backup, which restores those accounts while the others are served"
         };
-        Err(Refusal::NoSurvivor {
-            site: request.site.clone(),
-            groups,
-            remedy,
-        })
+        Err(Refusal::NoSurvivor { site: request.site.clone(), groups, remedy })
     }
 
     /// Returns the members of a group that run on these nodes.
     fn copies(&self, id: GroupId, group: &Group, nodes: &BTreeSet<NodeId>) -> Vec<Survivor<'_>> {
-        let members = group
-            .members()
-            .filter(|(_, node)| nodes.contains(node) && !self.has_diverged(id, *node));
+        let members =
+            group.members().filter(|(_, node)| nodes.contains(node) && !self.has_diverged(id, *node));
         let copies = members.filter_map(|(replica, node)| {
             let report = self.replica(node, replica)?;
             let is_standby = group.standbys.contains_key(&replica);
@@ -238,11 +210,7 @@ impl ClusterState {
         if is_silent(&sites.primary) {
             return Some((&sites.primary, standby));
         }
-        let has_voters = self
-            .topology
-            .groups
-            .values()
-            .any(|group| self.topology.is_switching(group));
+        let has_voters = self.topology.groups.values().any(|group| self.topology.is_switching(group));
         (has_voters && is_silent(standby)).then_some((standby, &sites.primary))
     }
 }
@@ -266,10 +234,7 @@ mod tests {
         let (topology, reports) = simulation::three_nodes(FeatureLevel::KEPT_CACHES, Some(0));
         let cluster = ClusterState::new(topology, reports);
         let check = |recovery_point| {
-            let plan = TakeoverPlan {
-                recovery_point,
-                ..TakeoverPlan::default()
-            };
+            let plan = TakeoverPlan { recovery_point, ..TakeoverPlan::default() };
             cluster.check_keeps_caches(&TakeoverRequest::default(), &plan)
         };
         assert!(check(Some(Timestamp(1))).is_ok());

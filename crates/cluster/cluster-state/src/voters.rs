@@ -59,17 +59,9 @@ impl ClusterState {
     /// Compares a group's voters with its replicas. Returns `None` if they agree, or may still be changing.
     #[must_use]
     pub fn disagreement(&self, id: GroupId) -> Option<Disagreement> {
-        let group = self
-            .topology
-            .groups
-            .get(&id)
-            .filter(|group| group.change.is_none())?;
+        let group = self.topology.groups.get(&id).filter(|group| group.change.is_none())?;
         let sets = self.voter_sets(id, group);
-        let voters: VoterSet = sets
-            .iter()
-            .flatten()
-            .map(|(replica, node)| (*replica, *node))
-            .collect();
+        let voters: VoterSet = sets.iter().flatten().map(|(replica, node)| (*replica, *node)).collect();
         // The reports are newer than the topology, and may show a change that has begun since.
         if voters == group.replicas
             || voters
@@ -85,9 +77,7 @@ impl ClusterState {
         Some(Disagreement {
             unplaced: absent(&voters, &group.replicas),
             not_voting: absent(&group.replicas, &voters),
-            has_quorum: sets
-                .iter()
-                .all(|set| absent(set, &group.replicas).len() * 2 < set.len()),
+            has_quorum: sets.iter().all(|set| absent(set, &group.replicas).len() * 2 < set.len()),
         })
     }
 
@@ -113,18 +103,10 @@ impl ClusterState {
 /// Returns the voters in a replica's own log: one set, or the old and the new ones during a change.
 pub(crate) fn voter_sets_of(witness: &ReplicaReport) -> Vec<VoterSet> {
     let without = |is_excluded: fn(&MemberView) -> bool| -> VoterSet {
-        let voters = witness
-            .members
-            .iter()
-            .filter(|member| member.votes && !is_excluded(member));
-        voters
-            .map(|member| (ReplicaId(member.replica), NodeId(member.node)))
-            .collect()
+        let voters = witness.members.iter().filter(|member| member.votes && !is_excluded(member));
+        voters.map(|member| (ReplicaId(member.replica), NodeId(member.node))).collect()
     };
-    let mut sets = vec![
-        without(|member| member.is_incoming),
-        without(|member| member.is_outgoing),
-    ];
+    let mut sets = vec![without(|member| member.is_incoming), without(|member| member.is_outgoing)];
     sets.dedup();
     sets
 }

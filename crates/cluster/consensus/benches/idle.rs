@@ -41,10 +41,7 @@ impl PeerTransport for InProcessTransport {
         let node = call.node;
         let target = self.0.lock().get(&node).and_then(Weak::upgrade);
         let detail = || "the node is not running".to_owned();
-        let target = target.ok_or_else(|| Error::Unreachable {
-            node,
-            detail: detail(),
-        })?;
+        let target = target.ok_or_else(|| Error::Unreachable { node, detail: detail() })?;
         let answered = tokio::time::timeout(deadline, target.serve(call)).await;
         answered.unwrap_or(Err(Error::Timeout))
     }
@@ -77,10 +74,7 @@ fn entry(number: u64) -> Bytes {
 
 fn node(number: u64, root: &std::path::Path, registry: &Nodes) -> Arc<Groups<MailMachine>> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&root.join(number.to_string())).expect("a disk"));
-    let options = WalOptions {
-        reserve_bytes: 0,
-        ..WalOptions::default()
-    };
+    let options = WalOptions { reserve_bytes: 0, ..WalOptions::default() };
     let wal = Wal::open(Arc::clone(&disk), DiskPath::new("wal").expect("a path"), options);
     let groups = Arc::new(Groups::new(GroupsContext {
         node: NodeId(number),
@@ -100,31 +94,19 @@ fn node(number: u64, root: &std::path::Path, registry: &Nodes) -> Arc<Groups<Mai
 
 /// Starts all groups and spreads their leaders over the nodes.
 async fn start(nodes: &[Arc<Groups<MailMachine>>], count: u32) {
-    let machine = Arc::new(MailMachine::new(
-        Arc::new(NullSink),
-        Arc::new(NoInlineBlobs),
-        Formats::default(),
-    ));
+    let machine = Arc::new(MailMachine::new(Arc::new(NullSink), Arc::new(NoInlineBlobs), Formats::default()));
     for id in 1..=count {
         let number = |node: NodeId| ReplicaId(u64::from(id) << 32 | node.0);
-        let voters: BTreeMap<_, _> = nodes
-            .iter()
-            .map(|node| (number(node.node()), node.node()))
-            .collect();
+        let voters: BTreeMap<_, _> = nodes.iter().map(|node| (number(node.node()), node.node())).collect();
         let mut replicas = Vec::new();
         for node in nodes {
-            let started = node
-                .start(GroupId(id), number(node.node()), Arc::clone(&machine))
-                .await;
+            let started = node.start(GroupId(id), number(node.node()), Arc::clone(&machine)).await;
             let started = started.expect("a replica");
             let preferred = nodes[id as usize % nodes.len()].node();
             started.prefer_leader(Some(number(preferred)));
             replicas.push(started);
         }
-        replicas[id as usize % nodes.len()]
-            .initialize(voters)
-            .await
-            .expect("a group");
+        replicas[id as usize % nodes.len()].initialize(voters).await.expect("a group");
     }
 }
 
@@ -160,22 +142,14 @@ fn print_latencies(what: &str, times: &[Duration]) {
 fn cpu_time() -> Duration {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
-    let ticks: u64 = fields
-        .skip(11)
-        .take(2)
-        .filter_map(|ticks| ticks.parse::<u64>().ok())
-        .sum();
+    let ticks: u64 = fields.skip(11).take(2).filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
     Duration::from_millis(ticks * 10)
 }
 
 /// Returns the resident memory of this process, in bytes.
 fn resident() -> u64 {
     let statm = fs::read_to_string("/proc/self/statm").unwrap_or_default();
-    let pages: u64 = statm
-        .split_whitespace()
-        .nth(1)
-        .and_then(|pages| pages.parse().ok())
-        .unwrap_or(0);
+    let pages: u64 = statm.split_whitespace().nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
     pages * 4096
 }
 
@@ -225,9 +199,7 @@ async fn run(root: &std::path::Path, count: u32) {
 }
 
 fn main() {
-    let count = std::env::args()
-        .filter_map(|argument| argument.parse().ok())
-        .next();
+    let count = std::env::args().filter_map(|argument| argument.parse().ok()).next();
     let root = tempfile::tempdir().expect("a temporary directory");
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.expect("a runtime");

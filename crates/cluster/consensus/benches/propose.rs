@@ -71,26 +71,17 @@ fn append(account: u8, number: u64) -> Bytes {
         blob: BlobId(blob),
         size: 8192,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 1_772_529_072,
-            zone_minutes: 60,
-        },
+        internal_date: InternalDate { seconds: 1_772_529_072, zone_minutes: 60 },
         email_id: EmailId([3; 12]),
     };
-    let append = MessageCommand::Append {
-        mailbox: MailboxName::inbox(),
-        messages: vec![message],
-        create: false,
-    };
+    let append =
+        MessageCommand::Append { mailbox: MailboxName::inbox(), messages: vec![message], create: false };
     entry(account, Command::Message(append))
 }
 
 async fn start(root: &std::path::Path) -> Arc<Group<MailMachine>> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(root).expect("disk"));
-    let options = WalOptions {
-        reserve_bytes: 0,
-        ..WalOptions::default()
-    };
+    let options = WalOptions { reserve_bytes: 0, ..WalOptions::default() };
     let path = DiskPath::new("wal").expect("a path");
     let wal = Wal::open(Arc::clone(&disk), path, options).expect("an empty log");
     let engine = SledEngine::open(SledOptions {
@@ -112,15 +103,8 @@ async fn start(root: &std::path::Path) -> Arc<Group<MailMachine>> {
         formats: Formats::default(),
         uptime: consensus::uptime_of_timers(),
     });
-    let machine = Arc::new(MailMachine::new(
-        Arc::new(NullSink),
-        Arc::new(NoInlineBlobs),
-        Formats::default(),
-    ));
-    let group = groups
-        .start(GROUP, ReplicaId(1), machine)
-        .await
-        .expect("a replica");
+    let machine = Arc::new(MailMachine::new(Arc::new(NullSink), Arc::new(NoInlineBlobs), Formats::default()));
+    let group = groups.start(GROUP, ReplicaId(1), machine).await.expect("a replica");
     let voters = BTreeMap::from([(ReplicaId(1), NodeId(1))]);
     group.initialize(voters).await.expect("a group");
     group
@@ -149,12 +133,7 @@ fn propose(criterion: &mut Criterion) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
         for account in 1..32 {
-            group
-                .propose(create(account))
-                .await
-                .expect("committed")
-                .reply
-                .expect("accepted");
+            group.propose(create(account)).await.expect("committed").reply.expect("accepted");
         }
         group
     });

@@ -57,9 +57,7 @@ impl Blocking {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        let failed = |reason: String| Error::Failed {
-            detail: format!("blocking call failed: {reason}"),
-        };
+        let failed = |reason: String| Error::Failed { detail: format!("blocking call failed: {reason}") };
         match self {
             Self::Inline => Ok(call()),
             Self::Threads(_, gate) if cost == CallCost::Short && gate.allows_inline() => {

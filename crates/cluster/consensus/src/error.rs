@@ -165,10 +165,7 @@ pub struct LogGap {
 impl LogGap {
     /// Returns the entries that are missing if the index `found` comes in the place of `expected`.
     pub(crate) fn between(expected: u64, found: u64) -> Option<Self> {
-        (found > expected).then(|| Self {
-            first: expected,
-            last: found - 1,
-        })
+        (found > expected).then(|| Self { first: expected, last: found - 1 })
     }
 }
 
@@ -229,9 +226,7 @@ impl Error {
     pub fn lost_shard(&self) -> Option<kv::ShardId> {
         match self {
             Self::Tables(error)
-            | Self::Snapshot(crate::SnapshotError::Tables {
-                engine: Some(error), ..
-            }) => error.lost_shard(),
+            | Self::Snapshot(crate::SnapshotError::Tables { engine: Some(error), .. }) => error.lost_shard(),
             _ => None,
         }
     }
@@ -247,9 +242,7 @@ impl From<crate::tables::TablesError> for Error {
     fn from(error: crate::tables::TablesError) -> Self {
         match error {
             crate::tables::TablesError::Engine(error) => Self::Tables(error),
-            crate::tables::TablesError::Damaged(error) => Self::DamagedTables {
-                detail: error.to_string(),
-            },
+            crate::tables::TablesError::Damaged(error) => Self::DamagedTables { detail: error.to_string() },
         }
     }
 }
@@ -258,15 +251,13 @@ impl From<crate::MachineError> for Error {
     fn from(error: crate::MachineError) -> Self {
         match error {
             crate::MachineError::Engine(error) => Self::Tables(error),
-            crate::MachineError::UnknownEntry(source) => Self::Machine {
-                detail: format!("{source}; it may have been written by a later release"),
-            },
-            crate::MachineError::DamagedRows(source) => Self::DamagedTables {
-                detail: source.to_string(),
-            },
-            crate::MachineError::InlineBlob(source) => Self::Failed {
-                detail: format!("failed to store an entry's inline blobs: {source}"),
-            },
+            crate::MachineError::UnknownEntry(source) => {
+                Self::Machine { detail: format!("{source}; it may have been written by a later release") }
+            }
+            crate::MachineError::DamagedRows(source) => Self::DamagedTables { detail: source.to_string() },
+            crate::MachineError::InlineBlob(source) => {
+                Self::Failed { detail: format!("failed to store an entry's inline blobs: {source}") }
+            }
         }
     }
 }

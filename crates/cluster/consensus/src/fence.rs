@@ -25,10 +25,6 @@ impl Fence {
 
     /// Fails while the replica is fenced.
     pub(crate) fn check(&self) -> Result<()> {
-        if self.is_set() {
-            Err(Error::DiskHung)
-        } else {
-            Ok(())
-        }
+        if self.is_set() { Err(Error::DiskHung) } else { Ok(()) }
     }
 }

@@ -23,20 +23,14 @@ pub(crate) async fn force_single_voter(
     };
     let members = [(replica, Host { node })];
     let alone = Membership::new(vec![[replica].into()], std::collections::BTreeMap::from(members));
-    let alone = alone.map_err(|error| Error::Membership {
-        detail: error.to_string(),
-    })?;
+    let alone = alone.map_err(|error| Error::Membership { detail: error.to_string() })?;
     let known = state.vote.map_or(last.term, |vote| vote.term.max(last.term));
     let term = term_min.max(known.0 + 1);
     // The log writes in order, so the entry's callback covers the vote too.
     let vote = encode_vote(&Vote::new(term, replica), &SavedOrigins::default());
     log.save_vote(vote, Box::new(drop))?;
     let entry = wal::Entry {
-        position: LogPosition {
-            term: Term(term),
-            index: last.index.next(),
-            id: Bytes::new(),
-        },
+        position: LogPosition { term: Term(term), index: last.index.next(), id: Bytes::new() },
         payload: wire::encode_payload(&EntryPayload::Membership(alone)),
     };
     let (written, outcome) = oneshot::channel();

@@ -64,10 +64,7 @@ impl Formats {
     /// Returns the formats of a release. Until a level is known, only formats that every release supports are written.
     #[must_use]
     pub fn new(version: Arc<dyn FormatVersion>) -> Self {
-        Self {
-            version,
-            level: Arc::default(),
-        }
+        Self { version, level: Arc::default() }
     }
 
     /// Returns the highest feature level that this node supports.

@@ -169,10 +169,7 @@ impl<M: Machine> Group<M> {
             "error.type" = tracing::field::Empty
         );
         let committed = self.commit(term, entry).instrument(span.clone()).await;
-        if committed
-            .as_ref()
-            .is_err_and(|error| !matches!(error, Error::NotLeader { .. }))
-        {
+        if committed.as_ref().is_err_and(|error| !matches!(error, Error::NotLeader { .. })) {
             span.record("error.type", "unavailable");
         }
         committed
@@ -181,10 +178,7 @@ impl<M: Machine> Group<M> {
     async fn commit(&self, term: Option<u64>, entry: Bytes) -> Result<Committed<M::Reply>> {
         let bytes_max = self.options.entry_bytes_max;
         if entry.len() > bytes_max {
-            return Err(Error::EntryTooLarge {
-                bytes: entry.len(),
-                bytes_max,
-            });
+            return Err(Error::EntryTooLarge { bytes: entry.len(), bytes_max });
         }
         self.check_space()?;
         self.wake().await?;
@@ -201,10 +195,7 @@ impl<M: Machine> Group<M> {
             Outcome::Internal | Outcome::Skipped => return Err(Error::OutcomeUnknown),
         };
         let reply = reply.expect("invariant: this group's machine produced the reply");
-        Ok(Committed {
-            at: wire::position(&written.log_id),
-            reply: *reply,
-        })
+        Ok(Committed { at: wire::position(&written.log_id), reply: *reply })
     }
 
     /// Confirms that this replica is the leader and has applied everything committed before the call. Subsequent table
@@ -224,9 +215,7 @@ impl<M: Machine> Group<M> {
                 LinearizerOption::from(openraft::ReadPolicy::ReadIndex)
             }
         };
-        self.ensure_linearizable(option)
-            .instrument(tracing::debug_span!("consensus.quorum"))
-            .await
+        self.ensure_linearizable(option).instrument(tracing::debug_span!("consensus.quorum")).await
     }
 
     /// Runs a query on one subject's rows, as of a boundary between two batches of entries. Call
@@ -239,8 +228,7 @@ impl<M: Machine> Group<M> {
         T: Send + 'static,
         F: FnOnce(&SubjectRows<'_>) -> T + Send + 'static,
     {
-        self.read_with_header(subject, CallCost::Long, move |_, rows| query(rows))
-            .await
+        self.read_with_header(subject, CallCost::Long, move |_, rows| query(rows)).await
     }
 
     /// Returns up to `count_max` subjects from `first` to `last` inclusive, ordered by name length and then bytewise.
@@ -254,11 +242,7 @@ impl<M: Machine> Group<M> {
         count_max: usize,
     ) -> Result<Vec<Subject>> {
         let tables = self.machine.applier.share_tables();
-        Ok(self
-            .machine
-            .blocking
-            .run(move || tables.subjects_between(&first, &last, count_max))
-            .await??)
+        Ok(self.machine.blocking.run(move || tables.subjects_between(&first, &last, count_max)).await??)
     }
 
     /// Returns the subjects changed by applied entries after the index `after_index`.
@@ -267,11 +251,7 @@ impl<M: Machine> Group<M> {
     /// [`Error::Tables`].
     pub async fn subjects_changed(&self, after_index: Option<u64>) -> Result<Vec<Subject>> {
         let tables = self.machine.applier.share_tables();
-        Ok(self
-            .machine
-            .blocking
-            .run(move || tables.subjects_changed(after_index))
-            .await??)
+        Ok(self.machine.blocking.run(move || tables.subjects_changed(after_index)).await??)
     }
 
     /// Transfers leadership to `to`. Returns once the transfer is requested, not when it completes. This replica
@@ -292,10 +272,7 @@ impl<M: Machine> Group<M> {
         let is_caught_up = tokio::time::timeout(self.options.election_timeout_min, is_caught_up).await;
         is_caught_up.map_err(|_| Error::Timeout)??;
         self.yield_leadership();
-        self.raft
-            .transfer_leader(to)
-            .await
-            .map_err(|error| self.fatal(error))
+        self.raft.transfer_leader(to).await.map_err(|error| self.fatal(error))
     }
 
     /// Sets the preferred leader; `None` for no preference. Any other leader transfers leadership to it once it is a
@@ -338,10 +315,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// [`Error::Stopped`].
     pub async fn trigger_snapshot(&self) -> Result<()> {
-        self.raft
-            .trigger_snapshot()
-            .await
-            .map_err(|error| self.fatal(error))
+        self.raft.trigger_snapshot().await.map_err(|error| self.fatal(error))
     }
 
     /// Stops the replica and waits until none of its tasks can write to tables, log or snapshots. Idempotent.
@@ -353,9 +327,7 @@ impl<M: Machine> Group<M> {
         let stopped = self.raft.shutdown().await;
         self.task_guards.released().await;
         self.machine.snapshots.close();
-        stopped.map_err(|error| Error::Failed {
-            detail: error.to_string(),
-        })
+        stopped.map_err(|error| Error::Failed { detail: error.to_string() })
     }
 
     /// Cancels the supervisor, so that the replica stops when its last handle is dropped even if no caller awaits
@@ -373,16 +345,8 @@ impl<M: Machine> Group<M> {
     /// than the log's own.
     pub(crate) fn check_space(&self) -> Result<()> {
         let (_, space) = self.reserves.tightest(&*self.disk).map_err(wal::Error::from)?;
-        let reserve = if M::IS_ESSENTIAL {
-            space.reserve_bytes / 4 * 3
-        } else {
-            space.reserve_bytes
-        };
-        if space.free_bytes < reserve {
-            Err(Error::Log(wal::Error::NoSpace))
-        } else {
-            Ok(())
-        }
+        let reserve = if M::IS_ESSENTIAL { space.reserve_bytes / 4 * 3 } else { space.reserve_bytes };
+        if space.free_bytes < reserve { Err(Error::Log(wal::Error::NoSpace)) } else { Ok(()) }
     }
 }
 

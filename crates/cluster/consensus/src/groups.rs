@@ -155,11 +155,7 @@ impl<M: Machine> Groups<M> {
             Ok(started) => return Ok(started),
             Err(error) => error,
         };
-        let failure = Failure {
-            group,
-            replica,
-            error,
-        };
+        let failure = Failure { group, replica, error };
         match failure.recovery_action() {
             RecoveryAction::RebuildTables(_) => {
                 tracing::warn!(group = group.0, error = %failure.error, "rebuilding corrupt tables at startup");
@@ -183,11 +179,7 @@ impl<M: Machine> Groups<M> {
         machine: Arc<M>,
         policy: GapPolicy,
     ) -> Result<Option<LogGap>> {
-        match self
-            .parts
-            .recover(group, replica, Arc::clone(&machine) as _, policy)
-            .await
-        {
+        match self.parts.recover(group, replica, Arc::clone(&machine) as _, policy).await {
             Err(Error::DamagedTables { .. }) => self.parts.reset_tables(replica).await?,
             recovered => return recovered,
         }
@@ -215,11 +207,7 @@ impl<M: Machine> Groups<M> {
     pub fn logged_position(&self, replica: ReplicaId) -> crate::LogPosition {
         let state = self.parts.log.group(wal::GroupId(replica.0)).state().ok();
         let last = state.and_then(|state| state.last.or(state.purged));
-        last.map(|last| crate::LogPosition {
-            term: last.term.0,
-            index: last.index.0,
-        })
-        .unwrap_or_default()
+        last.map(|last| crate::LogPosition { term: last.term.0, index: last.index.0 }).unwrap_or_default()
     }
 
     /// Returns whether the log of a replica is complete from its first entry, so that it needs no snapshot.
@@ -379,27 +367,16 @@ impl<M: Machine> Groups<M> {
         if !self.is_lost(shard)? {
             return Ok(());
         }
-        let affected: Vec<_> = self
-            .all()
-            .into_iter()
-            .filter(|group| group.shard() == shard)
-            .collect();
+        let affected: Vec<_> = self.all().into_iter().filter(|group| group.shard() == shard).collect();
         for group in &affected {
             self.stop_failed(group).await;
         }
         let engine = Arc::clone(&self.parts.engine);
-        self.parts
-            .blocking
-            .run(move || engine.wipe_shard(shard))
-            .await??;
+        self.parts.blocking.run(move || engine.wipe_shard(shard)).await??;
         let mut outcome = Ok(());
         for group in affected {
             let machine = group.share_machine();
-            outcome = outcome.and(
-                self.start_locked(group.id(), group.replica(), machine)
-                    .await
-                    .map(|_| ()),
-            );
+            outcome = outcome.and(self.start_locked(group.id(), group.replica(), machine).await.map(|_| ()));
         }
         outcome
     }
@@ -421,9 +398,7 @@ impl<M: Machine> Groups<M> {
         let (failed, _lock) = self.lock_replica(group).await?;
         self.stop_failed(&failed).await;
         self.parts.reset_tables(failed.replica()).await?;
-        self.start_locked(group, failed.replica(), failed.share_machine())
-            .await
-            .map(|_| ())
+        self.start_locked(group, failed.replica(), failed.share_machine()).await.map(|_| ())
     }
 
     async fn stop_failed(&self, group: &Group<M>) {
@@ -455,11 +430,7 @@ impl<M: Machine> Groups<M> {
                     error = &error as &dyn std::error::Error,
                     "replica stopped unexpectedly"
                 );
-                let failure = Failure {
-                    group: id,
-                    replica,
-                    error,
-                };
+                let failure = Failure { group: id, replica, error };
                 // Without a receiver the node is shutting down anyway.
                 let report = async { drop(failures.send(failure).await) };
                 supervised.unless_stopping(report).await;

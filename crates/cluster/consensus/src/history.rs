@@ -72,10 +72,7 @@ struct Follower {
 impl History {
     pub(crate) fn new(saved: SavedOrigins) -> Self {
         let origins = saved.origins.into_iter().map(|origin| (origin.term, origin));
-        Self(Mutex::new(State {
-            origins: origins.collect(),
-            ..State::default()
-        }))
+        Self(Mutex::new(State { origins: origins.collect(), ..State::default() }))
     }
 
     /// Returns whether the origins have changed since [`save`](Self::save).
@@ -87,9 +84,7 @@ impl History {
     pub(crate) fn save(&self) -> SavedOrigins {
         let mut state = self.0.lock();
         state.is_unsaved = false;
-        SavedOrigins {
-            origins: state.origins.values().copied().collect(),
-        }
+        SavedOrigins { origins: state.origins.values().copied().collect() }
     }
 
     /// Records that this replica leads a term, whose first entry follows `after`.
@@ -138,10 +133,7 @@ impl History {
 
     /// Returns all origins of a log that ends in this term.
     pub(crate) fn whole_lineage(&self, term: u64) -> Lineage {
-        Lineage {
-            origins: self.0.lock().chain(term).collect(),
-            ..Lineage::default()
-        }
+        Lineage { origins: self.0.lock().chain(term).collect(), ..Lineage::default() }
     }
 
     /// Records whether a follower answered the leader of a term, and up to which index it has that leader's log.

@@ -102,12 +102,7 @@ impl LogStore {
         }
         let log = self.log.clone();
         let read = move || read(&log, range, bytes_max);
-        let records = self
-            .blocking
-            .run(read)
-            .await
-            .map_err(io::Error::other)?
-            .map_err(io::Error::other)?;
+        let records = self.blocking.run(read).await.map_err(io::Error::other)?.map_err(io::Error::other)?;
         records.into_iter().map(decode_record).collect()
     }
 
@@ -173,10 +168,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let state = self.log.state().map_err(io::Error::other)?;
-        Ok(LogState {
-            last_purged_log_id: state.purged.map(log_id),
-            last_log_id: state.last.map(log_id),
-        })
+        Ok(LogState { last_purged_log_id: state.purged.map(log_id), last_log_id: state.last.map(log_id) })
     }
 
     async fn get_log_reader(&mut self) -> Self {
@@ -189,10 +181,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
-        let encoded = committed
-            .as_ref()
-            .map(|id| WireLogId::from(id).encode_to_vec())
-            .unwrap_or_default();
+        let encoded = committed.as_ref().map(|id| WireLogId::from(id).encode_to_vec()).unwrap_or_default();
         self.log.save_committed(encoded.into()).map_err(io::Error::other)
     }
 
@@ -222,8 +211,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         self.log.ready().await;
         if let Some(first) = records.first() {
-            self.save_origin(first.position.term.0)
-                .map_err(io::Error::other)?;
+            self.save_origin(first.position.term.0).map_err(io::Error::other)?;
         }
         let appended = if is_proposed {
             self.log.append(records, Box::new(flushed))
@@ -235,13 +223,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let last_kept = last.map(|id| LogIndex(id.index));
-        tracing::debug!(
-            replica = self.log.group().0,
-            ?last_kept,
-            "truncating conflicting entries"
-        );
-        self.durable(|log, done| log.truncate_after(last_kept, done))
-            .await
+        tracing::debug!(replica = self.log.group().0, ?last_kept, "truncating conflicting entries");
+        self.durable(|log, done| log.truncate_after(last_kept, done)).await
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
@@ -276,9 +259,7 @@ pub(crate) fn saved_committed(state: &wal::LogState) -> crate::Result<Option<Log
 }
 
 fn decode_saved<M: Message + Default>(bytes: Bytes, what: &'static str) -> crate::Result<M> {
-    wire::decode(bytes, what).map_err(|error| Error::Failed {
-        detail: error.to_string(),
-    })
+    wire::decode(bytes, what).map_err(|error| Error::Failed { detail: error.to_string() })
 }
 
 /// Returns a span that lasts until the entry is durable, as a child of the span that proposed it locally.
@@ -362,12 +343,10 @@ pub(crate) fn position_from(log: &GroupLog, index: LogIndex) -> wal::Result<LogP
         Some(entry) => Some(entry.position),
         None => log.state()?.purged,
     };
-    Ok(
-        position.map_or_else(LogPosition::default, |position| LogPosition {
-            term: position.term.0,
-            index: position.index.0,
-        }),
-    )
+    Ok(position.map_or_else(LogPosition::default, |position| LogPosition {
+        term: position.term.0,
+        index: position.index.0,
+    }))
 }
 
 /// Maps the error for concurrently purged entries to `None`.
@@ -384,25 +363,15 @@ fn log_id(position: wal::LogPosition) -> LogId {
 
 fn log_position(id: &LogId) -> wal::LogPosition {
     // A log id consists of term and index, which the record already holds.
-    wal::LogPosition {
-        term: Term(id.leader_id.term),
-        index: LogIndex(id.index),
-        id: Bytes::new(),
-    }
+    wal::LogPosition { term: Term(id.leader_id.term), index: LogIndex(id.index), id: Bytes::new() }
 }
 
 fn encode_record(entry: &Entry) -> wal::Entry {
-    wal::Entry {
-        position: log_position(&entry.log_id),
-        payload: wire::encode_payload(&entry.payload),
-    }
+    wal::Entry { position: log_position(&entry.log_id), payload: wire::encode_payload(&entry.payload) }
 }
 
 fn decode_record(record: wal::Entry) -> io::Result<Entry> {
-    let id = WireLogId {
-        term: record.position.term.0,
-        index: record.position.index.0,
-    };
+    let id = WireLogId { term: record.position.term.0, index: record.position.index.0 };
     wire::decode_entry(id, record.payload).map_err(io::Error::other)
 }
 
@@ -419,12 +388,8 @@ mod tests {
         let disk = Arc::new(SimDisk::new(1));
         let log = Log::inline(Wal::open(disk, path("wal"), wal_options()).expect("the log opens"));
         let group = log.group(wal::GroupId(1));
-        let entries = (1..10).map(|index| {
-            encode_record(&Entry {
-                log_id: term_of(index),
-                payload: EntryPayload::Blank,
-            })
-        });
+        let entries = (1..10)
+            .map(|index| encode_record(&Entry { log_id: term_of(index), payload: EntryPayload::Blank }));
         group.append(entries, Box::new(|_| ())).expect("appended");
         if let Some(upto) = purged {
             let upto = log_position(&term_of(upto));
@@ -442,9 +407,7 @@ mod tests {
         let log = log(purged);
         let found = read_after(&log.group(wal::GroupId(1)), after, LogIndex(9), usize::MAX).expect("read");
         let found: Option<Vec<u64>> = found.map(|entries| {
-            let indexes = entries
-                .into_iter()
-                .map(|entry| entry.expect("sound").log_id.index);
+            let indexes = entries.into_iter().map(|entry| entry.expect("sound").log_id.index);
             indexes.collect()
         });
         assert_eq!(found, expected.map(Iterator::collect), "{purged:?} {after}");

@@ -22,9 +22,7 @@ impl Subject {
     /// [`SUBJECT_BYTES_MAX`]. The empty name is the header's.
     pub fn new(name: impl Into<Bytes>) -> Option<Self> {
         let name = name.into();
-        (1..=SUBJECT_BYTES_MAX)
-            .contains(&name.len())
-            .then_some(Self(name))
+        (1..=SUBJECT_BYTES_MAX).contains(&name.len()).then_some(Self(name))
     }
 
     /// Returns the header of the group, which a snapshot holds exactly as of its log position.

@@ -57,9 +57,7 @@ pub struct NoInlineBlobs;
 
 impl InlineBlobSink for NoInlineBlobs {
     fn store_blobs(&self, _: GroupId, _: &[&InlineBlob], _: CallCost) -> Result<bool, StoreError> {
-        Err(StoreError::Internal(
-            "this group does not store inline blobs".to_owned(),
-        ))
+        Err(StoreError::Internal("this group does not store inline blobs".to_owned()))
     }
 
     fn restore_blobs(&self, _: GroupId, _: &[InlineBlob]) -> Result<(), StoreError> {
@@ -82,11 +80,7 @@ impl MailMachine {
     /// Creates a machine that decodes entries in the given formats and passes their events to `events` and their blobs
     /// to `inline_blobs`.
     pub fn new(events: Arc<dyn EventSink>, inline_blobs: Arc<dyn InlineBlobSink>, formats: Formats) -> Self {
-        Self {
-            events,
-            inline_blobs,
-            formats,
-        }
+        Self { events, inline_blobs, formats }
     }
 
     /// Encodes an entry for proposal, in a format that every node in the cluster supports.
@@ -125,9 +119,7 @@ pub fn subject_of(subject: &Subject) -> Option<mailstore::command::Subject> {
         return Some(mailstore::command::Subject::Account(account));
     }
     if let Some(id) = subject.name().strip_prefix(&[DOMAIN]) {
-        return Some(mailstore::command::Subject::Domain(mailstore::domain::DomainId(
-            id.try_into().ok()?,
-        )));
+        return Some(mailstore::command::Subject::Domain(mailstore::domain::DomainId(id.try_into().ok()?)));
     }
     let address = subject.name().strip_prefix(&[ADDRESS])?;
     let address = mailstore::address::Address::parse(std::str::from_utf8(address).ok()?)?;
@@ -172,9 +164,7 @@ impl Group<MailMachine> {
             },
         };
         let last = AccountId([u8::MAX; 16]);
-        let found = self
-            .subjects_between(subject(first), subject(last), count_max)
-            .await?;
+        let found = self.subjects_between(subject(first), subject(last), count_max).await?;
         Ok(found.iter().filter_map(account_of).collect())
     }
 }
@@ -213,9 +203,7 @@ impl Machine for MailMachine {
         if inline_blobs.is_empty() {
             return Ok(true);
         }
-        self.inline_blobs
-            .store_blobs(group, &inline_blobs, budget)
-            .map_err(blob_error)
+        self.inline_blobs.store_blobs(group, &inline_blobs, budget).map_err(blob_error)
     }
 
     fn restore_blobs(&self, group: GroupId, entry: &Entry) -> Result<(), MachineError> {
@@ -235,10 +223,7 @@ impl Machine for MailMachine {
     ) -> Result<Applied<Self::Reply, Event>, MachineError> {
         let header = rows.header();
         match mailstore_engine::apply_in_group(&header, rows, at.index, &entry) {
-            Ok(applied) => Ok(Applied {
-                reply: applied.reply,
-                events: applied.events,
-            }),
+            Ok(applied) => Ok(Applied { reply: applied.reply, events: applied.events }),
             Err(TableError::Corrupt(error)) => Err(MachineError::DamagedRows(Box::new(error))),
             Err(TableError::Engine(error)) => Err(match rows.take_failure().or(header.take_failure()) {
                 Some(failure) => MachineError::Engine(failure),

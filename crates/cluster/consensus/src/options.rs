@@ -125,9 +125,7 @@ impl GroupOptions {
             enable_leader_restore: Some(false),
             ..Config::default()
         };
-        let valid = config.validate().map_err(|error| Error::Options {
-            detail: error.to_string(),
-        })?;
+        let valid = config.validate().map_err(|error| Error::Options { detail: error.to_string() })?;
         Ok(Arc::new(valid))
     }
 }

@@ -173,9 +173,7 @@ impl Peers {
         self.check_disk();
         // Read the counter before the scan, so that the next round sees concurrent changes.
         let activity = self.activity.count();
-        let cached = idle
-            .take()
-            .and_then(|mut idle| idle.can_skip_scan(activity).then_some(idle));
+        let cached = idle.take().and_then(|mut idle| idle.can_skip_scan(activity).then_some(idle));
         let seen = cached.is_none().then(|| self.observe_all());
         let nodes = self.table.lock().round();
         if let Some(cached) = cached.filter(|cached| cached.nodes == nodes) {
@@ -225,11 +223,7 @@ impl Peers {
             let is_offered = group.offered().is_some();
             // A group that is quiesced, or about to be, tolerates a late ping.
             let is_absent = |node: &NodeId| {
-                if is_offered {
-                    table.is_dead(*node)
-                } else {
-                    !table.is_present(*node)
-                }
+                if is_offered { table.is_dead(*node) } else { !table.is_present(*node) }
             };
             let waits_for_disks =
                 observed.is_quorum(|node| node == self.node || table.is_disk_slow(node) == Some(true));
@@ -270,11 +264,7 @@ impl Peers {
             node: self.node.0,
             digest: listed.digest,
             lists,
-            quiesced: if lists {
-                listed.quiesced.clone()
-            } else {
-                Vec::new()
-            },
+            quiesced: if lists { listed.quiesced.clone() } else { Vec::new() },
             declines: self.declines_leadership(),
             is_disk_slow: self.disk_health.lock().is_slow(),
         };
@@ -290,11 +280,7 @@ impl Peers {
         let deadline = self.options.ping_interval * 3;
         Box::pin(async move {
             let response = transport.call(call, deadline).await;
-            PingResult {
-                node,
-                listed,
-                response,
-            }
+            PingResult { node, listed, response }
         })
     }
 
@@ -361,11 +347,7 @@ impl Peers {
         let node = NodeId(ping.node);
         self.table.lock().record_ping(node, ping.declines);
         self.table.lock().record_disk(node, ping.is_disk_slow);
-        let refused = if ping.lists {
-            self.follow(node, &ping.quiesced)
-        } else {
-            Vec::new()
-        };
+        let refused = if ping.lists { self.follow(node, &ping.quiesced) } else { Vec::new() };
         let pong = WirePong {
             agrees: refused.is_empty() && self.followed(node) == ping.digest,
             refused,
@@ -391,9 +373,7 @@ impl Peers {
             }
         }
         let monitored = self.monitored.read();
-        let absent = listed
-            .keys()
-            .filter(|group| !monitored.contains_key(&GroupId(**group)));
+        let absent = listed.keys().filter(|group| !monitored.contains_key(&GroupId(**group)));
         refused.extend(absent);
         refused
     }

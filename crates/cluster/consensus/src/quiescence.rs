@@ -51,17 +51,11 @@ enum Phase {
     /// The replica ticks.
     Awake,
     /// The leader still ticks and has offered the others to quiesce.
-    Offered {
-        quiesce_point: QuiescePoint,
-        accepted: BTreeSet<NodeId>,
-    },
+    Offered { quiesce_point: QuiescePoint, accepted: BTreeSet<NodeId> },
     /// The leader is quiesced.
     Leading(QuiescePoint),
     /// A follower is quiesced for as long as the leader's node lists the group.
-    Following {
-        quiesce_point: QuiescePoint,
-        leader_node: NodeId,
-    },
+    Following { quiesce_point: QuiescePoint, leader_node: NodeId },
     /// A woken follower does not tick yet, to give the leader time to wake as well.
     Waking,
 }
@@ -115,10 +109,7 @@ impl Quiescence {
     pub(crate) fn quiesced_at(&self) -> Option<(QuiescePoint, Option<NodeId>)> {
         match &self.phase {
             Phase::Leading(quiesce_point) => Some((*quiesce_point, None)),
-            Phase::Following {
-                quiesce_point,
-                leader_node,
-            } => Some((*quiesce_point, Some(*leader_node))),
+            Phase::Following { quiesce_point, leader_node } => Some((*quiesce_point, Some(*leader_node))),
             Phase::Awake | Phase::Offered { .. } | Phase::Waking => None,
         }
     }
@@ -158,10 +149,7 @@ impl Quiescence {
     /// Returns the state at which this follower is quiesced, if its leader is on `node`.
     pub(crate) fn followed(&self, node: NodeId) -> Option<QuiescePoint> {
         match &self.phase {
-            Phase::Following {
-                quiesce_point,
-                leader_node,
-            } if *leader_node == node => Some(*quiesce_point),
+            Phase::Following { quiesce_point, leader_node } if *leader_node == node => Some(*quiesce_point),
             Phase::Following { .. }
             | Phase::Awake
             | Phase::Offered { .. }
@@ -242,19 +230,13 @@ impl Quiescence {
         self.phase = if others.is_empty() {
             Phase::Leading(quiesce_point)
         } else {
-            Phase::Offered {
-                quiesce_point,
-                accepted: BTreeSet::new(),
-            }
+            Phase::Offered { quiesce_point, accepted: BTreeSet::new() }
         };
     }
 
     /// Records a node's acceptance, and quiesces the leader once all others have accepted.
     pub(crate) fn accepted(&mut self, by: NodeId, agreed: QuiescePoint, others: &BTreeSet<NodeId>) {
-        if let Phase::Offered {
-            quiesce_point,
-            accepted,
-        } = &mut self.phase
+        if let Phase::Offered { quiesce_point, accepted } = &mut self.phase
             && *quiesce_point == agreed
         {
             accepted.insert(by);
@@ -266,10 +248,7 @@ impl Quiescence {
 
     /// Quiesces a follower.
     pub(crate) fn follow(&mut self, quiesce_point: QuiescePoint, leader_node: NodeId) {
-        self.phase = Phase::Following {
-            quiesce_point,
-            leader_node,
-        };
+        self.phase = Phase::Following { quiesce_point, leader_node };
         self.campaign = None;
         self.attempts = 0;
     }
@@ -328,11 +307,7 @@ impl Quiescence {
 mod tests {
     use super::*;
 
-    const AGREEMENT: QuiescePoint = QuiescePoint {
-        term: 3,
-        leader: ReplicaId(1),
-        last_index: 7,
-    };
+    const AGREEMENT: QuiescePoint = QuiescePoint { term: 3, leader: ReplicaId(1), last_index: 7 };
     const SECOND: Duration = Duration::from_secs(1);
 
     fn others() -> BTreeSet<NodeId> {
@@ -340,10 +315,7 @@ mod tests {
     }
 
     fn campaign(at: Instant) -> Campaign {
-        Campaign {
-            at,
-            against: (3, ReplicaId(1)),
-        }
+        Campaign { at, against: (3, ReplicaId(1)) }
     }
 
     fn now() -> Instant {
@@ -355,10 +327,7 @@ mod tests {
         let mut leader = Quiescence::new(now());
         leader.offer(AGREEMENT, &others());
         leader.accepted(NodeId(2), AGREEMENT, &others());
-        let older = QuiescePoint {
-            last_index: 6,
-            ..AGREEMENT
-        };
+        let older = QuiescePoint { last_index: 6, ..AGREEMENT };
         leader.accepted(NodeId(3), older, &others());
         assert!(leader.ticks() && !leader.is_quiesced());
         leader.accepted(NodeId(3), AGREEMENT, &others());

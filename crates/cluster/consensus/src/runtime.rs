@@ -103,8 +103,7 @@ impl AsyncRuntime for Runtime {
     fn thread_rng() -> Self::ThreadLocalRng {
         // A generator can only be created inside a seed's scope.
         let made = Seeded::scope(seed(), async { Seeded::thread_rng() });
-        made.now_or_never()
-            .expect("invariant: creating a generator does not wait")
+        made.now_or_never().expect("invariant: creating a generator does not wait")
     }
 
     fn new(threads: usize) -> Self {

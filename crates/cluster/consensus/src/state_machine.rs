@@ -48,10 +48,7 @@ pub(crate) struct StateMachine {
 impl StateMachine {
     /// Returns a clone for openraft, which shutdown waits for.
     pub(crate) fn with_task_guard(&self, task_guard: TaskGuard) -> Self {
-        Self {
-            task_guard: Some(task_guard),
-            ..self.clone()
-        }
+        Self { task_guard: Some(task_guard), ..self.clone() }
     }
 
     /// Returns a published snapshot of this replica for openraft.
@@ -64,10 +61,7 @@ impl StateMachine {
         let (entries, responders): (Vec<Entry>, Vec<Option<ApplyResponder<TypeConfig>>>) =
             batch.into_iter().unzip();
         let entries = prefetch::complete(entries).await?;
-        let outcomes = self
-            .apply_entries(entries)
-            .await
-            .map_err(|error| self.applier.fail(error))?;
+        let outcomes = self.apply_entries(entries).await.map_err(|error| self.applier.fail(error))?;
         for (responder, outcome) in responders.into_iter().zip(outcomes) {
             if let Some(responder) = responder {
                 responder.send(outcome);
@@ -80,18 +74,14 @@ impl StateMachine {
     async fn apply_entries(&self, entries: Vec<Entry>) -> crate::Result<Vec<Outcome>> {
         let applier = Arc::clone(&self.applier);
         let outcomes = if entries.len() > INLINE_ENTRIES_MAX {
-            self.writers
-                .run(move || applier.decode(entries)?.apply(&applier, CallCost::Long))
-                .await??
+            self.writers.run(move || applier.decode(entries)?.apply(&applier, CallCost::Long)).await??
         } else {
             let mut decoded = applier.decode(entries)?;
             let cost = decoded.cost();
             let attempt = move || (decoded.apply(&applier, cost), decoded, applier);
             match self.writers.run_as(cost, attempt).await? {
                 (Ok(None), mut decoded, applier) => {
-                    self.writers
-                        .run(move || decoded.apply(&applier, CallCost::Long))
-                        .await??
+                    self.writers.run(move || decoded.apply(&applier, CallCost::Long)).await??
                 }
                 (applied, ..) => applied?,
             }
@@ -130,9 +120,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let snapshots = Arc::clone(&self.snapshots);
         let load = move || applier.load(&snapshots, &*data.adopt(&snapshots)?);
         let loaded = self.writers.run(load).await;
-        loaded
-            .and_then(|loaded| loaded)
-            .map_err(|error| self.applier.fail(error))
+        loaded.and_then(|loaded| loaded).map_err(|error| self.applier.fail(error))
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
@@ -143,10 +131,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 /// Adds openraft's snapshot metadata.
 pub(crate) fn with_meta(snapshot: SnapshotHandle) -> Snapshot {
     let state = &snapshot.stored.state;
-    let meta = SnapshotMeta {
-        last_log_id: state.last,
-        last_membership: state.membership.clone(),
-    };
+    let meta = SnapshotMeta { last_log_id: state.last, last_membership: state.membership.clone() };
     Snapshot { meta, snapshot }
 }
 

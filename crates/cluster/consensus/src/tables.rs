@@ -176,10 +176,7 @@ impl GroupTables {
     /// entry that last changed it.
     pub(crate) fn subjects(&self, behind: Option<u64>) -> Result<Vec<(Subject, u64)>, TablesError> {
         let mut found = Vec::new();
-        for row in self
-            .table
-            .range(&KeyRange::prefix(keys::SUBJECTS), Direction::Forward)?
-        {
+        for row in self.table.range(&KeyRange::prefix(keys::SUBJECTS), Direction::Forward)? {
             let row = row?;
             let index = keys::decode_index(&row.value)?;
             if Some(index) > behind {
@@ -248,10 +245,7 @@ impl GroupTables {
         let index = self.subject_index(&Subject::header(), &Batch::new())?;
         let prefix = keys::rows(&Subject::header());
         let rows = self.table.range(&KeyRange::prefix(&prefix), Direction::Forward)?;
-        let strip = |row: kv::Row| kv::Row {
-            key: row.key.slice(prefix.len()..),
-            value: row.value,
-        };
+        let strip = |row: kv::Row| kv::Row { key: row.key.slice(prefix.len()..), value: row.value };
         let rows = rows.map(|row| row.map(strip)).collect::<Result<_, KvError>>()?;
         Ok((state, index, rows))
     }
@@ -290,10 +284,7 @@ pub(crate) fn subject_index_in(view: &dyn View, subject: &Subject) -> Result<Opt
 /// Adds the applied state to `batch`.
 pub(crate) fn put_applied(batch: &mut Batch, state: &AppliedState) {
     let last = state.last.as_ref().map(WireLogId::from);
-    let wire = WireApplied {
-        last,
-        membership: Some(WireStoredMembership::from(&state.membership)),
-    };
+    let wire = WireApplied { last, membership: Some(WireStoredMembership::from(&state.membership)) };
     batch.put(keys::APPLIED, wire.encode_to_vec());
 }
 
@@ -309,13 +300,8 @@ pub(crate) fn put_row(batch: &mut Batch, subject: &Subject, key: &[u8], value: B
 
 fn decode_applied(row: Bytes) -> Result<AppliedState, TablesError> {
     let wire: WireApplied = wire::decode(row, "the applied state")?;
-    let membership = wire
-        .membership
-        .ok_or(DecodeError::MissingField("the applied state"))?;
-    Ok(AppliedState {
-        last: wire.last.map(LogId::from),
-        membership: membership.try_into()?,
-    })
+    let membership = wire.membership.ok_or(DecodeError::MissingField("the applied state"))?;
+    Ok(AppliedState { last: wire.last.map(LogId::from), membership: membership.try_into()? })
 }
 
 #[cfg(test)]

@@ -30,10 +30,7 @@ pub(crate) struct TaskGuard {
 impl TaskGuards {
     /// Returns a new guard.
     pub(crate) fn task_guard(&self) -> TaskGuard {
-        TaskGuard {
-            _given: self.given.token(),
-            ended: self.ended.clone(),
-        }
+        TaskGuard { _given: self.given.token(), ended: self.ended.clone() }
     }
 
     /// Cancels all guard holders without waiting for them.
@@ -52,11 +49,7 @@ impl TaskGuards {
 impl TaskGuard {
     /// Fails if the replica has stopped.
     pub(crate) fn check(&self) -> Result<()> {
-        if self.ended.is_cancelled() {
-            Err(Error::Stopped)
-        } else {
-            Ok(())
-        }
+        if self.ended.is_cancelled() { Err(Error::Stopped) } else { Ok(()) }
     }
 
     /// Awaits a future until the replica stops. The future must be cancel-safe.

@@ -58,18 +58,13 @@ impl Machine for Registers {
         [key, value]: [String; 2],
         rows: &mut SubjectRows<'_>,
     ) -> Result<Applied<Option<String>, String>, MachineError> {
-        let old = rows
-            .get(key.as_bytes())?
-            .map(|old| String::from_utf8_lossy(&old).into_owned());
+        let old = rows.get(key.as_bytes())?.map(|old| String::from_utf8_lossy(&old).into_owned());
         if value.is_empty() {
             rows.delete(key.as_bytes());
         } else {
             rows.put(key.as_bytes(), value.into());
         }
-        Ok(Applied {
-            reply: old,
-            events: vec![key],
-        })
+        Ok(Applied { reply: old, events: vec![key] })
     }
 
     fn publish(&self, events: Vec<String>) {
@@ -82,12 +77,7 @@ pub(crate) fn path(text: &str) -> DiskPath {
 }
 
 pub(crate) fn wal_options() -> WalOptions {
-    WalOptions {
-        segment_bytes: 1 << 20,
-        grow_bytes: 1 << 16,
-        reserve_bytes: 0,
-        ..WalOptions::default()
-    }
+    WalOptions { segment_bytes: 1 << 20, grow_bytes: 1 << 16, reserve_bytes: 0, ..WalOptions::default() }
 }
 
 /// Log and state machine of one group on a simulated disk.
@@ -119,11 +109,7 @@ impl TestStorage {
             snapshot_reserve_bytes: 0,
             task_guard: None,
         };
-        Self {
-            log,
-            log_store,
-            machine,
-        }
+        Self { log, log_store, machine }
     }
 
     pub(crate) fn in_memory() -> Self {

@@ -43,10 +43,7 @@ impl Machine for TopologyMachine {
         if let Some(topology) = known.filter(|_| reply.is_ok()) {
             rows.put(ROW, codec::encode_topology(&topology));
         }
-        Ok(Applied {
-            reply,
-            events: Vec::new(),
-        })
+        Ok(Applied { reply, events: Vec::new() })
     }
 
     fn publish(&self, _events: Vec<Self::Event>) {}
@@ -65,8 +62,6 @@ impl Group<TopologyMachine> {
     /// [`Error::Tables`] and [`Error::DamagedTables`].
     pub async fn directory(&self) -> Result<Option<Topology>> {
         let row = self.read(Subject::header(), |rows| rows.get(ROW)).await?;
-        read(row.map_err(Error::Tables)?).map_err(|error| Error::DamagedTables {
-            detail: error.to_string(),
-        })
+        read(row.map_err(Error::Tables)?).map_err(|error| Error::DamagedTables { detail: error.to_string() })
     }
 }

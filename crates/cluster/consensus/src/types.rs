@@ -35,10 +35,7 @@ pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
 /// Returns the log id of this term and index.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
-    LogId::new(
-        openraft::alias::CommittedLeaderIdOf::<TypeConfig>::new(term),
-        index,
-    )
+    LogId::new(openraft::alias::CommittedLeaderIdOf::<TypeConfig>::new(term), index)
 }
 
 /// The node that hosts a replica.
@@ -61,20 +58,12 @@ pub(crate) struct Command {
 impl Command {
     /// Returns a command that came from the log or another node.
     pub(crate) fn new(bytes: Bytes) -> Self {
-        Self {
-            bytes,
-            proposed: Span::none(),
-            prefetch: None,
-        }
+        Self { bytes, proposed: Span::none(), prefetch: None }
     }
 
     /// Returns a command that is proposed now.
     pub(crate) fn proposed(bytes: Bytes) -> Self {
-        Self {
-            bytes,
-            proposed: Span::current(),
-            prefetch: None,
-        }
+        Self { bytes, proposed: Span::current(), prefetch: None }
     }
 }
 

@@ -28,9 +28,7 @@ pub(crate) fn decode<M: Message + Default>(bytes: Bytes, what: &'static str) -> 
 
 impl From<DecodeError> for crate::Error {
     fn from(error: DecodeError) -> Self {
-        Self::Malformed {
-            detail: error.to_string(),
-        }
+        Self::Malformed { detail: error.to_string() }
     }
 }
 
@@ -104,10 +102,7 @@ struct WireBlank {}
 
 impl From<&LogId> for WireLogId {
     fn from(id: &LogId) -> Self {
-        Self {
-            term: id.leader_id.term,
-            index: id.index,
-        }
+        Self { term: id.leader_id.term, index: id.index }
     }
 }
 
@@ -119,48 +114,31 @@ impl From<WireLogId> for LogId {
 
 /// Converts a log id to this crate's public position type.
 pub(crate) fn position(id: &LogId) -> LogPosition {
-    LogPosition {
-        term: id.leader_id.term,
-        index: id.index,
-    }
+    LogPosition { term: id.leader_id.term, index: id.index }
 }
 
 impl From<&Vote> for WireVote {
     fn from(vote: &Vote) -> Self {
         let leader = vote.leader_id();
-        Self {
-            term: leader.term,
-            replica: leader.voted_for.0,
-            committed: vote.is_committed(),
-        }
+        Self { term: leader.term, replica: leader.voted_for.0, committed: vote.is_committed() }
     }
 }
 
 impl From<WireVote> for Vote {
     fn from(wire: WireVote) -> Self {
         let replica = ReplicaId(wire.replica);
-        if wire.committed {
-            Self::new_committed(wire.term, replica)
-        } else {
-            Self::new(wire.term, replica)
-        }
+        if wire.committed { Self::new_committed(wire.term, replica) } else { Self::new(wire.term, replica) }
     }
 }
 
 impl From<&Membership> for WireMembership {
     fn from(membership: &Membership) -> Self {
         let voters = |config: &BTreeSet<ReplicaId>| config.iter().map(|replica| replica.0).collect();
-        let configs = membership.get_joint_config().iter().map(|config| WireConfig {
-            voters: voters(config),
-        });
-        let nodes = membership.nodes().map(|(replica, host)| WireMember {
-            replica: replica.0,
-            node: host.node.0,
-        });
-        Self {
-            configs: configs.collect(),
-            nodes: nodes.collect(),
-        }
+        let configs =
+            membership.get_joint_config().iter().map(|config| WireConfig { voters: voters(config) });
+        let nodes =
+            membership.nodes().map(|(replica, host)| WireMember { replica: replica.0, node: host.node.0 });
+        Self { configs: configs.collect(), nodes: nodes.collect() }
     }
 }
 
@@ -169,14 +147,7 @@ impl TryFrom<WireMembership> for Membership {
 
     fn try_from(wire: WireMembership) -> Result<Self, DecodeError> {
         let voters = |config: WireConfig| config.voters.into_iter().map(ReplicaId).collect::<BTreeSet<_>>();
-        let host = |member: WireMember| {
-            (
-                ReplicaId(member.replica),
-                Host {
-                    node: NodeId(member.node),
-                },
-            )
-        };
+        let host = |member: WireMember| (ReplicaId(member.replica), Host { node: NodeId(member.node) });
         let nodes: BTreeMap<_, _> = wire.nodes.into_iter().map(host).collect();
         if wire.configs.is_empty() && nodes.is_empty() {
             return Ok(Self::default());
@@ -189,10 +160,7 @@ impl TryFrom<WireMembership> for Membership {
 impl From<&StoredMembership> for WireStoredMembership {
     fn from(stored: &StoredMembership) -> Self {
         let log_id = stored.log_id().as_ref().map(WireLogId::from);
-        Self {
-            log_id,
-            membership: Some(WireMembership::from(stored.membership())),
-        }
+        Self { log_id, membership: Some(WireMembership::from(stored.membership())) }
     }
 }
 
@@ -200,9 +168,7 @@ impl TryFrom<WireStoredMembership> for StoredMembership {
     type Error = DecodeError;
 
     fn try_from(wire: WireStoredMembership) -> Result<Self, DecodeError> {
-        let membership = wire
-            .membership
-            .ok_or(DecodeError::MissingField("a stored membership"))?;
+        let membership = wire.membership.ok_or(DecodeError::MissingField("a stored membership"))?;
         Ok(Self::new(wire.log_id.map(LogId::from), membership.try_into()?))
     }
 }
@@ -239,10 +205,7 @@ pub(crate) fn encode_payload(payload: &EntryPayload) -> Bytes {
 /// Decodes an entry from its log id and payload.
 pub(crate) fn decode_entry(id: WireLogId, payload: Bytes) -> Result<Entry, DecodeError> {
     let payload = decode::<WirePayload>(payload, "an entry")?.try_into()?;
-    Ok(Entry {
-        log_id: id.into(),
-        payload,
-    })
+    Ok(Entry { log_id: id.into(), payload })
 }
 
 #[cfg(test)]
@@ -252,10 +215,7 @@ mod tests {
     fn members() -> Membership {
         let nodes = [(1, 10), (2, 20), (3, 30)];
         let nodes = nodes.map(|(replica, node)| (ReplicaId(replica), Host { node: NodeId(node) }));
-        let configs = vec![
-            BTreeSet::from([ReplicaId(1), ReplicaId(2)]),
-            BTreeSet::from([ReplicaId(2)]),
-        ];
+        let configs = vec![BTreeSet::from([ReplicaId(1), ReplicaId(2)]), BTreeSet::from([ReplicaId(2)])];
         Membership::new(configs, BTreeMap::from(nodes)).expect("a valid membership")
     }
 
@@ -268,10 +228,7 @@ mod tests {
             EntryPayload::Membership(members()),
         ];
         for payload in payloads {
-            let id = WireLogId {
-                term: 7,
-                index: 1 << 40,
-            };
+            let id = WireLogId { term: 7, index: 1 << 40 };
             let entry = decode_entry(id, encode_payload(&payload)).expect("decodes");
             assert_eq!(entry.payload, payload);
             assert_eq!(entry.log_id, types::log_id(7, 1 << 40));
@@ -298,9 +255,6 @@ mod tests {
     fn an_entry_of_an_unknown_kind_is_an_error() {
         let unknown = Bytes::from_static(&[0x22, 0x01, 0x00]);
         let id = WireLogId { term: 1, index: 1 };
-        assert_eq!(
-            decode_entry(id, unknown),
-            Err(DecodeError::UnknownKind("an entry"))
-        );
+        assert_eq!(decode_entry(id, unknown), Err(DecodeError::UnknownKind("an entry")));
     }
 }

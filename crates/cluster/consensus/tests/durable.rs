@@ -39,10 +39,7 @@ impl EventSink for Stub {
 #[async_trait]
 impl PeerTransport for Stub {
     async fn call(&self, call: PeerCall, _: Duration) -> Result<Bytes, Error> {
-        Err(Error::Unreachable {
-            node: call.node,
-            detail: "there are no peers".to_owned(),
-        })
+        Err(Error::Unreachable { node: call.node, detail: "there are no peers".to_owned() })
     }
 }
 
@@ -63,11 +60,7 @@ impl Node {
         };
         let engine = Arc::new(SledEngine::open(options).expect("the tables open"));
         let log_directory = DiskPath::new("wal").expect("a plain path");
-        let wal_options = WalOptions {
-            segment_bytes: 1 << 18,
-            reserve_bytes: 0,
-            ..WalOptions::default()
-        };
+        let wal_options = WalOptions { segment_bytes: 1 << 18, reserve_bytes: 0, ..WalOptions::default() };
         let wal = Wal::open(Arc::clone(&disk), log_directory, wal_options).expect("the log opens");
         let groups = Groups::new(GroupsContext {
             node: NodeId(1),
@@ -86,11 +79,8 @@ impl Node {
             uptime: consensus::uptime_of_timers(),
         });
         for group in 0..GROUPS {
-            let machine = Arc::new(MailMachine::new(
-                Arc::new(Stub),
-                Arc::new(NoInlineBlobs),
-                Formats::default(),
-            ));
+            let machine =
+                Arc::new(MailMachine::new(Arc::new(Stub), Arc::new(NoInlineBlobs), Formats::default()));
             let replica = ReplicaId(u64::from(group) + 1);
             let start = || groups.start(GroupId(group), replica, Arc::clone(&machine));
             if let Err(error) = start().await {
@@ -111,10 +101,7 @@ impl Node {
                 .await
                 .expect("the group is initialized");
             let mut watch = node.group(group).watch();
-            watch
-                .wait_for(|status| status.role == consensus::Role::Leader)
-                .await
-                .expect("it leads");
+            watch.wait_for(|status| status.role == consensus::Role::Leader).await.expect("it leads");
             for account in 0..ACCOUNTS {
                 node.propose(group, account, create(account)).await;
             }
@@ -162,18 +149,8 @@ impl Node {
             );
             for account in 0..ACCOUNTS {
                 let subject = mail_subject(&Subject::Account(id(account)));
-                let quota = self
-                    .group(group)
-                    .read(subject, |rows| mailstore_engine::read::quota(rows))
-                    .await;
-                counts.push(
-                    quota
-                        .expect("readable")
-                        .expect("sound")
-                        .expect("an account")
-                        .usage
-                        .messages,
-                );
+                let quota = self.group(group).read(subject, |rows| mailstore_engine::read::quota(rows)).await;
+                counts.push(quota.expect("readable").expect("sound").expect("an account").usage.messages);
             }
         }
         counts
@@ -203,24 +180,15 @@ fn append() -> Command {
         blob: BlobId([1; 32]),
         size: 1000,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 1,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 1, zone_minutes: 0 },
         email_id: EmailId([1; 12]),
     };
     let mailbox = MailboxName::parse("INBOX").expect("a name");
-    Command::Message(MessageCommand::Append {
-        mailbox,
-        messages: vec![message],
-        create: false,
-    })
+    Command::Message(MessageCommand::Append { mailbox, messages: vec![message], create: false })
 }
 
 fn files_below(directory: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory)
-        .expect("a directory")
-        .map(|entry| entry.expect("an entry").path());
+    let entries = fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry").path());
     let (directories, mut files): (Vec<_>, Vec<_>) = entries.partition(|path| path.is_dir());
     files.extend(directories.iter().flat_map(|directory| files_below(directory)));
     files
@@ -229,11 +197,7 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
 fn corrupt(file: &Path, third: usize) {
     let mut bytes = fs::read(file).expect("readable");
     let length = bytes.len().div_ceil(3);
-    bytes
-        .iter_mut()
-        .skip(third * length)
-        .take(length)
-        .for_each(|byte| *byte ^= 0xa5);
+    bytes.iter_mut().skip(third * length).take(length).for_each(|byte| *byte ^= 0xa5);
     fs::write(file, bytes).expect("writable");
 }
 
@@ -241,9 +205,7 @@ fn corrupt(file: &Path, third: usize) {
 /// hours would pass for the replicas.
 fn directory() -> TempDir {
     let in_memory = TempDir::new_in("/dev/shm");
-    in_memory
-        .or_else(|_| TempDir::new())
-        .expect("a temporary directory")
+    in_memory.or_else(|_| TempDir::new()).expect("a temporary directory")
 }
 
 /// Fills a node, stops it with or without closing its tables, corrupts them, and counts messages after a restart.
@@ -299,10 +261,7 @@ async fn tables_are_rebuilt_after_a_loss_of_power() {
 #[tokio::test(start_paused = true)]
 async fn deleted_tables_are_rebuilt() {
     for close in [false, true] {
-        check(close, "boot", is_rebuilt, |tables| {
-            fs::remove_dir_all(tables).expect("deleted")
-        })
-        .await;
+        check(close, "boot", is_rebuilt, |tables| fs::remove_dir_all(tables).expect("deleted")).await;
     }
 }
 

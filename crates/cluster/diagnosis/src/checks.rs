@@ -65,9 +65,7 @@ pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     problems.extend(backups::unsaved_groups(cluster));
     problems.extend(tokens::overdue(cluster));
     if let Some(workstation) = Workstation::of(cluster) {
-        problems
-            .iter_mut()
-            .for_each(|problem| workstation.adapt(&mut problem.fix));
+        problems.iter_mut().for_each(|problem| workstation.adapt(&mut problem.fix));
     }
     problems
 }

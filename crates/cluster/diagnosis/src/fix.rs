@@ -20,11 +20,7 @@ impl Fix {
     /// Returns a fix whose command can run wherever `facteur doctor` does.
     #[must_use]
     pub fn new(advice: impl Into<String>, command: impl Into<String>) -> Self {
-        Self {
-            advice: advice.into(),
-            command: command.into(),
-            on: None,
-        }
+        Self { advice: advice.into(), command: command.into(), on: None }
     }
 }
 
@@ -42,10 +38,7 @@ pub(crate) struct Process {
 
 /// Returns the start of a `kubectl` command.
 pub(crate) fn kubectl(namespace: Option<&str>) -> String {
-    namespace.map_or_else(
-        || "kubectl".to_owned(),
-        |name| format!("kubectl -n {}", word(name)),
-    )
+    namespace.map_or_else(|| "kubectl".to_owned(), |name| format!("kubectl -n {}", word(name)))
 }
 
 impl Process {
@@ -88,10 +81,9 @@ impl Process {
     /// Returns a fix that runs `facteur` with the settings of the process.
     pub(crate) fn run(&self, advice: impl Into<String>, arguments: &str) -> Fix {
         match &self.pod {
-            Some(pod) => Fix::new(
-                advice,
-                format!("{} exec {} -- facteur {arguments}", self.kubectl(), word(pod)),
-            ),
+            Some(pod) => {
+                Fix::new(advice, format!("{} exec {} -- facteur {arguments}", self.kubectl(), word(pod)))
+            }
             None => {
                 let file = word(self.settings_file.as_deref().unwrap_or(SETTINGS_FILE));
                 self.locally(advice, format!("facteur {arguments} --config {file}"))
@@ -103,10 +95,7 @@ impl Process {
     pub(crate) fn show_log(&self, advice: impl Into<String>, containing: &str) -> Fix {
         let filter = format!("grep -F -e {}", word(containing));
         match &self.pod {
-            Some(pod) => Fix::new(
-                advice,
-                format!("{} logs {} | {filter}", self.kubectl(), word(pod)),
-            ),
+            Some(pod) => Fix::new(advice, format!("{} logs {} | {filter}", self.kubectl(), word(pod))),
             None => self.locally(advice, format!("journalctl --unit facteur | {filter}")),
         }
     }
@@ -117,10 +106,7 @@ impl Process {
 
     /// Returns a fix that runs on the process's machine.
     pub(crate) fn locally(&self, advice: impl Into<String>, command: String) -> Fix {
-        Fix {
-            on: Some(printable(&self.name)),
-            ..Fix::new(advice, command)
-        }
+        Fix { on: Some(printable(&self.name)), ..Fix::new(advice, command) }
     }
 }
 

@@ -38,31 +38,18 @@ pub fn status_page(cluster: &Diagnosis, served_by: &str, now: &str) -> String {
     );
     let checks = Check::ALL.map(|check| {
         let state = cluster.check_state(check).as_str();
-        element(
-            "li",
-            state,
-            [text(check.label()), element("b", "", [text(state)])],
-        )
+        element("li", state, [text(check.label()), element("b", "", [text(state)])])
     });
     let unchecked = cluster.unchecked.iter();
     let unchecked = unchecked.map(|what| element("li", "unknown", [text(format!("Not checked: {what}"))]));
-    let verdict = [
-        element("h1", "", [text(cluster.verdict())]),
-        element("p", "", [text(facts)]),
-    ];
+    let verdict = [element("h1", "", [text(cluster.verdict())]), element("p", "", [text(facts)])];
     let loss = cluster.state.describe_loss();
     let loss = loss.map(|loss| format!("A loss of site {} would lose {loss}.", topology.sites.primary));
-    let verdict = verdict
-        .into_iter()
-        .chain(loss.map(|loss| element("p", "", [text(loss)])));
+    let verdict = verdict.into_iter().chain(loss.map(|loss| element("p", "", [text(loss)])));
     let body = [
         element("header", mood, verdict),
         element("ul", "checks", checks),
-        element(
-            "ul",
-            "problems",
-            cluster.problems.iter().map(problem).chain(unchecked),
-        ),
+        element("ul", "problems", cluster.problems.iter().map(problem).chain(unchecked)),
         section("Storage nodes", zones(cluster)),
         section("Proxies", proxies(cluster)),
         section("Groups", groups(cluster)),
@@ -78,16 +65,10 @@ fn problem(problem: &Problem) -> Html {
     let fix = &problem.fix;
     let mut lines = vec![element("strong", "", [text(&problem.public_text)])];
     if problem.text != problem.public_text {
-        lines.push(element(
-            "p",
-            "",
-            [prose("Run `facteur doctor` to see the cause.")],
-        ));
+        lines.push(element("p", "", [prose("Run `facteur doctor` to see the cause.")]));
     }
     let place = fix.on.as_ref().map(|on| text(format!("On {on}: ")));
-    let command = place
-        .into_iter()
-        .chain([element("code", "", [text(&fix.command)])]);
+    let command = place.into_iter().chain([element("code", "", [text(&fix.command)])]);
     lines.extend([element("p", "", [prose(&fix.advice)]), element("p", "", command)]);
     element("li", "problem", lines)
 }
@@ -114,11 +95,7 @@ fn zones(cluster: &Diagnosis) -> Html {
             (true, "") => format!("Site {site} ({role})"),
             (true, zone) => format!("Site {site} ({role}), zone {zone}"),
         };
-        element(
-            "div",
-            "zone",
-            [element("h3", "", [text(title)]), element("div", "nodes", nodes)],
-        )
+        element("div", "zone", [element("h3", "", [text(title)]), element("div", "nodes", nodes)])
     });
     element("div", "zones", zones)
 }
@@ -146,19 +123,10 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node, upkeep: Option<&Upkee
     });
     let facts = [
         ("Version", Some(node.version.clone())),
-        (
-            "Leads",
-            Some(format!("{} of {}", state.leads(id), replicas().count())),
-        ),
+        ("Leads", Some(format!("{} of {}", state.leads(id), replicas().count()))),
         ("Lag", lag.max().map(entries)),
-        (
-            "Disk free",
-            process.and_then(|process| process.disk_free_bytes).map(human),
-        ),
-        (
-            "Garbage",
-            upkeep.and_then(|upkeep| upkeep.garbage_bytes).map(human),
-        ),
+        ("Disk free", process.and_then(|process| process.disk_free_bytes).map(human)),
+        ("Garbage", upkeep.and_then(|upkeep| upkeep.garbage_bytes).map(human)),
         ("Scrub", upkeep.and_then(Upkeep::describe_scrub)),
         ("Backup", backup),
     ];
@@ -166,13 +134,10 @@ fn node_card(cluster: &Diagnosis, id: NodeId, node: &Node, upkeep: Option<&Upkee
         let sizes = cluster.tiers(id).map(|bytes| bytes.map(human));
         ["On disk", "In bucket", "Backlog"].into_iter().zip(sizes)
     });
-    let facts = facts
-        .into_iter()
-        .chain(offloaded.into_iter().flatten())
-        .flat_map(|(name, value)| {
-            let value = text(value.as_deref().unwrap_or(UNKNOWN));
-            [element("dt", "", [text(name)]), element("dd", "", [value])]
-        });
+    let facts = facts.into_iter().chain(offloaded.into_iter().flatten()).flat_map(|(name, value)| {
+        let value = text(value.as_deref().unwrap_or(UNKNOWN));
+        [element("dt", "", [text(name)]), element("dd", "", [value])]
+    });
     let title = element("h4", "", [text(&node.name), element("b", "", [text(condition)])]);
     element("article", mood, [title, element("dl", "", facts)])
 }
@@ -183,19 +148,10 @@ fn proxies(cluster: &Diagnosis) -> Html {
         let condition = match (is_running(process), &process.listener_problem) {
             (true, None) => element("b", "ok", [text("running")]),
             (true, Some(_)) => element("b", "problem", [text("not listening")]),
-            (false, _) => element(
-                "b",
-                "problem",
-                [text(format!("silent for {}", span(process.silent)))],
-            ),
+            (false, _) => element("b", "problem", [text(format!("silent for {}", span(process.silent)))]),
         };
         let name = Process::from(process).name;
-        [
-            text(name),
-            condition,
-            text(process.roles.join(", ")),
-            text(&process.version),
-        ]
+        [text(name), condition, text(process.roles.join(", ")), text(&process.version)]
     });
     table(["Process", "State", "Roles", "Version"], rows)
 }
@@ -220,9 +176,7 @@ fn group_row(cluster: &Diagnosis, id: GroupId, group: &Group) -> [Html; 5] {
             element("s", "problem", [text(state.name(*node))])
         }
     });
-    let lag = voters
-        .iter()
-        .filter_map(|(replica, node)| state.lag(id, *replica, *node));
+    let lag = voters.iter().filter_map(|(replica, node)| state.lag(id, *replica, *node));
     [
         text(id.0.to_string()),
         leader,

@@ -113,12 +113,7 @@ impl Problem {
     #[must_use]
     pub fn new(check: Check, text: &str, fix: Fix) -> Self {
         let text = printable(text);
-        Self {
-            check,
-            public_text: text.clone(),
-            text,
-            fix,
-        }
+        Self { check, public_text: text.clone(), text, fix }
     }
 
     /// Replaces the text with one that only administrators may see.

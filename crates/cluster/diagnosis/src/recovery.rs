@@ -12,11 +12,7 @@ const PAGE: &str = "See \"Something is lost\" in the manual.";
 /// the command too.
 #[must_use]
 pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix {
-    let survivors: Vec<_> = topology
-        .nodes
-        .iter()
-        .filter(|(id, _)| has_survived(**id))
-        .collect();
+    let survivors: Vec<_> = topology.nodes.iter().filter(|(id, _)| has_survived(**id)).collect();
     if let Some(site) = &topology.sites.standby
         && !survivors.is_empty()
         && survivors.iter().all(|(_, node)| node.site == *site)
@@ -24,9 +20,8 @@ pub fn remedy(topology: &Topology, has_survived: impl Fn(NodeId) -> bool) -> Fix
         let command = format!("facteur site takeover {site}");
         return Fix::new(format!("run `{command}`. {PAGE}"), command);
     }
-    let complete = survivors
-        .iter()
-        .filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
+    let complete =
+        survivors.iter().filter(|(id, _)| topology.replicas_on(**id).count() == topology.groups.len());
     let complete: Vec<_> = complete.map(|(_, node)| node.name.as_str()).collect();
     if complete.is_empty() || topology.feature_level < FeatureLevel::BACKUP_FORKS {
         let command = format!("facteur restore --all --from {}", topology.cluster);

@@ -19,11 +19,7 @@ use crate::{Check, CheckState, ClusterState, Diagnosis, Problem, status_page};
 const NOW: Timestamp = Timestamp(1_800_000_000_000);
 
 fn process(name: &str, role: &str) -> ProcessReport {
-    ProcessReport {
-        name: name.to_owned(),
-        roles: vec![role.to_owned()],
-        ..ProcessReport::default()
-    }
+    ProcessReport { name: name.to_owned(), roles: vec![role.to_owned()], ..ProcessReport::default() }
 }
 
 /// Diagnoses three nodes and, last among the processes, a proxy, which are healthy before the change.
@@ -50,9 +46,7 @@ fn set_level(state: &mut ClusterState, level: FeatureLevel) {
 #[track_caller]
 fn check(diagnosis: &Diagnosis, expected: &[(&str, &str)]) {
     let found = diagnosis.problems.iter();
-    let found: Vec<_> = found
-        .map(|problem| (&*problem.text, &*problem.fix.command))
-        .collect();
+    let found: Vec<_> = found.map(|problem| (&*problem.text, &*problem.fix.command)).collect();
     assert_eq!(found, expected);
 }
 
@@ -82,14 +76,8 @@ fn waits_of_users_name_the_process_and_the_resource() {
         })
     };
     let idle = reporting(vec![waits("cpu", None, [0; 3])]);
-    assert_eq!(
-        (idle.problems.len(), idle.check_state(Check::Load)),
-        (0, CheckState::Ok)
-    );
-    assert_eq!(
-        reporting(Vec::new()).check_state(Check::Load),
-        CheckState::Unknown
-    );
+    assert_eq!((idle.problems.len(), idle.check_state(Check::Load)), (0, CheckState::Ok));
+    assert_eq!(reporting(Vec::new()).check_state(Check::Load), CheckState::Unknown);
     let cold = reporting(vec![waits("disk", None, [0, 0, 2])]);
     assert_eq!(cold.check_state(Check::Disks), CheckState::Problem);
     let busy = reporting(vec![
@@ -106,10 +94,7 @@ fn waits_of_users_name_the_process_and_the_resource() {
                  30 seconds",
                 "facteur group list",
             ),
-            (
-                "users of mail-1 wait for gpu: 4 requests refused in the last 30 seconds",
-                "facteur doctor",
-            ),
+            ("users of mail-1 wait for gpu: 4 requests refused in the last 30 seconds", "facteur doctor"),
             (
                 "users of mail-1 wait for its buffer memory: 1 request refused in the last 30 seconds",
                 "facteur doctor",
@@ -127,14 +112,8 @@ fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
         })
     };
     let (new, show) = (FeatureLevel::DELIVERY_FALLBACKS, "facteur group show 1");
-    check(
-        &missing(new, Some(10)),
-        &[("node-3 lacks 10 message bodies in group 1", show)],
-    );
-    check(
-        &missing(new, None),
-        &[("node-3 is still catching up in group 1", show)],
-    );
+    check(&missing(new, Some(10)), &[("node-3 lacks 10 message bodies in group 1", show)]);
+    check(&missing(new, None), &[("node-3 is still catching up in group 1", show)]);
     check(&missing(FeatureLevel::SCRIPTS, None), &[]);
 }
 
@@ -163,10 +142,7 @@ fn replacement_is_watched_unless_it_lacks_space() {
     check(&with_new_node(NodeState::Leaving, 1), &[]);
     check(
         &with_new_node(NodeState::Leaving, 0),
-        &[(
-            "group 1: no node has the disk space for a new replica",
-            "facteur node add",
-        )],
+        &[("group 1: no node has the disk space for a new replica", "facteur node add")],
     );
 }
 
@@ -174,40 +150,21 @@ fn replacement_is_watched_unless_it_lacks_space() {
 fn each_fault_of_a_node_has_its_command() {
     check(
         &after(|state, _| third(state).disk_stall = Duration::from_millis(9_500)),
-        &[(
-            "the disk of node-3 is hung: a write has waited for 9s",
-            "facteur node drain node-3",
-        )],
+        &[("the disk of node-3 is hung: a write has waited for 9s", "facteur node drain node-3")],
     );
     let lost =
         after(|state, _| state.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Lost);
-    check(
-        &lost,
-        &[("node-3 is lost and not replaced yet", "facteur node add")],
-    );
+    check(&lost, &[("node-3 is lost and not replaced yet", "facteur node add")]);
     check(
         &after(|state, _| state.topology.voters = 5),
-        &[(
-            "group 1: fewer than 5 voters; usable nodes: 3",
-            "facteur node add",
-        )],
+        &[("group 1: fewer than 5 voters; usable nodes: 3", "facteur node add")],
     );
-    let last = LastBackup {
-        age: Duration::from_hours(50),
-        is_overdue: true,
-    };
+    let last = LastBackup { age: Duration::from_hours(50), is_overdue: true };
     check(
         &after(|_, processes| processes[0].last_backup = Some(last)),
-        &[(
-            "the backup of the groups that node-1 leads is overdue",
-            "facteur backup",
-        )],
+        &[("the backup of the groups that node-1 leads is overdue", "facteur backup")],
     );
-    let end = CertificateView {
-        used_for: "proxy".to_owned(),
-        left: Duration::ZERO,
-        is_overdue: true,
-    };
+    let end = CertificateView { used_for: "proxy".to_owned(), left: Duration::ZERO, is_overdue: true };
     check(
         &after(|_, processes| processes[3].certificate = Some(end)),
         &[(
@@ -228,14 +185,8 @@ fn commands_on_kubernetes_name_the_pod() {
         processes.remove(2);
     });
     let expected = [
-        (
-            "mail-proxy-x; reboot is not listening",
-            "kubectl delete pod 'mail-proxy-x; reboot'",
-        ),
-        (
-            "node-3 has been unreachable for at least 7s",
-            "kubectl describe pod mail-storage-3",
-        ),
+        ("mail-proxy-x; reboot is not listening", "kubectl delete pod 'mail-proxy-x; reboot'"),
+        ("node-3 has been unreachable for at least 7s", "kubectl describe pod mail-storage-3"),
     ];
     check(&diagnosis, &expected);
 }
@@ -244,10 +195,7 @@ fn commands_on_kubernetes_name_the_pod() {
 fn missing_reports_are_problems_except_during_an_upgrade() {
     let current = after(|_, processes| processes.truncate(2));
     let found: Vec<Check> = current.problems.iter().map(|problem| problem.check).collect();
-    assert_eq!(
-        (found, current.unchecked),
-        (vec![Check::Proxies, Check::Nodes], Vec::new())
-    );
+    assert_eq!((found, current.unchecked), (vec![Check::Proxies, Check::Nodes], Vec::new()));
 
     let earlier = after(|state, processes| {
         set_level(state, FeatureLevel::DELIVERY_FALLBACKS);
@@ -274,22 +222,14 @@ fn page_escapes_text_and_withholds_causes() {
     });
     let texts: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
     assert!(texts.contains(&"node-1: 535 relay@example.org [2J"), "{texts:?}");
-    assert!(
-        texts.contains(&"node-3: the restore of ada@example.org is unfinished"),
-        "{texts:?}"
-    );
+    assert!(texts.contains(&"node-3: the restore of ada@example.org is unfinished"), "{texts:?}");
     let page = status_page(&diagnosis, "node-1", "now");
-    for shown in [
-        "Zone &lt;script&gt;&amp;",
-        "node-3: a restore is unfinished",
-        "node-1 cannot use the smarthost",
-    ] {
+    for shown in
+        ["Zone &lt;script&gt;&amp;", "node-3: a restore is unfinished", "node-1 cannot use the smarthost"]
+    {
         assert!(page.contains(shown), "{shown}: {page}");
     }
-    assert!(
-        !page.contains("example.org") && !page.contains("<script"),
-        "{page}"
-    );
+    assert!(!page.contains("example.org") && !page.contains("<script"), "{page}");
 }
 
 #[test]
@@ -306,10 +246,7 @@ fn diverged_replica_is_salvaged_before_its_node_is_replaced() {
 fn voter_that_the_topology_lacks_is_a_problem() {
     let diagnosis = after(|state, _| {
         let group = state.topology.groups.get_mut(&mailstore::GroupId(1));
-        group
-            .expect("a group")
-            .replicas
-            .retain(|_, node| *node != NodeId(3));
+        group.expect("a group").replicas.retain(|_, node| *node != NodeId(3));
     });
     let text = "group 1: Raft and the topology disagree (voters without a replica: node-3)";
     let texts = Vec::from_iter(diagnosis.problems.iter().map(|problem| &*problem.text));
@@ -318,10 +255,7 @@ fn voter_that_the_topology_lacks_is_a_problem() {
 
 #[test]
 fn node_of_another_cluster_is_never_to_be_replaced() {
-    for (is_second, advice) in [
-        (true, "Replace or empty no node"),
-        (false, "Keep this node's data"),
-    ] {
+    for (is_second, advice) in [(true, "Replace or empty no node"), (false, "Keep this node's data")] {
         let diagnosis = after(|state, processes| {
             third(state).reachable = false;
             let node = state.topology.nodes.get_mut(&NodeId(3)).expect("a node");
@@ -330,17 +264,11 @@ fn node_of_another_cluster_is_never_to_be_replaced() {
             processes[0].foreign_callers = vec!["node-3".to_owned(), "mail-1".to_owned()];
         });
         let first = &diagnosis.problems[0];
-        assert_eq!(
-            first.text,
-            "processes of another cluster are calling: mail-1, node-3"
-        );
+        assert_eq!(first.text, "processes of another cluster are calling: mail-1, node-3");
         assert!(first.fix.advice.contains(advice), "{first:?}");
         for Problem { fix, .. } in &diagnosis.problems {
             let all = format!("{} {}", fix.advice, fix.command);
-            assert!(
-                !all.contains("node replace") && !all.contains("systemctl"),
-                "{all}"
-            );
+            assert!(!all.contains("node replace") && !all.contains("systemctl"), "{all}");
         }
     }
 }
@@ -359,19 +287,10 @@ fn node_that_all_others_refuse_blames_its_own_certificate() {
         }
     });
     let texts: Vec<&str> = diagnosis.problems.iter().map(|problem| &*problem.text).collect();
-    assert_eq!(
-        texts[0],
-        "the TLS handshakes of node-1 with all other nodes fail: unknown issuer"
-    );
+    assert_eq!(texts[0], "the TLS handshakes of node-1 with all other nodes fail: unknown issuer");
+    assert!(diagnosis.problems[0].fix.command.contains("storage node-1"), "{:?}", diagnosis.problems);
     assert!(
-        diagnosis.problems[0].fix.command.contains("storage node-1"),
-        "{:?}",
-        diagnosis.problems
-    );
-    assert!(
-        !texts
-            .iter()
-            .any(|text| text.contains("handshake with") || text.contains("no proxy")),
+        !texts.iter().any(|text| text.contains("handshake with") || text.contains("no proxy")),
         "{texts:?}"
     );
 }
@@ -391,11 +310,7 @@ fn commands_work_on_a_workstation_and_delete_no_storage_pod() {
     let rollout = "kubectl -n post rollout status statefulset mail-storage";
     assert_eq!(
         commands,
-        [
-            rollout,
-            rollout,
-            "kubectl -n post exec -it mail-storage-1 -- facteur cluster members"
-        ]
+        [rollout, rollout, "kubectl -n post exec -it mail-storage-1 -- facteur cluster members"]
     );
 }
 
@@ -406,15 +321,8 @@ fn add_standby(state: &mut ClusterState, processes: &mut Vec<ProcessReport>, age
     (added.name, added.site) = ("node-4".to_owned(), "lyon".to_owned());
     state.topology.nodes.insert(node, added);
     state.topology.sites.standby = Some("lyon".to_owned());
-    state
-        .topology
-        .groups
-        .values_mut()
-        .for_each(|group| group.standbys = [(replica, node)].into());
-    let mut report = NodeReport {
-        node,
-        ..third(state).clone()
-    };
+    state.topology.groups.values_mut().for_each(|group| group.standbys = [(replica, node)].into());
+    let mut report = NodeReport { node, ..third(state).clone() };
     (report.replicas[0].replica, report.replicas[0].votes) = (replica, false);
     report.replicas[0].recovery_point = age.map(|age| rpc::RecoveryPoint {
         time: mailstore::time::Timestamp(0),
@@ -425,16 +333,9 @@ fn add_standby(state: &mut ClusterState, processes: &mut Vec<ProcessReport>, age
     for node in [NodeId(5), NodeId(6)] {
         let name = format!("node-{node}");
         processes.push(process(&name, "storage"));
-        let added = topology::Node {
-            name,
-            ..state.topology.nodes[&NodeId(4)].clone()
-        };
+        let added = topology::Node { name, ..state.topology.nodes[&NodeId(4)].clone() };
         state.topology.nodes.insert(node, added);
-        let report = NodeReport {
-            node,
-            replicas: Vec::new(),
-            ..third(state).clone()
-        };
+        let report = NodeReport { node, replicas: Vec::new(), ..third(state).clone() };
         state.reports.insert(node, report);
     }
 }
@@ -447,10 +348,7 @@ fn second_site_that_would_lose_mail_is_named() {
         status_page(&with_age(Some(2)), "node-1", "now")
             .contains("the changes of at most the last 2 seconds")
     );
-    check(
-        &with_age(Some(300)),
-        &[("site lyon is 5m behind in group 1", "facteur site status")],
-    );
+    check(&with_age(Some(300)), &[("site lyon is 5m behind in group 1", "facteur site status")]);
     let unfilled = "site lyon has no filled standby of group 1, which a loss of main would lose";
     check(&with_age(None), &[(unfilled, "facteur site status")]);
 }
@@ -467,10 +365,7 @@ fn site_without_the_space_is_not_added() {
         state.topology.voters = 1;
         for (node, report) in &mut state.reports {
             report.replicas.retain(|_| *node == NodeId(1));
-            report
-                .replicas
-                .iter_mut()
-                .for_each(|replica| replica.content_bytes = Some(1 << 30));
+            report.replicas.iter_mut().for_each(|replica| replica.content_bytes = Some(1 << 30));
             report.spare_bytes = Some(1 << 20);
         }
     });
@@ -485,10 +380,7 @@ fn site_without_the_space_is_not_added() {
 #[test]
 fn commands_name_the_namespace_of_each_site_and_the_pod_of_any_address() {
     for (address, command) in [
-        (
-            "mail-storage-3.mail-nodes.lyon.svc:7700",
-            "kubectl -n lyon describe pod mail-storage-3",
-        ),
+        ("mail-storage-3.mail-nodes.lyon.svc:7700", "kubectl -n lyon describe pod mail-storage-3"),
         ("192.0.2.7:7700", "kubectl -n paris describe pod mail-storage-3"),
     ] {
         let diagnosis = after(|state, processes| {
@@ -498,10 +390,7 @@ fn commands_name_the_namespace_of_each_site_and_the_pod_of_any_address() {
                 (Some("mail-storage-1".to_owned()), Some("paris".to_owned()));
             processes.remove(2);
         });
-        check(
-            &diagnosis,
-            &[("node-3 has been unreachable for at least 7s", command)],
-        );
+        check(&diagnosis, &[("node-3 has been unreachable for at least 7s", command)]);
     }
 }
 
@@ -515,10 +404,7 @@ fn second_site_that_could_not_take_the_voters_is_named() {
     });
     check(
         &diagnosis,
-        &[(
-            "site lyon has 2 of the 3 storage nodes that a switchover needs",
-            "facteur site status",
-        )],
+        &[("site lyon has 2 of the 3 storage nodes that a switchover needs", "facteur site status")],
     );
 }
 

@@ -10,20 +10,11 @@ impl Diagnosis {
     #[must_use]
     pub fn tiers(&self, node: NodeId) -> [Option<u64>; 3] {
         let report = self.state.reports.get(&node).filter(|report| report.reachable);
-        let on_disk = report.map(|report| {
-            report
-                .replicas
-                .iter()
-                .filter_map(|replica| replica.content_bytes)
-                .sum()
-        });
+        let on_disk =
+            report.map(|report| report.replicas.iter().filter_map(|replica| replica.content_bytes).sum());
         let offload = self.report_of(node).and_then(|process| process.offload.as_ref());
         let offload = offload.filter(|offload| offload.is_complete);
-        [
-            on_disk,
-            offload.map(|offload| offload.bytes),
-            offload.map(|offload| offload.backlog_bytes),
-        ]
+        [on_disk, offload.map(|offload| offload.bytes), offload.map(|offload| offload.backlog_bytes)]
     }
 
     /// Returns a sentence with the totals, if a node has a bucket.
@@ -32,10 +23,7 @@ impl Diagnosis {
         self.processes.iter().find(|process| process.offload.is_some())?;
         let total = |tier: usize| {
             let nodes = self.state.topology.nodes.keys();
-            nodes
-                .map(|node| self.tiers(*node)[tier])
-                .sum::<Option<u64>>()
-                .map(human)
+            nodes.map(|node| self.tiers(*node)[tier]).sum::<Option<u64>>().map(human)
         };
         Some(match (total(0), total(1), total(2)) {
             (Some(disks), Some(bucket), Some(backlog)) => {
@@ -48,8 +36,6 @@ impl Diagnosis {
     /// Returns the names of the storage nodes that have sent no report.
     pub fn silent_nodes(&self) -> impl Iterator<Item = String> {
         let nodes = self.state.topology.nodes.iter();
-        nodes
-            .filter(|(id, _)| self.report_of(**id).is_none())
-            .map(|(_, node)| node.name.clone())
+        nodes.filter(|(id, _)| self.report_of(**id).is_none()).map(|(_, node)| node.name.clone())
     }
 }

@@ -67,9 +67,7 @@ impl Diagnosis {
     /// Returns which groups have their first backup, if a node has a destination.
     #[must_use]
     pub fn first_backups(&self) -> Option<FirstBackups> {
-        self.processes
-            .iter()
-            .find(|process| process.last_backup.is_some())?;
+        self.processes.iter().find(|process| process.last_backup.is_some())?;
         let reported = |list: fn(&ProcessReport) -> &[GroupId]| -> BTreeSet<GroupId> {
             self.processes.iter().flat_map(list).copied().collect()
         };
@@ -82,11 +80,7 @@ impl Diagnosis {
         let (complete, mut pending): (Vec<_>, Vec<_>) = groups.partition(|id| saved.contains(id));
         let groups = complete.len() + pending.len();
         pending.retain(|id| unsaved.contains(id));
-        Some(FirstBackups {
-            groups,
-            complete: complete.len(),
-            pending,
-        })
+        Some(FirstBackups { groups, complete: complete.len(), pending })
     }
 
     /// Returns the garbage and the scrub of each storage node that reports either.
@@ -101,8 +95,6 @@ impl Diagnosis {
                 scrub: self.report_of(*node).and_then(|process| process.scrub),
             }
         });
-        nodes
-            .filter(|node| node.garbage_bytes.is_some() || node.scrub.is_some())
-            .collect()
+        nodes.filter(|node| node.garbage_bytes.is_some() || node.scrub.is_some()).collect()
     }
 }

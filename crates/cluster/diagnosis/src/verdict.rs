@@ -62,13 +62,7 @@ impl Diagnosis {
     /// Runs all checks.
     #[must_use]
     pub fn of(state: ClusterState, processes: Vec<ProcessReport>, now: Timestamp) -> Self {
-        let mut diagnosis = Self {
-            state,
-            processes,
-            problems: Vec::new(),
-            unchecked: Vec::new(),
-            now,
-        };
+        let mut diagnosis = Self { state, processes, problems: Vec::new(), unchecked: Vec::new(), now };
         diagnosis.problems = checks::problems(&diagnosis);
         diagnosis.unchecked = checks::processes::unchecked(&diagnosis);
         diagnosis
@@ -95,12 +89,8 @@ impl Diagnosis {
         }
         let slots = &self.state.topology.slots;
         let groups = slots.groups().into_iter();
-        let led: BTreeSet<_> = groups
-            .filter(|group| self.state.leader(*group).is_some())
-            .collect();
-        let served = (0..SLOT_COUNT)
-            .filter(|slot| led.contains(&slots.group_of(Slot(*slot))))
-            .count();
+        let led: BTreeSet<_> = groups.filter(|group| self.state.leader(*group).is_some()).collect();
+        let served = (0..SLOT_COUNT).filter(|slot| led.contains(&slots.group_of(Slot(*slot)))).count();
         // An account and its address are in unrelated slots, and both are needed.
         u8::try_from(100 - 100 * served.pow(2) / usize::from(SLOT_COUNT).pow(2)).ok()
     }
@@ -112,11 +102,7 @@ impl Diagnosis {
             return CheckState::Problem;
         }
         let mut services = self.processes.iter().flat_map(|process| &process.services);
-        let mut backups = self
-            .state
-            .reports
-            .values()
-            .filter_map(|node| node.backup.as_ref());
+        let mut backups = self.state.reports.values().filter_map(|node| node.backup.as_ref());
         let mut nodes = self.state.topology.nodes.values();
         let has_reports = self.processes.iter().any(|process| process.has_role("storage"));
         let (is_used, is_known) = match check {
@@ -134,10 +120,7 @@ impl Diagnosis {
             | Check::Offload
             | Check::UserSources
             | Check::Smarthost
-            | Check::Collector => (
-                services.any(|service| service.check == check.as_str()),
-                has_reports,
-            ),
+            | Check::Collector => (services.any(|service| service.check == check.as_str()), has_reports),
         };
         match (is_used, is_known) {
             (true, _) => CheckState::Ok,
@@ -165,10 +148,7 @@ impl Diagnosis {
 
     /// The chart numbers its storage pods like their nodes.
     fn pod_like_others(&self, node: NodeId) -> Option<String> {
-        let mut storage = self
-            .processes
-            .iter()
-            .filter(|process| process.has_role("storage"));
+        let mut storage = self.processes.iter().filter(|process| process.has_role("storage"));
         let other = storage.find_map(|process| process.pod.as_deref())?;
         let set = other.rsplit_once('-').map_or(other, |(set, _)| set);
         Some(format!("{set}-{}", self.state.name(node).strip_prefix("node-")?))
@@ -182,15 +162,8 @@ impl Diagnosis {
         // The chart gives each node the address `POD.SERVICE:PORT` or `POD.SERVICE.NAMESPACE.svc:PORT`, unless the operator names another.
         let is_on_kubernetes = self.processes.iter().any(|process| process.pod.is_some());
         let known = self.state.topology.nodes.get(&node).filter(|_| is_on_kubernetes);
-        let labels: Vec<&str> = known
-            .iter()
-            .flat_map(|node| node.address.split(['.', ':']))
-            .collect();
-        let is_pod = |label: &&&str| {
-            label
-                .rsplit_once('-')
-                .is_some_and(|(set, _)| set.ends_with("storage"))
-        };
+        let labels: Vec<&str> = known.iter().flat_map(|node| node.address.split(['.', ':'])).collect();
+        let is_pod = |label: &&&str| label.rsplit_once('-').is_some_and(|(set, _)| set.ends_with("storage"));
         Process {
             name: self.state.name(node),
             pod: labels

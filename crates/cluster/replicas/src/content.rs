@@ -244,12 +244,8 @@ impl ReferencedBlobs {
     /// Returns whether the rows reference a blob of the range with this id prefix.
     #[must_use]
     pub fn contains_prefix(&self, prefix: [u8; 16]) -> bool {
-        let index = self
-            .blobs
-            .partition_point(|blob| blob.0.as_slice() < prefix.as_slice());
-        self.blobs
-            .get(index)
-            .is_some_and(|blob| blob.0.starts_with(&prefix))
+        let index = self.blobs.partition_point(|blob| blob.0.as_slice() < prefix.as_slice());
+        self.blobs.get(index).is_some_and(|blob| blob.0.starts_with(&prefix))
     }
 
     /// Returns the blobs, ascending.
@@ -269,11 +265,7 @@ impl ReferencedBlobs {
 
     /// Starts a collection, which [`narrowed_to`](Self::narrowed_to) completes.
     pub(crate) fn starting(after: Option<BlobId>, arrivals: u64) -> Self {
-        Self {
-            after,
-            arrivals: Some(arrivals),
-            ..Self::default()
-        }
+        Self { after, arrivals: Some(arrivals), ..Self::default() }
     }
 
     /// Adds those of the range. The capacity doubles as usual, but exceeds `count_max` only by what is needed.
@@ -305,10 +297,7 @@ impl ReferencedBlobs {
 
 impl FromIterator<BlobId> for ReferencedBlobs {
     fn from_iter<I: IntoIterator<Item = BlobId>>(blobs: I) -> Self {
-        let collected = Self {
-            blobs: blobs.into_iter().collect(),
-            ..Self::default()
-        };
+        let collected = Self { blobs: blobs.into_iter().collect(), ..Self::default() };
         collected.narrowed_to(usize::MAX)
     }
 }

@@ -83,9 +83,7 @@ impl Controller {
     pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let this = Arc::new(self);
-            let Self {
-                replicas, options, ..
-            } = &*this;
+            let Self { replicas, options, .. } = &*this;
             let mut runner = Runner::new(replicas.jobs());
             runner.spawn(this.schedule(JobName::Leaders), Leaders::new(&this));
             runner.spawn(this.schedule(JobName::Splits), Splits::new(&this));

@@ -104,10 +104,7 @@ impl<'a> JoiningNode<'a> {
     /// Lets the node take the place of one with its name, as soon as every group has a healthy quorum without that.
     #[must_use]
     pub fn replacing_lost_disk(self, replaces_lost_disk: bool) -> Self {
-        Self {
-            replaces_lost_disk,
-            ..self
-        }
+        Self { replaces_lost_disk, ..self }
     }
 
     /// Sets the signs of an existing cluster: the node has begun to join one before, or a process of one has called it.
@@ -117,11 +114,7 @@ impl<'a> JoiningNode<'a> {
         has_begun_to_join: bool,
         has_heard_of_cluster: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            has_begun_to_join,
-            has_heard_of_cluster: Arc::new(has_heard_of_cluster),
-            ..self
-        }
+        Self { has_begun_to_join, has_heard_of_cluster: Arc::new(has_heard_of_cluster), ..self }
     }
 
     /// Returns the services offered to other joining nodes and to operators.
@@ -129,10 +122,7 @@ impl<'a> JoiningNode<'a> {
     pub fn services(&self) -> Services {
         let handler = JoiningHandler {
             name: self.name.clone(),
-            bootstrap_requested: self
-                .listed
-                .is_some()
-                .then(|| Arc::clone(&self.bootstrap_requested)),
+            bootstrap_requested: self.listed.is_some().then(|| Arc::clone(&self.bootstrap_requested)),
             has_heard_of_cluster: Arc::clone(&self.has_heard_of_cluster),
         };
         let mut services = Services::starting();
@@ -154,12 +144,9 @@ impl<'a> JoiningNode<'a> {
             let mut majority_since = None;
             loop {
                 let descriptions = self.poll_seeds().await;
-                let known = descriptions
-                    .iter()
-                    .filter_map(|description| description.directory.clone());
-                let known: Vec<Topology> = known
-                    .filter_map(|bytes| codec::decode_topology(bytes).ok())
-                    .collect();
+                let known = descriptions.iter().filter_map(|description| description.directory.clone());
+                let known: Vec<Topology> =
+                    known.filter_map(|bytes| codec::decode_topology(bytes).ok()).collect();
                 if !known.is_empty() {
                     let newest = self.access.known();
                     known.into_iter().for_each(|directory| newest.learn(directory));
@@ -170,10 +157,7 @@ impl<'a> JoiningNode<'a> {
                     self.pass_request_on().await;
                 }
                 // A cluster exists and has blocked this node.
-                if descriptions
-                    .iter()
-                    .any(|description| description.excluded_at.is_some())
-                {
+                if descriptions.iter().any(|description| description.excluded_at.is_some()) {
                     (self.report)(&self.explain(Rejection::KeptOut));
                     if !std::mem::replace(&mut is_logged, true) {
                         tracing::warn!(
@@ -218,9 +202,7 @@ impl<'a> JoiningNode<'a> {
         if self.has_only_seeds {
             return is_requested;
         }
-        let others = descriptions
-            .iter()
-            .filter(|other| bootstraps_with(other, &self.name));
+        let others = descriptions.iter().filter(|other| bootstraps_with(other, &self.name));
         let names: Vec<_> = others.map(|other| &other.name).chain([&self.name]).collect();
         // An empty cluster would bounce the mail of the real one's users.
         let is_forbidden = !is_requested && self.is_cluster_known(descriptions);
@@ -245,15 +227,10 @@ impl<'a> JoiningNode<'a> {
     async fn pass_request_on(&self) {
         let nodes = self.nodes.seeds().await;
         let command = codec::encode_command(&Command::Begin);
-        let submission = Submission {
-            command,
-            force: false,
-        };
+        let submission = Submission { command, force: false };
         // A node that misses it joins later.
         join_all(
-            nodes
-                .iter()
-                .map(|node| tokio::time::timeout(REQUEST_TIMEOUT, node.submit(submission.clone()))),
+            nodes.iter().map(|node| tokio::time::timeout(REQUEST_TIMEOUT, node.submit(submission.clone()))),
         )
         .await;
     }
@@ -261,13 +238,10 @@ impl<'a> JoiningNode<'a> {
     /// Returns one response per reachable node.
     async fn poll_seeds(&self) -> Vec<NodeDescription> {
         let nodes = self.nodes.seeds().await;
-        let asked = nodes
-            .iter()
-            .map(|node| tokio::time::timeout(REQUEST_TIMEOUT, node.describe()));
+        let asked = nodes.iter().map(|node| tokio::time::timeout(REQUEST_TIMEOUT, node.describe()));
         let descriptions = join_all(asked).await.into_iter();
-        let mut descriptions: Vec<NodeDescription> = descriptions
-            .filter_map(|description| description.ok()?.ok())
-            .collect();
+        let mut descriptions: Vec<NodeDescription> =
+            descriptions.filter_map(|description| description.ok()?.ok()).collect();
         descriptions.retain(|description| description.name != self.name);
         descriptions.sort_by(|one, other| one.name.cmp(&other.name));
         descriptions.dedup_by(|one, other| one.name == other.name);
@@ -418,22 +392,16 @@ impl TopologyHandler for JoiningHandler {
             Ok(Command::Begin) => {}
             Ok(_) | Err(_) => return Err(StoreError::NotLeader { hint: None }),
         }
-        let requested = self.bootstrap_requested.as_ref().ok_or(StoreError::unavailable(
-            "only a node of `cluster.nodes` can bootstrap the cluster",
-        ))?;
+        let requested = self
+            .bootstrap_requested
+            .as_ref()
+            .ok_or(StoreError::unavailable("only a node of `cluster.nodes` can bootstrap the cluster"))?;
         requested.store(true, Ordering::Relaxed);
-        Ok(codec::encode_reply(&Ok(CommandApplied {
-            epoch: Epoch(0),
-            node: None,
-        })))
+        Ok(codec::encode_reply(&Ok(CommandApplied { epoch: Epoch(0), node: None })))
     }
 
     async fn announce(&self, _name: &str, command: Bytes) -> Result<Bytes, StoreError> {
-        self.submit(Submission {
-            command,
-            force: false,
-        })
-        .await
+        self.submit(Submission { command, force: false }).await
     }
 
     fn watch(&self, _epoch: u64) -> BoxStream<Bytes> {

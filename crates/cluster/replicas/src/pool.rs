@@ -38,10 +38,7 @@ impl Pool {
     /// Makes the pool's threads report to `waits` what they spend their time on.
     #[must_use]
     pub fn reporting_to(self, waits: PoolWaits) -> Self {
-        Self {
-            waits: Some(waits),
-            ..self
-        }
+        Self { waits: Some(waits), ..self }
     }
 
     /// Runs the work on a blocking thread, or inline if the environment has no threads.
@@ -70,9 +67,7 @@ impl Pool {
         T: Send + 'static,
         W: FnOnce() -> T + Send + 'static,
     {
-        let admitted = Arc::clone(&self.admitted)
-            .try_acquire_owned()
-            .map_err(|_| StoreError::Overloaded)?;
+        let admitted = Arc::clone(&self.admitted).try_acquire_owned().map_err(|_| StoreError::Overloaded)?;
         let Ok(running) = Arc::clone(&self.running).try_acquire_owned() else {
             let (job, result) = job_of(work);
             self.queue(job, admitted).await?;
@@ -107,9 +102,9 @@ impl Pool {
                 drop((running, admitted));
             };
             match mode {
-                BlockingWork::Threads => tokio::task::spawn_blocking(job)
-                    .await
-                    .map_err(|error| task_error(&error))?,
+                BlockingWork::Threads => {
+                    tokio::task::spawn_blocking(job).await.map_err(|error| task_error(&error))?
+                }
                 BlockingWork::Inline => job(),
             }
             Ok(())
@@ -146,11 +141,7 @@ pub fn independently<T: Send + 'static>(
 
 fn task_error(error: &JoinError) -> StoreError {
     // Such a task is only cancelled at shutdown.
-    if error.is_cancelled() {
-        StoreError::unavailable("the process is shutting down")
-    } else {
-        failed(error)
-    }
+    if error.is_cancelled() { StoreError::unavailable("the process is shutting down") } else { failed(error) }
 }
 
 fn failed(reason: impl std::fmt::Display) -> StoreError {
@@ -173,10 +164,7 @@ mod tests {
             refused
         };
         let (first, second, third) = futures::join!(biased_first(first), second, third);
-        assert_eq!(
-            (first, second, third),
-            (Ok(true), Ok(true), Err(StoreError::Overloaded))
-        );
+        assert_eq!((first, second, third), (Ok(true), Ok(true), Err(StoreError::Overloaded)));
     }
 
     #[tokio::test]

@@ -113,17 +113,10 @@ impl PoolWaits {
     /// Call it on the thread, before the job.
     pub(crate) fn time_job(&self) -> JobTimer<'_> {
         let io_clock = IoClock::of_this_thread();
-        let job = RunningJob {
-            began: Instant::now(),
-            io_before: io_clock.time(),
-            io_clock,
-        };
+        let job = RunningJob { began: Instant::now(), io_before: io_clock.time(), io_clock };
         let runnable_before = (self.0.runnable_clock)();
         self.0.activity.lock().running.insert(thread::current().id(), job);
-        JobTimer {
-            shared: &self.0,
-            runnable_before,
-        }
+        JobTimer { shared: &self.0, runnable_before }
     }
 }
 
@@ -151,11 +144,7 @@ impl Activity {
         let age = self.period_began.elapsed();
         if age >= WaitLog::LONG {
             let ended = std::mem::take(&mut self.current);
-            self.previous = if age < 2 * WaitLog::LONG {
-                ended
-            } else {
-                ThreadTime::default()
-            };
+            self.previous = if age < 2 * WaitLog::LONG { ended } else { ThreadTime::default() };
             self.period_began = Instant::now();
         }
     }
@@ -172,19 +161,11 @@ impl ThreadTime {
     /// Divides the time of a job. A read counts for the disk only as far as the thread has slept.
     fn of_job(elapsed: Duration, runnable: Duration, io: Duration) -> Self {
         let asleep = elapsed.saturating_sub(runnable);
-        Self {
-            disk: io.min(asleep),
-            cpu: runnable,
-            other: asleep.saturating_sub(io),
-        }
+        Self { disk: io.min(asleep), cpu: runnable, other: asleep.saturating_sub(io) }
     }
 
     fn plus(self, more: Self) -> Self {
-        Self {
-            disk: self.disk + more.disk,
-            cpu: self.cpu + more.cpu,
-            other: self.other + more.other,
-        }
+        Self { disk: self.disk + more.disk, cpu: self.cpu + more.cpu, other: self.other + more.other }
     }
 
     fn main_use(self) -> WaitCause {
@@ -220,11 +201,7 @@ mod tests {
             ("behind a lock", 20, 20, Other),
         ] {
             let [elapsed, runnable, io] = [100, runnable, io].map(Duration::from_millis);
-            assert_eq!(
-                ThreadTime::of_job(elapsed, runnable, io).main_use(),
-                expected,
-                "{name}"
-            );
+            assert_eq!(ThreadTime::of_job(elapsed, runnable, io).main_use(), expected, "{name}");
         }
     }
 

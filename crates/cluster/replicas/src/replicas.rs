@@ -262,9 +262,7 @@ impl Replicas {
                 usage: Mutex::default(),
                 jobs: JobHealth::default(),
             };
-            Ok(Self {
-                inner: Arc::new(inner),
-            })
+            Ok(Self { inner: Arc::new(inner) })
         })
     }
 
@@ -410,17 +408,11 @@ fn initial_placement(
     given: Placement,
 ) -> Result<PersistedPlacement, StartError> {
     let Some(persisted) = persisted else {
-        return Ok(PersistedPlacement {
-            placement: given,
-            leaving: BTreeMap::new(),
-        });
+        return Ok(PersistedPlacement { placement: given, leaving: BTreeMap::new() });
     };
     if persisted.placement.this != given.this {
         // The disk belongs to another node, whose replicas this one must not run.
-        return Err(StartError::OtherNode {
-            this: given.this,
-            owner: persisted.placement.this,
-        });
+        return Err(StartError::OtherNode { this: given.this, owner: persisted.placement.this });
     }
     Ok(persisted)
 }

@@ -35,8 +35,7 @@ impl GroupFailures {
     /// Adds a failure.
     pub fn add(&mut self, group: GroupId, cause: impl std::fmt::Display) {
         tracing::debug!(group = group.0, %cause, "a background job failed in a group");
-        self.0
-            .get_or_insert_with(|| RoundError::of(format_args!("group {}", group.0), cause));
+        self.0.get_or_insert_with(|| RoundError::of(format_args!("group {}", group.0), cause));
     }
 
     /// Adds a failure of work that belongs to no group.
@@ -70,10 +69,7 @@ pub(crate) struct WaitReasons {
 
 impl WaitReasons {
     pub(crate) fn of(work: &'static str) -> Self {
-        Self {
-            work,
-            reasons: Mutex::default(),
-        }
+        Self { work, reasons: Mutex::default() }
     }
 
     /// Records that the work on a group waits.

@@ -64,15 +64,13 @@ impl SlotMoveCache {
     }
 
     fn note_departure(&self, group: GroupId, slots: &SlotSet) {
-        self.departures
-            .send_if_modified(|all| all.insert(group, slots.clone()).as_ref() != Some(slots));
+        self.departures.send_if_modified(|all| all.insert(group, slots.clone()).as_ref() != Some(slots));
     }
 
     /// Forgets what a group's move has needed for its copy.
     fn end_copy(&self, group: GroupId) {
         self.cursors.lock().retain(|(to, _), _| *to != group);
-        self.departures
-            .send_if_modified(|all| all.remove(&group).is_some());
+        self.departures.send_if_modified(|all| all.remove(&group).is_some());
     }
 
     /// Returns the fence of a move, discarding those of earlier moves to the same group.

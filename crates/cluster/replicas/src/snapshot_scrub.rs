@@ -71,14 +71,8 @@ impl Replicas {
                 }
             }
             let content = self.content().clone();
-            let saved = self
-                .blocking()
-                .run(move || content.progress(BackgroundJob::SnapshotScrub));
-            let saved = saved
-                .await
-                .ok()
-                .flatten()
-                .and_then(|saved| Position::decode(&saved));
+            let saved = self.blocking().run(move || content.progress(BackgroundJob::SnapshotScrub));
+            let saved = saved.await.ok().flatten().and_then(|saved| Position::decode(&saved));
             let position = saved.unwrap_or(Position::START);
             let job = SnapshotScrub {
                 replicas: self.clone(),
@@ -192,9 +186,7 @@ impl Position {
     fn decode(saved: &[u8]) -> Option<Self> {
         match saved.try_into() {
             Ok(group) => Some(Self::Before(GroupId(u32::from_le_bytes(group)))),
-            Err(_) => Some(Self::Finished(Timestamp(u64::from_le_bytes(
-                saved.try_into().ok()?,
-            )))),
+            Err(_) => Some(Self::Finished(Timestamp(u64::from_le_bytes(saved.try_into().ok()?)))),
         }
     }
 }

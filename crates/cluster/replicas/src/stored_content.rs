@@ -62,10 +62,8 @@ pub use read_counts::{ReadCounts, ReadKind};
 /// The version of the summaries that this binary writes: the format in the low byte, the parser in the high one. A
 /// summary with any other version is rebuilt when it is read, so each node serves what its own parser derives,
 /// whichever node or release stored it. Releases without a parser version wrote 0 or 1 in the high byte.
-const SUMMARY_VERSION: SummaryVersion = SummaryVersion(u16::from_le_bytes([
-    mail_message::FORMAT_VERSION,
-    mail_message::PARSER_VERSION,
-]));
+const SUMMARY_VERSION: SummaryVersion =
+    SummaryVersion(u16::from_le_bytes([mail_message::FORMAT_VERSION, mail_message::PARSER_VERSION]));
 
 /// Maximum concurrent fetches from other replicas, apart from those of the backfill.
 const FETCHES_MAX: usize = 8;
@@ -156,9 +154,7 @@ impl StoredContent {
             lookups: AtomicU64::new(0),
             failed: CancellationToken::new(),
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Lets the store pack chunks as well as the feature level allows, and returns how it does.
@@ -198,10 +194,7 @@ impl StoredContent {
 
     /// Converts an error of a write or a lookup to a port error, and signals fatal disk errors.
     fn change_error(&self, error: &blobstore::Error) -> StoreError {
-        if matches!(
-            error,
-            blobstore::Error::Poisoned { .. } | blobstore::Error::Disk { .. }
-        ) {
+        if matches!(error, blobstore::Error::Poisoned { .. } | blobstore::Error::Disk { .. }) {
             let error = error as &dyn std::error::Error;
             tracing::error!(error, "the blob store has failed; the node must stop");
             self.inner.failed.cancel();
@@ -274,11 +267,7 @@ impl Content for StoredContent {
     }
 
     fn read(&self, group: GroupId, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
-        self.read_range(
-            group,
-            blob,
-            u64::from(offset)..u64::from(offset) + u64::from(length),
-        )
+        self.read_range(group, blob, u64::from(offset)..u64::from(offset) + u64::from(length))
     }
 
     fn read_compressed(
@@ -288,11 +277,7 @@ impl Content for StoredContent {
         offset: u32,
         length: u32,
     ) -> Result<Option<Bytes>, StoreError> {
-        self.compressed_chunk(
-            group,
-            blob,
-            u64::from(offset)..u64::from(offset) + u64::from(length),
-        )
+        self.compressed_chunk(group, blob, u64::from(offset)..u64::from(offset) + u64::from(length))
     }
 
     fn read_as_stored(&self, group: GroupId, blob: BlobId) -> Result<Bytes, StoreError> {
@@ -347,10 +332,7 @@ impl Content for StoredContent {
         let removed = self.remove_unnamed(group, named, &|blob| offloaded.contains(&blob), unused_since)?;
         if removed > 0 {
             // Compaction skips the active segment.
-            self.inner
-                .store
-                .seal()
-                .map_err(|error| self.change_error(&error))?;
+            self.inner.store.seal().map_err(|error| self.change_error(&error))?;
         }
         Ok(removed)
     }
@@ -417,10 +399,10 @@ impl Content for StoredContent {
     }
 
     fn space(&self) -> Space {
-        self.inner.store.space().unwrap_or(Space {
-            free_bytes: 0,
-            reserve_bytes: self.inner.store.reserve_bytes(),
-        })
+        self.inner
+            .store
+            .space()
+            .unwrap_or(Space { free_bytes: 0, reserve_bytes: self.inner.store.reserve_bytes() })
     }
 
     fn space_of(&self, directory: &DiskPath) -> Space {

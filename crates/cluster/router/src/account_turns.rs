@@ -32,29 +32,21 @@ impl AccountTurns {
     /// Lets an account run `running_max` jobs at once, at least two. While it has a backlog, it runs half as many.
     #[must_use]
     pub fn new(running_max: usize) -> Self {
-        Self {
-            running_max: running_max.max(2),
-            queues: Arc::default(),
-        }
+        Self { running_max: running_max.max(2), queues: Arc::default() }
     }
 
     /// Waits until the account may start another job.
     pub async fn take(&self, account: AccountId) -> Turn {
         let (permits, has_backlog) = {
             let mut queues = self.queues.lock();
-            let queue = queues.entry(account).or_insert_with(|| Queue {
-                jobs: 0,
-                permits: Arc::new(Semaphore::new(self.running_max)),
-            });
+            let queue = queues
+                .entry(account)
+                .or_insert_with(|| Queue { jobs: 0, permits: Arc::new(Semaphore::new(self.running_max)) });
             queue.jobs += 1;
             (Arc::clone(&queue.permits), queue.jobs > self.running_max)
         };
         // It exists during the wait, so that a cancelled job leaves the queue.
-        let mut turn = Turn {
-            turns: self.clone(),
-            account,
-            permit: None,
-        };
+        let mut turn = Turn { turns: self.clone(), account, permit: None };
         turn.permit = permits.acquire_many_owned(1 + u32::from(has_backlog)).await.ok();
         turn
     }
@@ -90,10 +82,7 @@ mod tests {
         let [first, cancelled, mut last] = waiting;
         let first = first.now_or_never().expect("a turn");
         drop(cancelled);
-        assert!(
-            (&mut last).now_or_never().is_none(),
-            "a backlog runs one job at a time"
-        );
+        assert!((&mut last).now_or_never().is_none(), "a backlog runs one job at a time");
         drop(first);
         assert!(last.now_or_never().is_some());
         assert!(turns.queues.lock().is_empty());

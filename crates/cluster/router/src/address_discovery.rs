@@ -31,18 +31,10 @@ pub async fn find_moved_nodes(book: &AddressBook, sources: &dyn AddressSources) 
     let mut rounds = 0_u32;
     loop {
         let missed = book.unreachable_nodes().await;
-        rounds = if search.update(missed, Instant::now()) {
-            rounds.saturating_add(1)
-        } else {
-            0
-        };
+        rounds = if search.update(missed, Instant::now()) { rounds.saturating_add(1) } else { 0 };
         for (node, address) in sources.exchange().await {
             if search.since.contains_key(&node) && book.learn(&node, &address) {
-                tracing::info!(
-                    node,
-                    place = address,
-                    "discovered a new address for a storage node"
-                );
+                tracing::info!(node, place = address, "discovered a new address for a storage node");
             }
         }
         let nodes = search.overdue(Instant::now()).join(", ");
@@ -82,10 +74,8 @@ impl UnreachableNodes {
     /// Returns the nodes that have been unreachable for too long, once each.
     fn overdue(&mut self, now: Instant) -> Vec<String> {
         let overdue = self.since.iter().filter(|(_, since)| now - **since >= WARN_AFTER);
-        let news: Vec<_> = overdue
-            .map(|(node, _)| node.clone())
-            .filter(|node| !self.logged.contains(node))
-            .collect();
+        let news: Vec<_> =
+            overdue.map(|(node, _)| node.clone()).filter(|node| !self.logged.contains(node)).collect();
         self.logged.extend(news.iter().cloned());
         news
     }

@@ -77,9 +77,7 @@ impl Router {
             // A group lists all its accounts, so the following slots of the same groups cost nothing more.
             let first = left.iter().take(LISTED_SLOTS_MIN);
             let groups: BTreeSet<_> = first.map(|slot| owners.group_of(*slot)).collect();
-            let end = left
-                .iter()
-                .position(|slot| !groups.contains(&owners.group_of(*slot)));
+            let end = left.iter().position(|slot| !groups.contains(&owners.group_of(*slot)));
             let end = end.unwrap_or(left.len());
             let slots: BTreeSet<_> = left.drain(..end).collect();
             let mut accounts = self.list_slots(account_listing(), slots.clone());
@@ -115,9 +113,7 @@ impl Router {
             Some(selector) => Some(self.select(selector).await?),
             None => None,
         };
-        let lists = self
-            .at_serving_nodes(|node| async move { node.sessions(account).await })
-            .await;
+        let lists = self.at_serving_nodes(|node| async move { node.sessions(account).await }).await;
         let lists = NodeResponses::of(lists, "failed to list sessions on a storage node").partial()?;
         Ok(lists.into_iter().flatten().collect())
     }
@@ -125,9 +121,7 @@ impl Router {
     /// Ends one session of an account or all of them, on the nodes that respond.
     pub async fn kick_at_nodes(&self, account: AccountId, session: Option<SessionId>) -> Kicked {
         // A session may be registered on a former leader.
-        let ended = self
-            .at_serving_nodes(|node| async move { node.kick(account, session).await })
-            .await;
+        let ended = self.at_serving_nodes(|node| async move { node.kick(account, session).await }).await;
         let ended = NodeResponses::of(ended, "failed to end sessions on a storage node");
         let count = ended.answers.iter().sum();
         let doubt = match session {
@@ -145,9 +139,7 @@ impl Router {
         &self,
         group: Option<GroupId>,
     ) -> Result<Vec<TextIndexStatus>, StoreError> {
-        let lists = self
-            .at_serving_nodes(|node| async move { node.text_index_status(group).await })
-            .await;
+        let lists = self.at_serving_nodes(|node| async move { node.text_index_status(group).await }).await;
         let lists =
             NodeResponses::of(lists, "failed to get full-text index status from a storage node").partial()?;
         Ok(lists.into_iter().flatten().collect())
@@ -179,9 +171,7 @@ impl Router {
     /// # Errors
     /// If no node responds.
     pub async fn node_statuses(&self) -> Result<Vec<NodeStatus>, StoreError> {
-        let statuses = self
-            .at_every_node(|node| async move { node.node_status().await })
-            .await;
+        let statuses = self.at_every_node(|node| async move { node.node_status().await }).await;
         NodeResponses::of(statuses, "failed to get status from a storage node").partial()
     }
 }
@@ -224,19 +214,13 @@ impl<T> NodeResponses<T> {
         if causes.is_empty() {
             Err(StoreError::unavailable("no storage node is known"))
         } else {
-            Err(StoreError::Unavailable(
-                format!("{consequence}: {}", causes.join(", ")).into(),
-            ))
+            Err(StoreError::Unavailable(format!("{consequence}: {}", causes.join(", ")).into()))
         }
     }
 
     /// Returns the responses of the nodes that are up, for lists that must work during an outage. The caller has to report the
     /// other nodes.
     fn partial(self) -> Result<Vec<T>, StoreError> {
-        if self.answers.is_empty() {
-            self.all("no storage node is available")
-        } else {
-            Ok(self.answers)
-        }
+        if self.answers.is_empty() { self.all("no storage node is available") } else { Ok(self.answers) }
     }
 }

@@ -38,9 +38,7 @@ impl Router {
         user: &str,
     ) -> Result<Option<AccountId>, StoreError> {
         let record = self.record_named_within(attempts, user).await?;
-        Ok(record
-            .filter(|record| record.state == AddressState::Active)
-            .map(|record| record.account))
+        Ok(record.filter(|record| record.state == AddressState::Active).map(|record| record.account))
     }
 
     /// Returns the default backend of a user who has no address record here.
@@ -84,16 +82,18 @@ impl Authentication for Router {
     }
 
     async fn session_notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
-        self.subscribe(Subscription::Registration, caller.actor, |node| async move {
-            node.notices(caller).await
-        })
+        self.subscribe(
+            Subscription::Registration,
+            caller.actor,
+            |node| async move { node.notices(caller).await },
+        )
         .await
     }
 
     async fn logout(&self, caller: &Caller) {
         let mut attempts = self.attempts().without_quorum();
-        let ended = self
-            .at_leader_within(&mut attempts, caller.actor, |node| async move {
+        let ended =
+            self.at_leader_within(&mut attempts, caller.actor, |node| async move {
                 node.end_session(caller).await
             })
             .await;
@@ -103,8 +103,7 @@ impl Authentication for Router {
     }
 
     async fn account_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
-        self.account_named(&mut self.attempts().of_guest(), address.as_str())
-            .await
+        self.account_named(&mut self.attempts().of_guest(), address.as_str()).await
     }
 }
 
@@ -154,14 +153,7 @@ impl ExchangeParams {
             Some(_) => None,
             None => router.default_backend_of(attempts, &request.user).await?,
         };
-        Ok(Self {
-            router: router.clone(),
-            account,
-            request: LoginRequest {
-                default_backend,
-                ..request
-            },
-        })
+        Ok(Self { router: router.clone(), account, request: LoginRequest { default_backend, ..request } })
     }
 
     async fn exchange(&self, attempts: &mut Attempts) -> Result<Box<dyn SaslExchange>, StoreError> {
@@ -192,12 +184,7 @@ impl SaslExchange for RetryingExchange {
         let mut outcome = self.answer(message).await?;
         let mut final_data = None;
         for _ in 0..LOGIN_REDIRECTS_MAX {
-            let SaslOutcome::Handoff {
-                user,
-                handoff_token: pass,
-                additional,
-            } = outcome
-            else {
+            let SaslOutcome::Handoff { user, handoff_token: pass, additional } = outcome else {
                 break;
             };
             final_data = final_data.or(additional);
@@ -215,10 +202,7 @@ impl SaslExchange for RetryingExchange {
                 if let Some(users) = users.filter(|_| self.params.account == Some(login.account)) {
                     users.remember(&self.params.request, &login);
                 }
-                Ok(SaslOutcome::Success {
-                    login,
-                    additional: additional.or(final_data),
-                })
+                Ok(SaslOutcome::Success { login, additional: additional.or(final_data) })
             }
             SaslOutcome::Handoff { .. } => Err(StoreError::Internal("too many login redirects".into())),
             SaslOutcome::Failure(failure @ LoginFailure::Credentials) if self.params.account.is_none() => {
@@ -243,14 +227,7 @@ impl RetryingExchange {
             Some((account, exchange)) => {
                 let router = router.clone();
                 let account = Some(account);
-                (
-                    ExchangeParams {
-                        router,
-                        account,
-                        request,
-                    },
-                    exchange,
-                )
+                (ExchangeParams { router, account, request }, exchange)
             }
             None => {
                 let params = ExchangeParams::look_up(router, request, &mut attempts).await?;
@@ -258,13 +235,7 @@ impl RetryingExchange {
                 (params, exchange)
             }
         };
-        Ok(Self {
-            exchange,
-            params,
-            attempts,
-            waits_since: Instant::now(),
-            challenged: false,
-        })
+        Ok(Self { exchange, params, attempts, waits_since: Instant::now(), challenged: false })
     }
 
     async fn answer(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {

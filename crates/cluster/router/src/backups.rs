@@ -19,11 +19,7 @@ impl Router {
         group: GroupId,
         order: BackupRequest,
     ) -> Result<BackupProgress, StoreError> {
-        self.at_leader(
-            group,
-            |node| async move { node.back_up_group(group, order).await },
-        )
-        .await
+        self.at_leader(group, |node| async move { node.back_up_group(group, order).await }).await
     }
 
     /// Has a node run a share of a restore. The call is not retried.
@@ -35,9 +31,7 @@ impl Router {
         node: &str,
         share: RestoreShare,
     ) -> Result<BoxStream<Result<ShareStep, StoreError>>, StoreError> {
-        let node = self
-            .node(node)
-            .ok_or(StoreError::unavailable("the node has left the cluster"))?;
+        let node = self.node(node).ok_or(StoreError::unavailable("the node has left the cluster"))?;
         node.restore_share(share).await
     }
 

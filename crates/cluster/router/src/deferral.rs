@@ -64,11 +64,7 @@ impl Default for Deferral {
 impl Deferral {
     pub(crate) fn of(topology: &Topology) -> Self {
         let state = &topology.backup;
-        let awaited = if state.may_lack_accounts() {
-            state.awaited.clone()
-        } else {
-            Awaited::nothing()
-        };
+        let awaited = if state.may_lack_accounts() { state.awaited.clone() } else { Awaited::nothing() };
         // Nothing is known of a predecessor's domains before its restore has begun.
         let lists_domains = topology.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP
             && (state.forks.is_empty() || state.job.is_enabled())

@@ -43,9 +43,7 @@ impl Router {
                 body: BytesMut::with_capacity(usize::try_from(size).unwrap_or(0)),
             }));
         }
-        let groups = recipients
-            .iter()
-            .map(|recipient| self.group_at(recipient.account));
+        let groups = recipients.iter().map(|recipient| self.group_at(recipient.account));
         let groups: Vec<GroupId> = groups.collect();
         let mut distinct: BTreeMap<GroupId, Option<AccountId>> = BTreeMap::new();
         for (recipient, group) in recipients.iter().zip(&groups) {
@@ -80,10 +78,7 @@ pub fn log_outage(error: &StoreError) {
 
 /// Runs one future per group concurrently.
 async fn per_group<T>(each: Vec<impl Future<Output = (GroupId, T)>>) -> BTreeMap<GroupId, T> {
-    stream::iter(each)
-        .buffer_unordered(CONCURRENT_GROUPS_MAX)
-        .collect()
-        .await
+    stream::iter(each).buffer_unordered(CONCURRENT_GROUPS_MAX).collect().await
 }
 
 /// Buffers a small message with few recipients in memory until it is complete.
@@ -171,12 +166,7 @@ impl DeliveryUpload for GroupUploads {
         if let Some(last) = self.packer.finish() {
             self.send(last).await;
         }
-        let Self {
-            router,
-            recipients,
-            uploads,
-            ..
-        } = *self;
+        let Self { router, recipients, uploads, .. } = *self;
         let finish = |(group, upload): (GroupId, GroupUpload)| async move {
             let stored = match upload {
                 Ok(upload) => upload.finish().await,
@@ -251,10 +241,7 @@ async fn deliver_one(
         DeliveryOutcome::Refused(rejection) => Err(rejection.into()),
         DeliveryOutcome::Deferred(error) => Err(error),
     });
-    match router
-        .log_refusal(Some(account), delivered)
-        .inspect_err(log_outage)
-    {
+    match router.log_refusal(Some(account), delivered).inspect_err(log_outage) {
         Ok(delivered) => delivered,
         Err(StoreError::Rejected(rejection)) => DeliveryOutcome::Refused(rejection),
         Err(error) => DeliveryOutcome::Deferred(error),

@@ -24,9 +24,7 @@ pub(crate) struct RequestTimer {
 
 impl Durations {
     pub(crate) fn new(meter: &Meter) -> Self {
-        let histogram = meter
-            .f64_histogram("facteur_storage_request_duration")
-            .with_unit("s");
+        let histogram = meter.f64_histogram("facteur_storage_request_duration").with_unit("s");
         Self(histogram.build())
     }
 
@@ -42,10 +40,7 @@ impl Durations {
 impl NodeDurations {
     /// Starts timing a request.
     pub(crate) fn begin(self: &Arc<Self>) -> RequestTimer {
-        RequestTimer {
-            node: Arc::clone(self),
-            begun: Instant::now(),
-        }
+        RequestTimer { node: Arc::clone(self), begun: Instant::now() }
     }
 }
 

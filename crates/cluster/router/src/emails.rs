@@ -21,11 +21,7 @@ use crate::router::Router;
 #[async_trait]
 impl Emails for Router {
     async fn snapshot(&self, caller: &Caller, selection: &Selection) -> Result<Snapshot, StoreError> {
-        self.for_read(
-            caller,
-            |node| async move { node.snapshot(caller, selection).await },
-        )
-        .await
+        self.for_read(caller, |node| async move { node.snapshot(caller, selection).await }).await
     }
 
     async fn object_changes(
@@ -35,10 +31,8 @@ impl Emails for Router {
         since: State,
         objects_max: u64,
     ) -> Result<Option<ObjectChanges>, StoreError> {
-        self.for_read(caller, |node| async move {
-            node.object_changes(caller, of, since, objects_max).await
-        })
-        .await
+        self.for_read(caller, |node| async move { node.object_changes(caller, of, since, objects_max).await })
+            .await
     }
 
     async fn query_emails(
@@ -47,10 +41,8 @@ impl Emails for Router {
         query: &EmailQuery,
         window: Window,
     ) -> Result<EmailPage, StoreError> {
-        self.for_query(caller, query, |node| async move {
-            node.query_emails(caller, query, window).await
-        })
-        .await
+        self.for_query(caller, query, |node| async move { node.query_emails(caller, query, window).await })
+            .await
     }
 
     async fn query_changes(
@@ -59,10 +51,8 @@ impl Emails for Router {
         query: &EmailQuery,
         since: State,
     ) -> Result<Option<QueryChanges>, StoreError> {
-        self.for_query(caller, query, |node| async move {
-            node.query_changes(caller, query, since).await
-        })
-        .await
+        self.for_query(caller, query, |node| async move { node.query_changes(caller, query, since).await })
+            .await
     }
 
     async fn submit_guarded(
@@ -99,11 +89,7 @@ impl Emails for Router {
         request: RequestId,
         edit: &EditRequest,
     ) -> Result<Result<Edited, SendRefusal>, StoreError> {
-        self.for_session(
-            caller,
-            |node| async move { node.edit(caller, request, edit).await },
-        )
-        .await
+        self.for_session(caller, |node| async move { node.edit(caller, request, edit).await }).await
     }
 
     async fn submissions(
@@ -111,11 +97,7 @@ impl Emails for Router {
         caller: &Caller,
         selection: &SubmissionSelection,
     ) -> Result<SubmissionList, StoreError> {
-        self.for_session(
-            caller,
-            |node| async move { node.submissions(caller, selection).await },
-        )
-        .await
+        self.for_session(caller, |node| async move { node.submissions(caller, selection).await }).await
     }
 
     async fn change_submission(
@@ -124,15 +106,12 @@ impl Emails for Router {
         request: RequestId,
         change: &SubmissionChange,
     ) -> Result<Reply, StoreError> {
-        self.for_session(caller, |node| async move {
-            node.change_submission(caller, request, change).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.change_submission(caller, request, change).await })
+            .await
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
-        self.for_session(caller, |node| async move { node.profile(caller).await })
-            .await
+        self.for_session(caller, |node| async move { node.profile(caller).await }).await
     }
 
     async fn read_upload(
@@ -141,10 +120,7 @@ impl Emails for Router {
         upload: StoredBlob,
         offset: u32,
     ) -> Result<Bytes, StoreError> {
-        self.for_read(caller, |node| async move {
-            node.read_upload(caller, upload, offset).await
-        })
-        .await
+        self.for_read(caller, |node| async move { node.read_upload(caller, upload, offset).await }).await
     }
 
     async fn set_vacation(
@@ -153,18 +129,12 @@ impl Emails for Router {
         request: RequestId,
         swap: &VacationSwap,
     ) -> Result<(), StoreError> {
-        self.for_session(caller, |node| async move {
-            node.set_vacation(caller, request, swap).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.set_vacation(caller, request, swap).await }).await
     }
 
     async fn may_send_as(&self, caller: &Caller, address: String) -> Result<bool, StoreError> {
         let address = &address;
-        self.for_session(caller, |node| async move {
-            node.may_send_as(caller, address.clone()).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.may_send_as(caller, address.clone()).await }).await
     }
 
     async fn send(
@@ -173,10 +143,7 @@ impl Emails for Router {
         request: RequestId,
         submission: &Submission,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        self.for_session(caller, |node| async move {
-            node.send(caller, request, submission).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.send(caller, request, submission).await }).await
     }
 }
 

@@ -107,11 +107,7 @@ impl GroupGate {
 
     /// Returns whether a call may be retried now: the group is up, or no other call has probed it within `interval`.
     pub(crate) fn take_turn(&self, interval: Duration) -> bool {
-        self.0
-            .lock()
-            .outage
-            .as_mut()
-            .is_none_or(|outage| outage.take_turn(interval))
+        self.0.lock().outage.as_mut().is_none_or(|outage| outage.take_turn(interval))
     }
 
     /// Waits until a subscription may make a round. `jitter` returns a number between 0 and 1.
@@ -126,10 +122,7 @@ impl GroupGate {
     ) -> Result<Place, StoreError> {
         let wake = Arc::new(Notify::new());
         let ticket = self.0.lock().join(kind, Arc::clone(&wake));
-        let place = Place {
-            gate: self.clone(),
-            ticket,
-        };
+        let place = Place { gate: self.clone(), ticket };
         loop {
             let Some(waiters) = self.0.lock().poll(ticket) else {
                 return Ok(place);
@@ -160,11 +153,7 @@ impl State {
         if !self.waiting.contains_key(&ticket) {
             return None;
         }
-        if self
-            .outage
-            .as_mut()
-            .is_some_and(|outage| outage.take_turn(PROBE_INTERVAL))
-        {
+        if self.outage.as_mut().is_some_and(|outage| outage.take_turn(PROBE_INTERVAL)) {
             self.waiting.remove(&ticket);
             return None;
         }

@@ -75,10 +75,7 @@ enum Server {
 impl PermittedRead {
     pub(crate) fn new(permit: ReadPermit) -> Self {
         Self {
-            permit: ReadPermit {
-                accepts_packed: true,
-                ..permit
-            },
+            permit: ReadPermit { accepts_packed: true, ..permit },
             server: Mutex::default(),
             reads_bucket: AtomicBool::new(false),
         }
@@ -95,13 +92,7 @@ pub(crate) fn hedged_content(origin: Origin, read: Arc<PermittedRead>, remaining
         Some(Server::Leader) => untried.clear(),
         None => {}
     }
-    let reader = HedgedReader {
-        origin,
-        read,
-        remaining,
-        untried,
-        source: None,
-    };
+    let reader = HedgedReader { origin, read, remaining, untried, source: None };
     let chunks = try_unfold(reader, |mut reader| async move {
         let chunk = reader.next().await?;
         Ok(chunk.map(|chunk| (chunk, reader)))
@@ -211,11 +202,7 @@ impl HedgedReader {
 
     /// Requests the remaining ranges from the next replica.
     fn ask_another(&mut self) -> Option<BoxFuture<'static, NextChunk>> {
-        let Origin {
-            router,
-            caller,
-            mailbox,
-        } = self.origin.clone();
+        let Origin { router, caller, mailbox } = self.origin.clone();
         let (name, node) = loop {
             let name = self.untried.pop()?;
             if let Some(node) = router.node(&name) {

@@ -61,9 +61,7 @@ impl Lanes {
             Work::ShortRead => (&self.downloads, INTERACTIVE_MAX),
             Work::Download => (&self.downloads, 0),
         };
-        lane.enter(account, bypass_max, now + wait_max.min(SESSION_WAIT_MAX))
-            .await
-            .ok()
+        lane.enter(account, bypass_max, now + wait_max.min(SESSION_WAIT_MAX)).await.ok()
     }
 }
 
@@ -76,22 +74,12 @@ mod tests {
         for work in [Work::Command, Work::ShortRead, Work::Download] {
             let lanes = Lanes::default();
             tokio::time::sleep(SESSION_WAIT_MAX).await;
-            lanes.observe(
-                SESSION_WAIT_MAX,
-                Link {
-                    distance: Duration::ZERO,
-                    workers: 1,
-                },
-            );
+            lanes.observe(SESSION_WAIT_MAX, Link { distance: Duration::ZERO, workers: 1 });
             let deadline = tokio::time::Instant::now() + Duration::from_millis(300);
             let entered =
                 futures::future::join_all((0..20).map(|_| lanes.enter(work, AccountId([1; 16]), deadline)))
                     .await;
-            let exempt = if work == Work::Download {
-                0
-            } else {
-                INTERACTIVE_MAX
-            };
+            let exempt = if work == Work::Download { 0 } else { INTERACTIVE_MAX };
             assert_eq!(entered.iter().flatten().count(), PLACES_MIN + exempt);
             assert_eq!(deadline - tokio::time::Instant::now(), Duration::from_millis(100));
         }

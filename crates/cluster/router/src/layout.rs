@@ -62,11 +62,7 @@ impl Layout {
         }
         let slots = SlotMap::even(group_count);
         let replicas = slots.groups().into_iter().enumerate().map(|(index, group)| {
-            let chosen = nodes
-                .iter()
-                .cycle()
-                .skip(index % nodes.len())
-                .take(voters.clamp(1, nodes.len()));
+            let chosen = nodes.iter().cycle().skip(index % nodes.len()).take(voters.clamp(1, nodes.len()));
             (group, chosen.cloned().collect())
         });
         Ok(Self {
@@ -206,11 +202,7 @@ mod tests {
         for group in layout.slots().groups() {
             assert_eq!(layout.replicas(group).len(), 3);
         }
-        let led = |node: &str| {
-            (1..=16)
-                .filter(|g| layout.replicas(GroupId(*g))[0] == node)
-                .count()
-        };
+        let led = |node: &str| (1..=16).filter(|g| layout.replicas(GroupId(*g))[0] == node).count();
         assert_eq!([led("a"), led("b"), led("c"), led("d")], [4, 4, 4, 4]);
     }
 

@@ -54,14 +54,7 @@ impl LeaderChecks {
         // It has not been polled yet, so the downgrade succeeds.
         if let Some(weak) = lost.downgrade() {
             let node = Arc::clone(node);
-            leader_checks.insert(
-                group,
-                LeaderCheck {
-                    node,
-                    caller,
-                    lost: weak,
-                },
-            );
+            leader_checks.insert(group, LeaderCheck { node, caller, lost: weak });
         }
         lost
     }

@@ -80,11 +80,9 @@ impl Router {
             last: BTreeMap::new(),
             resumed_after: BTreeMap::new(),
         };
-        stream::unfold(progress, |mut progress| async move {
-            Some((progress.next().await?, progress))
-        })
-        .fuse()
-        .boxed()
+        stream::unfold(progress, |mut progress| async move { Some((progress.next().await?, progress)) })
+            .fuse()
+            .boxed()
     }
 
     /// Returns the owners of the slots, and the slots whose new owner may not serve them yet.
@@ -100,14 +98,9 @@ impl Router {
             let Some(known) = known else {
                 return (self.slots(), BTreeSet::new());
             };
-            let committed = known
-                .moves
-                .values()
-                .filter(|moved| matches!(moved.outcome, MoveOutcome::Done(_)));
-            (
-                known.slots.clone(),
-                committed.flat_map(|moved| moved.slots.iter()).collect(),
-            )
+            let committed =
+                known.moves.values().filter(|moved| matches!(moved.outcome, MoveOutcome::Done(_)));
+            (known.slots.clone(), committed.flat_map(|moved| moved.slots.iter()).collect())
         })
     }
 }

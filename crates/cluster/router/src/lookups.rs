@@ -40,9 +40,7 @@ impl Router {
         {
             Ok(record)
         } else {
-            Err(StoreError::unavailable(
-                "the addresses are being checked after a takeover",
-            ))
+            Err(StoreError::unavailable("the addresses are being checked after a takeover"))
         }
     }
 
@@ -61,10 +59,7 @@ impl Router {
     ) -> Result<Option<AddressRecord>, StoreError> {
         for address in Address::candidates(name) {
             let record = self.address_record_within(attempts, &address).await?;
-            if record
-                .as_ref()
-                .is_some_and(|record| record.state != AddressState::Alias)
-            {
+            if record.as_ref().is_some_and(|record| record.state != AddressState::Alias) {
                 return Ok(record);
             }
         }
@@ -80,9 +75,7 @@ impl Router {
             AccountSelector::Id(account) => Ok(*account),
             AccountSelector::Address(address) => {
                 let record = self.record_named(address.as_str()).await?;
-                record
-                    .map(|record| record.account)
-                    .ok_or_else(|| Rejection::NoSuchAccount.into())
+                record.map(|record| record.account).ok_or_else(|| Rejection::NoSuchAccount.into())
             }
         }
     }
@@ -92,8 +85,7 @@ impl Router {
     /// # Errors
     /// If that group is unavailable.
     pub async fn look_up_domain(&self, name: &DomainName) -> Result<DomainLookup, StoreError> {
-        self.at_leader(name.id().slot(), |node| async move { node.domain(name).await })
-            .await
+        self.at_leader(name.id().slot(), |node| async move { node.domain(name).await }).await
     }
 
     /// Returns the domain of an address, if it has one that exists.
@@ -127,10 +119,6 @@ impl Router {
     pub async fn check_not_awaited(&self, address: &Address) -> Result<(), StoreError> {
         self.deferral().check_address(address)?;
         let is_awaited = self.awaits_initial_node() && address.domain().is_some();
-        if is_awaited && self.domain_of(address).await?.is_none() {
-            Err(AWAITS_INITIAL_NODE)
-        } else {
-            Ok(())
-        }
+        if is_awaited && self.domain_of(address).await?.is_none() { Err(AWAITS_INITIAL_NODE) } else { Ok(()) }
     }
 }

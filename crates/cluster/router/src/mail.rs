@@ -44,20 +44,17 @@ impl Mail for Router {
         let command = &command;
         let contents = &contents;
         self.for_session(caller, |node| async move {
-            node.submit(caller, request, command.clone(), contents.clone())
-                .await
+            node.submit(caller, request, command.clone(), contents.clone()).await
         })
         .await
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
-        self.for_read(caller, |node| async move { node.mailbox_tree(caller).await })
-            .await
+        self.for_read(caller, |node| async move { node.mailbox_tree(caller).await }).await
     }
 
     async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError> {
-        self.for_read(caller, |node| async move { node.quota(caller).await })
-            .await
+        self.for_read(caller, |node| async move { node.quota(caller).await }).await
     }
 
     async fn mailbox_summary(
@@ -65,10 +62,7 @@ impl Mail for Router {
         caller: &Caller,
         mailbox: &MailboxRef,
     ) -> Result<Option<MailboxSummary>, StoreError> {
-        self.for_light_read(caller, |node| async move {
-            node.mailbox_summary(caller, mailbox).await
-        })
-        .await
+        self.for_light_read(caller, |node| async move { node.mailbox_summary(caller, mailbox).await }).await
     }
 
     async fn annotations(
@@ -76,11 +70,7 @@ impl Mail for Router {
         caller: &Caller,
         query: &AnnotationQuery,
     ) -> Result<Vec<Annotation>, StoreError> {
-        self.for_read(
-            caller,
-            |node| async move { node.annotations(caller, query).await },
-        )
-        .await
+        self.for_read(caller, |node| async move { node.annotations(caller, query).await }).await
     }
 
     async fn access(
@@ -88,8 +78,7 @@ impl Mail for Router {
         caller: &Caller,
         mailbox: Option<&MailboxName>,
     ) -> Result<AccountAccess, StoreError> {
-        self.for_read(caller, |node| async move { node.access(caller, mailbox).await })
-            .await
+        self.for_read(caller, |node| async move { node.access(caller, mailbox).await }).await
     }
 
     async fn transferred(
@@ -98,10 +87,7 @@ impl Mail for Router {
         mailbox: MailboxId,
         number: TransferNumber,
     ) -> Result<Option<TransferState>, StoreError> {
-        self.for_session(caller, |node| async move {
-            node.transferred(caller, mailbox, number).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.transferred(caller, mailbox, number).await }).await
     }
 
     async fn changes(
@@ -110,10 +96,7 @@ impl Mail for Router {
         mailbox: &MailboxRef,
         since: ModSeq,
     ) -> Result<MailboxChanges, StoreError> {
-        self.for_light_read(caller, |node| async move {
-            node.changes(caller, mailbox, since).await
-        })
-        .await
+        self.for_light_read(caller, |node| async move { node.changes(caller, mailbox, since).await }).await
     }
 
     async fn small_read(
@@ -127,10 +110,8 @@ impl Mail for Router {
         let response = self.for_read(caller, |node| async move { node.small_read(caller, read).await });
         Ok(response.await?.map(|mut response| {
             let chunks = std::mem::take(&mut response.messages.content).into_iter();
-            response.messages.content = chunks
-                .map(ContentChunk::unpacked)
-                .collect::<Option<_>>()
-                .unwrap_or_default();
+            response.messages.content =
+                chunks.map(ContentChunk::unpacked).collect::<Option<_>>().unwrap_or_default();
             response
         }))
     }
@@ -164,17 +145,13 @@ impl Mail for Router {
         permit: ReadPermit,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        let request = ContentPieces::new(
-            self.origin(caller, mailbox),
-            Some(PermittedRead::new(permit)),
-            ranges,
-        );
+        let request =
+            ContentPieces::new(self.origin(caller, mailbox), Some(PermittedRead::new(permit)), ranges);
         self.read_ahead().read(request).await
     }
 
     async fn sign_urlauth(&self, caller: &Caller, url: &UrlAuth) -> Result<Bytes, StoreError> {
-        self.for_session(caller, |node| async move { node.sign_urlauth(caller, url).await })
-            .await
+        self.for_session(caller, |node| async move { node.sign_urlauth(caller, url).await }).await
     }
 
     async fn resolve_urlauth(
@@ -183,10 +160,7 @@ impl Mail for Router {
         url: &UrlAuth,
         token: &Bytes,
     ) -> Result<Option<UrlAuthMessage>, StoreError> {
-        self.for_read(caller, |node| async move {
-            node.resolve_urlauth(caller, url, token).await
-        })
-        .await
+        self.for_read(caller, |node| async move { node.resolve_urlauth(caller, url, token).await }).await
     }
 
     async fn search(
@@ -196,10 +170,8 @@ impl Mail for Router {
         program: SearchProgram,
     ) -> Result<SearchResult, StoreError> {
         let program = &program;
-        self.for_search(caller, |node| async move {
-            node.search(caller, mailbox, program.clone()).await
-        })
-        .await
+        self.for_search(caller, |node| async move { node.search(caller, mailbox, program.clone()).await })
+            .await
     }
 
     async fn threads(
@@ -209,10 +181,8 @@ impl Mail for Router {
         program: ThreadProgram,
     ) -> Result<Vec<ThreadMember>, StoreError> {
         let program = &program;
-        self.for_search(caller, |node| async move {
-            node.threads(caller, mailbox, program.clone()).await
-        })
-        .await
+        self.for_search(caller, |node| async move { node.threads(caller, mailbox, program.clone()).await })
+            .await
     }
 
     async fn filter(
@@ -222,10 +192,8 @@ impl Mail for Router {
         program: FilterProgram,
     ) -> Result<FilterResult, StoreError> {
         let program = &program;
-        self.for_session(caller, |node| async move {
-            node.filter(caller, request, program.clone()).await
-        })
-        .await
+        self.for_session(caller, |node| async move { node.filter(caller, request, program.clone()).await })
+            .await
     }
 
     async fn check_append(
@@ -235,9 +203,10 @@ impl Mail for Router {
         size: u64,
         charged_bytes: Option<u64>,
     ) -> Result<(), StoreError> {
-        self.for_read(caller, |node| async move {
-            node.check_append(caller, mailbox, size, charged_bytes).await
-        })
+        self.for_read(
+            caller,
+            |node| async move { node.check_append(caller, mailbox, size, charged_bytes).await },
+        )
         .await
     }
 
@@ -256,9 +225,7 @@ impl Mail for Router {
             Ok((node, events))
         };
         let (node, events) = self.subscribe(Subscription::Watch, caller.owner, watch).await?;
-        let lost = self
-            .leader_checks()
-            .join(self.group_at(caller.owner), &node, caller);
+        let lost = self.leader_checks().join(self.group_at(caller.owner), &node, caller);
         Ok(events.take_until(lost).boxed())
     }
 }
@@ -271,10 +238,6 @@ impl Router {
     }
 
     fn origin(&self, caller: &Caller, mailbox: MailboxId) -> Origin {
-        Origin {
-            router: self.clone(),
-            caller: caller.clone(),
-            mailbox,
-        }
+        Origin { router: self.clone(), caller: caller.clone(), mailbox }
     }
 }

@@ -41,13 +41,11 @@ impl Router {
         reads_claim: bool,
     ) -> Vec<(String, Result<BucketAccess, StoreError>)> {
         let groups = group.map_or_else(|| self.groups(), |group| vec![group]);
-        let names: BTreeSet<_> = groups
-            .into_iter()
-            .flat_map(|group| self.candidates(group))
-            .collect();
-        self.at_nodes(names.into_iter().collect(), |node| async move {
-            node.bucket_access(reads_claim).await
-        })
+        let names: BTreeSet<_> = groups.into_iter().flat_map(|group| self.candidates(group)).collect();
+        self.at_nodes(
+            names.into_iter().collect(),
+            |node| async move { node.bucket_access(reads_claim).await },
+        )
         .await
     }
 
@@ -74,9 +72,8 @@ impl Router {
             if replicas.is_empty() {
                 return Ok(());
             }
-            if let Some((node, cause)) = replicas
-                .into_iter()
-                .find_map(|(node, access)| Some((node, access.ok()?.stalled_by?)))
+            if let Some((node, cause)) =
+                replicas.into_iter().find_map(|(node, access)| Some((node, access.ok()?.stalled_by?)))
             {
                 let text = format!("the disk of {node} is close to its reserve, and {cause}");
                 return Err(ReachedLimit::Described(text.into()).into());
@@ -94,20 +91,10 @@ impl Router {
         &self,
         task: OffloadTask,
     ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {
-        let topology = self
-            .topology
-            .clone()
-            .ok_or(StoreError::unavailable("there is no cluster yet"))?;
+        let topology = self.topology.clone().ok_or(StoreError::unavailable("there is no cluster yet"))?;
         let (sender, steps) = mpsc::channel(1);
         let router = self.clone();
-        let work = stream::once(
-            Job {
-                router,
-                topology,
-                sender,
-            }
-            .run(task),
-        );
+        let work = stream::once(Job { router, topology, sender }.run(task));
         let errors = work.filter_map(|ended| std::future::ready(ended.err().map(Err)));
         Ok(stream::select(steps.map(Ok), errors).boxed())
     }
@@ -116,15 +103,10 @@ impl Router {
 impl Job {
     async fn run(mut self, task: OffloadTask) -> Result<(), StoreError> {
         // The others work while a node is down.
-        let needs_all = matches!(
-            task,
-            OffloadTask::Recall | OffloadTask::Resume | OffloadTask::TakeOver
-        );
+        let needs_all = matches!(task, OffloadTask::Recall | OffloadTask::Resume | OffloadTask::TakeOver);
         let known = self.known_to_nodes(Epoch(1), needs_all).await?;
         if known.feature_level < FeatureLevel::OFFLOADING {
-            return Err(StoreError::unavailable(
-                "offloading needs `facteur cluster finalize-upgrade`",
-            ));
+            return Err(StoreError::unavailable("offloading needs `facteur cluster finalize-upgrade`"));
         }
         match task {
             OffloadTask::Run => self.in_groups(task, known.slots.groups()).await.map(drop),
@@ -134,9 +116,7 @@ impl Job {
                 // Once a node knows, it commits no new pack. Those that it has begun are seen by the scan.
                 let begun = self.step(RecallStep::Begin).await?;
                 // No split starts a batch from now on.
-                let known = self
-                    .await_moves(begun, true, |_| true, &OffloadProgress::default())
-                    .await?;
+                let known = self.await_moves(begun, true, |_| true, &OffloadProgress::default()).await?;
                 if self.in_all_accounts(task, &known).await?.failures.is_empty() {
                     self.step_everywhere(RecallStep::Finish(known.epoch)).await
                 } else {
@@ -188,9 +168,7 @@ impl Job {
             }
             tokio::time::sleep(PAUSE).await;
         }
-        Err(StoreError::unavailable(
-            "a storage node does not follow the topology",
-        ))
+        Err(StoreError::unavailable("a storage node does not follow the topology"))
     }
 
     /// Like [`known_to_nodes`](Self::known_to_nodes), but also waits until the selected slot moves have ended.
@@ -220,12 +198,8 @@ impl Job {
         let mut groups = before.slots.groups();
         while !groups.is_empty() && total.failures.is_empty() {
             total.finished.retain(|group| !groups.contains(group));
-            total = self
-                .continue_in_groups(OffloadTask::Verify, groups, total)
-                .await?;
-            let after = self
-                .await_moves(before.epoch, false, is_changing_hands, &total)
-                .await?;
+            total = self.continue_in_groups(OffloadTask::Verify, groups, total).await?;
+            let after = self.await_moves(before.epoch, false, is_changing_hands, &total).await?;
             let slots = (0..SLOT_COUNT).map(Slot);
             let moved = slots.filter(|slot| before.slots.group_of(*slot) != after.slots.group_of(*slot));
             groups = moved
@@ -261,11 +235,7 @@ impl Job {
         }
         let progress = self.in_groups(task, before.slots.groups()).await?;
         let after = self.known_to_nodes(before.epoch, false).await?;
-        if after.moves.is_empty() && after.slots == before.slots {
-            Ok(progress)
-        } else {
-            Err(SLOTS_MOVE)
-        }
+        if after.moves.is_empty() && after.slots == before.slots { Ok(progress) } else { Err(SLOTS_MOVE) }
     }
 
     async fn in_groups(
@@ -273,8 +243,7 @@ impl Job {
         task: OffloadTask,
         groups: Vec<GroupId>,
     ) -> Result<OffloadProgress, StoreError> {
-        self.continue_in_groups(task, groups, OffloadProgress::default())
-            .await
+        self.continue_in_groups(task, groups, OffloadProgress::default()).await
     }
 
     /// Lets all nodes work on the groups that they lead, again and again until none is left or something has failed.
@@ -294,9 +263,7 @@ impl Job {
             };
             pauses = if left.len() < before { 0 } else { pauses + 1 };
             if pauses == PAUSES_MAX {
-                return Err(StoreError::Unavailable(
-                    format!("group {} has no leader", group.0).into(),
-                ));
+                return Err(StoreError::Unavailable(format!("group {} has no leader", group.0).into()));
             }
             // What an interrupted node has left undone is counted again.
             total.bytes_total = total.bytes_done;

@@ -19,8 +19,7 @@ impl Router {
         // The command is idempotent.
         let command = &Command::Outgoing(command);
         let noted = self.at_leader(account, |node| async move {
-            node.propose(Subject::Account(account), None, command.clone())
-                .await
+            node.propose(Subject::Account(account), None, command.clone()).await
         });
         noted.await.map(drop)
     }

@@ -39,11 +39,7 @@ impl Router {
         if self.backends().delivery.is_none() {
             return Ok(None);
         }
-        self.at_leader(
-            account,
-            |node| async move { node.delivery_backend(account).await },
-        )
-        .await
+        self.at_leader(account, |node| async move { node.delivery_backend(account).await }).await
     }
 
     /// Checks that a recipient is still on the same backend: the account may have been cut over while the message was
@@ -93,10 +89,7 @@ impl Router {
         } else {
             self.begin_delivery(&local, size).await
         };
-        let owner = remote
-            .keys()
-            .next()
-            .map_or(SpoolOwner::Deliveries, SpoolOwner::backend);
+        let owner = remote.keys().next().map_or(SpoolOwner::Deliveries, SpoolOwner::backend);
         let upload = SplitUpload {
             local: (positions, upload),
             remote,
@@ -158,13 +151,7 @@ impl DeliveryUpload for SplitUpload {
         self: Box<Self>,
         envelope: DeliveryEnvelope,
     ) -> Result<BoxStream<(usize, DeliveryOutcome)>, StoreError> {
-        let Self {
-            local: (positions, upload),
-            remote,
-            spooled,
-            router,
-            delivery,
-        } = *self;
+        let Self { local: (positions, upload), remote, spooled, router, delivery } = *self;
         let local = match upload {
             Ok(upload) => upload.deliver(envelope.clone()).await,
             Err(error) => Err(error),

@@ -48,11 +48,7 @@ impl Origin {
         remaining_bytes: u64,
         open: BoxFuture<'static, Result<Items<T>, StoreError>>,
     ) -> BoxFuture<'static, Result<Items<T>, StoreError>> {
-        let work = if remaining_bytes > PIECE_BYTES_MIN {
-            Work::Download
-        } else {
-            Work::ShortRead
-        };
+        let work = if remaining_bytes > PIECE_BYTES_MIN { Work::Download } else { Work::ShortRead };
         let lanes = self.router.lanes_of(self.caller.owner);
         let account = self.caller.actor;
         let deadline = self.router.attempts().deadline();
@@ -107,18 +103,12 @@ impl Pieces for MessagePieces {
     }
 
     fn open_piece(&mut self, bytes: u64) -> BoxFuture<'static, Result<Items<Self::Item>, StoreError>> {
-        let count = self
-            .origin
-            .piece_bytes(bytes)
-            .div_ceil(self.message_bytes)
-            .saturating_mul(self.spread);
+        let count = self.origin.piece_bytes(bytes).div_ceil(self.message_bytes).saturating_mul(self.spread);
         let uids = first_uids(&self.uids, count);
         self.piece_end = uids.last();
         self.spread = self.spread.saturating_mul(GAP_GROWTH);
-        self.origin.in_turn(
-            self.remaining_bytes(),
-            resumed_messages(self.origin.clone(), uids, self.parts).boxed(),
-        )
+        self.origin
+            .in_turn(self.remaining_bytes(), resumed_messages(self.origin.clone(), uids, self.parts).boxed())
     }
 
     fn advance(&mut self, batch: &Self::Item) {
@@ -182,10 +172,7 @@ impl Pieces for ContentPieces {
 
     fn open_piece(&mut self, bytes: u64) -> BoxFuture<'static, Result<Items<ContentChunk>, StoreError>> {
         let (piece, cut) = first_ranges(&self.remaining, self.origin.piece_bytes(bytes));
-        let mut seams = Seams {
-            continued: self.is_within_range.then_some(piece.first),
-            cut,
-        };
+        let mut seams = Seams { continued: self.is_within_range.then_some(piece.first), cut };
         let origin = self.origin.clone();
         let permit = self.permit.clone();
         let open = Box::pin(async move {
@@ -193,9 +180,7 @@ impl Pieces for ContentPieces {
                 Some(permit) => hedged_content(origin, permit, piece),
                 None => resumed_content(origin, piece).await?,
             };
-            Ok(chunks
-                .and_then(move |chunk| future::ready(seams.join(chunk)))
-                .boxed())
+            Ok(chunks.and_then(move |chunk| future::ready(seams.join(chunk))).boxed())
         });
         self.origin.in_turn(self.remaining_bytes(), open)
     }
@@ -229,10 +214,7 @@ fn first_ranges(remaining: &RemainingRanges, mut bytes: u64) -> (RemainingRanges
         let offset = u64::from(range.offset);
         let fitting = (offset + bytes).next_multiple_of(CHUNK_BYTES) - offset;
         let length = u32::try_from(fitting).map_or(range.length, |fitting| fitting.min(range.length));
-        cut = (length < range.length).then_some(Cut {
-            range: index,
-            bytes: u64::from(length),
-        });
+        cut = (length < range.length).then_some(Cut { range: index, bytes: u64::from(length) });
         ranges.push(ContentRange { length, ..*range });
         bytes = bytes.saturating_sub(range_bytes(range));
     }

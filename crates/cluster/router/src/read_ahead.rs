@@ -83,12 +83,7 @@ impl ReadAhead {
         let bytes = request.remaining_bytes();
         let mut reader = Reader::new(self, request.clone(), bytes.min(FIRST_PIECE_BYTES));
         let piece = reader.rest.open_piece(reader.piece_bytes).await?;
-        let mut consumer = Consumer {
-            shared: self.clone(),
-            rest: request,
-            ready: Batch::new(),
-            task: None,
-        };
+        let mut consumer = Consumer { shared: self.clone(), rest: request, ready: Batch::new(), task: None };
         if bytes <= PIECE_BYTES_MIN {
             // Most responses are this short, and not worth a task.
             reader.drain(piece, None).await;
@@ -194,11 +189,8 @@ impl<P: Pieces> Reader<P> {
             if self.is_finished {
                 return;
             }
-            fast_bytes = if drained.elapsed() < FAST_CONSUMER_MAX {
-                fast_bytes + self.piece_bytes
-            } else {
-                0
-            };
+            fast_bytes =
+                if drained.elapsed() < FAST_CONSUMER_MAX { fast_bytes + self.piece_bytes } else { 0 };
             self.resize(match fast_bytes {
                 0 => self.piece_bytes / 2,
                 1..FAST_BYTES_MIN => self.piece_bytes,
@@ -209,10 +201,7 @@ impl<P: Pieces> Reader<P> {
     }
 
     fn next_piece(&mut self) -> Items<P::Item> {
-        self.rest
-            .open_piece(self.piece_bytes)
-            .try_flatten_stream()
-            .boxed()
+        self.rest.open_piece(self.piece_bytes).try_flatten_stream().boxed()
     }
 
     /// Moves a piece to the queue without ever waiting for the consumer, who gets whatever it takes meanwhile.
@@ -276,11 +265,9 @@ impl<P: Pieces> Reader<P> {
         let free = self.shared.memory.available_permits() as u64 * 1024;
         let bytes = wanted.min(PIECE_BYTES_MAX).min(free / 3);
         let permits = u32::try_from(bytes * 3 / 2 / 1024).ok();
-        self.loan = permits.filter(|_| bytes > PIECE_BYTES_MIN).and_then(|permits| {
-            Arc::clone(&self.shared.memory)
-                .try_acquire_many_owned(permits)
-                .ok()
-        });
+        self.loan = permits
+            .filter(|_| bytes > PIECE_BYTES_MIN)
+            .and_then(|permits| Arc::clone(&self.shared.memory).try_acquire_many_owned(permits).ok());
         self.piece_bytes = self.loan.as_ref().map_or(PIECE_BYTES_MIN, |_| bytes);
     }
 }

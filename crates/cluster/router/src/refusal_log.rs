@@ -58,9 +58,7 @@ pub(crate) struct RefusalLog {
 
 impl Default for RefusalLog {
     fn default() -> Self {
-        Self {
-            lines: LogThrottle::new(REASONS_MAX),
-        }
+        Self { lines: LogThrottle::new(REASONS_MAX) }
     }
 }
 
@@ -81,11 +79,9 @@ impl RefusalLog {
                     "rejecting mail: the storage has reached its disk reserve"
                 );
             }
-            Reason::Busy => tracing::warn!(
-                account,
-                suppressed,
-                "rejecting commands: the storage is overloaded"
-            ),
+            Reason::Busy => {
+                tracing::warn!(account, suppressed, "rejecting commands: the storage is overloaded")
+            }
             Reason::AccountFull(_) => {
                 tracing::info!(account, suppressed, "rejecting mail: the account is over quota")
             }
@@ -150,10 +146,7 @@ mod tests {
         assert_eq!(reason(StoreError::Overloaded), Some(Reason::Busy));
         let full = reason(Rejection::OverQuota.into());
         assert_eq!(full, Some(Reason::AccountFull(account(1))));
-        assert_eq!(
-            reason(StoreError::limit("x")),
-            Some(Reason::Limit(ReachedLimit::Described("x".into())))
-        );
+        assert_eq!(reason(StoreError::limit("x")), Some(Reason::Limit(ReachedLimit::Described("x".into()))));
         assert_eq!(reason(Rejection::NoSuchMailbox.into()), None);
     }
 }

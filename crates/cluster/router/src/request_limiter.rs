@@ -39,10 +39,7 @@ pub struct RequestLimits {
 
 impl Default for RequestLimits {
     fn default() -> Self {
-        Self {
-            running_max: 1024,
-            waiting_max: 8192,
-        }
+        Self { running_max: 1024, waiting_max: 8192 }
     }
 }
 
@@ -202,12 +199,7 @@ impl RequestLimiter {
                 return Err(StoreError::Overloaded);
             }
             let (ticket, admitted) = state.wait(session);
-            QueueEntry {
-                limiter: self.clone(),
-                session,
-                ticket,
-                admitted: Some(admitted),
-            }
+            QueueEntry { limiter: self.clone(), session, ticket, admitted: Some(admitted) }
         };
         if let Some(admitted) = &mut entry.admitted {
             // The sender stays in the queue until it admits this request.
@@ -218,9 +210,7 @@ impl RequestLimiter {
     }
 
     fn permit(&self) -> RequestPermit {
-        RequestPermit {
-            limiter: self.clone(),
-        }
+        RequestPermit { limiter: self.clone() }
     }
 
     /// Returns the number of running and queued requests, and the total rejected.
@@ -349,10 +339,7 @@ mod tests {
 
     use super::*;
 
-    const LIMITS: RequestLimits = RequestLimits {
-        running_max: 1,
-        waiting_max: 4,
-    };
+    const LIMITS: RequestLimits = RequestLimits { running_max: 1, waiting_max: 4 };
 
     fn session(number: u8) -> Option<SessionId> {
         Some(SessionId([number; 16]))
@@ -364,13 +351,8 @@ mod tests {
         number: u8,
     ) -> BoxFuture<'static, Result<(u8, RequestPermit), StoreError>> {
         let limiter = limiter.clone();
-        let mut asking = async move {
-            limiter
-                .acquire(session(number))
-                .await
-                .map(|permit| (number, permit))
-        }
-        .boxed();
+        let mut asking =
+            async move { limiter.acquire(session(number)).await.map(|permit| (number, permit)) }.boxed();
         assert!((&mut asking).now_or_never().is_none(), "the request must queue");
         asking
     }

@@ -28,11 +28,7 @@ struct Source<Q> {
 
 impl<Q> Source<Q> {
     fn new(origin: Origin, remaining: Q) -> Self {
-        Self {
-            origin,
-            remaining,
-            attempts: None,
-        }
+        Self { origin, remaining, attempts: None }
     }
 
     /// Handles a stream failure. The first failure after progress is retried without backoff.
@@ -47,12 +43,7 @@ impl<Q> Source<Q> {
         match &mut self.attempts {
             Some(attempts) => attempts.pause(self.origin.router.jitter()).await,
             None => {
-                self.attempts = Some(
-                    self.origin
-                        .router
-                        .attempts()
-                        .of_session(self.origin.caller.session),
-                );
+                self.attempts = Some(self.origin.router.attempts().of_session(self.origin.caller.session));
                 Ok(())
             }
         }
@@ -95,12 +86,9 @@ pub(crate) async fn resumed_messages(
 
 impl Source<UidSet> {
     async fn open(&mut self, parts: MessageParts) -> Result<Batches, StoreError> {
-        let attempts = self.attempts.get_or_insert_with(|| {
-            self.origin
-                .router
-                .attempts()
-                .of_session(self.origin.caller.session)
-        });
+        let attempts = self
+            .attempts
+            .get_or_insert_with(|| self.origin.router.attempts().of_session(self.origin.caller.session));
         let caller = &self.origin.caller;
         let mailbox = self.origin.mailbox;
         let remaining = &self.remaining;
@@ -151,38 +139,32 @@ pub(crate) async fn resumed_content(origin: Origin, ranges: RemainingRanges) -> 
     let mut source = Source::new(origin, ranges);
     let base = source.remaining.first;
     let stream = source.open().await?;
-    let chunks = try_unfold(
-        (source, stream, base),
-        |(mut source, mut stream, mut base)| async move {
-            loop {
-                let error = match next(&mut stream).await {
-                    None if source.remaining.ranges.is_empty() => return Ok(None),
-                    None => StoreError::unavailable("content stream ended early"),
-                    Some(Ok(mut chunk)) => {
-                        chunk.range += base;
-                        source.attempts = None;
-                        source.remaining.advance(&chunk);
-                        return Ok(Some((chunk, (source, stream, base))));
-                    }
-                    Some(Err(error)) => error,
-                };
-                source.on_failure(error).await?;
-                base = source.remaining.first;
-                stream = source.open().await?;
-            }
-        },
-    );
+    let chunks = try_unfold((source, stream, base), |(mut source, mut stream, mut base)| async move {
+        loop {
+            let error = match next(&mut stream).await {
+                None if source.remaining.ranges.is_empty() => return Ok(None),
+                None => StoreError::unavailable("content stream ended early"),
+                Some(Ok(mut chunk)) => {
+                    chunk.range += base;
+                    source.attempts = None;
+                    source.remaining.advance(&chunk);
+                    return Ok(Some((chunk, (source, stream, base))));
+                }
+                Some(Err(error)) => error,
+            };
+            source.on_failure(error).await?;
+            base = source.remaining.first;
+            stream = source.open().await?;
+        }
+    });
     Ok(chunks.boxed())
 }
 
 impl Source<RemainingRanges> {
     async fn open(&mut self) -> Result<Chunks, StoreError> {
-        let attempts = self.attempts.get_or_insert_with(|| {
-            self.origin
-                .router
-                .attempts()
-                .of_session(self.origin.caller.session)
-        });
+        let attempts = self
+            .attempts
+            .get_or_insert_with(|| self.origin.router.attempts().of_session(self.origin.caller.session));
         let caller = &self.origin.caller;
         let mailbox = self.origin.mailbox;
         let ranges = &self.remaining.ranges;

@@ -67,10 +67,7 @@ pub(crate) fn group_unavailable(group: GroupId, failures: &[(String, StoreError)
 
 /// Returns whether an error means that the node did not respond.
 pub(crate) fn is_no_response(error: &StoreError) -> bool {
-    matches!(
-        error,
-        StoreError::Unavailable(Outage::Unreachable) | StoreError::OutcomeUnknown
-    )
+    matches!(error, StoreError::Unavailable(Outage::Unreachable) | StoreError::OutcomeUnknown)
 }
 
 /// The retry state of one call.
@@ -126,18 +123,12 @@ impl Attempts {
 
     /// Attributes the attempts to a session.
     pub(crate) fn of_session(self, session: SessionId) -> Self {
-        Self {
-            session: Some(session),
-            ..self
-        }
+        Self { session: Some(session), ..self }
     }
 
     /// Makes these the attempts of a call that concerns another user's account.
     pub(crate) fn of_guest(self) -> Self {
-        Self {
-            guest_since: Some(Instant::now()),
-            ..self
-        }
+        Self { guest_since: Some(Instant::now()), ..self }
     }
 
     /// Returns when a guest's call stops waiting for a leader, given the start of the group's outage.
@@ -148,37 +139,23 @@ impl Attempts {
 
     /// Makes these the attempts of a call for which no person waits, so that its waits are not counted.
     pub(crate) fn unattended(self) -> Self {
-        Self {
-            is_unattended: true,
-            waits: WaitLog::default(),
-            ..self
-        }
+        Self { is_unattended: true, waits: WaitLog::default(), ..self }
     }
 
     /// Makes these the attempts of a call that any replica answers from its memory.
     pub(crate) fn without_quorum(self) -> Self {
-        Self {
-            needs_quorum: false,
-            ..self
-        }
+        Self { needs_quorum: false, ..self }
     }
 
     /// Makes these the attempts of a subscription.
     pub(crate) fn of_subscription(self, kind: Subscription) -> Self {
-        Self {
-            subscription: Some(kind),
-            ..self.unattended()
-        }
+        Self { subscription: Some(kind), ..self.unattended() }
     }
 
     /// Makes these the attempts of a delivery, for which no person waits. The last one may still wait for its turn at the node. Abandoning
     /// it would defer a message that is then stored, and so duplicate it.
     pub(crate) fn of_delivery(self) -> Self {
-        Self {
-            is_delivery: true,
-            overtime: self.retry_policy.total * 5 / 6,
-            ..self.unattended()
-        }
+        Self { is_delivery: true, overtime: self.retry_policy.total * 5 / 6, ..self.unattended() }
     }
 
     /// Returns the log for this call's waits at a node: the node's own, if a person waits.
@@ -187,10 +164,7 @@ impl Attempts {
     }
 
     pub(crate) fn in_lane(self, work: Work, account: AccountId) -> Self {
-        Self {
-            work: Some((work, account)),
-            ..self
-        }
+        Self { work: Some((work, account)), ..self }
     }
 
     pub(crate) fn with_overtime(self, overtime: Duration) -> Self {

@@ -111,12 +111,7 @@ impl Router {
     /// Returns a router over these nodes, which are named as in the layout.
     #[must_use]
     pub fn new(layout: Layout, nodes: Nodes, options: RouterOptions) -> Self {
-        Self::with_random(
-            layout,
-            nodes,
-            options,
-            Arc::new(|buffer| rand::rng().fill_bytes(buffer)),
-        )
+        Self::with_random(layout, nodes, options, Arc::new(|buffer| rand::rng().fill_bytes(buffer)))
     }
 
     /// Returns a router with the given source of randomness, so that simulations are deterministic.
@@ -148,12 +143,7 @@ impl Router {
             clock: options.clock,
             random,
         };
-        Self {
-            inner: Arc::new(inner),
-            topology: None,
-            is_unattended: false,
-            patience: None,
-        }
+        Self { inner: Arc::new(inner), topology: None, is_unattended: false, patience: None }
     }
 
     /// Switches to a new layout. Calls in flight use it from their next attempt.
@@ -167,11 +157,7 @@ impl Router {
                 *limiter = Arc::clone(known);
             }
         }
-        *routes = Arc::new(Routes {
-            layout,
-            nodes,
-            limiters,
-        });
+        *routes = Arc::new(Routes { layout, nodes, limiters });
     }
 
     fn routes(&self) -> Arc<Routes> {
@@ -263,10 +249,7 @@ impl Router {
     /// Returns a handle for calls that no person waits for, such as an MTA's. Their waits are not counted.
     #[must_use]
     pub fn unattended(self) -> Self {
-        Self {
-            is_unattended: true,
-            ..self
-        }
+        Self { is_unattended: true, ..self }
     }
 
     /// Returns the number of running and queued storage requests, and the total rejected.
@@ -274,9 +257,7 @@ impl Router {
     pub fn requests(&self) -> (usize, usize, u64) {
         let routes = self.routes();
         let counts = routes.limiters.values().map(|limiter| limiter.counts());
-        counts.fold((0, 0, 0), |all, one| {
-            (all.0 + one.0, all.1 + one.1, all.2 + one.2)
-        })
+        counts.fold((0, 0, 0), |all, one| (all.0 + one.0, all.1 + one.1, all.2 + one.2))
     }
 
     /// Returns the waits for each storage node, by its name.
@@ -284,9 +265,7 @@ impl Router {
     pub fn node_waits(&self) -> Vec<(String, WaitLog)> {
         let routes = self.routes();
         let limiters = routes.limiters.iter();
-        limiters
-            .map(|(name, limiter)| (name.clone(), limiter.waits.clone()))
-            .collect()
+        limiters.map(|(name, limiter)| (name.clone(), limiter.waits.clone())).collect()
     }
 
     /// Returns the waits of calls that found no node to serve them, as in a group without a leader.
@@ -305,11 +284,7 @@ impl Router {
     #[must_use]
     pub fn is_overloaded(&self) -> bool {
         let (_, waiting, _) = self.requests();
-        let capacity = self
-            .inner
-            .request_limits
-            .waiting_max
-            .saturating_mul(self.routes().nodes.len());
+        let capacity = self.inner.request_limits.waiting_max.saturating_mul(self.routes().nodes.len());
         waiting > 0 && waiting * 2 >= capacity
     }
 
@@ -329,10 +304,7 @@ impl Router {
 
     /// Returns `None` while a node may not understand a resumed login.
     pub(crate) fn returning_users(&self) -> Option<&ReturningUsers> {
-        self.routes()
-            .layout
-            .resumes_logins()
-            .then_some(&self.inner.returning_users)
+        self.routes().layout.resumes_logins().then_some(&self.inner.returning_users)
     }
 
     /// Returns the nodes that have a replica of any group, except that of this process.
@@ -391,11 +363,7 @@ impl Router {
     /// Returns a new request id, to be reused for every retry of one write.
     #[must_use]
     pub fn new_request(&self) -> RequestId {
-        RequestId {
-            session: SessionId(self.random()),
-            sequence: 1,
-            created: self.now(),
-        }
+        RequestId { session: SessionId(self.random()), sequence: 1, created: self.now() }
     }
 
     /// Returns a random fraction in `[0, 1)` for backoff jitter.
@@ -436,10 +404,7 @@ impl Router {
     /// Returns a handle whose calls give up after this time, for answers that may be partial.
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> Self {
-        Self {
-            patience: Some(patience),
-            ..self
-        }
+        Self { patience: Some(patience), ..self }
     }
 
     /// Returns the mail groups.
@@ -476,13 +441,8 @@ impl Router {
 
     /// Returns the lanes to the likeliest leader of an account's group.
     pub(crate) fn lanes_of(&self, account: AccountId) -> Arc<Lanes> {
-        let limiter = self
-            .candidates(self.group_at(account))
-            .pop()
-            .and_then(|name| self.limiter(&name));
-        limiter
-            .map(|limiter| Arc::clone(&limiter.lanes))
-            .unwrap_or_default()
+        let limiter = self.candidates(self.group_at(account)).pop().and_then(|name| self.limiter(&name));
+        limiter.map(|limiter| Arc::clone(&limiter.lanes)).unwrap_or_default()
     }
 
     fn limiter(&self, name: &str) -> Option<Arc<RequestLimiter>> {
@@ -517,10 +477,7 @@ fn limiters(
 ) -> BTreeMap<String, Arc<RequestLimiter>> {
     let limiter = |name: &String| {
         let durations = durations.map(|durations| durations.of(name));
-        (
-            name.clone(),
-            Arc::new(RequestLimiter::new(limits).with_durations(durations)),
-        )
+        (name.clone(), Arc::new(RequestLimiter::new(limits).with_durations(durations)))
     };
     nodes.keys().map(limiter).collect()
 }

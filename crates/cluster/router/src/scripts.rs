@@ -11,13 +11,11 @@ use crate::router::Router;
 #[async_trait]
 impl Scripts for Router {
     async fn scripts(&self, caller: &Caller) -> Result<ScriptList, StoreError> {
-        self.for_session(caller, |node| async move { node.scripts(caller).await })
-            .await
+        self.for_session(caller, |node| async move { node.scripts(caller).await }).await
     }
 
     async fn script(&self, caller: &Caller, name: &ScriptName) -> Result<Bytes, StoreError> {
-        self.for_session(caller, |node| async move { node.script(caller, name).await })
-            .await
+        self.for_session(caller, |node| async move { node.script(caller, name).await }).await
     }
 
     async fn change_scripts(
@@ -27,9 +25,10 @@ impl Scripts for Router {
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
         let command = &command;
-        self.for_session(caller, |node| async move {
-            node.change_scripts(caller, request, command.clone()).await
-        })
+        self.for_session(
+            caller,
+            |node| async move { node.change_scripts(caller, request, command.clone()).await },
+        )
         .await
     }
 }

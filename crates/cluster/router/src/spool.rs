@@ -152,11 +152,8 @@ impl Spooled {
             && self.bytes <= self.spool.options.shared_memory_bytes / SHARED_MEMORY_SHARES
             && self.began.elapsed() <= SHARED_MEMORY_TIME_MAX;
         let permits = u32::try_from(bytes.div_ceil(1024)).ok().filter(|_| may_borrow);
-        let taken = permits.and_then(|permits| {
-            Arc::clone(&self.spool.shared_memory)
-                .try_acquire_many_owned(permits)
-                .ok()
-        });
+        let taken = permits
+            .and_then(|permits| Arc::clone(&self.spool.shared_memory).try_acquire_many_owned(permits).ok());
         taken.map(|taken| self.borrowed.push(taken)).is_some()
     }
 
@@ -241,18 +238,11 @@ mod tests {
         }));
         let push = async |spooled: &mut Spooled, pieces| {
             for _ in 0..pieces {
-                spooled
-                    .push(&Bytes::from_static(&[7; PIECE]))
-                    .await
-                    .expect("kept");
+                spooled.push(&Bytes::from_static(&[7; PIECE])).await.expect("kept");
             }
             matches!(spooled.backing, Backing::Memory(_))
         };
-        let begin = || {
-            spool
-                .keep(SpoolOwner::Deliveries)
-                .expect("the spool has free space")
-        };
+        let begin = || spool.keep(SpoolOwner::Deliveries).expect("the spool has free space");
         assert!(!push(&mut begin(), 5).await, "more than its share");
         let (mut uploads, mut in_memory) = (Vec::new(), 0);
         for _ in 0..100 {
@@ -265,23 +255,15 @@ mod tests {
         assert!(!push(&mut uploads[0], 1).await, "too slow");
         assert!(push(&mut begin(), 3).await, "it has given its memory back");
         let pieces: Vec<_> = uploads[0].content().await.expect("readable").collect().await;
-        assert_eq!(
-            pieces.iter().flatten().flatten().collect::<Vec<_>>(),
-            [&7; 4 * PIECE]
-        );
+        assert_eq!(pieces.iter().flatten().flatten().collect::<Vec<_>>(), [&7; 4 * PIECE]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn replay_to_stalled_node_times_out() {
         let spool = Arc::new(Spool::new(SpoolOptions::default()));
-        let mut spooled = spool
-            .keep(SpoolOwner::Deliveries)
-            .expect("the spool has free space");
+        let mut spooled = spool.keep(SpoolOwner::Deliveries).expect("the spool has free space");
         spooled.push(&Bytes::from_static(b"piece")).await.expect("kept");
         let replayed = tokio::time::timeout(CALL_TIMEOUT * 2, spooled.replay(&mut Frozen)).await;
-        assert!(
-            matches!(replayed, Ok(Err(StoreError::Unavailable(_)))),
-            "{replayed:?}"
-        );
+        assert!(matches!(replayed, Ok(Err(StoreError::Unavailable(_)))), "{replayed:?}");
     }
 }

@@ -80,11 +80,7 @@ impl SpoolBudget {
 
     /// Reserves the first unit for an upload.
     pub(crate) fn begin(self: &Arc<Self>, holder: SpoolOwner) -> Result<SpoolReservation, StoreError> {
-        let mut reservation = SpoolReservation {
-            budget: Arc::clone(self),
-            holder,
-            units: 0,
-        };
+        let mut reservation = SpoolReservation { budget: Arc::clone(self), holder, units: 0 };
         reservation.grow_to(1)?;
         Ok(reservation)
     }

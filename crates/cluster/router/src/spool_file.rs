@@ -42,9 +42,7 @@ impl SpoolFile {
         for chunk in data.chunks(CHUNK_BYTES) {
             let ciphertext = encryption.key.seal(encryption.written, chunk);
             encryption.written += 1;
-            self.file
-                .write_u32_le(u32::try_from(ciphertext.len()).unwrap_or(u32::MAX))
-                .await?;
+            self.file.write_u32_le(u32::try_from(ciphertext.len()).unwrap_or(u32::MAX)).await?;
             self.file.write_all(&ciphertext).await?;
         }
         Ok(())
@@ -65,10 +63,7 @@ impl SpoolFile {
     /// reached the end.
     pub(crate) async fn reader(&mut self) -> io::Result<Self> {
         self.rewind().await?;
-        Ok(Self {
-            file: self.file.try_clone().await?,
-            encryption: self.encryption.clone(),
-        })
+        Ok(Self { file: self.file.try_clone().await?, encryption: self.encryption.clone() })
     }
 
     /// Returns the next chunk, or `None` at the end.
@@ -88,10 +83,7 @@ impl SpoolFile {
         }
         let mut ciphertext = vec![0; length];
         self.file.read_exact(&mut ciphertext).await?;
-        let chunk = encryption
-            .key
-            .open(encryption.read, ciphertext)
-            .ok_or_else(corrupt)?;
+        let chunk = encryption.key.open(encryption.read, ciphertext).ok_or_else(corrupt)?;
         encryption.read += 1;
         Ok(Some(chunk.into()))
     }

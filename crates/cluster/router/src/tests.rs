@@ -64,27 +64,19 @@ async fn create_mailbox(router: &Router) -> Result<Reply, StoreError> {
         name: MailboxName::parse("x").expect("a name"),
         special_use: SpecialUse::NONE,
     };
-    router
-        .propose(Subject::Account(AccountId([1; 16])), Command::Mailbox(create))
-        .await
+    router.propose(Subject::Account(AccountId([1; 16])), Command::Mailbox(create)).await
 }
 
 async fn suspend(router: &Router, is_suspended: bool) -> Result<(), StoreError> {
     let command = AccountCommand::SetSuspended(is_suspended);
-    router
-        .propose_account(AccountId([1; 16]), command)
-        .await
-        .map(drop)
+    router.propose_account(AccountId([1; 16]), command).await.map(drop)
 }
 
 /// The account used for the leader check may be deleted; the group's other watches must continue.
 #[tokio::test(start_paused = true)]
 async fn watches_end_on_leadership_loss_not_account_deletion() {
     let caller = caller_in(ID);
-    for (node, continues) in [
-        (FakeNode::leading(), true),
-        (FakeNode::following(Vec::new()), false),
-    ] {
+    for (node, continues) in [(FakeNode::leading(), true), (FakeNode::following(Vec::new()), false)] {
         let node = Arc::new(node);
         let router = router(&[&node]);
         let node: Arc<dyn StorageNode> = node;
@@ -98,17 +90,10 @@ async fn watches_end_on_leadership_loss_not_account_deletion() {
 async fn unknown_outcome_is_retried_with_same_request_id() {
     let leader = Arc::new(FakeNode::leading());
     let router = router(&[&leader]);
-    assert_eq!(
-        create_mailbox(&router).await,
-        Ok(Reply::Created {
-            mailbox: MailboxId(7)
-        })
-    );
+    assert_eq!(create_mailbox(&router).await, Ok(Reply::Created { mailbox: MailboxId(7) }));
     assert_eq!(suspend(&router, true).await, Ok(()));
     let requests = leader.requests.lock().clone();
-    let [first, again, next] = requests[..] else {
-        panic!("{requests:?}")
-    };
+    let [first, again, next] = requests[..] else { panic!("{requests:?}") };
     assert!(first.is_some() && next.is_some());
     assert_eq!(first, again);
     assert_ne!(first, next);
@@ -166,26 +151,17 @@ async fn partial_kick_and_rebuild_fail_and_name_the_node() {
     let up = Arc::new(FakeNode::following(vec![session(1)]));
     let router = router(&[&down, &up]);
     let cause = "sessions were ended only on the nodes that responded, so repeat the command once the account is served: no response from node-0";
-    assert_eq!(
-        router.kick_at_nodes(ID, None).await.complete(),
-        Err(StoreError::unavailable(cause))
-    );
+    assert_eq!(router.kick_at_nodes(ID, None).await.complete(), Err(StoreError::unavailable(cause)));
     assert_eq!(router.list_sessions(None).await, Ok(Vec::new()));
     let cause = "the rebuild began only on the nodes that responded: no response from node-0";
-    assert_eq!(
-        router.rebuild_text_index(GroupId(1), None).await,
-        Err(StoreError::unavailable(cause))
-    );
+    assert_eq!(router.rebuild_text_index(GroupId(1), None).await, Err(StoreError::unavailable(cause)));
     let one = router.rebuild_text_index(GroupId(1), Some("node-1")).await;
     assert_eq!(one, Ok(vec!["node-1".to_owned()]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn quorum_loss_names_the_group_and_the_silent_nodes() {
-    let (down, follower) = (
-        Arc::new(FakeNode::down()),
-        Arc::new(FakeNode::following(Vec::new())),
-    );
+    let (down, follower) = (Arc::new(FakeNode::down()), Arc::new(FakeNode::following(Vec::new())));
     let router = router(&[&follower, &down, &down]);
     let failed = router.at_leader(GroupId(3), |node| async move { node.accounts(GroupId(3)).await });
     let cause = "group 3 has no leader yet (no response from node-1, node-2)";
@@ -215,10 +191,7 @@ async fn account_list_fails_for_leaderless_group() {
 
 #[tokio::test(start_paused = true)]
 async fn call_to_leaderless_group_fails_at_the_timeout() {
-    let (down, follower) = (
-        Arc::new(FakeNode::down()),
-        Arc::new(FakeNode::following(Vec::new())),
-    );
+    let (down, follower) = (Arc::new(FakeNode::down()), Arc::new(FakeNode::following(Vec::new())));
     let (began, policy) = (tokio::time::Instant::now(), RetryPolicy::default());
     let router = router(&[&down, &follower]);
     let failed = suspend(&router, true).await;
@@ -226,8 +199,5 @@ async fn call_to_leaderless_group_fails_at_the_timeout() {
     assert_eq!((waits.long, waits.timed_out), (1, 1));
     assert!(matches!(failed, Err(StoreError::Unavailable(_))), "{failed:?}");
     let took = began.elapsed();
-    assert!(
-        (policy.total - policy.pause_max..=policy.total).contains(&took),
-        "{took:?}"
-    );
+    assert!((policy.total - policy.pause_max..=policy.total).contains(&took), "{took:?}");
 }

@@ -104,12 +104,7 @@ impl TopologyAccess {
     /// Creates the client of a process. It publishes topologies to `known`, which may have other writers.
     #[must_use]
     pub fn new(nodes: Arc<dyn TopologyNodes>, known: TopologyCache) -> Self {
-        Self {
-            nodes,
-            known,
-            lost: Arc::default(),
-            is_refused: Arc::default(),
-        }
+        Self { nodes, known, lost: Arc::default(), is_refused: Arc::default() }
     }
 
     /// Returns the cached topology.
@@ -131,11 +126,7 @@ impl TopologyAccess {
     /// [`StoreError::Limit`] when the leader refuses it as unsafe.
     pub async fn submit(&self, command: &Command) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         let command = codec::encode_command(command);
-        self.forward(&Submission {
-            command,
-            force: false,
-        })
-        .await
+        self.forward(&Submission { command, force: false }).await
     }
 
     /// Like [`submit`](Self::submit), and then waits until this process knows the change, so that the caller's next request
@@ -182,17 +173,11 @@ impl TopologyAccess {
                     return if is_certain { Ok(reply) } else { Err(refusal) };
                 }
                 Err(unsafe_change @ StoreError::Limit(_)) => {
-                    return Err(if refusal == StoreError::OutcomeUnknown {
-                        refusal
-                    } else {
-                        unsafe_change
-                    });
+                    return Err(if refusal == StoreError::OutcomeUnknown { refusal } else { unsafe_change });
                 }
                 Err(StoreError::NotLeader { hint: Some(name) }) if hints_left > 0 => {
                     hints_left -= 1;
-                    self.named(&name)
-                        .into_iter()
-                        .for_each(|node| candidates.push_front(node));
+                    self.named(&name).into_iter().for_each(|node| candidates.push_front(node));
                 }
                 Err(error) => {
                     tracing::debug!(%error, "failed to submit topology command to a node");
@@ -228,38 +213,20 @@ impl TopologyAccess {
             peer_has_topology = true;
             self.known.learn(topology);
         }
-        TopologyPoll {
-            newest: self.known.get(),
-            peer_has_topology,
-            kept_out_at: kept_out_at.map(Epoch),
-        }
+        TopologyPoll { newest: self.known.get(), peer_has_topology, kept_out_at: kept_out_at.map(Epoch) }
     }
 
     /// Reads the clocks of the topology's hosts, or of the seeds while the hosts are unknown. Returns nothing unless a
     /// majority responds.
     pub async fn clocks(&self) -> Vec<Clocks> {
         let KnownNodes { hosts, .. } = self.known_nodes();
-        let asked = if hosts.is_empty() {
-            self.nodes.seeds().await
-        } else {
-            hosts
-        };
-        let answers = asked
-            .iter()
-            .map(|node| tokio::time::timeout(DESCRIBE_TIMEOUT, node.describe()));
-        let answers = join_all(answers)
-            .await
-            .into_iter()
-            .filter_map(|answer| answer.ok()?.ok());
+        let asked = if hosts.is_empty() { self.nodes.seeds().await } else { hosts };
+        let answers = asked.iter().map(|node| tokio::time::timeout(DESCRIBE_TIMEOUT, node.describe()));
+        let answers = join_all(answers).await.into_iter().filter_map(|answer| answer.ok()?.ok());
         // A node may be listed more than once.
-        let by_node: BTreeMap<String, Clocks> = answers
-            .filter_map(|described| Some((described.name, described.clocks?)))
-            .collect();
-        if by_node.len() * 2 > asked.len() {
-            by_node.into_values().collect()
-        } else {
-            Vec::new()
-        }
+        let by_node: BTreeMap<String, Clocks> =
+            answers.filter_map(|described| Some((described.name, described.clocks?))).collect();
+        if by_node.len() * 2 > asked.len() { by_node.into_values().collect() } else { Vec::new() }
     }
 
     /// Keeps the cached topology up to date until `stop` is cancelled.
@@ -337,8 +304,7 @@ impl TopologyAccess {
         while let Ok(given) = tokio::time::timeout(WATCH_IDLE_TIMEOUT, updates.next()).await {
             let given = given.ok_or(StoreError::unavailable("the node closed the topology watch"))??;
             let decoded = codec::decode_topology(given);
-            self.known
-                .learn(decoded.map_err(|error| StoreError::Internal(error.to_string()))?);
+            self.known.learn(decoded.map_err(|error| StoreError::Internal(error.to_string()))?);
         }
         Ok(())
     }
@@ -349,20 +315,13 @@ impl TopologyAccess {
             return KnownNodes::default();
         };
         let group = known.groups.get(&mailstore::GroupId(0));
-        let (hosts, others): (Vec<_>, Vec<_>) = known
-            .nodes
-            .iter()
-            .partition(|(id, _)| group.is_some_and(|group| group.on(**id).is_some()));
+        let (hosts, others): (Vec<_>, Vec<_>) =
+            known.nodes.iter().partition(|(id, _)| group.is_some_and(|group| group.on(**id).is_some()));
         let nodes = |nodes: Vec<(_, &topology::Node)>| {
-            let nodes = nodes
-                .into_iter()
-                .filter_map(|(_, node)| self.nodes.node(&node.name, &node.address));
+            let nodes = nodes.into_iter().filter_map(|(_, node)| self.nodes.node(&node.name, &node.address));
             nodes.collect()
         };
-        KnownNodes {
-            hosts: nodes(hosts),
-            others: nodes(others),
-        }
+        KnownNodes { hosts: nodes(hosts), others: nodes(others) }
     }
 
     fn named(&self, name: &str) -> Option<Arc<dyn TopologyNode>> {

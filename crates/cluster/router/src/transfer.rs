@@ -22,10 +22,8 @@ impl Router {
         blob: BlobId,
         from: GroupId,
     ) -> Result<(), StoreError> {
-        self.at_leader(account, |node| async move {
-            node.copy_content_from_group(account, blob, from).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.copy_content_from_group(account, blob, from).await })
+            .await
     }
 
     /// Delivers a transfer to an account, or tells it that the transfer is cancelled. Returns the account's outcome,
@@ -46,9 +44,7 @@ impl Router {
         });
         match reply.await {
             Ok(Reply::Copied(copied)) => Ok(Ok(copied)),
-            Ok(other) => Err(StoreError::Internal(format!(
-                "unexpected reply to a transfer: {other:?}"
-            ))),
+            Ok(other) => Err(StoreError::Internal(format!("unexpected reply to a transfer: {other:?}"))),
             Err(StoreError::Rejected(rejection)) if rejection.kind() != ErrorKind::Transient => {
                 Ok(Err(rejection))
             }
@@ -66,10 +62,7 @@ impl Router {
         user: AccountId,
         mailbox: &MailboxName,
     ) -> Result<bool, StoreError> {
-        self.at_leader(owner, |node| async move {
-            node.may_file_into(owner, user, mailbox).await
-        })
-        .await
+        self.at_leader(owner, |node| async move { node.may_file_into(owner, user, mailbox).await }).await
     }
 
     /// Notifies an account of whether another one shares mailboxes with it. A permanent rejection is logged and not
@@ -90,15 +83,13 @@ impl Router {
         account: AccountId,
         deleted: AccountId,
     ) -> Result<(), StoreError> {
-        self.notify(account, TransferCommand::RemoveGrantee(deleted))
-            .await
+        self.notify(account, TransferCommand::RemoveGrantee(deleted)).await
     }
 
     async fn notify(&self, account: AccountId, command: TransferCommand) -> Result<(), StoreError> {
         let command = &Command::Transfer(command);
         let result = self.at_leader(account, |node| async move {
-            node.propose(Subject::Account(account), None, command.clone())
-                .await
+            node.propose(Subject::Account(account), None, command.clone()).await
         });
         match result.await {
             Err(StoreError::Rejected(rejection)) if rejection.kind() != ErrorKind::Transient => {
@@ -121,8 +112,7 @@ impl Router {
         let from = self.select(from).await?;
         let to = self.select(&order.to).await?;
         // The target must already exist, so that it is not created while the messages are in transit.
-        self.at_leader(to, |node| async move { node.account(to).await })
-            .await?;
+        self.at_leader(to, |node| async move { node.account(to).await }).await?;
         let new = NewTransfer {
             kind: order.kind,
             mailbox: self.mailbox_of(from, &order.mailbox).await?,
@@ -139,9 +129,7 @@ impl Router {
                 messages: begun.uids.len(),
                 next: begun.uids.last().filter(|_| begun.more).and_then(Uid::next),
             }),
-            other => Err(StoreError::Internal(format!(
-                "unexpected reply to a new transfer: {other:?}"
-            ))),
+            other => Err(StoreError::Internal(format!("unexpected reply to a new transfer: {other:?}"))),
         }
     }
 
@@ -150,9 +138,7 @@ impl Router {
         let entries = tree.await?.entries.into_iter();
         let mut named = entries.filter(|entry| entry.name == *name);
         let mailbox = named.find_map(|entry| entry.mailbox);
-        mailbox
-            .map(|mailbox| mailbox.id)
-            .ok_or_else(|| Rejection::NoSuchMailbox.into())
+        mailbox.map(|mailbox| mailbox.id).ok_or_else(|| Rejection::NoSuchMailbox.into())
     }
 
     /// See [`Administration::transfer_arrived`](mailstore::ports::Administration::transfer_arrived).
@@ -165,10 +151,7 @@ impl Router {
         number: TransferNumber,
     ) -> Result<bool, StoreError> {
         let from = self.select(from).await?;
-        let state = self.at_leader(
-            from,
-            |node| async move { node.transfer_state(from, number).await },
-        );
+        let state = self.at_leader(from, |node| async move { node.transfer_state(from, number).await });
         match state.await? {
             Some(TransferState::Waiting) => Ok(false),
             Some(TransferState::Settled(outcome)) => Ok(outcome.map(|_| true)?),

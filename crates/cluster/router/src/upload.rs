@@ -285,11 +285,7 @@ impl Parking {
 impl Slot {
     /// Abandons an upload that is overdue, and returns the deadline of one that is not.
     fn expire(&mut self) -> Option<Instant> {
-        if self
-            .parked
-            .take_if(|(_, deadline)| *deadline <= Instant::now())
-            .is_some()
-        {
+        if self.parked.take_if(|(_, deadline)| *deadline <= Instant::now()).is_some() {
             tracing::debug!("the client is slow; its upload is sent when it is complete");
         }
         self.has_timer = self.parked.is_some();

@@ -30,9 +30,7 @@ impl AddressesClient {
     /// Returns a client that connects when first used.
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
-        Self {
-            channel: Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT),
-        }
+        Self { channel: Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT) }
     }
 
     /// Advertises this process's address, if it is a storage node, and returns the node names and addresses that the
@@ -42,9 +40,7 @@ impl AddressesClient {
     ///
     /// Fails if the peer does not respond, e.g. because it runs an older version.
     pub async fn exchange(&self, own_address: &str) -> Result<Vec<(String, String)>, StoreError> {
-        let request = proto::ExchangeAddressesRequest {
-            address: own_address.to_owned(),
-        };
+        let request = proto::ExchangeAddressesRequest { address: own_address.to_owned() };
         decoded(self.channel.call(proto::addresses::EXCHANGE, request).await?)
     }
 }

@@ -79,9 +79,7 @@ impl AdminClient {
     /// Returns a client that connects when first used.
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
-        let messages = Channel::new(dialer.channel())
-            .reporting_unreachable()
-            .timeout(CALL_TIMEOUT);
+        let messages = Channel::new(dialer.channel()).reporting_unreachable().timeout(CALL_TIMEOUT);
         let calls = messages.clone().response_bytes_max(RESPONSE_BYTES_MAX);
         Self {
             import_status: DefaultIfUnimplemented(messages.clone()),

@@ -44,10 +44,7 @@ pub(crate) struct Method<Q, A> {
 
 impl<Q, A> Method<Q, A> {
     pub(crate) const fn new(path: &'static str) -> Self {
-        Self {
-            path,
-            types: PhantomData,
-        }
+        Self { path, types: PhantomData }
     }
 }
 

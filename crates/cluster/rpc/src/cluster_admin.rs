@@ -140,9 +140,7 @@ impl ClusterAdminClient {
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
         let channel = Channel::new(dialer.channel()).timeout(RESPONSE_TIMEOUT);
-        Self {
-            channel: channel.response_bytes_max(REPORT_BYTES_MAX),
-        }
+        Self { channel: channel.response_bytes_max(REPORT_BYTES_MAX) }
     }
 }
 
@@ -203,11 +201,7 @@ mod tests {
             applied_index: Some(0),
             missing_blobs: Some(2),
             content_bytes: Some(1 << 33),
-            members: vec![MemberView {
-                replica: 5,
-                is_incoming: true,
-                ..MemberView::default()
-            }],
+            members: vec![MemberView { replica: 5, is_incoming: true, ..MemberView::default() }],
         };
         let unreported = ReplicaReport {
             leads: false,
@@ -249,10 +243,7 @@ mod tests {
                 is_overdue: true,
             }),
         };
-        vec![
-            node(1, true, 0, vec![replica, unreported]),
-            node(9, false, 77, Vec::new()),
-        ]
+        vec![node(1, true, 0, vec![replica, unreported]), node(9, false, 77, Vec::new())]
     }
 
     fn takeover() -> TakeoverRequest {
@@ -268,9 +259,7 @@ mod tests {
     #[async_trait]
     impl ClusterAdmin for FakeAdmin {
         async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError> {
-            (request == takeover())
-                .then_some(())
-                .ok_or(StoreError::OutcomeUnknown)
+            (request == takeover()).then_some(()).ok_or(StoreError::OutcomeUnknown)
         }
 
         async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
@@ -292,10 +281,7 @@ mod tests {
             slots: vec![crate::SlotUsage { slot: 5, bytes: 6 }],
             awaits_backup: true,
             grown_bytes: 8,
-            stuck_accounts: vec![crate::StuckAccount {
-                slot: 5,
-                account: "anna@example.org".to_owned(),
-            }],
+            stuck_accounts: vec![crate::StuckAccount { slot: 5, account: "anna@example.org".to_owned() }],
         };
         crate::LayoutReport {
             capacity_bytes: 7,

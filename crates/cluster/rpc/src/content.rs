@@ -111,21 +111,14 @@ impl ContentClient {
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
         let channel = Channel::striped(dialer.for_bulk(Dialer::quiet_channel));
-        Self {
-            whole: Multiplexer::over(channel.clone(), content::STORE),
-            channel,
-        }
+        Self { whole: Multiplexer::over(channel.clone(), content::STORE), channel }
     }
 
     /// Starts replicating content to the peer.
     #[must_use]
     pub fn replicate(&self, group: GroupId, size: u64) -> Replication {
         let mode = if size <= WHOLE_BYTES_MAX {
-            Mode::Whole(Box::new(Whole {
-                client: self.clone(),
-                group,
-                pieces: Vec::new(),
-            }))
+            Mode::Whole(Box::new(Whole { client: self.clone(), group, pieces: Vec::new() }))
         } else {
             let start = Piece::Start(encode!(ReplicateStart { group, size }));
             Mode::Chunked(self.channel.upload(content::REPLICATE, piece(start)))
@@ -181,9 +174,7 @@ impl Replication {
             }
             Mode::Chunked(chunks) => {
                 let plain = || Piece::Octets(content.raw().clone());
-                chunks
-                    .send(piece(packed_chunk(&content).map_or_else(plain, Piece::Packed)))
-                    .await
+                chunks.send(piece(packed_chunk(&content).map_or_else(plain, Piece::Packed))).await
             }
         }
     }
@@ -228,11 +219,7 @@ impl Whole {
         });
         match stored.await {
             Ok(stored) if stored.error.is_empty() => Ok(()),
-            Ok(stored) => Err(store_error(&Status::with_details(
-                Code::Unknown,
-                "",
-                stored.error,
-            ))),
+            Ok(stored) => Err(store_error(&Status::with_details(Code::Unknown, "", stored.error))),
             Err(status) => Err(store_error(&status)),
         }
     }
@@ -345,17 +332,10 @@ async fn store_whole(handler: &dyn ContentHandler, content: proto::WholeContent)
     let packed_bytes: u64 = content.chunks.iter().map(|chunk| u64::from(chunk.size)).sum();
     let group = GroupId(content.group);
     let size = content.octets.len() as u64 + packed_bytes;
-    let packed = content
-        .chunks
-        .into_iter()
-        .map(|chunk| unpack(chunk.stored, chunk.size));
+    let packed = content.chunks.into_iter().map(|chunk| unpack(chunk.stored, chunk.size));
     let pieces = futures::stream::iter([Ok(content.octets.into())].into_iter().chain(packed));
     let stored = handler.store(group, size, pieces.boxed()).await?;
-    if stored.0[..] == content.blob[..] {
-        Ok(())
-    } else {
-        Err(StoreError::ContentUnavailable)
-    }
+    if stored.0[..] == content.blob[..] { Ok(()) } else { Err(StoreError::ContentUnavailable) }
 }
 
 /// Yields the bytes of a stream up to its end marker, whose blob ID is sent to `name`. Ends with an error if the marker
@@ -365,12 +345,7 @@ fn content_bytes(
     name: tokio::sync::oneshot::Sender<Bytes>,
 ) -> BoxStream<Result<ports::Piece, StoreError>> {
     futures::stream::try_unfold((chunks, name), |(mut chunks, name)| async move {
-        match chunks
-            .message()
-            .await
-            .map_err(|status| store_error(&status))?
-            .and_then(|piece| piece.piece)
-        {
+        match chunks.message().await.map_err(|status| store_error(&status))?.and_then(|piece| piece.piece) {
             Some(Piece::Octets(bytes)) => Ok(Some((bytes.into(), (chunks, name)))),
             Some(Piece::Packed(chunk)) => Ok(Some((unpack(chunk.stored, chunk.size)?, (chunks, name)))),
             Some(Piece::End(blob)) => {

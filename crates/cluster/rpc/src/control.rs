@@ -294,9 +294,7 @@ impl ControlClient {
     /// Returns a client that connects when first used.
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
-        Self {
-            channel: Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT),
-        }
+        Self { channel: Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT) }
     }
 }
 

@@ -66,10 +66,7 @@ impl Services {
     pub fn add_links(&mut self, nodes: NodeAddresses) {
         Service::new(self, ()).route(proto::links::PING, Access::Lookup, |(), _, _| async {
             let workers = u32::try_from(Handle::current().metrics().num_workers()).unwrap_or(u32::MAX);
-            Ok(proto::PingResponse {
-                is_idle: is_runtime_idle().await,
-                workers,
-            })
+            Ok(proto::PingResponse { is_idle: is_runtime_idle().await, workers })
         });
         relay::serve(self, nodes);
     }
@@ -95,11 +92,7 @@ impl Links {
     /// Returns the nodes that respond, and whether each does so only through another one.
     #[must_use]
     pub fn states(&self) -> Vec<(String, bool)> {
-        self.0
-            .lock()
-            .iter()
-            .map(|(node, known)| (node.clone(), known.detour.is_some()))
-            .collect()
+        self.0.lock().iter().map(|(node, known)| (node.clone(), known.detour.is_some())).collect()
     }
 
     /// Forgets a node that is no longer watched.
@@ -128,11 +121,7 @@ impl Links {
         loop {
             let relayed = async { ping(&open.as_ref()?.pings).await };
             let (echo, mut relayed) = tokio::join!(ping(&direct), relayed);
-            successes = if echo.is_some() {
-                successes.saturating_add(1)
-            } else {
-                0
-            };
+            successes = if echo.is_some() { successes.saturating_add(1) } else { 0 };
             // One late response must not close all connections.
             let has_failed = relayed.is_none() && (failures > 0 || echo.is_some());
             if (has_failed || successes >= REPAIR_PINGS) && open.take().is_some() {
@@ -159,10 +148,7 @@ impl Links {
             }
             if let Some(echo) = relayed.or(echo) {
                 failures = 0;
-                let link = Link {
-                    distance: distance.update(echo.time, echo.is_idle),
-                    workers: echo.workers,
-                };
+                let link = Link { distance: distance.update(echo.time, echo.is_idle), workers: echo.workers };
                 let detour = open.as_ref().map(|open| open.detour.clone());
                 self.0.lock().insert(node.to_owned(), Known { link, detour });
             } else {
@@ -191,16 +177,9 @@ impl Links {
 
 async fn try_detour(dialer: &Dialer, relay: Dialer, direct: &Channel) -> Option<(OpenDetour, Echo)> {
     let closed = CancellationToken::new();
-    let detour = Detour {
-        relay: Box::new(relay),
-        closed: closed.clone(),
-    };
+    let detour = Detour { relay: Box::new(relay), closed: closed.clone() };
     let pings = Channel::new(dialer.clone().through(detour.clone()).channel());
-    let open = OpenDetour {
-        detour,
-        pings,
-        _closer: closed.drop_guard(),
-    };
+    let open = OpenDetour { detour, pings, _closer: closed.drop_guard() };
     ping(&open.pings).await?;
     // The node may only have restarted or stalled.
     match tokio::join!(ping(direct), ping(&open.pings)) {
@@ -212,16 +191,11 @@ async fn try_detour(dialer: &Dialer, relay: Dialer, direct: &Channel) -> Option<
 /// Returns `None` unless the node responds, if only with a refusal.
 async fn ping(channel: &Channel) -> Option<Echo> {
     let began = Instant::now();
-    let response = match timeout(
-        PING_TIMEOUT,
-        channel.send(proto::links::PING, proto::PingRequest {}),
-    )
-    .await
-    .ok()?
-    {
-        Err(status) if status.source().is_some() || status.code() == tonic::Code::Unknown => return None,
-        response => response.unwrap_or_default(),
-    };
+    let response =
+        match timeout(PING_TIMEOUT, channel.send(proto::links::PING, proto::PingRequest {})).await.ok()? {
+            Err(status) if status.source().is_some() || status.code() == tonic::Code::Unknown => return None,
+            response => response.unwrap_or_default(),
+        };
     Some(Echo {
         time: began.elapsed(),
         is_idle: response.is_idle && is_runtime_idle().await,

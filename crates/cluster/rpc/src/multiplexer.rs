@@ -103,15 +103,10 @@ impl<Q: Send + 'static, A: NumberedResponse> Multiplexer<Q, A> {
         let number = self.calls.fetch_add(1, Ordering::Relaxed);
         let (sender, responded) = oneshot::channel();
         let stream = self.register(number, sender);
-        let _guard = PendingGuard {
-            pending: Arc::clone(&stream.pending),
-            number,
-        };
+        let _guard = PendingGuard { pending: Arc::clone(&stream.pending), number };
         // If the stream has ended, its final status arrives as the response.
         let _ = stream.queue.send(build_request(number)).await;
-        responded
-            .await
-            .unwrap_or_else(|_| Err(Status::cancelled("call cancelled")))
+        responded.await.unwrap_or_else(|_| Err(Status::cancelled("call cancelled")))
     }
 
     /// Registers a call on the current stream, opening a new one if necessary.
@@ -138,11 +133,7 @@ impl<Q: Send + 'static, A: NumberedResponse> Multiplexer<Q, A> {
             let end = waiting.listen(opened).await;
             waiting.end(&end);
         });
-        OpenStream {
-            queue,
-            pending,
-            _listener: listener,
-        }
+        OpenStream { queue, pending, _listener: listener }
     }
 }
 
@@ -156,11 +147,7 @@ impl<A: NumberedResponse> PendingCalls<A> {
         while let Some(response) = responses.next().await {
             match response {
                 Ok(response) => {
-                    let pending = self
-                        .0
-                        .lock()
-                        .as_mut()
-                        .and_then(|all| all.remove(&response.number()));
+                    let pending = self.0.lock().as_mut().and_then(|all| all.remove(&response.number()));
                     // A late response has no receiver.
                     if let Some(pending) = pending {
                         drop(pending.send(Ok(response)));
@@ -252,10 +239,7 @@ mod tests {
         let calls = ["a", "b", "c"].map(|word| exchange.call(move |number| (number, word)));
         let all = async {
             let responses = future::join_all(calls).await;
-            responses
-                .into_iter()
-                .map(|response| response.expect("a response").1)
-                .collect::<Vec<_>>()
+            responses.into_iter().map(|response| response.expect("a response").1).collect::<Vec<_>>()
         };
         tokio::select! {
             biased;

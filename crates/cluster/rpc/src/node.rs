@@ -93,10 +93,7 @@ impl NodeClient {
         let imports = Channel::striped(dialer.for_bulk(Dialer::channel))
             .reporting_unreachable()
             .timeout(SLOW_CALL_TIMEOUT);
-        let bulk = imports
-            .clone()
-            .response_bytes_max(MESSAGE_BYTES_MAX)
-            .timeout(CALL_TIMEOUT);
+        let bulk = imports.clone().response_bytes_max(MESSAGE_BYTES_MAX).timeout(CALL_TIMEOUT);
         let dialer = dialer.clone();
         let listing = move || {
             Channel::new(dialer.quiet_channel())
@@ -163,13 +160,7 @@ impl Context {
 
 impl Wire<proto::Caller> for Claim {
     fn into_wire(self) -> proto::Caller {
-        let Self {
-            actor,
-            owner,
-            session,
-            token,
-            program,
-        } = self;
+        let Self { actor, owner, session, token, program } = self;
         let actor = (actor != owner).then_some(actor);
         encode!(Caller { owner => account, actor, session, token, program })
     }
@@ -177,13 +168,7 @@ impl Wire<proto::Caller> for Claim {
     fn from_wire(wire: proto::Caller) -> Result<Self, DecodeError> {
         decode!(wire => Caller { owner => account, actor, session, token, program });
         let actor = Option::unwrap_or(actor, owner);
-        Ok(Self {
-            actor,
-            owner,
-            session,
-            token,
-            program,
-        })
+        Ok(Self { actor, owner, session, token, program })
     }
 }
 

@@ -227,9 +227,7 @@ impl ProcessChecksClient {
     #[must_use]
     pub fn new(dialer: &Dialer) -> Self {
         let channel = Channel::new(dialer.quiet_channel()).timeout(RESPONSE_TIMEOUT);
-        Self {
-            channel: channel.response_bytes_max(RESPONSE_BYTES_MAX),
-        }
+        Self { channel: channel.response_bytes_max(RESPONSE_BYTES_MAX) }
     }
 }
 

@@ -141,10 +141,7 @@ impl Multiplexed {
     }
 
     async fn call(&self, request: proto::RaftRequest) -> Result<Bytes, RaftFailure> {
-        let response = self.0.call(|number| proto::RaftEnvelope {
-            number,
-            request: Some(request),
-        });
+        let response = self.0.call(|number| proto::RaftEnvelope { number, request: Some(request) });
         match response.await {
             Ok(response) => match response.outcome {
                 Some(Outcome::Payload(payload)) => Ok(payload),
@@ -254,10 +251,7 @@ async fn serve_exchange(
                 Ok(payload) => Outcome::Payload(payload),
                 Err(reason) => Outcome::Refused(reason),
             };
-            Ok(proto::RaftAnswer {
-                number: envelope.number,
-                outcome: Some(outcome),
-            })
+            Ok(proto::RaftAnswer { number: envelope.number, outcome: Some(outcome) })
         }
     }))
 }

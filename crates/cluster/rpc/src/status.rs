@@ -86,11 +86,7 @@ pub(crate) fn store_error(status: &Status) -> StoreError {
 
 /// Like [`store_error`], for the status of the call itself: a call that was never sent has a known outcome.
 pub(crate) fn call_error(status: &Status) -> StoreError {
-    if was_never_sent(status) {
-        Outage::Unreachable.into()
-    } else {
-        store_error(status)
-    }
+    if was_never_sent(status) { Outage::Unreachable.into() } else { store_error(status) }
 }
 
 /// Returns whether a call failed to connect, and so certainly had no effect.
@@ -124,14 +120,9 @@ mod tests {
             StoreError::Rejected(Rejection::OverQuota),
             StoreError::Unauthorized,
             StoreError::unavailable("group 7 has no leader yet (no response from node-2)"),
-            StoreError::NotLeader {
-                hint: Some("storage-2".into()),
-            },
+            StoreError::NotLeader { hint: Some("storage-2".into()) },
             StoreError::NotLeader { hint: None },
-            StoreError::WrongGroup {
-                epoch: 7,
-                group: Some(mailstore::GroupId(3)),
-            },
+            StoreError::WrongGroup { epoch: 7, group: Some(mailstore::GroupId(3)) },
             StoreError::Overloaded,
             StoreError::NoSpace,
             StoreError::limit("a saved search is nested too deeply"),
@@ -154,17 +145,11 @@ mod tests {
 
     #[test]
     fn connection_reset_leaves_outcome_unknown() {
-        assert_eq!(
-            store_error(&Status::unavailable("connection reset")),
-            StoreError::OutcomeUnknown
-        );
+        assert_eq!(store_error(&Status::unavailable("connection reset")), StoreError::OutcomeUnknown);
     }
 
     #[test]
     fn internal_detail_stays_out_of_the_message() {
-        assert_eq!(
-            status(&StoreError::Internal("secret".into())).message(),
-            "internal error"
-        );
+        assert_eq!(status(&StoreError::Internal("secret".into())).message(), "internal error");
     }
 }

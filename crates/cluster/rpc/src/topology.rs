@@ -119,9 +119,7 @@ impl DirectoryClient {
     ///
     /// Fails if the node is unreachable, or refuses this process. [`OwnCluster`] learns from a refusal.
     pub async fn describe(&self) -> Result<NodeDescription, StoreError> {
-        let response = self
-            .channel
-            .send_for_headers(directory::DESCRIBE, proto::DescribeRequest {});
+        let response = self.channel.send_for_headers(directory::DESCRIBE, proto::DescribeRequest {});
         let response = response.await.map_err(|status| {
             self.cluster.record_refusal(status.metadata());
             store_error(&status)

@@ -35,19 +35,8 @@ const PARTS: &[(&str, Format)] = &[
 ];
 
 /// The local names of the paragraphs, cells, breaks and tabs of both formats. Any other element may begin in the middle of a word.
-const SEPARATORS: &[&str] = &[
-    "p",
-    "h",
-    "si",
-    "c",
-    "br",
-    "cr",
-    "tab",
-    "s",
-    "line-break",
-    "note",
-    "annotation",
-];
+const SEPARATORS: &[&str] =
+    &["p", "h", "si", "c", "br", "cr", "tab", "s", "line-break", "note", "annotation"];
 
 pub(crate) fn read(document: &[u8], text: &mut Text) -> Result<(), Error> {
     let archive = ZipArchive::from_slice(document)?;

@@ -140,12 +140,8 @@ impl<'a> Reader<'a> {
             if self.text.is_full() {
                 return;
             }
-            let number = |at: usize| {
-                operands
-                    .get(at)
-                    .and_then(|number| number.as_float().ok())
-                    .unwrap_or(0.0)
-            };
+            let number =
+                |at: usize| operands.get(at).and_then(|number| number.as_float().ok()).unwrap_or(0.0);
             let resource = |kind: &[u8]| {
                 let name = operands.first()?.as_name().ok()?;
                 lookup(self.document, owner, &[b"Resources", kind, name])
@@ -177,10 +173,7 @@ impl<'a> Reader<'a> {
                         state.character_spacing = number(1);
                     }
                     self.start_line(state.line.moved(0.0, -state.leading), &mut state);
-                    self.show(
-                        operands.last().map(std::slice::from_ref).unwrap_or_default(),
-                        &mut state,
-                    );
+                    self.show(operands.last().map(std::slice::from_ref).unwrap_or_default(), &mut state);
                 }
                 "Tj" => self.show(&operands, &mut state),
                 "TJ" => {
@@ -207,11 +200,7 @@ impl<'a> Reader<'a> {
         if let Some(Object::Array(matrix)) = entry(b"Matrix") {
             state.page = Matrix::of(matrix).then(state.page);
         }
-        let owner = if form.dict.has(b"Resources") {
-            &form.dict
-        } else {
-            caller
-        };
+        let owner = if form.dict.has(b"Resources") { &form.dict } else { caller };
         self.run(form.get_plain_content().unwrap_or_default(), owner, state, depth);
     }
 
@@ -246,9 +235,7 @@ impl<'a> Reader<'a> {
 
     fn show_glyph(&mut self, font: &Font<'a>, code: &[u8], state: &mut State<'a>) {
         let size = state.font_size;
-        let offset = self
-            .last_glyph_end
-            .map(|end| state.glyph.then(state.page).locate(end));
+        let offset = self.last_glyph_end.map(|end| state.glyph.then(state.page).locate(end));
         match offset.map(|(x, y)| (x / size, y / size)) {
             // A superscript is raised by less.
             Some((_, y)) if y.abs() > 0.5 => self.text.end_line(),
@@ -259,17 +246,9 @@ impl<'a> Reader<'a> {
         self.is_gap_unknown = false;
         self.text.push(&font.text(code));
         let spacing = state.character_spacing;
-        let gap = if spacing / size > LETTER_SPACING_MAX {
-            spacing
-        } else {
-            0.0
-        };
+        let gap = if spacing / size > LETTER_SPACING_MAX { spacing } else { 0.0 };
         state.advance(font.width(code) * size + spacing - gap);
         self.last_glyph_end = Some(state.glyph.then(state.page).origin());
-        state.advance(if code == b" " {
-            gap + state.word_spacing
-        } else {
-            gap
-        });
+        state.advance(if code == b" " { gap + state.word_spacing } else { gap });
     }
 }

@@ -16,19 +16,12 @@ fn pdf_words_end_at_gaps_and_line_ends() {
         ("(in) Tj ET BT 1 0 0 1 10 0 Tm (voice) Tj", "invoice"),
         ("(in) Tj ET 2 0 0 2 10 0 cm BT (voice) Tj", "invoice"),
         ("0 1 -1 0 0 0 Tm (in) Tj 10 0 Td (voice) Tj", "invoice"),
-        (
-            "12 TL (one) Tj T* (two) Tj (three) ' 0 0 (four) \"",
-            "one two three four",
-        ),
+        ("12 TL (one) Tj T* (two) Tj (three) ' 0 0 (four) \"", "one two three four"),
         ("1 Tc (wide) Tj 0 Tc ( i) Tj 3 Tc (sa) Tj", "wide is a"),
         // The widths of Helvetica are not in the file.
         ("/F 10 Tf (lit) Tj 14 0 Td (up) Tj", "lit up"),
     ] {
-        let document = pdf_page(
-            &format!("BT /G 10 Tf {operators} ET"),
-            "",
-            &[font.clone().into_bytes()],
-        );
+        let document = pdf_page(&format!("BT /G 10 Tf {operators} ET"), "", &[font.clone().into_bytes()]);
         assert_eq!(text_of(&document), expected, "{operators}");
     }
 }
@@ -40,10 +33,7 @@ fn pdf_words_that_wrap_at_a_hyphen_are_found_whole() {
         ("(INV-2026-) Tj (004711) '", "INV-2026-004711"),
         ("(Jean-) Tj (Pierre) '", "Jean-Pierre"),
         ("(an in-) Tj (voice is due) '", "an invoice is due in-voice"),
-        (
-            "(up-) Tj (to-) ' (date e-) ' (mail) '",
-            "uptodate email up-to-date e-mail",
-        ),
+        ("(up-) Tj (to-) ' (date e-) ' (mail) '", "uptodate email up-to-date e-mail"),
         ("(one -) Tj (two) '", "one - two"),
     ] {
         // Only the second font has widths.
@@ -65,10 +55,9 @@ fn pdf_text_is_found_after_a_malformed_number() {
 
 #[test]
 fn pdf_strings_that_look_like_malformed_numbers_are_kept() {
-    for (string, expected) in [
-        (r"(a \) --5 (b) 1.2. c)", "a ) --5 (b) 1.2. c"),
-        ("<3132333435363738393031>", "12345678901"),
-    ] {
+    for (string, expected) in
+        [(r"(a \) --5 (b) 1.2. c)", "a ) --5 (b) 1.2. c"), ("<3132333435363738393031>", "12345678901")]
+    {
         let content = format!("BT /F 10 Tf {string} Tj ET");
         assert_eq!(text_of(&pdf_page(&content, "", &[])), expected);
     }
@@ -83,15 +72,9 @@ fn pdf_text_is_found_in_forms_and_composite_fonts() {
                2 beginbfchar\n<0001> <0416>\n<0002> <00E9>\nendbfchar\n\
                endcmap\nCMapName currentdict /CMap defineresource pop\nend\nend";
     let form = "BT /G 10 Tf <0001> Tj 6 0 Td <0002> Tj 4 0 Td <0002> Tj 7 0 Td <0001> Tj ET";
-    let objects = [
-        font.into(),
-        pdf_stream("", map.as_bytes()),
-        pdf_stream("/Subtype /Form", form.as_bytes()),
-    ];
-    assert_eq!(
-        text_of(&pdf_page("/X Do", "/XObject << /X 7 0 R >>", &objects)),
-        "Жéé Ж"
-    );
+    let objects =
+        [font.into(), pdf_stream("", map.as_bytes()), pdf_stream("/Subtype /Form", form.as_bytes())];
+    assert_eq!(text_of(&pdf_page("/X Do", "/XObject << /X 7 0 R >>", &objects)), "Жéé Ж");
 }
 
 #[test]
@@ -116,26 +99,11 @@ fn office_documents_yield_their_text_without_markup() {
     let body = "<w:p><w:r><w:t>Fac</w:t></w:r><w:instrText>PAGE</w:instrText><w:r><w:t>tur&#233;</w:t><w:tab/>\
                 <w:t>R&amp;D</w:t><w:noBreakHyphen/><w:t>7</w:t></w:r></w:p>";
     let footer = "<w:p><w:t>End</w:t></w:p>";
-    check(
-        &[("word/footer1.xml", footer), ("word/document.xml", body)],
-        "Facturé R&D-7 End",
-    );
+    check(&[("word/footer1.xml", footer), ("word/document.xml", body)], "Facturé R&D-7 End");
     let cells = r#"<row><c t="s"><v>0</v></c><c><f>A2</f><v>4711</v></c><c t="inlineStr"><is><t>net</t></is></c></row>"#;
     let strings = "<si><t>Total</t></si><si><t>due</t></si>";
-    check(
-        &[
-            ("xl/worksheets/sheet1.xml", cells),
-            ("xl/sharedStrings.xml", strings),
-        ],
-        "Total due 4711 net",
-    );
-    check(
-        &[(
-            "ppt/slides/slide1.xml",
-            "<a:p><a:t>Road</a:t><a:br/><a:t>map</a:t></a:p>",
-        )],
-        "Road map",
-    );
+    check(&[("xl/worksheets/sheet1.xml", cells), ("xl/sharedStrings.xml", strings)], "Total due 4711 net");
+    check(&[("ppt/slides/slide1.xml", "<a:p><a:t>Road</a:t><a:br/><a:t>map</a:t></a:p>")], "Road map");
     let content = "<x>no<text:h>Title<text:page-number>9</text:page-number></text:h><text:p>one<text:s/>t<text:span>w</text:span>o</text:p></x>";
     check(&[("content.xml", content)], "Title one two");
     check(&[("notes.txt", "an archive")], "");
@@ -152,11 +120,7 @@ fn text_is_cut_between_characters() {
 #[test]
 fn damaged_documents_are_errors() {
     let office = zip(&[("content.xml", "<p>cut</p>")]);
-    for document in [
-        &b"%PDF-1.4\nnothing"[..],
-        &office[..40],
-        &zip(&[("content.xml", "<p></h>")]),
-    ] {
+    for document in [&b"%PDF-1.4\nnothing"[..], &office[..40], &zip(&[("content.xml", "<p></h>")])] {
         assert!(extract(document, usize::MAX).is_err());
     }
 }

@@ -57,9 +57,7 @@ impl Text {
 
     /// Returns whether the text ends with a hyphen that follows such a character.
     fn ends_with_hyphen(&self, after: fn(char) -> bool) -> bool {
-        self.words
-            .strip_suffix('-')
-            .is_some_and(|rest| rest.ends_with(after))
+        self.words.strip_suffix('-').is_some_and(|rest| rest.ends_with(after))
     }
 
     /// Returns the words that have lost hyphens, with those and after a space each. A PDF does not tell "in-voice" from "e-mail".
@@ -91,8 +89,7 @@ impl Text {
     pub(crate) fn into_string(mut self) -> String {
         let hyphenated = self.hyphenated_words();
         self.words.push_str(&hyphenated);
-        self.words
-            .truncate(self.words.floor_char_boundary(self.bytes_max));
+        self.words.truncate(self.words.floor_char_boundary(self.bytes_max));
         self.words
     }
 }

@@ -28,70 +28,39 @@ fn bombs() -> Vec<(&'static str, String)> {
         .collect();
     let parameters: String = (0..50_000).map(|n| format!("; name*{n}*=v{n}")).collect();
     vec![
-        (
-            "lines 1,000,000 inside 100 multiparts",
-            nested + &"--ax\r\n".repeat(1_000_000),
-        ),
+        ("lines 1,000,000 inside 100 multiparts", nested + &"--ax\r\n".repeat(1_000_000)),
         (
             "messages 4,900 of 1,000 addresses",
             format!(
                 "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}",
-                format!(
-                    "--b\r\nContent-Type: message/rfc822\r\n\r\nFrom: {}\r\n\r\n\r\n",
-                    ",".repeat(1_000)
-                )
-                .repeat(4_900)
+                format!("--b\r\nContent-Type: message/rfc822\r\n\r\nFrom: {}\r\n\r\n\r\n", ",".repeat(1_000))
+                    .repeat(4_900)
             ),
         ),
         ("multiparts 2,000 deep", deep),
-        (
-            "messages 2,000 deep",
-            "Content-Type: message/rfc822\r\n\r\n".repeat(2_000),
-        ),
+        ("messages 2,000 deep", "Content-Type: message/rfc822\r\n\r\n".repeat(2_000)),
         (
             "parts 100,000",
-            format!(
-                "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}",
-                "--b\r\n\r\n\r\n".repeat(100_000)
-            ),
+            format!("Content-Type: multipart/mixed; boundary=b\r\n\r\n{}", "--b\r\n\r\n\r\n".repeat(100_000)),
         ),
-        (
-            "addresses 200,000",
-            format!("To: {}x@y.z\r\n\r\n", "a@b.c, ".repeat(200_000)),
-        ),
+        ("addresses 200,000", format!("To: {}x@y.z\r\n\r\n", "a@b.c, ".repeat(200_000))),
         ("address fields 200,000", "To: a@b.c\r\n".repeat(200_000)),
-        (
-            "comment 100,000",
-            format!("From: {}\r\n\r\n", "(".repeat(100_000)),
-        ),
-        (
-            "RFC 2231 parameters 50,000",
-            format!("Content-Type: application/x{parameters}\r\n\r\n"),
-        ),
+        ("comment 100,000", format!("From: {}\r\n\r\n", "(".repeat(100_000))),
+        ("RFC 2231 parameters 50,000", format!("Content-Type: application/x{parameters}\r\n\r\n")),
         ("fields 200,000", "X: y\r\n".repeat(200_000)),
-        (
-            "references 100,000",
-            format!("References: {}\r\n\r\n", "<a@b> ".repeat(100_000)),
-        ),
+        ("references 100,000", format!("References: {}\r\n\r\n", "<a@b> ".repeat(100_000))),
         (
             "lines 1,000,000",
-            format!(
-                "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}",
-                "--x\r\n".repeat(1_000_000)
-            ),
+            format!("Content-Type: multipart/mixed; boundary=b\r\n\r\n{}", "--x\r\n".repeat(1_000_000)),
         ),
     ]
 }
 
 fn make(criterion: &mut Criterion) {
     let message = ordinary();
-    criterion.bench_function("summary of 8 KiB", |bencher| {
-        bencher.iter(|| Summary::of(black_box(&message)))
-    });
+    criterion.bench_function("summary of 8 KiB", |bencher| bencher.iter(|| Summary::of(black_box(&message))));
     for (name, message) in bombs() {
-        criterion.bench_function(name, |bencher| {
-            bencher.iter(|| Summary::of(black_box(message.as_bytes())))
-        });
+        criterion.bench_function(name, |bencher| bencher.iter(|| Summary::of(black_box(message.as_bytes()))));
     }
 }
 

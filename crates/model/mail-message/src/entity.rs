@@ -67,11 +67,7 @@ impl<'a> HeaderField<'a> {
     pub fn text(&self) -> String {
         let text = decode_words(&self.0.unfolded());
         let trimmed = text.trim_matches([' ', '\t', '\r', '\n']);
-        if trimmed.len() == text.len() {
-            text
-        } else {
-            trimmed.to_owned()
-        }
+        if trimmed.len() == text.len() { text } else { trimmed.to_owned() }
     }
 
     /// Returns the addresses, those in groups too.
@@ -80,11 +76,7 @@ impl<'a> HeaderField<'a> {
         parse_addresses(self.0.body, &mut list);
         let found = list.into_iter().filter_map(|address| match address {
             Address::Mailbox(mailbox) => Some(FieldAddress {
-                domain: if mailbox.is_broken() {
-                    String::new()
-                } else {
-                    decode(b"", &mailbox.domain)
-                },
+                domain: if mailbox.is_broken() { String::new() } else { decode(b"", &mailbox.domain) },
                 local: decode(b"", &mailbox.local),
             }),
             Address::GroupStart(_) | Address::GroupEnd => None,
@@ -175,15 +167,10 @@ mod tests {
 
     #[test]
     fn fields_are_unfolded_and_decoded() {
-        assert_eq!(
-            first("Subject:  =?utf-8?q?caf=C3=A9?=\r\n  x \r\n").text(),
-            "café  x"
-        );
+        assert_eq!(first("Subject:  =?utf-8?q?caf=C3=A9?=\r\n  x \r\n").text(), "café  x");
         let addresses = first("To: G: A <a@b>, \"c d\"@e;, f <g@h\r\n").addresses();
-        let found: Vec<String> = addresses
-            .iter()
-            .map(|address| format!("{}@{}", address.local, address.domain))
-            .collect();
+        let found: Vec<String> =
+            addresses.iter().map(|address| format!("{}@{}", address.local, address.domain)).collect();
         assert_eq!(found, ["a@b", "c d@e", "g@"]);
         let received = first("Received: from a; b; Thu, 1 Jan 1970 00:00:01 +0000\r\n");
         assert_eq!(received.date().map(|date| date.unix_seconds), Some(1));
@@ -212,10 +199,7 @@ mod tests {
     fn next_skips_the_subtree() {
         let message = "Content-Type: multipart/mixed; boundary=a\r\n\r\n--a\r\nContent-Type: message/rfc822\r\n\r\n\
             Subject: x\r\n\r\ny\r\n--a\r\n\r\nz\r\n--a--\r\n";
-        let found: Vec<usize> = entities(message.as_bytes())
-            .iter()
-            .map(|part| part.next)
-            .collect();
+        let found: Vec<usize> = entities(message.as_bytes()).iter().map(|part| part.next).collect();
         assert_eq!(found, [4, 3, 3, 4]);
     }
 }

@@ -264,15 +264,7 @@ mod tests {
         for subject in replies {
             assert!(is_reply(subject.as_bytes()), "{subject}");
         }
-        for subject in [
-            "a",
-            "",
-            "[x] a",
-            "Reply: a",
-            "a: b (c)",
-            "=?utf-8?Q?caf=C3=A9?=",
-            "(fwd) a",
-        ] {
+        for subject in ["a", "", "[x] a", "Reply: a", "a: b (c)", "=?utf-8?Q?caf=C3=A9?=", "(fwd) a"] {
             assert!(!is_reply(subject.as_bytes()), "{subject}");
         }
     }

@@ -46,10 +46,9 @@ fn first_words(
 ) -> String {
     let (mut extractor, bytes_max) = match format {
         Format::Html => (Extractor::Html(MarkupFilter::new(scope)), *budget),
-        Format::Plain => (
-            Extractor::Plain(PlainText::new(node, scope)),
-            PREVIEW_PLAIN_BYTES_MAX.min(*budget),
-        ),
+        Format::Plain => {
+            (Extractor::Plain(PlainText::new(node, scope)), PREVIEW_PLAIN_BYTES_MAX.min(*budget))
+        }
     };
     let start = index(node.body.start());
     let end = index(node.body.end()).min(start + bytes_max);

@@ -99,10 +99,7 @@ pub struct PieceSearch<'n> {
 impl<'n> PieceSearch<'n> {
     /// Starts looking for `needle`.
     pub fn new(needle: &'n Needle) -> Self {
-        Self {
-            needle,
-            window: String::new(),
-        }
+        Self { needle, window: String::new() }
     }
 
     /// Returns whether the text up to the end of this chunk contains the needle.
@@ -121,11 +118,7 @@ impl<'n> PieceSearch<'n> {
 /// Returns whether the decoded text of any part contains the needle (BODY). No headers are searched, including those of
 /// parts and encapsulated messages (RFC 9051 §6.4.4).
 pub fn body_contains(message: &[u8], summary: &SummaryRef<'_>, needle: &Needle) -> bool {
-    needle.is_empty()
-        || summary
-            .parts()
-            .iter()
-            .any(|part| part_contains(&part, message, needle))
+    needle.is_empty() || summary.parts().iter().any(|part| part_contains(&part, message, needle))
 }
 
 /// Returns whether any header or the decoded text of any part contains the needle (TEXT).

@@ -63,21 +63,12 @@ impl<'m> Window<'m> {
             MessageSource::Memory(message) => Cow::Borrowed(message),
             MessageSource::Chunked { .. } => Cow::Owned(Vec::new()),
         };
-        Self {
-            source,
-            start: 0,
-            bytes,
-        }
+        Self { source, start: 0, bytes }
     }
 
     /// Returns the bytes from `at`, moving the window to cover at least `least` bytes or the rest of the message.
     pub fn from(&mut self, at: usize, least: usize) -> &[u8] {
-        if let MessageSource::Chunked {
-            len,
-            piece_bytes,
-            read,
-        } = self.source
-        {
+        if let MessageSource::Chunked { len, piece_bytes, read } = self.source {
             let end = self.start + self.bytes.len();
             let is_there = at >= self.start && (end >= len || at.saturating_add(least) <= end);
             if !is_there && at < len {

@@ -13,10 +13,7 @@ pub struct Span {
 impl Span {
     /// Returns the half-open range from `start` to `end`; empty if `end` is before `start`.
     pub fn new(start: u32, end: u32) -> Self {
-        Self {
-            start,
-            len: end.saturating_sub(start),
-        }
+        Self { start, len: end.saturating_sub(start) }
     }
 
     /// Returns the range between two positions in a message whose length was checked before.
@@ -60,10 +57,7 @@ impl Span {
     #[must_use]
     pub fn partial(self, offset: u32, count: u32) -> Self {
         let skipped = offset.min(self.len);
-        Self {
-            start: self.start + skipped,
-            len: count.min(self.len - skipped),
-        }
+        Self { start: self.start + skipped, len: count.min(self.len - skipped) }
     }
 }
 

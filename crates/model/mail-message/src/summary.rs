@@ -41,9 +41,7 @@ impl Summary {
         if message.len() > crate::limits::MESSAGE_BYTES_MAX {
             return Err(Error::MessageTooLarge { bytes: message.len() });
         }
-        Ok(Self {
-            bytes: build::build(MessageSource::Memory(message)),
-        })
+        Ok(Self { bytes: build::build(MessageSource::Memory(message)) })
     }
 
     /// Like [`Summary::of`], for a message of `len` bytes that is not in memory. `read` returns a range and may be
@@ -61,14 +59,8 @@ impl Summary {
         if len > crate::limits::MESSAGE_BYTES_MAX {
             return Err(Error::MessageTooLarge { bytes: len });
         }
-        let message = MessageSource::Chunked {
-            len,
-            piece_bytes,
-            read,
-        };
-        Ok(Self {
-            bytes: build::build(message),
-        })
+        let message = MessageSource::Chunked { len, piece_bytes, read };
+        Ok(Self { bytes: build::build(message) })
     }
 
     /// Takes stored bytes, checking what [`SummaryRef::parse`] checks.

@@ -67,10 +67,7 @@ struct Message {
 impl ThreadMessages {
     /// Returns an empty set that compares subjects with `casemap`.
     pub fn compared_by(casemap: Casemap) -> Self {
-        Self {
-            casemap,
-            ..Self::default()
-        }
+        Self { casemap, ..Self::default() }
     }
 
     /// Appends a message with its arrival time in seconds. `name` hashes a text.
@@ -153,21 +150,13 @@ impl ThreadMessages {
 
     /// Returns all messages sorted by sent date, then by mailbox order (RFC 5256 §2.2).
     fn by_sent_date(&self) -> Vec<u32> {
-        let mut dated: Vec<(i64, u32)> = self
-            .messages
-            .iter()
-            .map(|message| message.sent)
-            .zip(0..)
-            .collect();
+        let mut dated: Vec<(i64, u32)> = self.messages.iter().map(|message| message.sent).zip(0..).collect();
         dated.sort_unstable();
         dated.into_iter().map(|(_, message)| message).collect()
     }
 
     fn without_missing(&self) -> Vec<u32> {
-        prune::without_missing(
-            link::parents(&self.messages, &self.references),
-            self.messages.len(),
-        )
+        prune::without_missing(link::parents(&self.messages, &self.references), self.messages.len())
     }
 }
 

@@ -30,10 +30,7 @@ struct Mail {
 
 impl Mail {
     fn new() -> Self {
-        let mut mail = Self {
-            rows: MemoryRows::new(),
-            index: 0,
-        };
+        let mut mail = Self { rows: MemoryRows::new(), index: 0 };
         mail.change(Command::Account(AccountCommand::Create(NewAccount {
             address: Address::parse("somebody@example.net").expect("an address"),
             credentials: Credentials::default(),
@@ -84,10 +81,7 @@ fn message(number: u32) -> NewMessage {
         blob: BlobId(blob),
         size: 8192,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 1_772_529_072,
-            zone_minutes: 60,
-        },
+        internal_date: InternalDate { seconds: 1_772_529_072, zone_minutes: 60 },
         email_id: EmailId([3; 12]),
     }
 }
@@ -109,10 +103,7 @@ fn import(mailbox: MailboxId, first: u32) -> Command {
         uidl: Uidl::parse(&format!("{number:08x}69a5c1f0")),
         joined_thread: None,
     });
-    Command::Import(ImportCommand::Messages {
-        mailbox,
-        messages: messages.collect(),
-    })
+    Command::Import(ImportCommand::Messages { mailbox, messages: messages.collect() })
 }
 
 fn all() -> UidSet {
@@ -145,15 +136,8 @@ fn commands(criterion: &mut Criterion) {
             mail.change(Command::Message(MessageCommand::Store {
                 mailbox,
                 uids: all(),
-                operation: if add {
-                    FlagOperation::Add
-                } else {
-                    FlagOperation::Remove
-                },
-                flags: NamedFlags {
-                    system: FlagBits::system(SystemFlag::Flagged),
-                    keywords: Vec::new(),
-                },
+                operation: if add { FlagOperation::Add } else { FlagOperation::Remove },
+                flags: NamedFlags { system: FlagBits::system(SystemFlag::Flagged), keywords: Vec::new() },
                 unchanged_since: None,
             }));
         });
@@ -168,11 +152,7 @@ fn commands(criterion: &mut Criterion) {
                 requires_all: false,
             })
         };
-        bencher.iter_batched(
-            || filled.clone(),
-            |mut mail| mail.change(copy()),
-            BatchSize::LargeInput,
-        );
+        bencher.iter_batched(|| filled.clone(), |mut mail| mail.change(copy()), BatchSize::LargeInput);
     });
 }
 
@@ -197,10 +177,7 @@ fn deletions(criterion: &mut Criterion) {
         mailbox,
         uids: all(),
         operation: FlagOperation::Add,
-        flags: NamedFlags {
-            system: FlagBits::system(SystemFlag::Deleted),
-            keywords: Vec::new(),
-        },
+        flags: NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() },
         unchanged_since: None,
     }));
     let expunge = Command::Message(MessageCommand::Expunge { mailbox, uids: None });

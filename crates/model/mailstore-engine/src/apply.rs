@@ -224,10 +224,7 @@ fn apply_to_account(
         Err(Abort::Rejected(rejection)) => {
             work.roll_back(before);
             if work.is_new() {
-                return Ok(Some((
-                    Applied::without_events(Err(rejection)),
-                    Changes::default(),
-                )));
+                return Ok(Some((Applied::without_events(Err(rejection)), Changes::default())));
             }
             if report::is_of_quota(&rejection) {
                 report::refused(&mut work, command)?;
@@ -246,12 +243,7 @@ fn apply_to_account(
         history::store_tallies(&mut work, entry)?;
         // Re-arm the quota warning once space is freed, with hysteresis so that a few messages do not toggle it.
         let used = work.profile.limits.used_percent(&work.counters.usage);
-        if used
-            <= work
-                .counters
-                .quota_warned
-                .saturating_sub(QUOTA_WARNING_HYSTERESIS_PERCENT)
-        {
+        if used <= work.counters.quota_warned.saturating_sub(QUOTA_WARNING_HYSTERESIS_PERCENT) {
             work.counters.quota_warned = used;
         }
     }
@@ -346,46 +338,23 @@ fn run(work: &mut Workspace<'_>, command: &Command) -> Result<Reply, Abort> {
 
 fn run_on_messages(work: &mut Workspace<'_>, command: &MessageCommand) -> Result<Reply, Abort> {
     match command {
-        MessageCommand::Append {
-            mailbox,
-            messages,
-            create,
-        } => append::append(work, mailbox, messages, *create),
+        MessageCommand::Append { mailbox, messages, create } => {
+            append::append(work, mailbox, messages, *create)
+        }
         MessageCommand::Deliver(delivery) => append::deliver(work, delivery),
-        MessageCommand::Store {
-            mailbox,
-            uids,
-            operation,
-            flags,
-            unchanged_since,
-        } => store::store(
+        MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since } => store::store(
             work,
             *mailbox,
             uids,
-            &store::Change {
-                operation: *operation,
-                flags,
-                unchanged_since: *unchanged_since,
-            },
+            &store::Change { operation: *operation, flags, unchanged_since: *unchanged_since },
         ),
-        MessageCommand::Replace {
-            mailbox,
-            uid,
-            target,
-            message,
-        } => replace::replace(work, *mailbox, *uid, target, message),
-        MessageCommand::Copy {
-            mailbox,
-            uids,
-            target,
-            trash_allowance,
-            requires_all,
-        } => copy_move::copy(work, *mailbox, uids, target, *trash_allowance, *requires_all),
-        MessageCommand::Move {
-            mailbox,
-            uids,
-            target,
-        } => copy_move::r#move(work, *mailbox, uids, target),
+        MessageCommand::Replace { mailbox, uid, target, message } => {
+            replace::replace(work, *mailbox, *uid, target, message)
+        }
+        MessageCommand::Copy { mailbox, uids, target, trash_allowance, requires_all } => {
+            copy_move::copy(work, *mailbox, uids, target, *trash_allowance, *requires_all)
+        }
+        MessageCommand::Move { mailbox, uids, target } => copy_move::r#move(work, *mailbox, uids, target),
         MessageCommand::Expunge { mailbox, uids } => expunge::expunge(work, *mailbox, uids.as_ref()),
         MessageCommand::Expire(expire) => expunge::expire(work, expire),
         MessageCommand::ClaimRecent { mailbox, below } => recent::claim(work, *mailbox, *below),

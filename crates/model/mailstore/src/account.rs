@@ -53,10 +53,7 @@ pub struct QuotaChange {
 
 impl From<QuotaLimits> for QuotaChange {
     fn from(limits: QuotaLimits) -> Self {
-        Self {
-            limits,
-            ..Self::default()
-        }
+        Self { limits, ..Self::default() }
     }
 }
 
@@ -111,36 +108,23 @@ impl QuotaLimits {
     /// Returns the limits as they count for a domain: an account that is over its storage quota counts with what it uses.
     #[must_use]
     pub fn covering(self, usage: &QuotaUsage) -> Self {
-        Self {
-            storage_bytes: self.storage_bytes.map(|limit| limit.max(usage.storage_bytes)),
-            ..self
-        }
+        Self { storage_bytes: self.storage_bytes.map(|limit| limit.max(usage.storage_bytes)), ..self }
     }
 
     /// Returns the limits with the message limit that the storage limit implies, unless they have one.
     #[must_use]
     pub fn with_implied_messages(self) -> Self {
         let implied = |bytes| IMPLIED_MESSAGES_MIN.max(bytes / QUOTA_BYTES_PER_MESSAGE);
-        Self {
-            messages: self.messages.or(self.storage_bytes.map(implied)),
-            ..self
-        }
+        Self { messages: self.messages.or(self.storage_bytes.map(implied)), ..self }
     }
 
     /// Returns the limits with the storage limit raised by `grace_bytes`, if the account is still below it.
     #[must_use]
     pub fn with_grace(self, usage: &QuotaUsage, grace_bytes: u64) -> Self {
-        let storage_bytes = self.storage_bytes.map(|limit| {
-            if usage.storage_bytes < limit {
-                limit.saturating_add(grace_bytes)
-            } else {
-                limit
-            }
-        });
-        Self {
-            storage_bytes,
-            ..self
-        }
+        let storage_bytes = self
+            .storage_bytes
+            .map(|limit| if usage.storage_bytes < limit { limit.saturating_add(grace_bytes) } else { limit });
+        Self { storage_bytes, ..self }
     }
 }
 
@@ -217,8 +201,7 @@ impl Account {
     /// Returns whether a restore of the account is still in progress.
     #[must_use]
     pub fn is_being_restored(&self) -> bool {
-        self.restoration
-            .is_some_and(|restoration| !restoration.is_complete)
+        self.restoration.is_some_and(|restoration| !restoration.is_complete)
     }
 
     /// Returns the backend that serves the account at `now`, or `None` if this cluster does.

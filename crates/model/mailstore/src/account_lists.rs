@@ -159,10 +159,7 @@ impl Surveyor {
     #[must_use]
     pub fn new(time: Timestamp) -> Self {
         Self {
-            totals: Survey {
-                time,
-                ..Survey::default()
-            },
+            totals: Survey { time, ..Survey::default() },
             fullest: BTreeSet::new(),
             dormant: BTreeSet::new(),
             suspended: BTreeSet::new(),

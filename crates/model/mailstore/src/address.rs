@@ -224,15 +224,12 @@ fn split_at_unicode_domain(address: &str) -> Option<(&str, DomainName)> {
 /// Returns whether an HTTP client may shorten a path that ends in this name, and so address another resource
 /// (RFC 3986 §5.2.4).
 pub(crate) fn has_dot_segment(name: &str) -> bool {
-    name.split(['/', '\\'])
-        .any(|segment| matches!(segment, "." | ".."))
+    name.split(['/', '\\']).any(|segment| matches!(segment, "." | ".."))
 }
 
 /// Applies SASLprep and lower case.
 fn normalised(text: &str) -> Option<String> {
-    let lower = stringprep::saslprep(&text.replace(crate::pasted::is_invisible, ""))
-        .ok()?
-        .to_lowercase();
+    let lower = stringprep::saslprep(&text.replace(crate::pasted::is_invisible, "")).ok()?.to_lowercase();
     // Some letters with a combining mark have a precomposed form only in lower case, such as `ẖ`.
     Some(stringprep::saslprep(&lower).ok()?.into_owned())
 }
@@ -265,10 +262,7 @@ fn to_u_label(label: &str) -> Option<String> {
 }
 
 fn is_domain(domain: &str) -> bool {
-    !domain.contains('@')
-        && domain
-            .split('.')
-            .all(|label| !label.is_empty() && label.len() <= 63)
+    !domain.contains('@') && domain.split('.').all(|label| !label.is_empty() && label.len() <= 63)
 }
 
 impl fmt::Display for Address {
@@ -319,10 +313,7 @@ mod tests {
     #[test]
     fn names_are_normalised() {
         let check = |text, expected| {
-            assert_eq!(
-                Address::prepared(text).as_ref().map(Address::as_str),
-                Some(expected)
-            )
+            assert_eq!(Address::prepared(text).as_ref().map(Address::as_str), Some(expected))
         };
         check("user", "user");
         // Pasted with surrounding whitespace.
@@ -361,24 +352,15 @@ mod tests {
     fn literal_name_is_tried_before_normal_form() {
         let check = |text, expected: &[&str]| {
             let candidates = Address::candidates(text);
-            assert_eq!(
-                candidates.iter().map(Address::as_str).collect::<Vec<_>>(),
-                expected
-            );
+            assert_eq!(candidates.iter().map(Address::as_str).collect::<Vec<_>>(), expected);
         };
         check("Alice@example.org", &["alice@example.org"]);
         check("al\u{ad}ice", &["al\u{ad}ice", "alice"]);
         // Not in Unicode 3.2, which SASLprep is limited to.
         check("\u{1f600}", &["\u{1f600}"]);
         check("a b", &[]);
-        check(
-            "info@BÜCHER.example",
-            &["info@bücher.example", "info@xn--bcher-kva.example"],
-        );
-        check(
-            "info@xn--bcher-kva.example",
-            &["info@xn--bcher-kva.example", "info@bücher.example"],
-        );
+        check("info@BÜCHER.example", &["info@bücher.example", "info@xn--bcher-kva.example"]);
+        check("info@xn--bcher-kva.example", &["info@xn--bcher-kva.example", "info@bücher.example"]);
     }
 
     /// RFC 3492 §7.1, and labels that are not valid encodings.
@@ -386,21 +368,12 @@ mod tests {
     fn domain_has_ascii_and_unicode_spellings() {
         let check = |text, expected: &[&str]| {
             let spellings = Address::parse(text).expect("an address").other_spellings();
-            assert_eq!(
-                spellings.iter().map(Address::as_str).collect::<Vec<_>>(),
-                expected
-            );
+            assert_eq!(spellings.iter().map(Address::as_str).collect::<Vec<_>>(), expected);
         };
-        check(
-            "a@他们为什么不说中文.org",
-            &["a@xn--ihqwcrb4cv8a8dqg056pqjye.org"],
-        );
+        check("a@他们为什么不说中文.org", &["a@xn--ihqwcrb4cv8a8dqg056pqjye.org"]);
         check("a@xn--d9juau41awczczp", &["a@そのスピードで"]);
         let mixed = "a@bücher.xn--mnchen-3ya.de";
-        check(
-            mixed,
-            &["a@xn--bcher-kva.xn--mnchen-3ya.de", "a@bücher.münchen.de"],
-        );
+        check(mixed, &["a@xn--bcher-kva.xn--mnchen-3ya.de", "a@bücher.münchen.de"]);
         for alone in [
             "bücher",
             "bücher@example.org",
@@ -458,17 +431,7 @@ mod tests {
     #[test]
     fn ambiguous_names_are_rejected() {
         let too_long = "x".repeat(321);
-        let names = [
-            "",
-            " ",
-            "a b",
-            "a\0",
-            "a\r\nb",
-            "\u{7}",
-            "@example.org",
-            "\u{627}\u{31}",
-            &too_long,
-        ];
+        let names = ["", " ", "a b", "a\0", "a\r\nb", "\u{7}", "@example.org", "\u{627}\u{31}", &too_long];
         for name in names {
             assert_eq!(Address::prepared(name), None, "{name:?}");
         }
@@ -477,17 +440,8 @@ mod tests {
     #[test]
     fn new_account_name_must_not_need_quoting() {
         let long_label = format!("a@{}", "x".repeat(64));
-        let names = [
-            "a@",
-            "a@b@c",
-            "a@.org",
-            "a@b..c",
-            "a\"b",
-            "a\\b",
-            "a,b",
-            "<a@example.org>",
-            &long_label,
-        ];
+        let names =
+            ["a@", "a@b@c", "a@.org", "a@b..c", "a\"b", "a\\b", "a,b", "<a@example.org>", &long_label];
         for name in names {
             assert_eq!(Address::for_new_account(name), None, "{name:?}");
             // Accounts created by earlier versions may have such a name.
@@ -498,13 +452,7 @@ mod tests {
 
     #[test]
     fn unusable_new_address_is_refused_but_an_existing_one_is_found() {
-        for name in [
-            "anna@acme.example/",
-            "anna@*.example",
-            "..",
-            ".",
-            "../a@example.org",
-        ] {
+        for name in ["anna@acme.example/", "anna@*.example", "..", ".", "../a@example.org"] {
             assert_eq!(Address::for_new_account(name), None, "{name}");
             assert_eq!(Address::for_new_alias(name), None, "{name}");
             assert_eq!(Address::unquoted(name).expect(name).as_str(), name);
@@ -523,10 +471,7 @@ mod tests {
     #[test]
     fn right_to_left_domain_becomes_a_labels() {
         let stored = Address::parse("info@xn--5dbqzzl.example").expect("an address");
-        assert_eq!(
-            Address::for_new_account("Info@עברית.Example"),
-            Some(stored.clone())
-        );
+        assert_eq!(Address::for_new_account("Info@עברית.Example"), Some(stored.clone()));
         assert!(Address::candidates("info@עברית.example").contains(&stored));
         // SASLprep has always accepted this one, so it keeps its slot.
         assert_eq!(Address::prepared("אב@עברית.קום"), Address::parse("אב@עברית.קום"));

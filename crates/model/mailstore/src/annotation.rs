@@ -71,8 +71,7 @@ impl Borrow<str> for EntryName {
 }
 
 fn is_within(name: &str, scope: &str) -> bool {
-    name.strip_prefix(scope)
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    name.strip_prefix(scope).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// An entry and its value.
@@ -160,10 +159,7 @@ impl AnnotationQuery {
     /// Returns whether the query matches an entry.
     #[must_use]
     pub fn wants(&self, entry: &EntryName) -> bool {
-        entry
-            .levels()
-            .take(self.depth.levels())
-            .any(|name| self.entries.contains(name))
+        entry.levels().take(self.depth.levels()).any(|name| self.entries.contains(name))
     }
 }
 

@@ -98,18 +98,10 @@ impl BackendAssignment {
     ) -> Result<Self, Rejection> {
         let cut_over_at = backend.and_then(|backend| backend.cut_over_at);
         if let BackendChange::Proxy(server) = change {
-            return Ok(Self {
-                server: server.clone(),
-                state: BackendState::Passthrough,
-                cut_over_at,
-            });
+            return Ok(Self { server: server.clone(), state: BackendState::Passthrough, cut_over_at });
         }
         let backend = backend.ok_or(Rejection::AccountState)?;
-        let moved = |state, cut_over_at| Self {
-            server: backend.server.clone(),
-            state,
-            cut_over_at,
-        };
+        let moved = |state, cut_over_at| Self { server: backend.server.clone(), state, cut_over_at };
         match (change, backend.state) {
             (BackendChange::Freeze(time), BackendState::Passthrough | BackendState::Frozen { .. }) => {
                 let until = now.after(*time);
@@ -149,11 +141,7 @@ impl DefaultBackends {
     #[must_use]
     pub fn new(domains: impl IntoIterator<Item = (String, BackendServer)>) -> Self {
         let domains = domains.into_iter();
-        Self(
-            domains
-                .map(|(domain, server)| (domain.to_lowercase(), server))
-                .collect(),
-        )
+        Self(domains.map(|(domain, server)| (domain.to_lowercase(), server)).collect())
     }
 
     /// Returns whether a domain has a backend of its own, in any spelling.
@@ -232,11 +220,7 @@ mod tests {
             ("imap example", None),
             ("", None),
         ] {
-            assert_eq!(
-                BackendServer::parse(text).as_ref().map(BackendServer::as_str),
-                expected,
-                "{text}"
-            );
+            assert_eq!(BackendServer::parse(text).as_ref().map(BackendServer::as_str), expected, "{text}");
         }
     }
 
@@ -246,31 +230,19 @@ mod tests {
         let step = |backend: Option<&BackendAssignment>, change, now| {
             BackendAssignment::changed(backend, &change, now)
         };
-        assert_eq!(
-            step(None, BackendChange::RollBack, now),
-            Err(Rejection::AccountState)
-        );
+        assert_eq!(step(None, BackendChange::RollBack, now), Err(Rejection::AccountState));
         let there = step(None, BackendChange::Proxy(old.clone()), now).expect("forwarded");
         assert_eq!(there.active_backend(now), Ok(Some(&old)));
-        assert!(
-            step(Some(&there), BackendChange::CutOver, now).is_err(),
-            "the account is not frozen"
-        );
+        assert!(step(Some(&there), BackendChange::CutOver, now).is_err(), "the account is not frozen");
         let frozen = step(Some(&there), BackendChange::Freeze(Duration::from_secs(5)), now).expect("held");
         assert!(frozen.active_backend(now).is_err());
         let late = Timestamp(now.0 + 5000);
         assert_eq!(frozen.active_backend(late), Ok(Some(&old)), "the freeze expires");
         assert!(step(Some(&frozen), BackendChange::CutOver, late).is_err());
         let here = step(Some(&frozen), BackendChange::CutOver, now).expect("cut over");
-        assert_eq!(
-            (here.active_backend(late), here.cut_over_at),
-            (Ok(None), Some(now))
-        );
+        assert_eq!((here.active_backend(late), here.cut_over_at), (Ok(None), Some(now)));
         let back = step(Some(&here), BackendChange::RollBack, late).expect("rolled back");
-        assert_eq!(
-            (back.active_backend(late), back.cut_over_at),
-            (Ok(Some(&old)), Some(now))
-        );
+        assert_eq!((back.active_backend(late), back.cut_over_at), (Ok(Some(&old)), Some(now)));
     }
 
     #[test]

@@ -32,9 +32,9 @@ pub fn compress(raw: &[u8], packing: Packing) -> Option<Vec<u8>> {
     match packing {
         _ if raw.len() < COMPRESSED_BYTES_MIN => None,
         Packing::Zstd => zstd::compress(raw),
-        Packing::DecodedBase64 => base64::pack(raw)
-            .filter(|packed| has_shrunk(packed, raw))
-            .or_else(|| zstd::compress(raw)),
+        Packing::DecodedBase64 => {
+            base64::pack(raw).filter(|packed| has_shrunk(packed, raw)).or_else(|| zstd::compress(raw))
+        }
     }
 }
 

@@ -111,9 +111,7 @@ where
     if bytes.remaining() > ENCODED_BYTES_MAX {
         return Err(DecodeError::TooLarge);
     }
-    P::decode(bytes)
-        .map_err(|error| DecodeError::Malformed(error.to_string()))?
-        .try_into()
+    P::decode(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))?.try_into()
 }
 
 /// Generates the public encode and decode functions for each listed type.

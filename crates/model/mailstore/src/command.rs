@@ -160,11 +160,7 @@ impl Command {
             Self::Message(command) => command,
             Self::Emails(command) => {
                 let added = command.edits.targets().map(|mailboxes| mailboxes.len() as u64);
-                return Some(
-                    added
-                        .chain(command.located.copies.values().map(UidSet::len))
-                        .sum(),
-                );
+                return Some(added.chain(command.located.copies.values().map(UidSet::len)).sum());
             }
             _ => return None,
         };
@@ -446,9 +442,7 @@ impl NewDelivery {
         let copies = self.copies.iter().map(|copy| copy.message.blob);
         let shared = self.shared_copies.iter();
         let shared = shared.flat_map(|shared| [Some(shared.copy.message.blob), shared.fallback.blob()]);
-        copies
-            .chain(self.outgoing.iter().flat_map(OutgoingMail::blobs))
-            .chain(shared.flatten())
+        copies.chain(self.outgoing.iter().flat_map(OutgoingMail::blobs)).chain(shared.flatten())
     }
 }
 

@@ -29,9 +29,7 @@ impl DomainName {
     #[must_use]
     pub fn of(address: &Address) -> Option<Self> {
         let name = address.ascii_domain()?;
-        (1..=NAME_BYTES_MAX)
-            .contains(&name.len())
-            .then(|| Self(name.into()))
+        (1..=NAME_BYTES_MAX).contains(&name.len()).then(|| Self(name.into()))
     }
 
     /// Parses the name of a domain that may exist, in any spelling.
@@ -218,11 +216,7 @@ impl DomainChange {
     pub fn of_all(name: DomainName, settings: DomainSettings) -> Self {
         let mut fields = DomainField::ALL.to_vec();
         fields.retain(|field| *field != DomainField::Hosting || settings.hosting != Hosting::On);
-        Self {
-            name,
-            settings,
-            fields,
-        }
+        Self { name, settings, fields }
     }
 
     /// Returns whether the domain is [unclaimed](Hosting::Unclaimed), and this change ends that.
@@ -330,10 +324,7 @@ impl DomainUsage {
         Self {
             accounts: self.accounts + 1,
             usage: QuotaUsage {
-                storage_bytes: self
-                    .usage
-                    .storage_bytes
-                    .saturating_add(account.usage.storage_bytes),
+                storage_bytes: self.usage.storage_bytes.saturating_add(account.usage.storage_bytes),
                 messages: self.usage.messages.saturating_add(account.usage.messages),
             },
         }
@@ -376,12 +367,7 @@ impl Member {
     /// Returns the entry of an account or team address with this address and quota.
     #[must_use]
     pub fn new(account: AccountId, address: &Address, storage_bytes: Option<u64>, is_team: bool) -> Self {
-        Self {
-            account,
-            storage_bytes,
-            is_team,
-            name: (!is_team).then(|| address.local_part().to_owned()),
-        }
+        Self { account, storage_bytes, is_team, name: (!is_team).then(|| address.local_part().to_owned()) }
     }
 
     /// Returns the entry that an account would have with these limits.
@@ -396,9 +382,7 @@ impl Member {
     pub fn of(account: &Account) -> Option<(DomainName, Self)> {
         let member = Self::with_limits(account, account.limits);
         let is_removed = matches!(account.state, AccountState::Removed { .. });
-        DomainName::of(&account.address)
-            .filter(|_| !is_removed)
-            .map(|name| (name, member))
+        DomainName::of(&account.address).filter(|_| !is_removed).map(|name| (name, member))
     }
 }
 
@@ -504,21 +488,10 @@ mod tests {
     #[test]
     fn spellings_of_a_domain_are_equal() {
         let address = Address::parse("info@bücher.example").expect("an address");
-        for spelling in [
-            " BÜCHER.example ",
-            "bu\u{308}cher.example",
-            "XN--bcher-kva.example",
-        ] {
-            assert_eq!(
-                DomainName::for_new_domain(spelling),
-                DomainName::of(&address),
-                "{spelling}"
-            );
+        for spelling in [" BÜCHER.example ", "bu\u{308}cher.example", "XN--bcher-kva.example"] {
+            assert_eq!(DomainName::for_new_domain(spelling), DomainName::of(&address), "{spelling}");
         }
-        assert_eq!(
-            DomainName::of(&address).expect("a domain").as_str(),
-            "xn--bcher-kva.example"
-        );
+        assert_eq!(DomainName::of(&address).expect("a domain").as_str(), "xn--bcher-kva.example");
     }
 
     #[test]

@@ -37,23 +37,18 @@ const SYSTEM_KEYWORDS: [(SystemFlag, &str); 4] = [
 
 /// Returns the keywords of a copy in lower case, given the keyword table of its mailbox.
 pub fn keywords_of(flags: FlagBits, table: &[Keyword]) -> impl Iterator<Item = String> {
-    let system = SYSTEM_KEYWORDS
-        .into_iter()
-        .filter(move |(flag, _)| flags.has(*flag));
+    let system = SYSTEM_KEYWORDS.into_iter().filter(move |(flag, _)| flags.has(*flag));
     let named = flags.keyword_indexes().filter_map(|index| table.get(index));
     // An IMAP keyword such as `$Seen` must not pass for the flag, which is all that an edit can clear.
-    let named = named
-        .map(|keyword| keyword.as_str().to_ascii_lowercase())
-        .filter(|name| system_flag(name).is_none());
+    let named =
+        named.map(|keyword| keyword.as_str().to_ascii_lowercase()).filter(|name| system_flag(name).is_none());
     system.map(|(_, name)| name.to_owned()).chain(named)
 }
 
 /// Returns the flag that a keyword in lower case stands for, if it is a system flag.
 #[must_use]
 pub fn system_flag(keyword: &str) -> Option<SystemFlag> {
-    SYSTEM_KEYWORDS
-        .into_iter()
-        .find_map(|(flag, name)| (name == keyword).then_some(flag))
+    SYSTEM_KEYWORDS.into_iter().find_map(|(flag, name)| (name == keyword).then_some(flag))
 }
 
 /// Returns the flags for keywords in lower case; `None` if one is invalid.
@@ -273,9 +268,7 @@ impl EmailCopy {
     /// Returns the [keywords](Email::keywords) of the Email that has these copies.
     #[must_use]
     pub fn keywords_of_all(copies: &[Self]) -> BTreeSet<&str> {
-        let is_seen = copies
-            .iter()
-            .all(|copy| copy.keywords.iter().any(|keyword| keyword == SEEN));
+        let is_seen = copies.iter().all(|copy| copy.keywords.iter().any(|keyword| keyword == SEEN));
         let all = copies.iter().flat_map(|copy| &copy.keywords).map(String::as_str);
         all.filter(|keyword| is_seen || *keyword != SEEN).collect()
     }

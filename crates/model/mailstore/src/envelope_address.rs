@@ -43,10 +43,7 @@ impl EnvelopeAddress {
     pub fn quoted(&self) -> String {
         let Reading { user, at_domain, .. } = self.whole();
         if user.contains(|c| " \"(),:;<>@[\\]".contains(c)) {
-            format!(
-                "\"{}\"{at_domain}",
-                user.replace('\\', "\\\\").replace('"', "\\\"")
-            )
+            format!("\"{}\"{at_domain}", user.replace('\\', "\\\\").replace('"', "\\\""))
         } else {
             self.0.to_string()
         }
@@ -68,11 +65,7 @@ impl EnvelopeAddress {
     #[must_use]
     pub fn whole(&self) -> Reading<'_> {
         let (user, at_domain) = self.0.split_at(self.0.rfind('@').unwrap_or(self.0.len()));
-        Reading {
-            user,
-            suffix: "",
-            at_domain,
-        }
+        Reading { user, suffix: "", at_domain }
     }
 
     /// Returns all readings, the longest user first. A name without a domain has no detail.
@@ -83,11 +76,7 @@ impl EnvelopeAddress {
         let splits = splits.filter(|(user, _)| !user.is_empty() && !whole.at_domain.is_empty());
         let split = splits.map(|(user, _)| {
             let (user, suffix) = whole.user.split_at(user.len());
-            Reading {
-                user,
-                suffix,
-                ..whole
-            }
+            Reading { user, suffix, ..whole }
         });
         std::iter::once(whole).chain(split).collect()
     }
@@ -177,14 +166,8 @@ mod tests {
         let check = |delimiters: &str, text: &str, expected: &[(&str, Option<&str>)]| {
             let address = EnvelopeAddress::parse(text).unwrap();
             let readings = address.readings(&Delimiters::parse(delimiters).unwrap());
-            let found: Vec<_> = readings
-                .iter()
-                .map(|reading| (reading.bare(), reading.detail()))
-                .collect();
-            let found: Vec<_> = found
-                .iter()
-                .map(|(user, detail)| (user.as_str(), *detail))
-                .collect();
+            let found: Vec<_> = readings.iter().map(|reading| (reading.bare(), reading.detail())).collect();
+            let found: Vec<_> = found.iter().map(|(user, detail)| (user.as_str(), *detail)).collect();
             assert_eq!(found, expected);
         };
         check("+", "a+@x", &[("a+@x", None), ("a@x", Some(""))]);

@@ -28,13 +28,7 @@ pub enum SystemFlag {
 
 impl SystemFlag {
     /// All system flags, in the order in which they are listed to clients.
-    pub const ALL: [SystemFlag; 5] = [
-        Self::Answered,
-        Self::Flagged,
-        Self::Deleted,
-        Self::Seen,
-        Self::Draft,
-    ];
+    pub const ALL: [SystemFlag; 5] = [Self::Answered, Self::Flagged, Self::Deleted, Self::Seen, Self::Draft];
 }
 
 /// The flags of one message as bits: 0 to 7 system flags, 8 and up index the mailbox's keyword table.
@@ -55,11 +49,7 @@ impl FlagBits {
     /// Returns the bits with only the keyword at this table index; empty if the index is out of range.
     #[must_use]
     pub const fn keyword(index: usize) -> Self {
-        if index < KEYWORDS_MAX {
-            Self(1 << (index + Self::KEYWORD_SHIFT))
-        } else {
-            Self::EMPTY
-        }
+        if index < KEYWORDS_MAX { Self(1 << (index + Self::KEYWORD_SHIFT)) } else { Self::EMPTY }
     }
 
     /// Returns whether every flag of `other` is set here.
@@ -91,10 +81,7 @@ impl FlagBits {
     pub fn named(self, keywords: &[Keyword]) -> NamedFlags {
         let system = self.system_flags().map(Self::system);
         let named = self.keyword_indexes().filter_map(|index| keywords.get(index));
-        NamedFlags {
-            system: system.fold(Self::EMPTY, Self::with),
-            keywords: named.cloned().collect(),
-        }
+        NamedFlags { system: system.fold(Self::EMPTY, Self::with), keywords: named.cloned().collect() }
     }
 
     /// Returns the lowest index into the keyword table that is not set.
@@ -184,9 +171,7 @@ mod tests {
 
     #[test]
     fn keyword_bits_never_touch_system_flags() {
-        let bits = FlagBits::keyword(0)
-            .with(FlagBits::keyword(119))
-            .with(FlagBits::system(SystemFlag::Seen));
+        let bits = FlagBits::keyword(0).with(FlagBits::keyword(119)).with(FlagBits::system(SystemFlag::Seen));
         assert_eq!(bits.keyword_indexes().collect::<Vec<_>>(), [0, 119]);
         assert_eq!(bits.system_flags().collect::<Vec<_>>(), [SystemFlag::Seen]);
         assert_eq!(FlagBits::keyword(KEYWORDS_MAX), FlagBits::EMPTY);
@@ -197,10 +182,7 @@ mod tests {
         let keyword = Keyword::new("$Work").expect("a keyword");
         let seen = FlagBits::system(SystemFlag::Seen);
         let beyond = FlagBits::keyword(7);
-        let named = seen
-            .with(FlagBits::keyword(0))
-            .with(beyond)
-            .named(std::slice::from_ref(&keyword));
+        let named = seen.with(FlagBits::keyword(0)).with(beyond).named(std::slice::from_ref(&keyword));
         assert_eq!((named.system, named.keywords), (seen, vec![keyword]));
     }
 

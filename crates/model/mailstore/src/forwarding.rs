@@ -161,29 +161,21 @@ impl From<ForwardingError> for StoreError {
 #[must_use]
 pub fn parse_target(text: &str) -> Option<Address> {
     let address = Address::for_new_account(text.trim()).filter(|address| address.domain().is_some())?;
-    let address = to_ascii_address(address.as_str())
-        .and_then(|ascii| Address::parse(&ascii))
-        .unwrap_or(address);
+    let address =
+        to_ascii_address(address.as_str()).and_then(|ascii| Address::parse(&ascii)).unwrap_or(address);
     let is_dot_atom = address.local_part().split('.').all(|atom| !atom.is_empty());
     (is_dot_atom && address.as_str().len() <= TARGET_BYTES_MAX).then_some(address)
 }
 
 impl<T> Default for Forward<T> {
     fn default() -> Self {
-        Self {
-            targets: BTreeSet::new(),
-            keeps_copy: false,
-        }
+        Self { targets: BTreeSet::new(), keeps_copy: false }
     }
 }
 
 impl<T> Default for TargetChange<T> {
     fn default() -> Self {
-        Self {
-            replaces: false,
-            added: BTreeSet::new(),
-            removed: BTreeSet::new(),
-        }
+        Self { replaces: false, added: BTreeSet::new(), removed: BTreeSet::new() }
     }
 }
 
@@ -248,15 +240,9 @@ impl Vacation {
     /// # Errors
     /// What is wrong with it.
     pub fn checked(self) -> Result<Self, &'static str> {
-        let text = self
-            .text
-            .trim_start_matches('\u{feff}')
-            .replace("\r\n", "\n")
-            .replace('\r', "\n");
-        let subject = self
-            .subject
-            .map(|subject| subject.trim().to_owned())
-            .filter(|subject| !subject.is_empty());
+        let text = self.text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+        let subject =
+            self.subject.map(|subject| subject.trim().to_owned()).filter(|subject| !subject.is_empty());
         let is_control = |character: char| character.is_control() && !matches!(character, '\n' | '\t');
         match &subject {
             _ if text.trim().is_empty() => Err("the text is empty"),
@@ -269,11 +255,7 @@ impl Vacation {
             _ if self.start.zip(self.end).is_some_and(|(start, end)| end <= start) => {
                 Err("the end is not after the start")
             }
-            _ => Ok(Self {
-                subject,
-                text: text.trim_end().to_owned(),
-                ..self
-            }),
+            _ => Ok(Self { subject, text: text.trim_end().to_owned(), ..self }),
         }
     }
 
@@ -291,10 +273,7 @@ mod tests {
     #[test]
     fn targets_are_plain_addresses_in_one_spelling() {
         let parsed = |text| parse_target(text).map(|target| target.to_string());
-        assert_eq!(
-            parsed(" Ada+x@Bücher.example ").as_deref(),
-            Some("ada+x@xn--bcher-kva.example")
-        );
+        assert_eq!(parsed(" Ada+x@Bücher.example ").as_deref(), Some("ada+x@xn--bcher-kva.example"));
         let long = format!("{}@example.org", "a".repeat(250));
         for text in [
             "ada",
@@ -315,18 +294,9 @@ mod tests {
     fn vacation_is_normalised_or_refused_with_its_cause() {
         let checked = |subject: &str, text: &str| {
             let (subject, text) = (Some(subject.to_owned()), text.to_owned());
-            Vacation {
-                subject,
-                text,
-                start: None,
-                end: None,
-            }
-            .checked()
+            Vacation { subject, text, start: None, end: None }.checked()
         };
-        assert_eq!(
-            checked(" ", "\u{feff}Away\r\nuntil\rMay\r\n"),
-            checked("", "Away\nuntil\nMay")
-        );
+        assert_eq!(checked(" ", "\u{feff}Away\r\nuntil\rMay\r\n"), checked("", "Away\nuntil\nMay"));
         assert_eq!(checked("", "Away").map(|vacation| vacation.subject), Ok(None));
         assert_eq!(checked("", " \n"), Err("the text is empty"));
         assert_eq!(checked("", "A\0w\0"), Err("the text has control characters"));

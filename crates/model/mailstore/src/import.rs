@@ -79,29 +79,19 @@ impl Uidl {
     pub fn parse(text: &str) -> Option<Self> {
         let has_valid_length = (1..=UIDL_BYTES_MAX).contains(&text.len());
         let is_valid = has_valid_length && text.bytes().all(|byte| byte.is_ascii_graphic());
-        is_valid.then(|| Self {
-            text: text.into(),
-            position: None,
-            is_pinned: false,
-        })
+        is_valid.then(|| Self { text: text.into(), position: None, is_pinned: false })
     }
 
     /// Sets an explicit position in POP3 listings. Messages without one follow the others in UID order.
     #[must_use]
     pub fn at(self, position: u32) -> Self {
-        Self {
-            position: Some(position),
-            ..self
-        }
+        Self { position: Some(position), ..self }
     }
 
     /// Marks it as one that this server assigned.
     #[must_use]
     pub fn pinned(self) -> Self {
-        Self {
-            is_pinned: true,
-            ..self
-        }
+        Self { is_pinned: true, ..self }
     }
 
     /// Returns whether this server assigned it, so that it is shown as it is.

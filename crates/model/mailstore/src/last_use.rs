@@ -51,9 +51,7 @@ impl UseWatch {
         let start = self.now.before(Duration::from_hours(24) * u32::from(days));
         if start < self.since {
             let watched = Duration::from_millis(self.now.0.saturating_sub(self.since.0));
-            return Err(Unwatched {
-                days: watched.as_secs() / Duration::from_hours(24).as_secs(),
-            });
+            return Err(Unwatched { days: watched.as_secs() / Duration::from_hours(24).as_secs() });
         }
         Ok(WatchedPeriod { start })
     }
@@ -68,9 +66,7 @@ impl WatchedPeriod {
         let was_served_here = account.backend.as_ref().is_none_or(|backend| {
             backend.state == BackendState::Local && backend.cut_over_at.is_none_or(|time| time <= self.start)
         });
-        let may_be_used = info
-            .last_use
-            .is_some_and(|time| time.after(RECORD_LAG) > self.start);
+        let may_be_used = info.last_use.is_some_and(|time| time.after(RECORD_LAG) > self.start);
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         let is_usable = !is_removed && !account.is_team() && !account.is_being_restored();
         account.created <= self.start && was_served_here && is_usable && !may_be_used

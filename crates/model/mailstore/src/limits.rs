@@ -34,10 +34,7 @@ pub const MAILBOXES_PER_EMAIL_MAX: usize = 100;
 /// Maximum size of a draft or sent message that JMAP stores for an account that is full, in bytes.
 pub const SHORT_MESSAGE_BYTES_MAX: u32 = 256 * 1024;
 /// How far such messages may take an account beyond its quota. They draw on the same overdraft as copies to Trash.
-pub const WRITING_ALLOWANCE: QuotaUsage = QuotaUsage {
-    storage_bytes: 2 * 1024 * 1024,
-    messages: 100,
-};
+pub const WRITING_ALLOWANCE: QuotaUsage = QuotaUsage { storage_bytes: 2 * 1024 * 1024, messages: 100 };
 /// Maximum number of messages that one entry auto-expunges.
 pub const EXPIRED_MESSAGES_MAX: u64 = 10_000;
 /// Maximum number of restorable deleted mailboxes per account; equal to the mailbox limit. Beyond it, the oldest

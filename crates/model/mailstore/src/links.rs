@@ -75,13 +75,8 @@ impl Link {
         let is_removed = matches!(account.state, AccountState::Removed { .. });
         let removed = (is_removed && !account.marks.has(AccountMarks::FORMER))
             .then_some((&account.address, Self::Removed(account.id)));
-        let aliases = info
-            .aliases
-            .iter()
-            .map(|alias| (alias, Self::Alias(alias.clone())));
-        aliases
-            .chain(removed)
-            .filter_map(|(address, link)| Some((DomainName::of(address)?, link)))
+        let aliases = info.aliases.iter().map(|alias| (alias, Self::Alias(alias.clone())));
+        aliases.chain(removed).filter_map(|(address, link)| Some((DomainName::of(address)?, link)))
     }
 
     /// Returns the kind.
@@ -97,11 +92,9 @@ impl Link {
     #[must_use]
     pub fn key(&self) -> LinkKey {
         LinkKey(match self {
-            Self::Alias(alias) => BlobId::of(alias.as_str().as_bytes())
-                .0
-                .first_chunk()
-                .copied()
-                .unwrap_or_default(),
+            Self::Alias(alias) => {
+                BlobId::of(alias.as_str().as_bytes()).0.first_chunk().copied().unwrap_or_default()
+            }
             Self::Removed(account) => account.0,
         })
     }

@@ -15,9 +15,7 @@ impl Fingerprint {
     #[must_use]
     pub fn of(entry: &Entry) -> Self {
         let mut hasher = blake3::Hasher::new();
-        hasher
-            .update(&entry.time.0.to_be_bytes())
-            .update(&encode_subject(&entry.subject));
+        hasher.update(&entry.time.0.to_be_bytes()).update(&encode_subject(&entry.subject));
         let mut bytes = [0; 8];
         hasher.finalize_xof().fill(&mut bytes);
         Self(u64::from_be_bytes(bytes))

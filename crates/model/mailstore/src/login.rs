@@ -68,9 +68,7 @@ impl Protocols {
 }
 
 fn bit(name: &str) -> Option<u8> {
-    let index = Protocols::NAMES
-        .iter()
-        .position(|known| known.eq_ignore_ascii_case(name))?;
+    let index = Protocols::NAMES.iter().position(|known| known.eq_ignore_ascii_case(name))?;
     Some(1 << index)
 }
 
@@ -94,10 +92,7 @@ pub struct LoginRules {
 
 impl Default for LoginRules {
     fn default() -> Self {
-        Self {
-            protocols: Protocols::ALL,
-            networks: Vec::new(),
-        }
+        Self { protocols: Protocols::ALL, networks: Vec::new() }
     }
 }
 
@@ -114,10 +109,7 @@ pub struct RulesChange {
 
 impl From<LoginRules> for RulesChange {
     fn from(rules: LoginRules) -> Self {
-        Self {
-            rules,
-            ..Self::default()
-        }
+        Self { rules, ..Self::default() }
     }
 }
 
@@ -311,10 +303,7 @@ mod tests {
         assert_eq!(check(&open, "imap", "192.0.2.1"), Ok(()));
         assert_eq!(check(&open, "of tomorrow", "2001:db8::1"), Ok(()));
         let narrow = rules(&["IMAP", "submission"], &["192.0.2.0/24", "2001:db8::/32"]);
-        assert_eq!(
-            narrow.protocols.names().collect::<Vec<_>>(),
-            ["imap", "submission"]
-        );
+        assert_eq!(narrow.protocols.names().collect::<Vec<_>>(), ["imap", "submission"]);
         assert_eq!(check(&narrow, "imap", "192.0.2.1"), Ok(()));
         assert_eq!(check(&narrow, "submission", "::ffff:192.0.2.1"), Ok(()));
         assert_eq!(check(&narrow, "imap", "2001:db8::1"), Ok(()));
@@ -329,25 +318,10 @@ mod tests {
         assert_eq!(password.len(), 19);
         assert_ne!(password, app_password([0xa8; 16]));
         let bare = password.replace('-', "");
-        for typed in [
-            password.to_string(),
-            bare.clone(),
-            bare.to_uppercase(),
-            password.replace('-', " "),
-        ] {
-            assert_eq!(
-                normalise_app_password(&typed).as_ref(),
-                Some(&password),
-                "{typed}"
-            );
+        for typed in [password.to_string(), bare.clone(), bare.to_uppercase(), password.replace('-', " ")] {
+            assert_eq!(normalise_app_password(&typed).as_ref(), Some(&password), "{typed}");
         }
-        for other in [
-            "",
-            "secret",
-            "abcdefghijkmnpq",
-            "abcd-efgh-ijkm-npq1",
-            "abcd-efgh-ijkm-npqrs",
-        ] {
+        for other in ["", "secret", "abcdefghijkmnpq", "abcd-efgh-ijkm-npq1", "abcd-efgh-ijkm-npqrs"] {
             assert_eq!(normalise_app_password(other), None, "{other}");
         }
     }

@@ -147,9 +147,7 @@ impl Mailbox {
         let keywords = flags.keyword_indexes();
         NamedFlags {
             system: system.fold(FlagBits::EMPTY, FlagBits::with),
-            keywords: keywords
-                .filter_map(|index| self.keywords.get(index).cloned())
-                .collect(),
+            keywords: keywords.filter_map(|index| self.keywords.get(index).cloned()).collect(),
         }
     }
 }

@@ -74,8 +74,7 @@ impl MessageRecord {
     /// Returns the THREADID, given the first message that its header names.
     #[must_use]
     pub fn thread(&self, first: Option<&[u8]>) -> ThreadId {
-        self.joined_thread
-            .unwrap_or_else(|| ThreadId::of(first, self.email_id))
+        self.joined_thread.unwrap_or_else(|| ThreadId::of(first, self.email_id))
     }
 }
 

@@ -94,9 +94,7 @@ impl MailboxName {
     /// Returns whether this name is a descendant of `ancestor`. Compares whole levels, so `ab` is not below `a`.
     #[must_use]
     pub fn is_below(&self, ancestor: &Self) -> bool {
-        self.0
-            .strip_prefix(&*ancestor.0)
-            .is_some_and(|rest| rest.starts_with(SEPARATOR))
+        self.0.strip_prefix(&*ancestor.0).is_some_and(|rest| rest.starts_with(SEPARATOR))
     }
 
     /// Returns this name with its leading `from` replaced by `to`, or `None` if it is neither `from` nor below it, or
@@ -114,11 +112,7 @@ impl MailboxName {
 /// Normalises a name or name pattern to the stored form, NFC (RFC 9051 §5.1).
 #[must_use]
 pub fn normal_form(text: &str) -> Cow<'_, str> {
-    if is_nfc(text) {
-        text.into()
-    } else {
-        text.nfc().collect()
-    }
+    if is_nfc(text) { text.into() } else { text.nfc().collect() }
 }
 
 /// Returns whether a text has no leading byte order mark and no noncharacters (RFC 5198 §2).
@@ -147,11 +141,7 @@ fn check(name: &str) -> Result<(), NameError> {
     if has_controls(name) {
         return Err(NameError::Character);
     }
-    if name.starts_with('~')
-        || name
-            .split(SEPARATOR)
-            .any(|level| matches!(level, "" | "." | ".."))
-    {
+    if name.starts_with('~') || name.split(SEPARATOR).any(|level| matches!(level, "" | "." | "..")) {
         return Err(NameError::Level);
     }
     Ok(())

@@ -289,11 +289,7 @@ mod tests {
         for style in styles() {
             for stored in ["INBOX", "Junk", "Lists/v1.2", "Other Users/a@b.c/Sent"] {
                 for text in [stored, &style.show(stored)] {
-                    assert_eq!(
-                        style.parse_in_script(text),
-                        MailboxName::parse(stored),
-                        "{style:?}"
-                    );
+                    assert_eq!(style.parse_in_script(text), MailboxName::parse(stored), "{style:?}");
                 }
             }
         }
@@ -302,11 +298,7 @@ mod tests {
     #[test]
     fn unusable_styles_are_refused() {
         for prefix in ["INBOX", "INBOX.", "/", "a/b/", "~/"] {
-            assert_eq!(
-                NameStyle::new(prefix, "/", false),
-                Err(StyleError::Prefix),
-                "{prefix}"
-            );
+            assert_eq!(NameStyle::new(prefix, "/", false), Err(StyleError::Prefix), "{prefix}");
         }
         assert_eq!(NameStyle::new("", "", false), Err(StyleError::Separator));
     }

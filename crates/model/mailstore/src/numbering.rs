@@ -38,9 +38,7 @@ impl Leap {
     #[must_use]
     pub fn since(saved: Timestamp, now: Timestamp) -> Self {
         let age = u32::try_from(now.seconds().saturating_sub(saved.seconds())).unwrap_or(u32::MAX);
-        Self {
-            seconds: age.min(AGE_SECONDS_MAX),
-        }
+        Self { seconds: age.min(AGE_SECONDS_MAX) }
     }
 
     /// Returns the UID or UIDVALIDITY with which to continue.
@@ -58,11 +56,7 @@ impl Leap {
     /// Returns the modification sequence with which to continue.
     #[must_use]
     pub fn modseq(self, highest: ModSeq) -> ModSeq {
-        ModSeq(
-            highest
-                .0
-                .saturating_add(u64::from(LOST_NUMBERS + self.seconds) * CHANGES_PER_UID),
-        )
+        ModSeq(highest.0.saturating_add(u64::from(LOST_NUMBERS + self.seconds) * CHANGES_PER_UID))
     }
 
     /// Returns the UID with which a mailbox continues under its old UIDVALIDITY; `None` if too few are left.
@@ -81,10 +75,7 @@ impl Leap {
 }
 
 fn skipped(number: u32, more: u32) -> u32 {
-    number
-        .saturating_add(LOST_NUMBERS + more)
-        .min(SKIPPED_MAX)
-        .max(number)
+    number.saturating_add(LOST_NUMBERS + more).min(SKIPPED_MAX).max(number)
 }
 
 /// A change of an account's counters.

@@ -86,11 +86,8 @@ pub struct OutgoingRecipient {
 }
 
 /// The `NOTIFY` keyword for each kind of DSN (RFC 3461 §4.1).
-const NOTIFY_KEYWORDS: [(DsnNotify, &str); 3] = [
-    (DsnNotify::SUCCESS, "SUCCESS"),
-    (DsnNotify::FAILURE, "FAILURE"),
-    (DsnNotify::DELAY, "DELAY"),
-];
+const NOTIFY_KEYWORDS: [(DsnNotify, &str); 3] =
+    [(DsnNotify::SUCCESS, "SUCCESS"), (DsnNotify::FAILURE, "FAILURE"), (DsnNotify::DELAY, "DELAY")];
 
 /// A set of DSN kinds, one bit each.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -111,11 +108,7 @@ impl DsnNotify {
     /// Parses a `NOTIFY` value: `NEVER`, or a comma-separated list of the other keywords.
     #[must_use]
     pub fn named(words: &str) -> Self {
-        let is_named = |word: &str| {
-            words
-                .split(',')
-                .any(|named| named.trim().eq_ignore_ascii_case(word))
-        };
+        let is_named = |word: &str| words.split(',').any(|named| named.trim().eq_ignore_ascii_case(word));
         let named = NOTIFY_KEYWORDS.iter().filter(|(_, word)| is_named(word));
         named.fold(Self::NONE, |all, (kind, _)| Self(all.0 | kind.0))
     }
@@ -126,11 +119,7 @@ impl fmt::Display for DsnNotify {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let wanted = NOTIFY_KEYWORDS.iter().filter(|(kind, _)| self.0 & kind.0 != 0);
         let wanted: Vec<&str> = wanted.map(|(_, word)| *word).collect();
-        if wanted.is_empty() {
-            formatter.write_str("NEVER")
-        } else {
-            formatter.write_str(&wanted.join(","))
-        }
+        if wanted.is_empty() { formatter.write_str("NEVER") } else { formatter.write_str(&wanted.join(",")) }
     }
 }
 
@@ -157,12 +146,7 @@ pub struct DeliverBy {
 impl fmt::Debug for OutgoingMail {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Never print addresses or message content.
-        write!(
-            formatter,
-            "OutgoingMail({} recipients, {:?})",
-            self.recipients.len(),
-            self.content
-        )
+        write!(formatter, "OutgoingMail({} recipients, {:?})", self.recipients.len(), self.content)
     }
 }
 
@@ -223,9 +207,7 @@ impl OutgoingMail {
     pub fn inline_bytes(&self) -> usize {
         let of_text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
         let recipients = self.recipients.iter();
-        let recipients: usize = recipients
-            .map(|to| to.address.len() + of_text(&to.original))
-            .sum();
+        let recipients: usize = recipients.map(|to| to.address.len() + of_text(&to.original)).sum();
         let content = match &self.content {
             DeliveryContent::Stored(_) => 0,
             DeliveryContent::Inline(bytes) => bytes.len(),
@@ -398,12 +380,7 @@ pub const REQUEUED_RETENTION: Duration = Duration::from_hours(90 * 24);
 /// Returns the key by which it does.
 #[must_use]
 pub fn requeued_key(account: AccountId, number: OutgoingNumber, created: Timestamp) -> TrackingKey {
-    TrackingKey::of(&[
-        b"restored mail",
-        &account.0,
-        &number.0.to_be_bytes(),
-        &created.0.to_be_bytes(),
-    ])
+    TrackingKey::of(&[b"restored mail", &account.0, &number.0.to_be_bytes(), &created.0.to_be_bytes()])
 }
 
 impl OutgoingCommand {

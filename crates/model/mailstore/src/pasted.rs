@@ -13,9 +13,7 @@ pub fn is_invisible(character: char) -> bool {
 /// Returns an address without invisible characters, and with the ASCII that a keyboard or word processor has replaced.
 #[must_use]
 pub fn plain_address(text: &str) -> String {
-    let visible = text
-        .chars()
-        .filter(|character| !is_invisible(*character) && *character != '\u{ad}');
+    let visible = text.chars().filter(|character| !is_invisible(*character) && *character != '\u{ad}');
     visible
         .map(|character| match character {
             '！'..='～' => char::from_u32(u32::from(character) - FULL_WIDTH_OFFSET).unwrap_or(character),
@@ -47,12 +45,7 @@ pub fn naming_character(error: &str, text: &str) -> String {
             || "()<>[]:;\\,\"".contains(*character)
             || stringprep::saslprep(character.encode_utf8(&mut [0; 4])).is_err()
     };
-    match text
-        .trim()
-        .chars()
-        .filter(|character| !is_invisible(*character))
-        .find(is_unusable)
-    {
+    match text.trim().chars().filter(|character| !is_invisible(*character)).find(is_unusable) {
         Some(found) => format!("{error}; it contains {found:?} (U+{:04X})", u32::from(found)),
         None => error.to_owned(),
     }
@@ -65,11 +58,9 @@ mod tests {
 
     #[test]
     fn pasted_address_is_the_typed_one() {
-        for text in [
-            "\u{202a}anne@example.org\u{202c}",
-            "\u{feff}anne@example.org\u{200e}",
-            "anne＠example。org",
-        ] {
+        for text in
+            ["\u{202a}anne@example.org\u{202c}", "\u{feff}anne@example.org\u{200e}", "anne＠example。org"]
+        {
             assert_eq!(plain_address(text), "anne@example.org");
             assert_eq!(Address::for_new_account(text), Address::parse("anne@example.org"));
         }
@@ -77,10 +68,7 @@ mod tests {
 
     #[test]
     fn keyboard_substitutes_become_ascii() {
-        assert_eq!(
-            plain_address("ｊｅａｎ–luc＠my—host．org"),
-            "jean-luc@my-host.org"
-        );
+        assert_eq!(plain_address("ｊｅａｎ–luc＠my—host．org"), "jean-luc@my-host.org");
         assert_eq!(plain_address("a@b，c@d、e@f；"), "a@b,c@d,e@f;");
         assert_eq!(plain_address("用户@例子。广告"), "用户@例子.广告");
     }

@@ -113,16 +113,9 @@ impl EntryPolicy {
                     | MailboxCommand::Delete { .. }
                     | MailboxCommand::Rename { .. }
                     | MailboxCommand::MoveInbox { .. }
-            ) | Command::Undelete(UndeleteCommand::Keep {
-                deletion: Deletion::Mailbox(_),
-                ..
-            })
+            ) | Command::Undelete(UndeleteCommand::Keep { deletion: Deletion::Mailbox(_), .. })
         );
-        let special_names = if changes_tree {
-            self.special_names.clone()
-        } else {
-            Vec::new()
-        };
+        let special_names = if changes_tree { self.special_names.clone() } else { Vec::new() };
         Self {
             special_names,
             origin,

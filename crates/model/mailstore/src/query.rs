@@ -150,16 +150,8 @@ impl ReadPermit {
     #[must_use]
     pub fn of(batch: &[FetchedMessage]) -> Option<Self> {
         let signed = batch.last()?.permit.clone()?;
-        let messages = batch
-            .iter()
-            .map(|message| PermittedMessage::of(&message.record))
-            .collect();
-        Some(Self {
-            signed,
-            messages,
-            accepts_packed: false,
-            reads_bucket: false,
-        })
+        let messages = batch.iter().map(|message| PermittedMessage::of(&message.record)).collect();
+        Some(Self { signed, messages, accepts_packed: false, reads_bucket: false })
     }
 }
 
@@ -167,11 +159,7 @@ impl PermittedMessage {
     /// Extracts the permit's fields from a message record.
     #[must_use]
     pub fn of(record: &MessageRecord) -> Self {
-        Self {
-            uid: record.uid,
-            blob: record.blob,
-            size: record.size,
-        }
+        Self { uid: record.uid, blob: record.blob, size: record.size }
     }
 }
 

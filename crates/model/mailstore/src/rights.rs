@@ -46,10 +46,8 @@ impl Rights {
     /// Either of these lets a user's Sieve scripts file messages into the mailbox.
     pub const FILE_INTO: Self = Self::INSERT.with(Self::POST);
     /// The rights needed to add messages with arbitrary flags.
-    pub const ADD_WITH_ANY_FLAGS: Self = Self::INSERT
-        .with(Self::SEEN)
-        .with(Self::WRITE)
-        .with(Self::DELETE_MESSAGES);
+    pub const ADD_WITH_ANY_FLAGS: Self =
+        Self::INSERT.with(Self::SEEN).with(Self::WRITE).with(Self::DELETE_MESSAGES);
 
     /// The letters of rights, in the order in which they are written.
     pub const LETTERS: [(char, Self); 11] = [
@@ -66,10 +64,8 @@ impl Rights {
         ('a', Self::ADMINISTER),
     ];
     /// Letters of RFC 2086 that each stand for several rights (RFC 4314 §2.1.1).
-    pub const OBSOLETE_LETTERS: [(char, Self); 2] = [
-        ('c', Self::CREATE.with(Self::DELETE_MAILBOX)),
-        ('d', Self::DELETE_MESSAGES.with(Self::EXPUNGE)),
-    ];
+    pub const OBSOLETE_LETTERS: [(char, Self); 2] =
+        [('c', Self::CREATE.with(Self::DELETE_MAILBOX)), ('d', Self::DELETE_MESSAGES.with(Self::EXPUNGE))];
 
     /// Parses rights letters; `None` if one is unknown.
     #[must_use]
@@ -109,11 +105,7 @@ impl Rights {
     /// is told that it does not exist (RFC 4314 §6).
     #[must_use]
     pub const fn error_challenge(self) -> Rejection {
-        if self.contains(Self::LOOKUP) {
-            Rejection::NotPermitted
-        } else {
-            Rejection::NoSuchMailbox
-        }
+        if self.contains(Self::LOOKUP) { Rejection::NotPermitted } else { Rejection::NoSuchMailbox }
     }
 
     /// Returns the flags that these rights allow changing, including keywords (RFC 4314 §4).
@@ -191,10 +183,7 @@ impl Grantee {
     /// Returns whether both mean the same users. An account's address may have changed.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
-        self == other
-            || self
-                .account()
-                .is_some_and(|account| other.account() == Some(account))
+        self == other || self.account().is_some_and(|account| other.account() == Some(account))
     }
 
     /// Returns the account, if the grantee is a single one.
@@ -319,18 +308,8 @@ mod tests {
             rights: Rights::parse(rights).expect("rights"),
             denied: Rights::parse(denied).expect("rights"),
         };
-        let grants = [
-            grant(None, "lr", ""),
-            grant(Some(1), "i", "r"),
-            grant(Some(2), "a", ""),
-        ];
-        let of = |number| {
-            rights_of(
-                Rights::NONE,
-                &grants,
-                &Visitor::unrestricted(AccountId([number; 16])),
-            )
-        };
+        let grants = [grant(None, "lr", ""), grant(Some(1), "i", "r"), grant(Some(2), "a", "")];
+        let of = |number| rights_of(Rights::NONE, &grants, &Visitor::unrestricted(AccountId([number; 16])));
         assert_eq!(of(1), rights("li"));
         assert_eq!(of(2), rights("lra"));
         assert_eq!(of(3), rights("lr"));

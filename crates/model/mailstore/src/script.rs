@@ -75,10 +75,7 @@ impl ScriptList {
     pub fn id(&self, name: &ScriptName) -> u64 {
         self.ids.get(name).copied().unwrap_or_else(|| {
             let mut hash = [0; 8];
-            blake3::Hasher::new()
-                .update(name.0.as_bytes())
-                .finalize_xof()
-                .fill(&mut hash);
+            blake3::Hasher::new().update(name.0.as_bytes()).finalize_xof().fill(&mut hash);
             u64::from_be_bytes(hash)
         })
     }
@@ -98,17 +95,12 @@ impl ScriptList {
             return Err(Rejection::ScriptTooLarge);
         }
         let others = self.sizes.iter().filter(|(other, _)| *other != name);
-        let (count, bytes) = others.fold((0, 0), |(count, bytes), (_, size)| {
-            (count + 1, bytes + u64::from(*size))
-        });
+        let (count, bytes) =
+            others.fold((0, 0), |(count, bytes), (_, size)| (count + 1, bytes + u64::from(*size)));
         if count >= SCRIPTS_MAX {
             return Err(Rejection::TooManyScripts);
         }
-        if bytes + size > SCRIPTS_BYTES_MAX {
-            Err(Rejection::OverQuota)
-        } else {
-            Ok(())
-        }
+        if bytes + size > SCRIPTS_BYTES_MAX { Err(Rejection::OverQuota) } else { Ok(()) }
     }
 }
 
@@ -207,17 +199,8 @@ mod tests {
         let longest = "\u{1f468}".repeat(128);
         assert_eq!(parsed(&longest), Some(longest.clone()));
         let too_long = format!("{longest}x");
-        for text in [
-            "",
-            "a\0",
-            "a\r\n",
-            "\u{7f}",
-            "\u{85}",
-            "a\u{2028}b",
-            "\u{feff}a",
-            "\u{ffff}",
-            &too_long,
-        ] {
+        for text in ["", "a\0", "a\r\n", "\u{7f}", "\u{85}", "a\u{2028}b", "\u{feff}a", "\u{ffff}", &too_long]
+        {
             assert_eq!(parsed(text), None, "{text:?}");
         }
     }
@@ -235,21 +218,11 @@ mod tests {
             assert_eq!(list.check_space(&name(number), size), expected);
         };
         check(&ScriptList::default(), 0, SCRIPT_BYTES_MAX, Ok(()));
-        check(
-            &ScriptList::default(),
-            0,
-            SCRIPT_BYTES_MAX + 1,
-            Err(Rejection::ScriptTooLarge),
-        );
+        check(&ScriptList::default(), 0, SCRIPT_BYTES_MAX + 1, Err(Rejection::ScriptTooLarge));
         check(&list(fitting, largest), 0, SCRIPT_BYTES_MAX, Ok(()));
         check(&list(fitting, largest), fitting, 0, Ok(()));
         check(&list(fitting, largest), fitting, 1, Err(Rejection::OverQuota));
         check(&list(SCRIPTS_MAX, 1), 0, 1, Ok(()));
-        check(
-            &list(SCRIPTS_MAX, 1),
-            SCRIPTS_MAX,
-            1,
-            Err(Rejection::TooManyScripts),
-        );
+        check(&list(SCRIPTS_MAX, 1), SCRIPTS_MAX, 1, Err(Rejection::TooManyScripts));
     }
 }

@@ -100,10 +100,7 @@ impl SearchKey {
             Self::And(keys) => Self::And(keys.iter().map(|key| key.as_of(now)).collect()),
             Self::Or(keys) => Self::Or(Box::new((keys.0.as_of(now), keys.1.as_of(now)))),
             Self::Not(key) => Self::Not(Box::new(key.as_of(now))),
-            Self::Younger { seconds, .. } => Self::Younger {
-                seconds: *seconds,
-                now,
-            },
+            Self::Younger { seconds, .. } => Self::Younger { seconds: *seconds, now },
             Self::All
             | Self::Uids(_)
             | Self::Flag(_)

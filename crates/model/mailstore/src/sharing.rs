@@ -30,9 +30,7 @@ impl SharingPolicy {
     /// Returns the policy of this name.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
-        [Self::Off, Self::Domain, Self::Anywhere]
-            .into_iter()
-            .find(|policy| policy.as_str() == text)
+        [Self::Off, Self::Domain, Self::Anywhere].into_iter().find(|policy| policy.as_str() == text)
     }
 }
 
@@ -112,15 +110,8 @@ impl Visitor {
         let policy = SharingPolicy::Anywhere;
         Self {
             account,
-            party: Party {
-                domain: None,
-                policy,
-                is_public: false,
-            },
-            rules: SharingRules {
-                policy,
-                public_account: None,
-            },
+            party: Party { domain: None, policy, is_public: false },
+            rules: SharingRules { policy, public_account: None },
         }
     }
 }

@@ -66,8 +66,7 @@ impl SourceKey {
     /// Returns whether two keys are known to belong to different users. IDs of different kinds cannot be compared.
     #[must_use]
     pub fn conflict(one: Option<&Self>, other: Option<&Self>) -> bool {
-        one.zip(other)
-            .is_some_and(|(one, other)| one != other && one.kind() == other.kind())
+        one.zip(other).is_some_and(|(one, other)| one != other && one.kind() == other.kind())
     }
 
     fn kind(&self) -> Option<&str> {
@@ -173,22 +172,14 @@ mod tests {
         for key in [None, SourceKey::new("uuid", b"anna")] {
             let unlinked = Credentials::at_source(key.as_ref());
             assert_eq!(Credentials::NO_LOGIN.with_source_key(key.as_ref()), unlinked);
-            assert_eq!(
-                (unlinked.linked_address(), unlinked.login_names()),
-                (None, vec![])
-            );
+            assert_eq!((unlinked.linked_address(), unlinked.login_names()), (None, vec![]));
 
             let linked = unlinked.with_login_names(&anna, &names);
             assert_eq!(linked.source_key(), key);
             assert_eq!(linked.linked_address().as_ref(), Some(&anna));
             assert_eq!(linked.login_names(), names);
             let earlier = Credentials::at_source(SourceKey::new("uuid", b"ben").as_ref());
-            assert_eq!(
-                earlier
-                    .with_login_names(&anna, &names)
-                    .with_source_key(key.as_ref()),
-                linked
-            );
+            assert_eq!(earlier.with_login_names(&anna, &names).with_source_key(key.as_ref()), linked);
         }
     }
 
@@ -199,11 +190,9 @@ mod tests {
         let unlinked = Credentials::at_source(None);
         assert_eq!(unlinked.owner_lookup(), OwnerLookup::ByAddress);
         let linked = unlinked.with_login_names(&address("anna@example.org"), &names);
-        for lookup in [
-            OwnerLookup::ByAddress,
-            OwnerLookup::ByLoginName,
-            OwnerLookup::MissingSince(Timestamp(7)),
-        ] {
+        for lookup in
+            [OwnerLookup::ByAddress, OwnerLookup::ByLoginName, OwnerLookup::MissingSince(Timestamp(7))]
+        {
             assert_eq!(unlinked.with_owner_lookup(lookup), unlinked);
             let changed = linked.with_owner_lookup(lookup).with_source_key(key.as_ref());
             assert_eq!(changed.owner_lookup(), lookup);
@@ -214,9 +203,7 @@ mod tests {
 
     #[test]
     fn surplus_login_name_displaces_no_other() {
-        let names: Vec<_> = (0..=LOGIN_NAMES_MAX)
-            .map(|number| address(&format!("web{number}")))
-            .collect();
+        let names: Vec<_> = (0..=LOGIN_NAMES_MAX).map(|number| address(&format!("web{number}"))).collect();
         let linked = Credentials::default().with_login_names(&address("anna@example.org"), &names);
         assert_eq!(linked.login_names(), names[..LOGIN_NAMES_MAX]);
     }

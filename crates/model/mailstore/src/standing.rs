@@ -123,41 +123,24 @@ impl Standing {
                 self.check_sending()?;
                 require(!may_be_outdated, Ending::Outdated)
             }
-            HeldLogin::Ticket {
-                credentials_version,
-                client,
-                hash_digest,
-                source,
-            } => {
+            HeldLogin::Ticket { credentials_version, client, hash_digest, source } => {
                 // A ticket outlasts a token by far, so it also ends if the account returns to an earlier state.
                 require(credentials_version == self.credentials_version, Ending::Outdated)?;
-                require(
-                    self.rules.check(Protocols::SELF_SERVICE, client).is_ok(),
-                    Ending::Rules,
-                )?;
-                require(
-                    source.is_none_or(|source| source.admits(hash_digest)),
-                    Ending::Source,
-                )
+                require(self.rules.check(Protocols::SELF_SERVICE, client).is_ok(), Ending::Rules)?;
+                require(source.is_none_or(|source| source.admits(hash_digest)), Ending::Source)
             }
         }
     }
 
     /// The proof's version is the newer one after a restore.
     fn check_proof(&self, proof: Proof) -> Result<(), Ending> {
-        require(
-            proof.credentials_version >= self.credentials_version,
-            Ending::Outdated,
-        )?;
+        require(proof.credentials_version >= self.credentials_version, Ending::Outdated)?;
         let exists = |number| self.app_passwords.contains(&number);
         require(proof.app_password.is_none_or(exists), Ending::AppPassword)
     }
 
     fn check_sending(&self) -> Result<(), Ending> {
-        require(
-            self.rules.protocols.contains(Protocols::SUBMISSION),
-            Ending::Rules,
-        )
+        require(self.rules.protocols.contains(Protocols::SUBMISSION), Ending::Rules)
     }
 }
 

@@ -123,10 +123,7 @@ labelled! {
 
 impl From<InventoryKind> for InventoryItem {
     fn from(kind: InventoryKind) -> Self {
-        Self {
-            kind: kind.into(),
-            ..Self::default()
-        }
+        Self { kind: kind.into(), ..Self::default() }
     }
 }
 
@@ -134,10 +131,7 @@ impl Inventory {
     /// Describes its first items briefly, once for each target. Texts of mail and recipients of queued mail are left out.
     pub fn descriptions(&self) -> impl Iterator<Item = String> {
         const DESCRIPTIONS_MAX: usize = 48;
-        self.items
-            .iter()
-            .flat_map(InventoryItem::descriptions)
-            .take(DESCRIPTIONS_MAX)
+        self.items.iter().flat_map(InventoryItem::descriptions).take(DESCRIPTIONS_MAX)
     }
 }
 
@@ -147,9 +141,7 @@ impl InventoryItem {
         let targets = self.targets.iter();
         match self.kind() {
             InventoryKind::Forward => targets.map(|to| format!("{kind} to {to}")).collect(),
-            InventoryKind::Grant => targets
-                .map(|to| format!("{kind} to {to} on {}", self.mailbox))
-                .collect(),
+            InventoryKind::Grant => targets.map(|to| format!("{kind} to {to} on {}", self.mailbox)).collect(),
             InventoryKind::AppPassword | InventoryKind::ActiveScript | InventoryKind::ImapsieveScript => {
                 vec![format!("{kind} {}", self.name)]
             }

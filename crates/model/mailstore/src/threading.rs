@@ -33,12 +33,7 @@ impl ThreadId {
     #[must_use]
     pub fn about(self, topic: &[u8]) -> Self {
         let mut id = [0; 12];
-        blake3::Hasher::new()
-            .update(b"topic ")
-            .update(&self.0)
-            .update(topic)
-            .finalize_xof()
-            .fill(&mut id);
+        blake3::Hasher::new().update(b"topic ").update(&self.0).update(topic).finalize_xof().fill(&mut id);
         Self(id)
     }
 }

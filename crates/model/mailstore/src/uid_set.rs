@@ -34,10 +34,7 @@ impl UidSet {
     /// Counts the UIDs.
     #[must_use]
     pub fn len(&self) -> u64 {
-        self.ranges
-            .iter()
-            .map(|(first, last)| u64::from(last.get() - first.get()) + 1)
-            .sum()
+        self.ranges.iter().map(|(first, last)| u64::from(last.get() - first.get()) + 1).sum()
     }
 
     /// Lists the ranges, ascending, both ends included.
@@ -47,8 +44,7 @@ impl UidSet {
 
     /// Iterates over the UIDs, ascending. A set may contain four billion, so bound it first.
     pub fn iter(&self) -> impl Iterator<Item = Uid> {
-        self.ranges()
-            .flat_map(|(first, last)| (first.get()..=last.get()).filter_map(Uid::new))
+        self.ranges().flat_map(|(first, last)| (first.get()..=last.get()).filter_map(Uid::new))
     }
 
     /// Returns the smallest UID.
@@ -89,9 +85,7 @@ impl UidSet {
             return;
         }
         // The ranges from `begin` to `end` overlap or touch the new one and are merged into it.
-        let begin = self
-            .ranges
-            .partition_point(|range| range.1.next().is_some_and(|next| next < first));
+        let begin = self.ranges.partition_point(|range| range.1.next().is_some_and(|next| next < first));
         let end = begin
             + self.ranges[begin..].partition_point(|range| last.next().is_none_or(|next| range.0 <= next));
         if let (Some(low), Some(high)) = (self.ranges.get(begin), self.ranges.get(end.wrapping_sub(1)))
@@ -143,11 +137,7 @@ impl UidSet {
                 {
                     result.insert_range(start, before);
                 }
-                next = if hole.1 >= start {
-                    hole.1.next().filter(|uid| *uid <= last)
-                } else {
-                    next
-                };
+                next = if hole.1 >= start { hole.1.next().filter(|uid| *uid <= last) } else { next };
                 if hole.1 > last || next.is_none() {
                     break;
                 }
@@ -165,11 +155,7 @@ impl UidSet {
 impl std::fmt::Display for UidSet {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let ranges = self.ranges().map(|(first, last)| {
-            if first == last {
-                first.get().to_string()
-            } else {
-                format!("{}:{}", first.get(), last.get())
-            }
+            if first == last { first.get().to_string() } else { format!("{}:{}", first.get(), last.get()) }
         });
         formatter.write_str(&ranges.collect::<Vec<_>>().join(","))
     }

@@ -97,10 +97,7 @@ impl Command {
             }
             other => return other,
         };
-        Self::Undelete(UndeleteCommand::Keep {
-            deletion,
-            self_service: self_service.clone(),
-        })
+        Self::Undelete(UndeleteCommand::Keep { deletion, self_service: self_service.clone() })
     }
 }
 

@@ -75,10 +75,7 @@ impl MailboxView {
         let mut next = 0;
         for state in updated {
             // Neighbours often change together.
-            let is_next = self
-                .messages
-                .get(next)
-                .is_some_and(|message| message.uid == state.uid);
+            let is_next = self.messages.get(next).is_some_and(|message| message.uid == state.uid);
             let found = if is_next { Ok(next) } else { self.find(state.uid) };
             match found {
                 Ok(index) => {

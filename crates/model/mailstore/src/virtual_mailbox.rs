@@ -70,11 +70,7 @@ pub struct RefreshOptions {
 
 impl From<RefreshKind> for RefreshOptions {
     fn from(kind: RefreshKind) -> Self {
-        Self {
-            kind,
-            held_after: None,
-            parser_version: 0,
-        }
+        Self { kind, held_after: None, parser_version: 0 }
     }
 }
 
@@ -118,17 +114,12 @@ impl SavedSearch {
             let uses = [SpecialUse::JUNK, SpecialUse::TRASH];
             uses.into_iter().any(|one| mailbox.special_use.contains(one))
         };
-        let all = tree
-            .entries
-            .iter()
-            .filter_map(|entry| Some((entry, entry.mailbox.as_ref()?)));
+        let all = tree.entries.iter().filter_map(|entry| Some((entry, entry.mailbox.as_ref()?)));
         let excluded = all.clone().filter(|(_, mailbox)| is_excluded(mailbox));
         let excluded: Vec<&MailboxName> = excluded.map(|(entry, _)| &entry.name).collect();
         let is_selected = |entry: &TreeEntry| {
             if self.mailboxes.is_empty() {
-                !excluded
-                    .iter()
-                    .any(|name| entry.name == **name || entry.name.is_below(name))
+                !excluded.iter().any(|name| entry.name == **name || entry.name.is_below(name))
             } else {
                 self.mailboxes.iter().any(|some| some.contain(entry))
             }
@@ -188,13 +179,7 @@ mod tests {
             mailbox: Some(Mailbox {
                 special_use,
                 is_virtual,
-                ..Mailbox::empty(
-                    MailboxId(1),
-                    name(text),
-                    UidValidity::MIN,
-                    ModSeq(1),
-                    Timestamp(0),
-                )
+                ..Mailbox::empty(MailboxId(1), name(text), UidValidity::MIN, ModSeq(1), Timestamp(0))
             }),
             subscribed: text == "INBOX",
         }
@@ -214,26 +199,17 @@ mod tests {
             memberships: Vec::new(),
         };
         let check = |mailboxes: Vec<SearchedMailboxes>, expected: &[&str]| {
-            let search = SavedSearch {
-                key: SearchKey::All,
-                mailboxes,
-            };
+            let search = SavedSearch { key: SearchKey::All, mailboxes };
             let sources = search.sources(&tree).into_iter();
             let names: Vec<&str> = sources.map(|mailbox| mailbox.name.as_str()).collect();
             assert_eq!(names, expected, "{:?}", search.mailboxes);
         };
         let named = |text, depth| SearchedMailboxes::Named(vec![name(text)], depth);
         check(vec![], &["INBOX", "Trashes"]);
-        check(
-            vec![SearchedMailboxes::All],
-            &["INBOX", "Trash", "Trash/old", "Trashes"],
-        );
+        check(vec![SearchedMailboxes::All], &["INBOX", "Trash", "Trash/old", "Trashes"]);
         check(vec![named("Trash", EntryDepth::Entry)], &["Trash"]);
         check(vec![named("Trash", EntryDepth::All)], &["Trash", "Trash/old"]);
-        check(
-            vec![SearchedMailboxes::Subscribed, named("Trash", EntryDepth::Entry)],
-            &["INBOX", "Trash"],
-        );
+        check(vec![SearchedMailboxes::Subscribed, named("Trash", EntryDepth::Entry)], &["INBOX", "Trash"]);
         check(vec![named("All", EntryDepth::Entry)], &[]);
     }
 }

@@ -74,10 +74,7 @@ fn evaluations(criterion: &mut Criterion) {
     for (name, text) in [
         ("through 10 tests and a vacation", rules(5)),
         ("through 30 tests and a vacation", rules(15)),
-        (
-            "through a body test",
-            "require \"body\"; if body :contains \"lottery\" { discard; }".to_owned(),
-        ),
+        ("through a body test", "require \"body\"; if body :contains \"lottery\" { discard; }".to_owned()),
     ] {
         let script = Script::compile(text.as_bytes(), &Options::default()).expect("valid");
         group.bench_function(name, |bencher| {

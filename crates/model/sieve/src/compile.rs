@@ -41,10 +41,8 @@ impl Script {
     /// The first diagnostics with their positions. Parsing stops at the first syntax error.
     pub fn compile(source: &[u8], options: &Options) -> Result<Self, CompileErrors> {
         if source.len() > options.script_bytes_max {
-            let message = format!(
-                "The script exceeds the maximum size of {} bytes.",
-                options.script_bytes_max
-            );
+            let message =
+                format!("The script exceeds the maximum size of {} bytes.", options.script_bytes_max);
             return Err(located(source, vec![Diagnostic::new(0, message)]));
         }
         let commands =
@@ -124,10 +122,7 @@ impl<'o> Compiler<'o> {
     }
 
     fn script(&mut self, commands: &[Node]) -> Block {
-        let required = commands
-            .iter()
-            .take_while(|node| &*node.name == "require")
-            .count();
+        let required = commands.iter().take_while(|node| &*node.name == "require").count();
         let (required, commands) = commands.split_at(required);
         for node in required {
             if let Err(diagnostic) = self.require(node) {
@@ -195,10 +190,7 @@ impl<'o> Compiler<'o> {
         let mut block = Vec::with_capacity(nodes.len());
         let mut rest = nodes;
         while let Some((node, behind)) = rest.split_first() {
-            let others = behind
-                .iter()
-                .take_while(|other| matches!(&*other.name, "elsif" | "else"))
-                .count();
+            let others = behind.iter().take_while(|other| matches!(&*other.name, "elsif" | "else")).count();
             let (others, behind) = match &*node.name {
                 "if" => behind.split_at(others),
                 _ => (&[][..], behind),
@@ -211,11 +203,7 @@ impl<'o> Compiler<'o> {
             };
             let needs = std::mem::replace(&mut self.used, used);
             match found {
-                Ok(Some(what)) => block.push(Command {
-                    span: node.span.clone(),
-                    needs,
-                    what,
-                }),
+                Ok(Some(what)) => block.push(Command { span: node.span.clone(), needs, what }),
                 Ok(None) => {}
                 Err(diagnostic) if self.is_lenient && diagnostic.is_missing_extension => {
                     block.push(Command {
@@ -253,11 +241,7 @@ impl<'o> Compiler<'o> {
             }
             Err(diagnostic) => return Err(diagnostic),
         };
-        Ok(Test {
-            span: node.span.clone(),
-            needs,
-            what,
-        })
+        Ok(Test { span: node.span.clone(), needs, what })
     }
 
     fn includes(&mut self, include: &Include) {

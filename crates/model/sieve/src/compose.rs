@@ -25,21 +25,13 @@ impl Body {
     /// Creates a UTF-8 `text/plain` body.
     pub fn of_text(text: &str) -> Self {
         let text = with_line_ends(text.as_bytes());
-        let is_plain = text.is_ascii()
-            && text
-                .split(|byte| *byte == b'\n')
-                .all(|line| line.len() <= LINE_BYTES_MAX);
-        let (encoding, bytes) = if is_plain {
-            ("7bit", text)
-        } else {
-            ("quoted-printable", quoted_printable(&text))
-        };
+        let is_plain =
+            text.is_ascii() && text.split(|byte| *byte == b'\n').all(|line| line.len() <= LINE_BYTES_MAX);
+        let (encoding, bytes) =
+            if is_plain { ("7bit", text) } else { ("quoted-printable", quoted_printable(&text)) };
         let fields =
             format!("Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: {encoding}\r\n");
-        Self {
-            fields: fields.into_bytes(),
-            bytes,
-        }
+        Self { fields: fields.into_bytes(), bytes }
     }
 
     /// Parses a MIME entity: header fields, a blank line, a body (RFC 2045 §2.4). Only `Content-` fields are kept;
@@ -64,10 +56,7 @@ impl Body {
         if fields.is_empty() {
             return Self::of_text(&String::from_utf8_lossy(bytes));
         }
-        Self {
-            fields,
-            bytes: bytes.to_vec(),
-        }
+        Self { fields, bytes: bytes.to_vec() }
     }
 
     /// Returns fields, a blank line and the body.
@@ -161,16 +150,9 @@ mod tests {
         let plain = Body::of_text("a\nb");
         assert!(plain.entity().ends_with(b"7bit\r\n\r\na\r\nb\r\n"));
         let text = Body::of_text("é=\n trailing \n");
-        assert!(
-            text.entity()
-                .ends_with(b"quoted-printable\r\n\r\n=C3=A9=3D\r\n trailing=20\r\n")
-        );
+        assert!(text.entity().ends_with(b"quoted-printable\r\n\r\n=C3=A9=3D\r\n trailing=20\r\n"));
         let long = Body::of_text(&"x".repeat(2000));
-        assert!(
-            long.bytes
-                .split(|byte| *byte == b'\n')
-                .all(|line| line.len() <= 77)
-        );
+        assert!(long.bytes.split(|byte| *byte == b'\n').all(|line| line.len() <= 77));
     }
 
     #[test]

@@ -117,18 +117,11 @@ pub(crate) struct Diagnostic {
 
 impl Diagnostic {
     pub fn new(at: usize, message: impl Into<String>) -> Self {
-        Self {
-            at,
-            message: message.into(),
-            is_missing_extension: false,
-        }
+        Self { at, message: message.into(), is_missing_extension: false }
     }
 
     pub fn missing_extension(at: usize, message: impl Into<String>) -> Self {
-        Self {
-            is_missing_extension: true,
-            ..Self::new(at, message)
-        }
+        Self { is_missing_extension: true, ..Self::new(at, message) }
     }
 }
 
@@ -142,11 +135,7 @@ pub(crate) fn located(source: &[u8], mut diagnostics: Vec<Diagnostic>) -> Compil
     diagnostics.truncate(DIAGNOSTICS_MAX);
     let errors = diagnostics.into_iter().map(|diagnostic| {
         let (line, column) = position(source, diagnostic.at);
-        CompileError {
-            line,
-            column,
-            message: diagnostic.message,
-        }
+        CompileError { line, column, message: diagnostic.message }
     });
     CompileErrors(errors.collect())
 }
@@ -158,11 +147,7 @@ pub(crate) fn position(source: &[u8], at: usize) -> (u32, u32) {
     let line_start = memchr::memrchr(line_end, before).map_or(0, |end| end + 1);
     let line = memchr::memchr_iter(line_end, before).count() + 1;
     let before = before.get(line_start..).unwrap_or_default();
-    let column = String::from_utf8_lossy(before)
-        .trim_start_matches('\u{feff}')
-        .chars()
-        .count()
-        + 1;
+    let column = String::from_utf8_lossy(before).trim_start_matches('\u{feff}').chars().count() + 1;
     let short = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
     (short(line), short(column))
 }

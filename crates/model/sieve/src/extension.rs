@@ -211,10 +211,7 @@ impl Extensions {
 
     /// Iterates over the extensions by name.
     pub fn iter(self) -> impl Iterator<Item = Extension> {
-        NAMES
-            .iter()
-            .map(|(extension, _)| *extension)
-            .filter(move |extension| self.has(*extension))
+        NAMES.iter().map(|(extension, _)| *extension).filter(move |extension| self.has(*extension))
     }
 }
 
@@ -241,15 +238,8 @@ mod tests {
     #[test]
     fn set_operations() {
         let set = Extensions::NONE.with(Extension::Body).with(Extension::Virustest);
-        assert_eq!(
-            set.iter().collect::<Vec<_>>(),
-            [Extension::Body, Extension::Virustest]
-        );
+        assert_eq!(set.iter().collect::<Vec<_>>(), [Extension::Body, Extension::Virustest]);
         assert!(Extensions::all().has_all(set) && !set.has_all(Extensions::all()));
-        assert!(
-            set.without(Extension::Body)
-                .without(Extension::Virustest)
-                .is_empty()
-        );
+        assert!(set.without(Extension::Body).without(Extension::Virustest).is_empty());
     }
 }

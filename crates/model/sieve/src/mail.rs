@@ -231,9 +231,6 @@ mod tests {
         let mut mail = Mail::new(b"A: 1", 100);
         assert_eq!(mail.raw_body(), None);
         mail.add_field(b"B: 2\r\n".to_vec(), true);
-        assert_eq!(
-            mail.edited().expect("changed").to_vec(b"A: 1"),
-            b"A: 1\r\nB: 2\r\n"
-        );
+        assert_eq!(mail.edited().expect("changed").to_vec(b"A: 1"), b"A: 1\r\nB: 2\r\n");
     }
 }

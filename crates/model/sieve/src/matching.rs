@@ -122,9 +122,7 @@ impl Pattern {
             },
             Self::Bytes(glob) => {
                 let found = glob.find(&comparator.fold(value));
-                captured(found, captures, |range| {
-                    value.get(range).unwrap_or_default().to_vec()
-                })
+                captured(found, captures, |range| value.get(range).unwrap_or_default().to_vec())
             }
             Self::Characters(glob) => {
                 let (units, text) = units_of(value);

@@ -119,9 +119,7 @@ fn is_tag(value: &Value, name: &str) -> bool {
 }
 
 fn has_tag(node: &Node, name: &str) -> bool {
-    node.arguments
-        .iter()
-        .any(|argument| is_tag(&argument.value, name))
+    node.arguments.iter().any(|argument| is_tag(&argument.value, name))
 }
 
 /// Returns the strings that follow a tag.
@@ -174,11 +172,7 @@ impl<'s> Editor<'s> {
 
     fn record_conversion(&mut self, node: &Node, message: &'static str, is_lossy: bool) {
         let line = self.line(node.span.start);
-        self.conversions.push(ConvertedCommand {
-            line,
-            message,
-            is_lossy,
-        });
+        self.conversions.push(ConvertedCommand { line, message, is_lossy });
     }
 
     fn finish(mut self) -> Migrated {
@@ -191,9 +185,6 @@ impl<'s> Editor<'s> {
             copied = range.end;
         }
         source.extend_from_slice(self.source.get(copied..).unwrap_or_default());
-        Migrated {
-            source,
-            conversions: self.conversions,
-        }
+        Migrated { source, conversions: self.conversions }
     }
 }

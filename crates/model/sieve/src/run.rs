@@ -78,12 +78,7 @@ pub fn evaluate(
             Err(Halt::Unavailable(unavailable)) => return Err(unavailable),
             Err(Halt::Diagnostic(message)) => {
                 let (line, _) = position(&run.frame.source, run.frame.at);
-                error = Some(RunError {
-                    script: at,
-                    included: run.frame.name.clone(),
-                    line,
-                    message,
-                });
+                error = Some(RunError { script: at, included: run.frame.name.clone(), line, message });
                 run.plan.roll_back_script();
                 run.flags = flags_before;
                 break;
@@ -217,9 +212,7 @@ impl Run<'_, '_> {
         if self.frame.extensions.has_all(needs) {
             return Ok(());
         }
-        let missing = needs
-            .iter()
-            .find(|extension| !self.frame.extensions.has(*extension));
+        let missing = needs.iter().find(|extension| !self.frame.extensions.has(*extension));
         let name = missing.map(|extension| extension.name()).unwrap_or_default();
         Err(format!("The extension \"{name}\" is used before \"ihave\" has enabled it.").into())
     }
@@ -237,12 +230,6 @@ impl Run<'_, '_> {
             self.plan.keep(std::mem::take(&mut self.flags), message);
         }
         let (actions, remember) = self.plan.finish();
-        Outcome {
-            actions,
-            dropped_by: self.dropped_by,
-            remember,
-            error,
-            trace: self.trace,
-        }
+        Outcome { actions, dropped_by: self.dropped_by, remember, error, trace: self.trace }
     }
 }

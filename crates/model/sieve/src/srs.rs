@@ -9,11 +9,7 @@ pub(crate) fn unwrap(local: &str) -> Option<(&str, &str)> {
         "SRS1" => rest.get(1..)?.splitn(3, '=').nth(2)?,
         _ => return None,
     };
-    wrapped
-        .strip_prefix(['=', '+', '-'])?
-        .splitn(3, '=')
-        .nth(2)?
-        .split_once('=')
+    wrapped.strip_prefix(['=', '+', '-'])?.splitn(3, '=').nth(2)?.split_once('=')
 }
 
 /// Returns the original of a wrapped address.

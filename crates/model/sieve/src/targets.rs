@@ -7,10 +7,7 @@ impl Script {
     /// Returns the address of each `redirect` and the method of each `notify`; `None` for one that is computed or a list.
     #[must_use]
     pub fn targets(&self) -> Vec<Option<String>> {
-        let literal = |text: &Text| {
-            text.constant()
-                .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-        };
+        let literal = |text: &Text| text.constant().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let targets = self.actions().into_iter().filter_map(|action| match action {
             Action::Redirect(redirect) => Some(literal(&redirect.address).filter(|_| !redirect.is_list)),
             Action::Notify(notify) => Some(literal(&notify.method)),
@@ -22,9 +19,7 @@ impl Script {
     /// Returns whether it has a `vacation`.
     #[must_use]
     pub fn replies(&self) -> bool {
-        self.actions()
-            .iter()
-            .any(|action| matches!(action, Action::Vacation(_)))
+        self.actions().iter().any(|action| matches!(action, Action::Vacation(_)))
     }
 
     fn actions(&self) -> Vec<&Action> {

@@ -102,9 +102,7 @@ impl ApiToken {
     /// Returns whether this is the token with that name, or descends from it.
     #[must_use]
     pub fn stems_from(&self, name: &str) -> bool {
-        self.name
-            .strip_prefix(name)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with(ISSUED_BY))
+        self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(ISSUED_BY))
     }
 
     /// Returns whether this token may issue that one: only administrators issue, and never beyond their own domains and life.
@@ -155,11 +153,7 @@ impl Topology {
     }
 
     pub(crate) fn issue_api_token(&mut self, issuer: ApiTokenHash, token: ApiToken) -> Result<(), Rejection> {
-        let issuer = self
-            .api_tokens
-            .get(&issuer)
-            .ok_or(Rejection::NoSuchToken)?
-            .clone();
+        let issuer = self.api_tokens.get(&issuer).ok_or(Rejection::NoSuchToken)?.clone();
         if !issuer.covers(&token) {
             return Err(Rejection::BeyondIssuer);
         }
@@ -167,16 +161,9 @@ impl Topology {
         Arc::make_mut(&mut self.api_tokens)
             .retain(|_, known| known.issuer().is_none() || known.expires > token.created);
         self.insert_api_token(token, Some(&issuer.name))?;
-        let chain: Vec<_> = self
-            .api_tokens
-            .values()
-            .filter(|known| issuer.stems_from(&known.name))
-            .collect();
+        let chain: Vec<_> = self.api_tokens.values().filter(|known| issuer.stems_from(&known.name)).collect();
         let is_full = |customer: &&ApiToken| {
-            let issued = self
-                .api_tokens
-                .values()
-                .filter(|known| known.stems_from(&customer.name));
+            let issued = self.api_tokens.values().filter(|known| known.stems_from(&customer.name));
             let entries: usize = issued.map(ApiToken::entries).sum();
             !customer.domains.is_empty() && entries > (ISSUED_PER_DOMAIN_MAX + 1) * customer.entries()
         };
@@ -204,11 +191,7 @@ impl Topology {
         }
         tokens.insert(token.hash, token);
         let entries: usize = tokens.values().map(ApiToken::entries).sum();
-        if entries <= API_TOKENS_MAX {
-            Ok(())
-        } else {
-            Err(Rejection::TooManyTokens)
-        }
+        if entries <= API_TOKENS_MAX { Ok(()) } else { Err(Rejection::TooManyTokens) }
     }
 
     pub(crate) fn revoke_domain(&mut self, name: &DomainName) {
@@ -220,11 +203,7 @@ impl Topology {
     pub(crate) fn revoke_api_token(&mut self, name: &str) -> Result<(), Rejection> {
         let before = self.api_tokens.len();
         Arc::make_mut(&mut self.api_tokens).retain(|_, known| !known.stems_from(name));
-        if self.api_tokens.len() < before {
-            Ok(())
-        } else {
-            Err(Rejection::NoSuchToken)
-        }
+        if self.api_tokens.len() < before { Ok(()) } else { Err(Rejection::NoSuchToken) }
     }
 }
 

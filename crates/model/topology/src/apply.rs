@@ -47,18 +47,12 @@ pub fn apply(topology: &mut Option<Topology>, command: Command) -> Result<Comman
 }
 
 fn done(topology: &Topology, node: Option<NodeId>) -> CommandApplied {
-    CommandApplied {
-        epoch: topology.epoch,
-        node,
-    }
+    CommandApplied { epoch: topology.epoch, node }
 }
 
 /// Validates an initial topology: the next ids must be unused, and replicas must be on known nodes.
 fn validate_initial(bootstrapped: &Topology) -> Result<(), Rejection> {
-    let nodes_below = bootstrapped
-        .nodes
-        .keys()
-        .all(|node| *node < bootstrapped.next_node);
+    let nodes_below = bootstrapped.nodes.keys().all(|node| *node < bootstrapped.next_node);
     let groups = bootstrapped.groups.values();
     let mut replicas = groups.clone().flat_map(|group| group.replicas.iter());
     let placed = replicas
@@ -81,12 +75,9 @@ impl Topology {
             Command::Announce(announcement) => return self.announce(announcement).map(Some),
             Command::SetNodeState(node, state) => self.set_node_state(node, state)?,
             Command::ForgetNode(node) => self.forget_node(node)?,
-            Command::BeginChange {
-                group,
-                add_on,
-                remove,
-                reason,
-            } => self.begin_change(group, add_on, remove, reason)?,
+            Command::BeginChange { group, add_on, remove, reason } => {
+                self.begin_change(group, add_on, remove, reason)?
+            }
             Command::FinishChange(group) => self.finish_change(group)?,
             Command::AbandonChange(group) => self.abandon_change(group)?,
             Command::CreateGroup { group, on } => self.create_group(group, on)?,
@@ -297,11 +288,7 @@ impl Topology {
         self.next_replica = ReplicaId(self.next_replica.0 + u64::from(add != promoted));
         // A takeover leaves standbys without a standby site.
         let is_switchover = promoted.is_some() && self.sites.standby.is_some();
-        let reason = if is_switchover {
-            ChangeReason::Switchover
-        } else {
-            reason
-        };
+        let reason = if is_switchover { ChangeReason::Switchover } else { reason };
         if reason == ChangeReason::Order && self.records_layout() {
             self.layout.pinned.insert(id);
         }
@@ -309,12 +296,7 @@ impl Topology {
         group.standbys.retain(|replica, _| Some(*replica) != promoted);
         group.filling.retain(|replica| Some(*replica) != promoted);
         group.replicas.extend(add.zip(add_on));
-        group.change = Some(Change {
-            add,
-            remove,
-            reason,
-            abandoned: false,
-        });
+        group.change = Some(Change { add, remove, reason, abandoned: false });
         Ok(())
     }
 
@@ -325,9 +307,7 @@ impl Topology {
             return Ok(());
         }
         let change = group.change.take().ok_or(Rejection::NoChange)?;
-        let left = change
-            .leaving()
-            .and_then(|leaving| group.replicas.remove_entry(&leaving));
+        let left = change.leaving().and_then(|leaving| group.replicas.remove_entry(&leaving));
         let lacks_standby = group.standbys.is_empty();
         let demoted = left.filter(|(_, node)| lacks_standby && self.may_demote(*node, change.reason));
         self.group_mut(id)?.standbys.extend(demoted);

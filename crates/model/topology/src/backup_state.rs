@@ -129,10 +129,7 @@ impl BackupState {
     /// Returns whether the nodes have compared all forks with the backup.
     #[must_use]
     pub fn is_compared(&self) -> bool {
-        self.forks
-            .values()
-            .flat_map(Forks::values)
-            .all(|fork| fork.point().is_some())
+        self.forks.values().flat_map(Forks::values).all(|fork| fork.point().is_some())
     }
 
     /// Ends the conflicts of the history that a takeover supersedes.
@@ -157,9 +154,7 @@ impl BackupState {
             }
             BackupStep::Advance(takeover, advanced) => {
                 for (group, fork) in self.forks.entry(takeover).or_default() {
-                    *fork = advanced
-                        .get(group)
-                        .map_or(*fork, |advanced| (*fork).max(*advanced));
+                    *fork = advanced.get(group).map_or(*fork, |advanced| (*fork).max(*advanced));
                 }
             }
             BackupStep::Close(takeover, groups) => {
@@ -211,10 +206,7 @@ mod tests {
         let compared = BackupStep::Advance(Takeover(7), forks(Fork::Behind(ForkPoint::default())));
         let created = forks(Fork::HasAccounts(ForkPoint::default()));
         let mut state = BackupState::default();
-        state.step(
-            BackupStep::Abandon(Takeover(7), forks(Fork::Uncompared(NodeId(1)))),
-            Takeover(7),
-        );
+        state.step(BackupStep::Abandon(Takeover(7), forks(Fork::Uncompared(NodeId(1)))), Takeover(7));
         state.step(BackupStep::Advance(Takeover(7), created.clone()), Takeover(7));
         state.step(compared.clone(), Takeover(7));
         assert_eq!(state.forks[&Takeover(7)], created);
@@ -228,16 +220,11 @@ mod tests {
 
     #[test]
     fn a_late_finding_does_not_bring_a_predecessor_back() {
-        let mut state = BackupState {
-            predecessor: Some(PredecessorCluster::Unknown),
-            ..BackupState::default()
-        };
+        let mut state =
+            BackupState { predecessor: Some(PredecessorCluster::Unknown), ..BackupState::default() };
         let found = BackupStep::FindPredecessor(ClusterId([1; 16]));
         state.step(found.clone(), Takeover(0));
-        assert_eq!(
-            state.predecessor,
-            Some(PredecessorCluster::Found(ClusterId([1; 16])))
-        );
+        assert_eq!(state.predecessor, Some(PredecessorCluster::Found(ClusterId([1; 16]))));
         state.step(BackupStep::ForgetPredecessor, Takeover(0));
         state.step(found, Takeover(0));
         state.step(BackupStep::ReplacePredecessor(ClusterId([2; 16])), Takeover(0));

@@ -124,10 +124,7 @@ mod tests {
             claim.renew(Some(token(0)), token(time));
         }
         claim.renew(Some(token(500)), token(100));
-        assert_eq!(
-            [0, 1, 100, 500].map(|time| claim.knows(token(time))),
-            [true, false, true, false]
-        );
+        assert_eq!([0, 1, 100, 500].map(|time| claim.knows(token(time))), [true, false, true, false]);
         assert_eq!((claim.issued.len(), token(7).time()), (ISSUED_MAX, Timestamp(7)));
     }
 }

@@ -78,10 +78,7 @@ impl Awaited {
     /// Returns that nothing is awaited.
     #[must_use]
     pub fn nothing() -> Self {
-        Self {
-            addresses: Some(BTreeSet::new()),
-            ..Self::default()
-        }
+        Self { addresses: Some(BTreeSet::new()), ..Self::default() }
     }
 
     /// Returns that any address may return, with as many of these domains and released addresses as have to be recorded.
@@ -116,17 +113,8 @@ impl CatchUpJob {
             }
             CatchUpStep::Request(pass) => self.requested = self.requested.max(pass),
             CatchUpStep::Begin(pass) => self.begun = self.begun.max(pass),
-            CatchUpStep::End {
-                pass,
-                has_failed,
-                conflicts,
-            } if pass == self.begun && pass > self.ended => {
-                *self = Self {
-                    ended: pass,
-                    has_failed,
-                    conflicts,
-                    ..*self
-                };
+            CatchUpStep::End { pass, has_failed, conflicts } if pass == self.begun && pass > self.ended => {
+                *self = Self { ended: pass, has_failed, conflicts, ..*self };
             }
             CatchUpStep::End { .. } => {}
             CatchUpStep::See(pass) => {
@@ -139,10 +127,7 @@ impl CatchUpJob {
                 *awaited = Awaited {
                     addresses: awaited.addresses.take(),
                     accounts: awaited.accounts.take(),
-                    ..Awaited::bounded(
-                        &awaited.domains | &more.domains,
-                        &awaited.released | &more.released,
-                    )
+                    ..Awaited::bounded(&awaited.domains | &more.domains, &awaited.released | &more.released)
                 };
             }
             CatchUpStep::Narrow(narrowed) => *awaited = narrowed,
@@ -161,11 +146,7 @@ mod tests {
             job.step(step, &mut Awaited::default(), Takeover(takeover));
             job
         };
-        let end = |pass, conflicts| CatchUpStep::End {
-            pass,
-            has_failed: false,
-            conflicts,
-        };
+        let end = |pass, conflicts| CatchUpStep::End { pass, has_failed: false, conflicts };
         let first = step(CatchUpStep::Enable, 7).begun + 1;
         step(CatchUpStep::Begin(first), 7);
         step(CatchUpStep::Begin(first + 1), 7);

@@ -28,11 +28,7 @@ use crate::slots::{SlotMap, SlotRange};
 
 /// The generated types.
 mod proto {
-    #![allow(
-        clippy::all,
-        missing_docs,
-        reason = "generated from proto/facteur/directory/v1"
-    )]
+    #![allow(clippy::all, missing_docs, reason = "generated from proto/facteur/directory/v1")]
     include!("../generated/facteur.directory.v1.rs");
 }
 
@@ -81,13 +77,9 @@ pub fn encode_reply(reply: &Result<CommandApplied, Rejection>) -> Bytes {
     use proto::reply::Kind;
     let kind = match reply {
         Ok(CommandApplied { epoch, node: None }) => Kind::Done(epoch.0),
-        Ok(CommandApplied {
-            epoch,
-            node: Some(node),
-        }) => Kind::Announced(proto::NodeNumber {
-            node: node.0,
-            epoch: epoch.0,
-        }),
+        Ok(CommandApplied { epoch, node: Some(node) }) => {
+            Kind::Announced(proto::NodeNumber { node: node.0, epoch: epoch.0 })
+        }
         Err(rejection) => Kind::Rejected(proto::Rejection::from(*rejection).into()),
     };
     proto::Reply { kind: Some(kind) }.encode_to_vec().into()
@@ -99,18 +91,11 @@ pub fn encode_reply(reply: &Result<CommandApplied, Rejection>) -> Bytes {
 /// When the bytes are not a reply that this version supports.
 pub fn decode_reply(bytes: Bytes) -> Result<Result<CommandApplied, Rejection>, DecodeError> {
     use proto::reply::Kind;
-    match proto::Reply::decode(bytes)?
-        .kind
-        .ok_or(DecodeError::Field("reply"))?
-    {
-        Kind::Done(epoch) => Ok(Ok(CommandApplied {
-            epoch: Epoch(epoch),
-            node: None,
-        })),
-        Kind::Announced(announced) => Ok(Ok(CommandApplied {
-            epoch: Epoch(announced.epoch),
-            node: Some(NodeId(announced.node)),
-        })),
+    match proto::Reply::decode(bytes)?.kind.ok_or(DecodeError::Field("reply"))? {
+        Kind::Done(epoch) => Ok(Ok(CommandApplied { epoch: Epoch(epoch), node: None })),
+        Kind::Announced(announced) => {
+            Ok(Ok(CommandApplied { epoch: Epoch(announced.epoch), node: Some(NodeId(announced.node)) }))
+        }
         Kind::Rejected(rejection) => {
             let known = proto::Rejection::try_from(rejection).map_err(|_| DecodeError::Field("rejection"))?;
             Ok(Err(known.try_into()?))
@@ -127,23 +112,11 @@ impl From<&Topology> for proto::Directory {
             voters: topology.voters,
             next_node: topology.next_node.0,
             next_replica: topology.next_replica.0,
-            nodes: topology
-                .nodes
-                .iter()
-                .map(|(id, value)| node(*id, value))
-                .collect(),
-            groups: topology
-                .groups
-                .iter()
-                .map(|(id, value)| group(*id, value))
-                .collect(),
+            nodes: topology.nodes.iter().map(|(id, value)| node(*id, value)).collect(),
+            groups: topology.groups.iter().map(|(id, value)| group(*id, value)).collect(),
             slots: topology.slots.ranges().iter().map(slot_range).collect(),
             balancing: topology.balancing,
-            moves: topology
-                .moves
-                .iter()
-                .map(|(id, value)| slot_move(*id, value))
-                .collect(),
+            moves: topology.moves.iter().map(|(id, value)| slot_move(*id, value)).collect(),
             lacks_scram: topology.lacks_scram,
             founding_level: topology.founding_level.0,
             has_domain_index: topology.has_domain_index,
@@ -169,10 +142,7 @@ fn node(id: NodeId, node: &Node) -> proto::Node {
         zone: node.zone.clone(),
         site: sites::write_name(&node.site),
         state: proto::NodeState::from(node.state).into(),
-        disk: node
-            .disk
-            .map(|disk| Bytes::copy_from_slice(&disk.0))
-            .unwrap_or_default(),
+        disk: node.disk.map(|disk| Bytes::copy_from_slice(&disk.0)).unwrap_or_default(),
         feature_level_max: node.feature_level_max.0,
         version: node.version.clone(),
     }
@@ -180,10 +150,7 @@ fn node(id: NodeId, node: &Node) -> proto::Node {
 
 fn group(id: GroupId, group: &Group) -> proto::Group {
     let write = |replicas: &BTreeMap<ReplicaId, NodeId>| {
-        let replicas = replicas.iter().map(|(replica, node)| proto::Replica {
-            id: replica.0,
-            node: node.0,
-        });
+        let replicas = replicas.iter().map(|(replica, node)| proto::Replica { id: replica.0, node: node.0 });
         replicas.collect()
     };
     proto::Group {
@@ -227,11 +194,7 @@ fn numbers(slots: &SlotSet) -> Vec<u32> {
 }
 
 fn slot_range(range: &SlotRange) -> proto::SlotRange {
-    proto::SlotRange {
-        first: range.first.0.into(),
-        last: range.last.0.into(),
-        group: range.group.0,
-    }
+    proto::SlotRange { first: range.first.0.into(), last: range.last.0.into(), group: range.group.0 }
 }
 
 impl TryFrom<proto::Directory> for Topology {
@@ -248,11 +211,7 @@ impl TryFrom<proto::Directory> for Topology {
             next_node: NodeId(wire.next_node),
             next_replica: ReplicaId(wire.next_replica),
             nodes: wire.nodes.into_iter().map(read_node).collect::<Result<_, _>>()?,
-            groups: wire
-                .groups
-                .into_iter()
-                .map(read_group)
-                .collect::<Result<_, _>>()?,
+            groups: wire.groups.into_iter().map(read_group).collect::<Result<_, _>>()?,
             slots: SlotMap::from_ranges(&ranges).ok_or(DecodeError::Field("slots"))?,
             balancing: wire.balancing,
             moves: wire.moves.into_iter().map(read_move).collect::<Result<_, _>>()?,
@@ -280,11 +239,7 @@ fn read_node(wire: proto::Node) -> Result<(NodeId, Node), DecodeError> {
         address: wire.address,
         zone: wire.zone,
         site: sites::read_name(wire.site),
-        disk: if wire.disk.is_empty() {
-            None
-        } else {
-            Some(DiskId(fixed(&wire.disk, "disk")?))
-        },
+        disk: if wire.disk.is_empty() { None } else { Some(DiskId(fixed(&wire.disk, "disk")?)) },
         feature_level_max: FeatureLevel(wire.feature_level_max),
         version: wire.version,
     };
@@ -294,9 +249,7 @@ fn read_node(wire: proto::Node) -> Result<(NodeId, Node), DecodeError> {
 fn read_group(wire: proto::Group) -> Result<(GroupId, Group), DecodeError> {
     let read = |replicas: &[proto::Replica]| {
         let replicas = replicas.iter();
-        replicas
-            .map(|replica| (ReplicaId(replica.id), NodeId(replica.node)))
-            .collect()
+        replicas.map(|replica| (ReplicaId(replica.id), NodeId(replica.node))).collect()
     };
     let group = Group {
         replicas: read(&wire.replicas),
@@ -336,11 +289,7 @@ impl TryFrom<proto::Change> for Change {
 
     fn try_from(wire: proto::Change) -> Result<Self, DecodeError> {
         Ok(Self {
-            reason: if wire.is_switchover {
-                ChangeReason::Switchover
-            } else {
-                wire.reason().try_into()?
-            },
+            reason: if wire.is_switchover { ChangeReason::Switchover } else { wire.reason().try_into()? },
             add: wire.add.map(ReplicaId),
             remove: wire.remove.map(ReplicaId),
             abandoned: wire.abandoned,
@@ -352,16 +301,8 @@ impl TryFrom<proto::SlotRange> for SlotRange {
     type Error = DecodeError;
 
     fn try_from(wire: proto::SlotRange) -> Result<Self, DecodeError> {
-        let slot = |slot: u32| {
-            u16::try_from(slot)
-                .map(Slot)
-                .map_err(|_| DecodeError::Field("slot"))
-        };
-        Ok(Self {
-            first: slot(wire.first)?,
-            last: slot(wire.last)?,
-            group: GroupId(wire.group),
-        })
+        let slot = |slot: u32| u16::try_from(slot).map(Slot).map_err(|_| DecodeError::Field("slot"));
+        Ok(Self { first: slot(wire.first)?, last: slot(wire.last)?, group: GroupId(wire.group) })
     }
 }
 
@@ -380,12 +321,7 @@ impl From<&Command> for proto::Command {
                 state: proto::NodeState::from(*state).into(),
             }),
             Command::ForgetNode(node) => Kind::ForgetNode(node.0),
-            Command::BeginChange {
-                group,
-                add_on,
-                remove,
-                reason,
-            } => Kind::BeginChange(proto::BeginChange {
+            Command::BeginChange { group, add_on, remove, reason } => Kind::BeginChange(proto::BeginChange {
                 group: group.0,
                 add_on: add_on.map(|node| node.0),
                 remove: remove.map(|replica| replica.0),
@@ -393,17 +329,15 @@ impl From<&Command> for proto::Command {
             }),
             Command::FinishChange(group) => Kind::FinishChange(group.0),
             Command::AbandonChange(group) => Kind::AbandonChange(group.0),
-            Command::CreateGroup { group, on } => Kind::FoundGroup(proto::FoundGroup {
-                group: group.0,
-                on: on.0,
-            }),
+            Command::CreateGroup { group, on } => {
+                Kind::FoundGroup(proto::FoundGroup { group: group.0, on: on.0 })
+            }
             Command::MarkGroupInitialized(group) => Kind::SettleGroup(group.0),
             Command::SetBalancing(balancing) => Kind::SetBalancing(*balancing),
             Command::SetVoters(voters) => Kind::SetVoters(*voters),
-            Command::BeginSlotMove { slots, to } => Kind::BeginSlotMove(proto::BeginSlotMove {
-                slots: numbers(slots),
-                to: to.0,
-            }),
+            Command::BeginSlotMove { slots, to } => {
+                Kind::BeginSlotMove(proto::BeginSlotMove { slots: numbers(slots), to: to.0 })
+            }
             Command::FinishSlotMove(moving) => Kind::FinishSlotMove(moving.0),
             Command::AbandonSlotMove(moving) => Kind::AbandonSlotMove(moving.0),
             Command::CloseSlotMove(moving) => Kind::CloseSlotMove(moving.0),
@@ -459,17 +393,15 @@ impl TryFrom<proto::Command> for Command {
             },
             Kind::FinishChange(group) => Self::FinishChange(GroupId(group)),
             Kind::AbandonChange(group) => Self::AbandonChange(GroupId(group)),
-            Kind::FoundGroup(found) => Self::CreateGroup {
-                group: GroupId(found.group),
-                on: NodeId(found.on),
-            },
+            Kind::FoundGroup(found) => {
+                Self::CreateGroup { group: GroupId(found.group), on: NodeId(found.on) }
+            }
             Kind::SettleGroup(group) => Self::MarkGroupInitialized(GroupId(group)),
             Kind::SetBalancing(balancing) => Self::SetBalancing(balancing),
             Kind::SetVoters(voters) => Self::SetVoters(voters),
-            Kind::BeginSlotMove(begin) => Self::BeginSlotMove {
-                slots: slots(&begin.slots)?,
-                to: GroupId(begin.to),
-            },
+            Kind::BeginSlotMove(begin) => {
+                Self::BeginSlotMove { slots: slots(&begin.slots)?, to: GroupId(begin.to) }
+            }
             Kind::FinishSlotMove(moving) => Self::FinishSlotMove(MoveId(moving)),
             Kind::AbandonSlotMove(moving) => Self::AbandonSlotMove(MoveId(moving)),
             Kind::CloseSlotMove(moving) => Self::CloseSlotMove(MoveId(moving)),
@@ -484,11 +416,7 @@ impl TryFrom<proto::Command> for Command {
             Kind::MarkDomainsLinked(_) => Self::MarkDomainsLinked,
             Kind::WatchUse(since) => Self::WatchUse(Timestamp(since)),
             Kind::IssueApiToken(issued) => Self::IssueApiToken(
-                ApiTokenHash(
-                    issued.issuer[..]
-                        .try_into()
-                        .map_err(|_| DecodeError::Field("issuer"))?,
-                ),
+                ApiTokenHash(issued.issuer[..].try_into().map_err(|_| DecodeError::Field("issuer"))?),
                 issued.token.ok_or(DecodeError::Field("token"))?.try_into()?,
             ),
             Kind::SetLacksScram(lacks_scram) => Self::SetLacksScram(lacks_scram),
@@ -565,17 +493,7 @@ macro_rules! same_members {
 }
 
 same_members!(NodeState, "state", Active, Cordoned, Drained, Leaving, Lost);
-same_members!(
-    ChangeReason,
-    "reason",
-    Grow,
-    Repair,
-    Leave,
-    Balance,
-    Order,
-    Shrink,
-    Switchover
-);
+same_members!(ChangeReason, "reason", Grow, Repair, Leave, Balance, Order, Shrink, Switchover);
 same_members!(
     Rejection,
     "rejection",

@@ -151,9 +151,9 @@ impl Command {
                 | BackupStep::HoldRestoredMail(_),
             ) => FeatureLevel::PREDECESSOR_CHECKS,
             Self::Backup(BackupStep::ReplacePredecessor(_)) => FeatureLevel::CHANGED_PREDECESSOR,
-            Self::Backup(BackupStep::CatchUp(CatchUpStep::Narrow(Awaited {
-                accounts: Some(_), ..
-            }))) => FeatureLevel::CATCH_UP_BY_ACCOUNT,
+            Self::Backup(BackupStep::CatchUp(CatchUpStep::Narrow(Awaited { accounts: Some(_), .. }))) => {
+                FeatureLevel::CATCH_UP_BY_ACCOUNT
+            }
             Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::AUTOMATIC_CATCH_UP,
             Self::Backup(_) => FeatureLevel::BACKUP_FORKS,
             Self::Layout(LayoutStep::RetireTarget(_)) => FeatureLevel::UNATTENDED_SPLITS,

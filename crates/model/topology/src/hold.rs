@@ -77,15 +77,11 @@ impl Topology {
         // A split that is stuck must not stop balancing, which may make the room that it needs.
         let advances = |(to, split): (&GroupId, &Split)| {
             !observed.stalled_splits.contains(to)
-                && !SplitPlanner::new(self, observed)
-                    .advance(*to, split)
-                    .is_err_and(Hold::is_lasting)
+                && !SplitPlanner::new(self, observed).advance(*to, split).is_err_and(Hold::is_lasting)
         };
         // A large batch may take long, but one that lacks a node may never end.
         let is_moving = |moved: &SlotMove| {
-            let groups = [moved.from, moved.to]
-                .into_iter()
-                .filter_map(|id| self.groups.get(&id));
+            let groups = [moved.from, moved.to].into_iter().filter_map(|id| self.groups.get(&id));
             let mut nodes = groups.flat_map(hosts);
             !observed.stalled_splits.contains(&moved.to)
                 || nodes.all(|node| !observed.unreachable.contains_key(&node))

@@ -47,9 +47,7 @@ pub fn plan_leaders(topology: &Topology, observed: &NodeLiveness) -> Vec<LeaderC
     }
     // The widest gap closes first, so that no leader passes through a node that will have too many itself.
     loop {
-        let changes = movable
-            .iter()
-            .filter_map(|(id, (group, from))| planner.improvement(*id, group, *from));
+        let changes = movable.iter().filter_map(|(id, (group, from))| planner.improvement(*id, group, *from));
         let Some((_, change)) = changes.max_by_key(|(gap, _)| *gap) else {
             return planner.planned;
         };
@@ -77,22 +75,12 @@ impl<'a> LeaderPlanner<'a> {
                 *loads.entry(node).or_default() += count;
             }
         }
-        Self {
-            topology,
-            observed,
-            slots,
-            loads,
-            planned: Vec::new(),
-        }
+        Self { topology, observed, slots, loads, planned: Vec::new() }
     }
 
     fn replace(&mut self, id: GroupId, group: &Group) {
         if let Some(to) = self.least_loaded(id, group) {
-            self.record(LeaderChange {
-                group: id,
-                from: None,
-                to,
-            });
+            self.record(LeaderChange { group: id, from: None, to });
         }
     }
 
@@ -102,23 +90,13 @@ impl<'a> LeaderPlanner<'a> {
         let to = self.least_loaded(id, group)?;
         let gap = self.load(from).saturating_sub(self.load(to));
         // Without the margin, groups that differ by one slot would trade places.
-        (gap > load + load / 4).then_some((
-            gap,
-            LeaderChange {
-                group: id,
-                from: Some(from),
-                to,
-            },
-        ))
+        (gap > load + load / 4).then_some((gap, LeaderChange { group: id, from: Some(from), to }))
     }
 
     /// Among equals, the one that already leads stays.
     fn least_loaded(&self, id: GroupId, group: &Group) -> Option<NodeId> {
         let current = self.topology.preferred_of(id, group);
-        let available = group
-            .replicas
-            .iter()
-            .filter(|(_, node)| self.is_available(**node));
+        let available = group.replicas.iter().filter(|(_, node)| self.is_available(**node));
         let weight = usize::from(id.0 != 0);
         let (_, node) = available
             .min_by_key(|(replica, node)| (weight * self.load(**node), Some(**replica) != current))?;

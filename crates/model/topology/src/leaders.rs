@@ -27,9 +27,7 @@ impl Topology {
             return self.evenly_spread_leaders();
         }
         let groups = self.groups.iter();
-        groups
-            .filter_map(|(id, group)| Some((*id, self.preferred_of(*id, group)?)))
-            .collect()
+        groups.filter_map(|(id, group)| Some((*id, self.preferred_of(*id, group)?))).collect()
     }
 
     /// Returns whether the state of a node lets it lead.

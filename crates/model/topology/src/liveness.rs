@@ -53,10 +53,7 @@ impl NodeLiveness {
     /// Like [`ignoring_space`](Self::ignoring_space), and as if all nodes responded.
     #[must_use]
     pub fn ignoring_faults(&self) -> Self {
-        Self {
-            unreachable: BTreeMap::new(),
-            ..self.ignoring_space()
-        }
+        Self { unreachable: BTreeMap::new(), ..self.ignoring_space() }
     }
 
     /// Returns whether a node's disk has reached its reserve.

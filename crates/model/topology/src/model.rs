@@ -92,11 +92,7 @@ impl Topology {
     /// Returns since when every use of an account is recorded, or `None` if that has not begun.
     #[must_use]
     pub fn use_watched_since(&self) -> Option<Timestamp> {
-        if self.founding_level >= FeatureLevel::LAST_USE {
-            Some(Timestamp(0))
-        } else {
-            self.use_watch
-        }
+        if self.founding_level >= FeatureLevel::LAST_USE { Some(Timestamp(0)) } else { self.use_watch }
     }
 }
 
@@ -210,9 +206,7 @@ impl Group {
     #[must_use]
     pub fn on(&self, node: NodeId) -> Option<ReplicaId> {
         let mut replicas = self.replicas.iter();
-        replicas
-            .find(|(_, host)| **host == node)
-            .map(|(replica, _)| *replica)
+        replicas.find(|(_, host)| **host == node).map(|(replica, _)| *replica)
     }
 
     /// Returns the voters after the current change has finished.
@@ -257,20 +251,14 @@ impl Topology {
     pub fn awaited_nodes(&self) -> impl Iterator<Item = &Node> {
         // Earlier versions served such a cluster like any other.
         let applies = self.founding_level >= FeatureLevel::DISK_REPLACEMENT && self.nodes.len() > 1;
-        self.nodes
-            .values()
-            .filter(move |node| applies && node.disk.is_none())
+        self.nodes.values().filter(move |node| applies && node.disk.is_none())
     }
 
     /// Returns the next group id, or `None` at the limit.
     #[must_use]
     pub fn next_group(&self) -> Option<GroupId> {
         let (last, _) = self.groups.last_key_value()?;
-        let last = self
-            .layout
-            .retired
-            .last()
-            .map_or(last, |retired| last.max(retired));
+        let last = self.layout.retired.last().map_or(last, |retired| last.max(retired));
         ((last.0 as usize) < GROUPS_MAX).then_some(GroupId(last.0 + 1))
     }
 
@@ -308,13 +296,7 @@ impl Topology {
 
 impl NodeState {
     /// Every state.
-    pub const ALL: [Self; 5] = [
-        Self::Active,
-        Self::Cordoned,
-        Self::Drained,
-        Self::Leaving,
-        Self::Lost,
-    ];
+    pub const ALL: [Self; 5] = [Self::Active, Self::Cordoned, Self::Drained, Self::Leaving, Self::Lost];
 
     /// Returns the name used in commands and output.
     #[must_use]

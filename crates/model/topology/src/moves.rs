@@ -42,11 +42,7 @@ impl Topology {
     pub(crate) fn begin_move(&mut self, slots: SlotSet, to: GroupId) -> Result<(), Rejection> {
         let open = |moved: &&SlotMove| moved.outcome == MoveOutcome::Open;
         let mut moves = self.moves.values();
-        if moves
-            .clone()
-            .filter(open)
-            .any(|moved| (&moved.slots, moved.to) == (&slots, to))
-        {
+        if moves.clone().filter(open).any(|moved| (&moved.slots, moved.to) == (&slots, to)) {
             return Ok(());
         }
         let first = slots.iter().next().ok_or(Rejection::Invalid)?;
@@ -67,12 +63,7 @@ impl Topology {
             return Err(Rejection::Busy);
         }
         let outcome = MoveOutcome::Open;
-        let moved = SlotMove {
-            slots,
-            from,
-            to,
-            outcome,
-        };
+        let moved = SlotMove { slots, from, to, outcome };
         self.moves.insert(MoveId(self.epoch.0 + 1), moved);
         Ok(())
     }
@@ -137,10 +128,7 @@ mod tests {
     }
 
     fn begin(numbers: &[u16], to: u32) -> Command {
-        Command::BeginSlotMove {
-            slots: slots(numbers),
-            to: GroupId(to),
-        }
+        Command::BeginSlotMove { slots: slots(numbers), to: GroupId(to) }
     }
 
     fn refused(topology: &mut Option<Topology>, command: Command, rejection: Rejection) {
@@ -160,34 +148,18 @@ mod tests {
         let mut topology = bootstrapped(4);
         let done = apply_ok(&mut topology, begin(&[0, 4], 2));
         let (id, moved) = begun(&topology);
-        assert_eq!(
-            (id.0, moved.from, moved.outcome),
-            (done.epoch.0, GroupId(1), MoveOutcome::Open)
-        );
-        assert_eq!(
-            apply_ok(&mut topology, begin(&[0, 4], 2)).epoch,
-            done.epoch,
-            "the same move"
-        );
+        assert_eq!((id.0, moved.from, moved.outcome), (done.epoch.0, GroupId(1), MoveOutcome::Open));
+        assert_eq!(apply_ok(&mut topology, begin(&[0, 4], 2)).epoch, done.epoch, "the same move");
         refused(&mut topology, Command::CloseSlotMove(id), Rejection::Busy);
         let finished = apply_ok(&mut topology, Command::FinishSlotMove(id));
         assert_eq!(begun(&topology).1.outcome, MoveOutcome::Done(finished.epoch));
         let holder = |topology: &Option<Topology>, slot| {
-            topology
-                .as_ref()
-                .map(|topology| topology.slots.group_of(Slot(slot)))
+            topology.as_ref().map(|topology| topology.slots.group_of(Slot(slot)))
         };
         assert_eq!(holder(&topology, 4), Some(GroupId(2)));
         assert_eq!(holder(&topology, 8), Some(GroupId(1)));
-        assert_eq!(
-            apply_ok(&mut topology, Command::FinishSlotMove(id)).epoch,
-            finished.epoch
-        );
-        refused(
-            &mut topology,
-            Command::AbandonSlotMove(id),
-            Rejection::MoveDecided,
-        );
+        assert_eq!(apply_ok(&mut topology, Command::FinishSlotMove(id)).epoch, finished.epoch);
+        refused(&mut topology, Command::AbandonSlotMove(id), Rejection::MoveDecided);
         apply_ok(&mut topology, Command::CloseSlotMove(id));
         assert_eq!(holder(&topology, 4), Some(GroupId(2)));
         refused(&mut topology, Command::FinishSlotMove(id), Rejection::NoSuchMove);

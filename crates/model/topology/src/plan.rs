@@ -115,14 +115,8 @@ impl<'a> Planner<'a> {
                 *planner.load.entry(*node).or_default() += 1;
             }
             // The voter that leaves a group without a standby will become one.
-            let leaving = group
-                .change
-                .and_then(|change| group.replicas.get(&change.remove?));
-            for node in group
-                .standbys
-                .values()
-                .chain(leaving.filter(|_| group.standbys.is_empty()))
-            {
+            let leaving = group.change.and_then(|change| group.replicas.get(&change.remove?));
+            for node in group.standbys.values().chain(leaving.filter(|_| group.standbys.is_empty())) {
                 *planner.standbys.entry(*node).or_default() += 1;
             }
             let change = group.change.iter();
@@ -138,14 +132,7 @@ impl<'a> Planner<'a> {
 
     /// Pursues the most urgent goals first.
     fn plan(mut self) -> Vec<PlannedChange> {
-        for goal in [
-            Self::repair,
-            Self::grow,
-            Self::switch,
-            Self::leave,
-            Self::shrink,
-            Self::spread,
-        ] {
+        for goal in [Self::repair, Self::grow, Self::switch, Self::leave, Self::shrink, Self::spread] {
             self.pursue(goal);
         }
         if self.shares.is_some() {
@@ -174,18 +161,12 @@ impl<'a> Planner<'a> {
 
     /// Orders nodes by their used shares, or else by their numbers of replicas.
     fn load(&self, node: NodeId) -> (Option<Share>, usize) {
-        (
-            self.shares.as_ref().map(|shares| shares.load(node)),
-            self.count(node),
-        )
+        (self.shares.as_ref().map(|shares| shares.load(node)), self.count(node))
     }
 
     /// Likewise, for the target of a group's replica.
     fn load_with(&self, node: NodeId, id: GroupId) -> (Option<Share>, usize) {
-        (
-            self.shares.as_ref().map(|shares| shares.load_with(node, id)),
-            self.count(node),
-        )
+        (self.shares.as_ref().map(|shares| shares.load_with(node, id)), self.count(node))
     }
 
     fn may_rebalance(&self) -> bool {
@@ -211,10 +192,7 @@ impl<'a> Planner<'a> {
 
     /// A membership change needs a quorum.
     fn is_changeable(&self, id: GroupId, group: &Group) -> bool {
-        let answering = group
-            .replicas
-            .values()
-            .filter(|node| !self.is_lost_or_unreachable(**node));
+        let answering = group.replicas.values().filter(|node| !self.is_lost_or_unreachable(**node));
         group.change.is_none()
             && group.founder.is_none()
             && !self.topology.awaits_swap(group)
@@ -246,31 +224,17 @@ impl<'a> Planner<'a> {
         let active = nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_gone(*node));
         let is_empty = |node: NodeId| group.standby_on(node).is_none();
         let has_room = |node: NodeId| !is_empty(node) || self.space.fits(id, node);
-        let mut open: Vec<_> = active
-            .filter(|node| group.on(*node).is_none() && has_room(*node))
-            .collect();
-        let rank = |node: &NodeId| {
-            (
-                is_empty(*node),
-                self.shared(*node, group, leaving),
-                self.is_unreachable(*node),
-            )
-        };
+        let mut open: Vec<_> = active.filter(|node| group.on(*node).is_none() && has_room(*node)).collect();
+        let rank =
+            |node: &NodeId| (is_empty(*node), self.shared(*node, group, leaving), self.is_unreachable(*node));
         let best = open.iter().map(rank).min()?;
         open.retain(|node| rank(node) == best && !self.is_unreachable(*node));
         let Some(shares) = &self.shares else {
             return open.into_iter().min_by_key(|node| self.count(*node));
         };
-        let loads: Vec<_> = open
-            .into_iter()
-            .map(|node| (shares.load_with(node, id), node))
-            .collect();
-        let staying = group
-            .replicas
-            .iter()
-            .filter(|(replica, _)| Some(**replica) != leaving);
-        self.topology
-            .emptiest(&loads, &staying.map(|(_, node)| *node).collect::<Vec<_>>())
+        let loads: Vec<_> = open.into_iter().map(|node| (shares.load_with(node, id), node)).collect();
+        let staying = group.replicas.iter().filter(|(replica, _)| Some(**replica) != leaving);
+        self.topology.emptiest(&loads, &staying.map(|(_, node)| *node).collect::<Vec<_>>())
     }
 
     fn replaced(
@@ -296,10 +260,7 @@ impl<'a> Planner<'a> {
 
     /// Moves a voter to the primary site. The first to leave becomes the standby, so it is taken from the node with the fewest of those.
     fn switch(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
-        let remote = group
-            .replicas
-            .iter()
-            .filter(|(_, node)| self.topology.is_remote(**node));
+        let remote = group.replicas.iter().filter(|(_, node)| self.topology.is_remote(**node));
         let (replica, _) = remote.min_by_key(|(_, node)| {
             let standbys = self.standbys.get(node).copied().unwrap_or(0);
             (!self.is_unreachable(**node), standbys)
@@ -316,12 +277,7 @@ impl<'a> Planner<'a> {
     fn grow(&self, id: GroupId, group: &Group) -> Option<PlannedChange> {
         let missing = group.replicas.len() < self.voters_wanted;
         let target = missing.then(|| self.target(id, group, None)).flatten()?;
-        Some(PlannedChange {
-            group: id,
-            add_on: Some(target),
-            remove: None,
-            reason: ChangeReason::Grow,
-        })
+        Some(PlannedChange { group: id, add_on: Some(target), remove: None, reason: ChangeReason::Grow })
     }
 
     /// A group only shrinks when the voter target was lowered, or when a node leaves and no other can take its replica.
@@ -335,12 +291,7 @@ impl<'a> Planner<'a> {
         let replicas = group.replicas.iter();
         let (remove, _) = replicas.max_by_key(|(replica, node)| {
             let shared = self.shared(**node, group, Some(**replica));
-            (
-                leaves(node),
-                self.is_unreachable(**node),
-                shared,
-                self.load(**node),
-            )
+            (leaves(node), self.is_unreachable(**node), shared, self.load(**node))
         })?;
         // The smaller group needs a quorum too, or the change would stop it halfway.
         let staying = group.replicas.iter().filter(|(replica, _)| *replica != remove);
@@ -393,21 +344,12 @@ impl<'a> Planner<'a> {
         let active =
             nodes.filter(|node| self.state(*node) == NodeState::Active && !self.is_unreachable(*node));
         let open = active.filter(|node| group.on(*node).is_none() && self.space.fits(id, *node));
-        let moves = open.flat_map(|to| {
-            group
-                .replicas
-                .iter()
-                .map(move |(replica, from)| (*replica, *from, to))
-        });
+        let moves =
+            open.flat_map(|to| group.replicas.iter().map(move |(replica, from)| (*replica, *from, to)));
         let better = moves.filter(|(replica, from, to)| is_better(*replica, *from, *to));
         let (replica, _, to) = better.min_by_key(|(replica, from, to)| {
             let shared = self.shared(*to, group, Some(*replica));
-            (
-                Reverse((self.load(*from), *replica)),
-                shared,
-                self.load_with(*to, id),
-                *to,
-            )
+            (Reverse((self.load(*from), *replica)), shared, self.load_with(*to, id), *to)
         })?;
         Some(PlannedChange {
             group: id,
@@ -418,9 +360,7 @@ impl<'a> Planner<'a> {
     }
 
     fn touched(group: &Group, change: &PlannedChange) -> impl Iterator<Item = NodeId> {
-        let removed_on = change
-            .remove
-            .and_then(|replica| group.replicas.get(&replica).copied());
+        let removed_on = change.remove.and_then(|replica| group.replicas.get(&replica).copied());
         change.add_on.into_iter().chain(removed_on)
     }
 
@@ -433,10 +373,7 @@ impl<'a> Planner<'a> {
     }
 
     fn record(&mut self, group: &Group, change: PlannedChange) {
-        debug_assert!(
-            self.is_changeable(change.group, group),
-            "one change of a group at a time"
-        );
+        debug_assert!(self.is_changeable(change.group, group), "one change of a group at a time");
         self.planned.push(change);
         for node in Self::touched(group, &change) {
             *self.changes.entry(node).or_default() += 1;

@@ -91,13 +91,9 @@ impl Topology {
                 if is_given_up && self.feature_level >= FeatureLevel::STANDBY_SETS {
                     left.given_up.insert(group);
                 } else {
-                    left.lost_domains
-                        .retain(|name| self.slots.group_of(name.id().slot()) != group);
+                    left.lost_domains.retain(|name| self.slots.group_of(name.id().slot()) != group);
                 }
-                let served = self
-                    .groups
-                    .keys()
-                    .filter(|id| id.0 != 0 && !left.lost.contains(id));
+                let served = self.groups.keys().filter(|id| id.0 != 0 && !left.lost.contains(id));
                 left.unchecked = served.copied().collect();
                 let since = &mut self.sites.salvage_since;
                 *since = since.map(|since| since.min(as_of.before(COMMIT_TIME_MAX)));
@@ -112,8 +108,7 @@ impl Topology {
             ReconciliationStep::Duplicate(account, duplicate) => {
                 left.duplicates.remove(&account);
                 if left.duplicates.len() < Reconciliation::NAMES_MAX {
-                    left.duplicates
-                        .extend(duplicate.map(|duplicate| (account, duplicate)));
+                    left.duplicates.extend(duplicate.map(|duplicate| (account, duplicate)));
                 }
             }
             ReconciliationStep::LostDomains(names) => {

@@ -92,9 +92,7 @@ impl Topology {
                 *common.entry(*node).or_default() += count;
             }
         }
-        let equal = candidates
-            .iter()
-            .filter(|(share, _)| *share <= lowest.with_tolerance());
+        let equal = candidates.iter().filter(|(share, _)| *share <= lowest.with_tolerance());
         let (_, node) = equal.min_by_key(|(share, node)| (common.get(node), *share, *node))?;
         Some(*node)
     }

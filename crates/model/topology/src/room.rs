@@ -21,12 +21,7 @@ pub fn nodes_to_compact(
     bytes_max: u64,
 ) -> BTreeSet<NodeId> {
     let space = SpaceBudget::new(topology, &observed.disks);
-    let largest = topology
-        .groups
-        .keys()
-        .map(|id| space.size(*id))
-        .max()
-        .unwrap_or(0);
+    let largest = topology.groups.keys().map(|id| space.size(*id)).max().unwrap_or(0);
     let disks = observed.disks.iter();
     let cramped =
         disks.filter(|(node, disk)| disk.garbage_bytes() > 0 && !space.leaves_room(**node, largest));
@@ -43,20 +38,14 @@ pub fn nodes_to_compact(
         {
             targets.extend(topology.groups.get(to).into_iter().flat_map(hosts));
         } else if let Command::Layout(LayoutStep::BeginSplit(new)) = step
-            && !possible
-                .iter()
-                .any(|step| matches!(step, Command::Layout(LayoutStep::BeginSplit(_))))
+            && !possible.iter().any(|step| matches!(step, Command::Layout(LayoutStep::BeginSplit(_))))
         {
             targets.extend(new.nodes);
         }
     }
     for change in plan(topology, &compacted, limits) {
         let waits = |node: &NodeId| !space.leaves_room(*node, space.size(change.group));
-        targets.extend(
-            change
-                .add_on
-                .filter(|node| change.reason == ChangeReason::Balance && waits(node)),
-        );
+        targets.extend(change.add_on.filter(|node| change.reason == ChangeReason::Balance && waits(node)));
     }
     &targets & &cramped
 }

@@ -81,25 +81,12 @@ impl Shares {
         if !topology.records_layout() {
             return None;
         }
-        let capacities = disks
-            .iter()
-            .map(|(node, disk)| Some((*node, disk.usage?.capacity_bytes)));
+        let capacities = disks.iter().map(|(node, disk)| Some((*node, disk.usage?.capacity_bytes)));
         let capacities: BTreeMap<NodeId, u64> = capacities.collect::<Option<_>>()?;
         let mean = sum(capacities.values().copied()).checked_div(capacities.len() as u64)?;
         let capacity = |node: NodeId| capacities.get(&node).copied().unwrap_or(mean);
-        let empty = |node: &NodeId| {
-            (
-                *node,
-                Disk {
-                    capacity: capacity(*node),
-                    ..Disk::default()
-                },
-            )
-        };
-        let mut shares = Self {
-            groups: BTreeMap::new(),
-            disks: topology.nodes.keys().map(empty).collect(),
-        };
+        let empty = |node: &NodeId| (*node, Disk { capacity: capacity(*node), ..Disk::default() });
+        let mut shares = Self { groups: BTreeMap::new(), disks: topology.nodes.keys().map(empty).collect() };
         let weight_min = sum(topology.primary_nodes().map(capacity)) / EMPTY_DIVISOR;
         let slots = topology.slots_after_splits();
         // A group without slots is about to get some.
@@ -146,10 +133,7 @@ impl Shares {
     /// Returns the load that a node would have without its replica of the group.
     pub(crate) fn load_without(&self, node: NodeId, id: GroupId) -> Share {
         let disk = self.disk(node);
-        Share::of(
-            disk.used.weight.saturating_sub(self.footprint(id).weight),
-            disk.capacity,
-        )
+        Share::of(disk.used.weight.saturating_sub(self.footprint(id).weight), disk.capacity)
     }
 
     pub(crate) fn load_with_bytes(&self, node: NodeId, bytes: u64) -> Share {

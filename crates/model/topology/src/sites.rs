@@ -131,10 +131,7 @@ impl Topology {
     #[must_use]
     pub fn site_names(&self) -> BTreeSet<&str> {
         let present = self.nodes.values().filter(|node| node.state != NodeState::Lost);
-        let names = present
-            .map(|node| &node.site)
-            .chain([&self.sites.primary])
-            .chain(&self.sites.standby);
+        let names = present.map(|node| &node.site).chain([&self.sites.primary]).chain(&self.sites.standby);
         names.map(String::as_str).collect()
     }
 
@@ -164,10 +161,8 @@ impl Topology {
     /// Returns the groups that a switchover has yet to finish.
     #[must_use]
     pub fn switching_groups(&self) -> Vec<GroupId> {
-        let switching = self
-            .groups
-            .iter()
-            .filter(|(_, group)| self.sites.is_preparing || self.is_switching(group));
+        let switching =
+            self.groups.iter().filter(|(_, group)| self.sites.is_preparing || self.is_switching(group));
         switching.map(|(id, _)| *id).collect()
     }
 
@@ -182,14 +177,8 @@ impl Topology {
         let announced = announced.filter(|_| self.feature_level >= FeatureLevel::SECOND_SITE);
         // Once there have been two sites, a node without a name may be in either.
         let has_had_two = self.sites.standby.is_some() || self.sites.former.is_some();
-        let unnamed = if has_had_two {
-            DEFAULT_SITE
-        } else {
-            &self.sites.primary
-        };
-        let site = announced
-            .or(recorded.clone())
-            .unwrap_or_else(|| unnamed.to_owned());
+        let unnamed = if has_had_two { DEFAULT_SITE } else { &self.sites.primary };
+        let site = announced.or(recorded.clone()).unwrap_or_else(|| unnamed.to_owned());
         let is_founder = self.nodes.get(&node).is_some_and(|node| node.disk.is_none());
         let is_bound = is_founder || self.replicas_on(node).next().is_some();
         match (is_bound, &self.sites.standby) {
@@ -242,11 +231,7 @@ impl Topology {
                     return Err(Rejection::Busy);
                 }
                 // The site of an unfinished takeover keeps its place.
-                let removed = self
-                    .sites
-                    .standby
-                    .take()
-                    .filter(|_| self.sites.salvage_since.is_none());
+                let removed = self.sites.standby.take().filter(|_| self.sites.salvage_since.is_none());
                 self.sites.former = removed.or(self.sites.former.take());
                 self.sites.standbys = 1;
                 self.groups.values_mut().for_each(Group::drop_standbys);
@@ -272,10 +257,7 @@ impl Topology {
 
     /// Returns whether a replica that leaves a group without a standby becomes one, so that its mail need not cross the link.
     pub(crate) fn may_demote(&self, node: NodeId, reason: ChangeReason) -> bool {
-        let is_there = self
-            .nodes
-            .get(&node)
-            .is_some_and(|node| node.state != NodeState::Lost);
+        let is_there = self.nodes.get(&node).is_some_and(|node| node.state != NodeState::Lost);
         is_there
             && self.sites.standby.is_some()
             && (self.is_remote(node) || reason == ChangeReason::Switchover)

@@ -49,10 +49,7 @@ pub struct SlotBatch {
 
 impl From<SlotBatch> for Command {
     fn from(part: SlotBatch) -> Self {
-        Self::BeginSlotMove {
-            slots: part.slots,
-            to: part.to,
-        }
+        Self::BeginSlotMove { slots: part.slots, to: part.to }
     }
 }
 
@@ -126,11 +123,7 @@ mod tests {
         let parts = plan_slots(topology, &request);
         let mut given: BTreeMap<u32, usize> = BTreeMap::new();
         for part in &parts {
-            assert!(
-                part.slots
-                    .iter()
-                    .all(|slot| topology.slots.group_of(slot) == part.from)
-            );
+            assert!(part.slots.iter().all(|slot| topology.slots.group_of(slot) == part.from));
             *given.entry(part.from.0).or_default() += part.slots.len();
         }
         assert!(parts.len() <= MOVES_MAX);
@@ -139,20 +132,13 @@ mod tests {
 
     fn request(to: u32, from: Option<u32>, count: Option<usize>) -> SlotMoveRequest {
         let from = from.map(GroupId);
-        SlotMoveRequest {
-            to: GroupId(to),
-            choice: SlotChoice::Share { from, count },
-        }
+        SlotMoveRequest { to: GroupId(to), choice: SlotChoice::Share { from, count } }
     }
 
     #[test]
     fn share_comes_from_largest_groups() {
         let mut topology = one_node(4);
-        check(
-            &topology,
-            request(5, None, None),
-            &[(1, 819), (2, 819), (3, 819), (4, 819)],
-        );
+        check(&topology, request(5, None, None), &[(1, 819), (2, 819), (3, 819), (4, 819)]);
         check(&topology, request(5, Some(2), None), &[(2, 2048)]);
         check(&topology, request(5, Some(2), Some(100)), &[(2, 100)]);
         check(&topology, request(1, None, None), &[]);
@@ -164,20 +150,14 @@ mod tests {
     #[test]
     fn named_slots_come_from_their_owners() {
         let these = [0, 1, 4, 5].map(Slot).into_iter().collect();
-        let request = SlotMoveRequest {
-            to: GroupId(2),
-            choice: SlotChoice::These(these),
-        };
+        let request = SlotMoveRequest { to: GroupId(2), choice: SlotChoice::These(these) };
         check(&one_node(4), request, &[(1, 2)]);
     }
 
     #[test]
     fn moving_slots_are_counted_and_skipped() {
         let mut topology = bootstrapped(2);
-        let first = plan_slots(
-            topology.as_ref().expect("founded"),
-            &request(2, Some(1), Some(64)),
-        );
+        let first = plan_slots(topology.as_ref().expect("founded"), &request(2, Some(1), Some(64)));
         assert_eq!(first.len(), 1);
         for part in first {
             apply_ok(&mut topology, part.into());

@@ -28,9 +28,7 @@ impl SlotMap {
     pub fn even(count: u32) -> Self {
         let count = count.clamp(1, u32::from(SLOT_COUNT));
         let groups = (0..u32::from(SLOT_COUNT)).map(|slot| GroupId(1 + slot % count));
-        Self {
-            groups: groups.collect(),
-        }
+        Self { groups: groups.collect() }
     }
 
     /// Builds a map from ranges. Returns `None` unless they cover each slot once, in order.
@@ -54,11 +52,7 @@ impl SlotMap {
         for (slot, group) in (0..SLOT_COUNT).map(Slot).zip(&self.groups) {
             match ranges.last_mut() {
                 Some(range) if range.group == *group => range.last = slot,
-                _ => ranges.push(SlotRange {
-                    first: slot,
-                    last: slot,
-                    group: *group,
-                }),
+                _ => ranges.push(SlotRange { first: slot, last: slot, group: *group }),
             }
         }
         ranges
@@ -128,11 +122,8 @@ mod tests {
 
     #[test]
     fn invalid_ranges_are_rejected() {
-        let range = |first, last, group| SlotRange {
-            first: Slot(first),
-            last: Slot(last),
-            group: GroupId(group),
-        };
+        let range =
+            |first, last, group| SlotRange { first: Slot(first), last: Slot(last), group: GroupId(group) };
         let check = |ranges: &[SlotRange]| assert_eq!(SlotMap::from_ranges(ranges), None, "{ranges:?}");
         check(&[]);
         check(&[range(0, 100, 1)]);

@@ -55,21 +55,13 @@ impl DiskUsage {
     #[must_use]
     pub fn new(body_bytes: u64, live_bytes: u64, segment_bytes: u64, spare_bytes: u64) -> Self {
         let capacity_bytes = (segment_bytes + live_bytes / METADATA_SHARE).saturating_add(spare_bytes);
-        Self {
-            body_bytes,
-            live_bytes,
-            capacity_bytes,
-        }
+        Self { body_bytes, live_bytes, capacity_bytes }
     }
 
     /// Returns the space that its replicas take, without bodies of this size that only await their sweep.
     #[must_use]
     pub fn used_bytes(&self, departed_bytes: u64) -> u64 {
-        let bytes = scaled(
-            self.live_bytes,
-            self.body_bytes.saturating_sub(departed_bytes),
-            self.body_bytes,
-        );
+        let bytes = scaled(self.live_bytes, self.body_bytes.saturating_sub(departed_bytes), self.body_bytes);
         bytes + bytes / METADATA_SHARE
     }
 }
@@ -97,24 +89,15 @@ impl SpaceBudget {
         };
         let mut stored = BTreeMap::new();
         // One ratio for the whole cluster keeps a group's size the same wherever it moves.
-        let usages = disks
-            .values()
-            .filter_map(|disk| disk.usage)
-            .filter(|_| topology.records_layout());
+        let usages = disks.values().filter_map(|disk| disk.usage).filter(|_| topology.records_layout());
         let live: u64 = usages.clone().map(|usage| usage.live_bytes).sum();
         let bodies: u64 = usages.map(|usage| usage.body_bytes).sum();
         for (node, disk) in disks {
             budget.spare_bytes.insert(*node, disk.spare_bytes);
             let capacity = disk.usage.map_or(0, |usage| usage.capacity_bytes);
-            budget
-                .room_bytes
-                .insert(*node, scaled(capacity, ROOM_PERCENT, 100));
+            budget.room_bytes.insert(*node, scaled(capacity, ROOM_PERCENT, 100));
             for (group, bytes) in &disk.groups {
-                let bytes = if bodies == 0 {
-                    *bytes
-                } else {
-                    scaled(*bytes, live, bodies)
-                };
+                let bytes = if bodies == 0 { *bytes } else { scaled(*bytes, live, bodies) };
                 let bytes = bytes.saturating_add(bytes / METADATA_SHARE);
                 stored.insert((*group, *node), bytes);
                 budget.group_bytes.insert(*group, budget.size(*group).max(bytes));
@@ -126,10 +109,7 @@ impl SpaceBudget {
                 budget.subtract(node, budget.size(*id) - stored);
             }
         }
-        let open = topology
-            .moves
-            .values()
-            .filter(|moved| moved.outcome == MoveOutcome::Open);
+        let open = topology.moves.values().filter(|moved| moved.outcome == MoveOutcome::Open);
         for moved in open {
             let bytes = budget.size_of_move(topology, moved);
             for node in target_nodes(topology, moved) {
@@ -137,9 +117,7 @@ impl SpaceBudget {
             }
         }
         for (to, split) in &topology.layout.splits {
-            let moving = topology
-                .open_batch(*to)
-                .map_or(0, |batch| budget.size_of_move(topology, batch));
+            let moving = topology.open_batch(*to).map_or(0, |batch| budget.size_of_move(topology, batch));
             let bytes = budget.size_left(topology, split).saturating_sub(moving);
             for node in topology.groups.get(to).into_iter().flat_map(hosts) {
                 *budget.promised_bytes.entry(node).or_default() += bytes;
@@ -157,16 +135,10 @@ impl SpaceBudget {
             if !topology.is_moving_slots(*to) && !targets.all(|node| self.leaves_room(node, 0)) {
                 continue;
             }
-            sizes.insert(
-                split.from,
-                self.size(split.from) - self.size_left(topology, split),
-            );
+            sizes.insert(split.from, self.size(split.from) - self.size_left(topology, split));
             // The new group already stores a part of the open batch, so a sum would count that twice.
             let all = self.size_of_slots(topology, split.from, split.slots.len());
-            sizes.insert(
-                *to,
-                all.clamp(self.size(*to), self.size(*to) + self.size_left(topology, split)),
-            );
+            sizes.insert(*to, all.clamp(self.size(*to), self.size(*to) + self.size_left(topology, split)));
         }
         sizes
     }
@@ -206,10 +178,7 @@ impl SpaceBudget {
 
     /// Likewise, for a batch of a split. Promises do not count, or two splits could wait for each other.
     pub(crate) fn batch_leaves_room(&self, node: NodeId, bytes: u64) -> bool {
-        self.has_room(
-            node,
-            bytes.saturating_add(*self.room_bytes.get(&node).unwrap_or(&0)),
-        )
+        self.has_room(node, bytes.saturating_add(*self.room_bytes.get(&node).unwrap_or(&0)))
     }
 
     fn has_room(&self, node: NodeId, bytes: u64) -> bool {
@@ -246,8 +215,5 @@ fn target_nodes(topology: &Topology, moved: &SlotMove) -> impl Iterator<Item = N
 
 /// Returns the nodes that hold a group once its change has finished.
 pub(crate) fn hosts(group: &Group) -> impl Iterator<Item = NodeId> {
-    group
-        .voters()
-        .into_values()
-        .chain(group.standbys.values().copied())
+    group.voters().into_values().chain(group.standbys.values().copied())
 }

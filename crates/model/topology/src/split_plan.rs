@@ -91,11 +91,7 @@ impl<'a> SplitPlanner<'a> {
     /// Returns the planner for this state.
     #[must_use]
     pub fn new(topology: &'a Topology, observed: &'a NodeLiveness) -> Self {
-        Self {
-            topology,
-            observed,
-            slot_counts: topology.slots.counts(),
-        }
+        Self { topology, observed, slot_counts: topology.slots.counts() }
     }
 
     /// Returns the commands that advance the splits in progress, followed by at most one that begins a split. None begins if
@@ -103,15 +99,10 @@ impl<'a> SplitPlanner<'a> {
     #[must_use]
     pub fn plan(&self, bytes_max: u64) -> Vec<Command> {
         let splits = &self.topology.layout.splits;
-        let steps = splits
-            .iter()
-            .filter_map(|(to, split)| self.advance(*to, split).ok());
+        let steps = splits.iter().filter_map(|(to, split)| self.advance(*to, split).ok());
         let mut commands: Vec<_> = steps.into_iter().collect();
         if let Some(limit) = self.limit(bytes_max).filter(|_| splits.len() < SPLITS_MAX) {
-            let new = self
-                .due(limit)
-                .into_iter()
-                .find_map(|id| self.begin(id, limit).ok());
+            let new = self.due(limit).into_iter().find_map(|id| self.begin(id, limit).ok());
             commands.extend(new.map(|new| Command::Layout(LayoutStep::BeginSplit(new))));
         }
         commands
@@ -124,19 +115,12 @@ impl<'a> SplitPlanner<'a> {
             return None;
         }
         // A sum that lacks a group would be too low, and groups are never merged again.
-        let sizes = self
-            .slot_counts
-            .keys()
-            .map(|id| self.usage(*id).map(GroupUsage::bytes));
+        let sizes = self.slot_counts.keys().map(|id| self.usage(*id).map(GroupUsage::bytes));
         let Ok(all) = sizes.sum::<Result<u64, Hold>>() else {
             return Some(bytes_max);
         };
         let nodes = self.topology.staying_nodes().count().max(1) as u64;
-        Some(
-            (all / (GROUPS_PER_NODE_MIN * nodes))
-                .max(LIMIT_BYTES_MIN)
-                .min(bytes_max),
-        )
+        Some((all / (GROUPS_PER_NODE_MIN * nodes)).max(LIMIT_BYTES_MIN).min(bytes_max))
     }
 
     /// Returns whether the size of every group is known.
@@ -156,10 +140,7 @@ impl<'a> SplitPlanner<'a> {
     pub fn batch_progress(&self, to: GroupId) -> Option<(u64, u64)> {
         let batch = self.topology.open_batch(to)?;
         let stored = self.observed.disks.values().flat_map(|disk| &disk.groups);
-        let bodies = stored
-            .filter(|(id, _)| *id == batch.from)
-            .map(|(_, bytes)| *bytes)
-            .max()?;
+        let bodies = stored.filter(|(id, _)| *id == batch.from).map(|(_, bytes)| *bytes).max()?;
         let size = self.usage(batch.from).ok()?.part_of(bodies, &batch.slots);
         Some((self.usage(to).ok()?.grown_bytes.min(size), size))
     }
@@ -169,9 +150,8 @@ impl<'a> SplitPlanner<'a> {
     pub fn due(&self, limit: u64) -> Vec<GroupId> {
         let size = |id: &GroupId| self.divisible_bytes(*id).unwrap_or(0);
         let groups = self.slot_counts.keys().copied();
-        let mut due: Vec<_> = groups
-            .filter(|id| size(id) > limit && !self.topology.is_splitting(*id))
-            .collect();
+        let mut due: Vec<_> =
+            groups.filter(|id| size(id) > limit && !self.topology.is_splitting(*id)).collect();
         due.sort_by_cached_key(|id| Reverse(size(id)));
         due
     }
@@ -185,10 +165,7 @@ impl<'a> SplitPlanner<'a> {
         self.check_cluster()?;
         let usage = self.settled_usage(from)?;
         let stuck = &self.topology.layout.stuck;
-        let largest = usage
-            .movable(stuck)
-            .max_by_key(|(_, bytes)| *bytes)
-            .map(|(slot, _)| slot);
+        let largest = usage.movable(stuck).max_by_key(|(_, bytes)| *bytes).map(|(slot, _)| slot);
         let held = (0..SLOT_COUNT)
             .map(Slot)
             .filter(|slot| self.topology.slots.group_of(*slot) == from && !stuck.contains(*slot));
@@ -208,9 +185,7 @@ impl<'a> SplitPlanner<'a> {
             return Err(Hold::SlotMoves);
         }
         if topology.slots_left(split).next().is_none() {
-            return self
-                .saved_usage(to)
-                .map(|_| Command::Layout(LayoutStep::EndSplit(to)));
+            return self.saved_usage(to).map(|_| Command::Layout(LayoutStep::EndSplit(to)));
         }
         self.check_cluster()?;
         self.settled_usage(to)?;
@@ -231,13 +206,7 @@ impl<'a> SplitPlanner<'a> {
     }
 
     fn check_cluster(&self) -> Result<(), Hold> {
-        let Topology {
-            layout,
-            bucket_claim,
-            backup,
-            sites,
-            ..
-        } = self.topology;
+        let Topology { layout, bucket_claim, backup, sites, .. } = self.topology;
         if layout.is_paused {
             Err(Hold::Paused)
         } else if matches!(bucket_claim.phase, OffloadPhase::Recalling(_)) {
@@ -270,19 +239,13 @@ impl<'a> SplitPlanner<'a> {
 
     fn saved_usage(&self, id: GroupId) -> Result<&'a GroupUsage, Hold> {
         let usage = self.usage(id)?;
-        if usage.awaits_backup {
-            Err(Hold::BackupRun(id))
-        } else {
-            Ok(usage)
-        }
+        if usage.awaits_backup { Err(Hold::BackupRun(id)) } else { Ok(usage) }
     }
 
     fn usage(&self, id: GroupId) -> Result<&'a GroupUsage, Hold> {
         let slot_count = self.slot_counts.get(&id).copied().unwrap_or(0);
         let usage = self.observed.usage.get(&id);
-        usage
-            .filter(|usage| usage.slot_count == slot_count)
-            .ok_or(Hold::Unmeasured(id))
+        usage.filter(|usage| usage.slot_count == slot_count).ok_or(Hold::Unmeasured(id))
     }
 
     /// Chooses the emptiest nodes for the new group, in at least as many zones as its source has.
@@ -291,20 +254,11 @@ impl<'a> SplitPlanner<'a> {
         let shares = Shares::new(topology, &self.observed.disks)?;
         let space = SpaceBudget::new(topology, &self.observed.disks);
         let bytes = usage.space_for(&space, topology, split.from, &split.slots);
-        let source: Vec<_> = topology
-            .groups
-            .get(&split.from)?
-            .replicas
-            .values()
-            .copied()
-            .collect();
+        let source: Vec<_> = topology.groups.get(&split.from)?.replicas.values().copied().collect();
         let mut open: Vec<_> = topology
             .primary_nodes()
             .filter(|node| {
-                topology
-                    .nodes
-                    .get(node)
-                    .is_some_and(|node| node.state == NodeState::Active)
+                topology.nodes.get(node).is_some_and(|node| node.state == NodeState::Active)
                     && !self.observed.unreachable.contains_key(node)
                     && space.leaves_room(*node, bytes)
             })
@@ -333,25 +287,14 @@ impl Topology {
         let redundancy = |id| {
             self.groups.get(&id).map_or([0; 3], |group| {
                 let voters: Vec<_> = group.current_voters().into_values().collect();
-                [
-                    voters.len(),
-                    self.zone_count(&voters),
-                    group.filled_standbys().len(),
-                ]
+                [voters.len(), self.zone_count(&voters), group.filled_standbys().len()]
             })
         };
-        redundancy(id)
-            .into_iter()
-            .zip(redundancy(other))
-            .all(|(has, needs)| has >= needs)
+        redundancy(id).into_iter().zip(redundancy(other)).all(|(has, needs)| has >= needs)
     }
 
     /// A node without a zone is a zone of its own.
     fn zone_count(&self, nodes: &[NodeId]) -> usize {
-        nodes
-            .iter()
-            .map(|node| self.zone(*node).ok_or(*node))
-            .collect::<BTreeSet<_>>()
-            .len()
+        nodes.iter().map(|node| self.zone(*node).ok_or(*node)).collect::<BTreeSet<_>>().len()
     }
 }

@@ -32,11 +32,7 @@ impl Topology {
         let setback = self.layout.setbacks.get(&to)?;
         let is_suspect = |slot: &Slot| setback.suspects.contains(*slot);
         let left: Vec<_> = self.slots_left(split).filter(is_suspect).collect();
-        let count = if setback.tries < BATCH_TRIES_MAX {
-            left.len()
-        } else {
-            left.len().div_ceil(2)
-        };
+        let count = if setback.tries < BATCH_TRIES_MAX { left.len() } else { left.len().div_ceil(2) };
         (count > 0).then(|| left.into_iter().take(count).collect())
     }
 
@@ -85,13 +81,8 @@ impl Topology {
             };
             let voters = group.current_voters();
             let gone = voters.values().filter(|node| {
-                self.nodes
-                    .get(node)
-                    .is_none_or(|node| node.state == NodeState::Lost)
-                    || observed
-                        .unreachable
-                        .get(node)
-                        .is_some_and(|silent| *silent >= gone_after)
+                self.nodes.get(node).is_none_or(|node| node.state == NodeState::Lost)
+                    || observed.unreachable.get(node).is_some_and(|silent| *silent >= gone_after)
             });
             gone.count() * 2 >= voters.len() && self.is_disposable(*id)
         };

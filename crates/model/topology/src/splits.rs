@@ -33,10 +33,7 @@ pub struct NewSplit {
 impl Topology {
     /// Returns the slots of a split that its source still holds. An operator may have moved others elsewhere.
     pub fn slots_left<'a>(&'a self, split: &'a Split) -> impl Iterator<Item = Slot> + 'a {
-        split
-            .slots
-            .iter()
-            .filter(|slot| self.slots.group_of(*slot) == split.from)
+        split.slots.iter().filter(|slot| self.slots.group_of(*slot) == split.from)
     }
 
     /// Returns whether a group is the source or the target of a split.
@@ -49,9 +46,7 @@ impl Topology {
     /// Returns whether a group is the source or the target of a slot move that is not closed.
     #[must_use]
     pub fn is_moving_slots(&self, id: GroupId) -> bool {
-        self.moves
-            .values()
-            .any(|moved| moved.from == id || moved.to == id)
+        self.moves.values().any(|moved| moved.from == id || moved.to == id)
     }
 
     /// Returns whether a slot move is part of a split.
@@ -102,10 +97,7 @@ impl Topology {
             return Err(Rejection::Invalid);
         }
         let founder = self.next_replica;
-        let mut group = Group {
-            founder: Some(founder),
-            ..Group::default()
-        };
+        let mut group = Group { founder: Some(founder), ..Group::default() };
         for node in nodes {
             self.check_takes_voters(node)?;
             group.replicas.insert(self.next_replica, node);

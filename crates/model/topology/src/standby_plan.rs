@@ -30,9 +30,8 @@ pub fn plan_standbys(
 ) -> Vec<(GroupId, StandbyChange)> {
     let mut planner = StandbyPlanner::new(topology, observed, limits);
     let groups = topology.groups.iter();
-    let mut changes: BTreeMap<_, _> = groups
-        .filter_map(|(id, group)| Some((*id, planner.next_change(*id, group)?)))
-        .collect();
+    let mut changes: BTreeMap<_, _> =
+        groups.filter_map(|(id, group)| Some((*id, planner.next_change(*id, group)?))).collect();
     let promoted = planner.promotions(&changes);
     changes.extend(promoted.into_iter().map(|id| (id, StandbyChange::Promote)));
     changes.into_iter().collect()
@@ -81,20 +80,12 @@ impl<'a> StandbyPlanner<'a> {
             balances: (topology.balancing || limits.balances) && topology.switching_groups().is_empty(),
             hosts,
             space: SpaceBudget::new(topology, &observed.disks),
-            shares: topology
-                .sites
-                .standby
-                .as_ref()
-                .and_then(|_| Shares::new(topology, &observed.disks)),
+            shares: topology.sites.standby.as_ref().and_then(|_| Shares::new(topology, &observed.disks)),
         }
     }
 
     fn next_change(&mut self, id: GroupId, group: &Group) -> Option<StandbyChange> {
-        if let Some((dropped, _)) = group
-            .standbys
-            .iter()
-            .find(|(_, node)| self.is_useless(group, **node))
-        {
+        if let Some((dropped, _)) = group.standbys.iter().find(|(_, node)| self.is_useless(group, **node)) {
             return Some(StandbyChange::Drop(*dropped));
         }
         let wanted = self.wanted(id);
@@ -107,11 +98,7 @@ impl<'a> StandbyPlanner<'a> {
         }
         let mut staying = group.standbys.clone();
         staying.retain(|_, node| self.may_stay_on(group, *node));
-        let current: Vec<_> = staying
-            .keys()
-            .copied()
-            .filter(|replica| self.is_current(*replica))
-            .collect();
+        let current: Vec<_> = staying.keys().copied().filter(|replica| self.is_current(*replica)).collect();
         if let Some(filled) = current.iter().find(|replica| group.filling.contains(replica)) {
             return Some(StandbyChange::MarkFilled(*filled));
         }
@@ -159,9 +146,7 @@ impl<'a> StandbyPlanner<'a> {
                 && (id.0 != 0 || is_last)
                 && is_ready(id, group)
         });
-        due.map(|(id, _)| *id)
-            .take(SWAPS_MAX.saturating_sub(swaps))
-            .collect()
+        due.map(|(id, _)| *id).take(SWAPS_MAX.saturating_sub(swaps)).collect()
     }
 
     /// A majority on either side must have a recovery point, in case the other side is lost during the swap.
@@ -169,15 +154,9 @@ impl<'a> StandbyPlanner<'a> {
         let filled = group.filled_standbys();
         let size = filled.len().max(group.replicas.len());
         let current = |members: &BTreeMap<ReplicaId, NodeId>| {
-            members
-                .keys()
-                .filter(|replica| self.is_current(**replica))
-                .count()
+            members.keys().filter(|replica| self.is_current(**replica)).count()
         };
-        let mut filling = group
-            .filling
-            .iter()
-            .filter_map(|replica| group.standbys.get(replica));
+        let mut filling = group.filling.iter().filter_map(|replica| group.standbys.get(replica));
         group.change.is_none()
             && current(&filled) * 2 > size
             && current(&group.replicas) * 2 > group.replicas.len()
@@ -194,10 +173,7 @@ impl<'a> StandbyPlanner<'a> {
 
     /// Orders nodes by their used shares, or else by their numbers of standbys.
     fn load(&self, node: NodeId) -> (Option<Share>, usize) {
-        (
-            self.shares.as_ref().map(|shares| shares.load(node)),
-            self.host(node).standbys,
-        )
+        (self.shares.as_ref().map(|shares| shares.load(node)), self.host(node).standbys)
     }
 
     fn vacate(&mut self, id: GroupId, node: NodeId) {
@@ -212,10 +188,7 @@ impl<'a> StandbyPlanner<'a> {
     }
 
     fn state(&self, node: NodeId) -> NodeState {
-        self.topology
-            .nodes
-            .get(&node)
-            .map_or(NodeState::Lost, |node| node.state)
+        self.topology.nodes.get(&node).map_or(NodeState::Lost, |node| node.state)
     }
 
     /// A standby in the voters' own site is left from a takeover. It is kept while the group may yet need it as a voter.
@@ -236,22 +209,15 @@ impl<'a> StandbyPlanner<'a> {
 
     /// Returns the node for a standby beside `others`: in the zone with the fewest of them, the one with the lowest load.
     fn target(&self, id: GroupId, group: &Group, others: &[NodeId]) -> Option<NodeId> {
-        let open = self
-            .topology
-            .nodes_in(self.topology.standby_site(group)?)
-            .filter(|node| {
-                self.state(*node) == NodeState::Active
-                    && !self.observed.unreachable.contains_key(node)
-                    && group.standby_on(*node).is_none()
-                    && self.space.fits(id, *node)
-            });
+        let open = self.topology.nodes_in(self.topology.standby_site(group)?).filter(|node| {
+            self.state(*node) == NodeState::Active
+                && !self.observed.unreachable.contains_key(node)
+                && group.standby_on(*node).is_none()
+                && self.space.fits(id, *node)
+        });
         let node = open.min_by_key(|node| {
             let share = self.shares.as_ref().map(|shares| shares.load_with(*node, id));
-            (
-                self.topology.in_zone_of(*node, others),
-                share,
-                self.host(*node).standbys,
-            )
+            (self.topology.in_zone_of(*node, others), share, self.host(*node).standbys)
         })?;
         (self.host(node).fills < FILLS_PER_NODE_MAX).then_some(node)
     }

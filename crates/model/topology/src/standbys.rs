@@ -60,23 +60,15 @@ impl Group {
         self.incoming = filled.keys().copied().collect();
         self.replicas.extend(filled);
         self.drop_standbys();
-        self.change = Some(Change {
-            add: None,
-            remove: None,
-            reason: ChangeReason::Switchover,
-            abandoned: false,
-        });
+        self.change =
+            Some(Change { add: None, remove: None, reason: ChangeReason::Switchover, abandoned: false });
     }
 
     pub(crate) fn finish_swap(&mut self) {
         let replicas = self.voters();
         let mut standbys = std::mem::take(&mut self.replicas);
         standbys.retain(|replica, _| !replicas.contains_key(replica));
-        *self = Self {
-            replicas,
-            standbys,
-            ..Self::default()
-        };
+        *self = Self { replicas, standbys, ..Self::default() };
     }
 }
 
@@ -97,11 +89,8 @@ impl Topology {
         group: &Group,
         point: impl Fn(ReplicaId, NodeId) -> Option<T>,
     ) -> Option<T> {
-        let mut points: Vec<_> = group
-            .filled_standbys()
-            .into_iter()
-            .filter_map(|(replica, node)| point(replica, node))
-            .collect();
+        let mut points: Vec<_> =
+            group.filled_standbys().into_iter().filter_map(|(replica, node)| point(replica, node)).collect();
         points.sort_unstable();
         points.into_iter().nth_back(self.standby_quorum(group) - 1)
     }
@@ -115,23 +104,14 @@ impl Topology {
 
     /// Returns the site for a group's standbys.
     pub(crate) fn standby_site(&self, group: &Group) -> Option<&str> {
-        if self.awaits_swap(group) {
-            Some(&self.sites.primary)
-        } else {
-            self.sites.standby.as_deref()
-        }
+        if self.awaits_swap(group) { Some(&self.sites.primary) } else { self.sites.standby.as_deref() }
     }
 
     /// Returns how many standbys each group is to have. During a switchover, all have as many as voters, so that it can be reversed.
     #[must_use]
     pub fn standbys_wanted(&self) -> BTreeMap<GroupId, usize> {
         let is_switching = !self.switching_groups().is_empty();
-        let voters = self
-            .groups
-            .values()
-            .map(|group| group.voters().len())
-            .max()
-            .unwrap_or(1);
+        let voters = self.groups.values().map(|group| group.voters().len()).max().unwrap_or(1);
         let wanted = |id: GroupId, group| {
             let Some(site) = self.standby_site(group) else {
                 return 0;
@@ -146,10 +126,7 @@ impl Topology {
                 most.min(self.sites.standbys as usize)
             }
         };
-        self.groups
-            .iter()
-            .map(|(id, group)| (*id, wanted(*id, group)))
-            .collect()
+        self.groups.iter().map(|(id, group)| (*id, wanted(*id, group))).collect()
     }
 
     pub(crate) fn change_standbys(&mut self, id: GroupId, change: StandbyChange) -> Result<(), Rejection> {

@@ -51,10 +51,7 @@ impl Topology {
     pub fn other_survivors(&self, plan: &TakeoverPlan, id: GroupId) -> Vec<NodeId> {
         let members = self.groups.get(&id).into_iter().flat_map(Group::members);
         let others = members.filter(|member| plan.voters.get(&id) != Some(member));
-        others
-            .map(|(_, node)| node)
-            .filter(|node| plan.nodes.contains(node))
-            .collect()
+        others.map(|(_, node)| node).filter(|node| plan.nodes.contains(node)).collect()
     }
 
     /// Returns the topology after a takeover. Group 0 is bootstrapped again, on the oldest node.
@@ -67,34 +64,17 @@ impl Topology {
         }
         let founder = ReplicaId(self.next_replica.0 + LOST_REPLICAS);
         let topology = plan.nodes.first().map(|node| (GroupId(0), (founder, *node)));
-        let hosts = (1..)
-            .map(|number| ReplicaId(founder.0 + number))
-            .zip(plan.nodes.iter().rev().copied().cycle());
+        let hosts =
+            (1..).map(|number| ReplicaId(founder.0 + number)).zip(plan.nodes.iter().rev().copied().cycle());
         let empty = plan.lost.iter().copied().zip(hosts);
         for (id, replicas) in plan.kept.clone() {
-            after.groups.insert(
-                id,
-                Group {
-                    replicas,
-                    ..Group::default()
-                },
-            );
+            after.groups.insert(id, Group { replicas, ..Group::default() });
         }
         for (id, voter) in plan.voters.clone().into_iter().chain(topology).chain(empty) {
-            after.groups.insert(
-                id,
-                Group {
-                    replicas: [voter].into(),
-                    ..Group::default()
-                },
-            );
+            after.groups.insert(id, Group { replicas: [voter].into(), ..Group::default() });
         }
         // The target may lack the last changes, whereas the source keeps its rows until the standby of group 0 has the decision.
-        for moved in after
-            .moves
-            .values_mut()
-            .filter(|moved| moved.outcome == MoveOutcome::Open)
-        {
+        for moved in after.moves.values_mut().filter(|moved| moved.outcome == MoveOutcome::Open) {
             moved.outcome = MoveOutcome::Aborted;
         }
         after.sites = self.sites_after(plan);
@@ -106,9 +86,8 @@ impl Topology {
         after.next_node = NodeId(self.next_node.0 + LOST_NODES);
         after.next_replica = ReplicaId(founder.0 + 1 + plan.lost.len() as u64);
         if self.feature_level >= FeatureLevel::STANDBY_SETS {
-            let kept = (0..SLOT_COUNT)
-                .map(Slot)
-                .filter(|slot| plan.kept.contains_key(&self.slots.group_of(*slot)));
+            let kept =
+                (0..SLOT_COUNT).map(Slot).filter(|slot| plan.kept.contains_key(&self.slots.group_of(*slot)));
             after.sites.reconciliation.kept = Some(kept.collect());
             // The other survivors start from empty logs, but keep their bodies, so that they are soon voters.
             for &id in plan.voters.keys() {
@@ -129,12 +108,8 @@ impl Topology {
     fn open_forks(&mut self, plan: &TakeoverPlan, number: Takeover) {
         self.backup.take_over();
         if self.feature_level >= FeatureLevel::BACKUP_FORKS {
-            let forks = plan
-                .voters
-                .iter()
-                .map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
-            self.backup
-                .step(BackupStep::Abandon(number, forks.collect()), number);
+            let forks = plan.voters.iter().map(|(group, (_, node))| (*group, Fork::Uncompared(*node)));
+            self.backup.step(BackupStep::Abandon(number, forks.collect()), number);
         }
         if self.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP {
             self.backup.step(BackupStep::CatchUp(CatchUpStep::Enable), number);
@@ -143,19 +118,10 @@ impl Topology {
 
     fn sites_after(&self, plan: &TakeoverPlan) -> Sites {
         let mut roles = [&self.sites.primary].into_iter().chain(&self.sites.standby);
-        let since = plan
-            .recovery_point
-            .map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
-        let survivors = self
-            .groups
-            .keys()
-            .filter(|id| id.0 != 0 && !plan.lost.contains(id));
+        let since = plan.recovery_point.map_or(Timestamp(0), |point| point.before(COMMIT_TIME_MAX));
+        let survivors = self.groups.keys().filter(|id| id.0 != 0 && !plan.lost.contains(id));
         let survivors: BTreeSet<GroupId> = survivors.copied().collect();
-        let earlier = self
-            .sites
-            .reconciliation
-            .earlier_salvage_since
-            .or(self.sites.salvage_since);
+        let earlier = self.sites.reconciliation.earlier_salvage_since.or(self.sites.salvage_since);
         Sites {
             primary: plan.site.clone(),
             former: roles.find(|site| **site != plan.site).cloned(),
@@ -184,36 +150,20 @@ impl SlotMove {
         let back = MoveId(takeover.0);
         let steps = match self.outcome {
             MoveOutcome::Open => Vec::new(),
-            MoveOutcome::Done(Epoch(epoch)) => vec![
-                (from, moving, SlotStep::Release { epoch, to }),
-                (to, moving, SlotStep::Own),
-            ],
+            MoveOutcome::Done(Epoch(epoch)) => {
+                vec![(from, moving, SlotStep::Release { epoch, to }), (to, moving, SlotStep::Own)]
+            }
             MoveOutcome::Aborted => vec![
                 (to, moving, SlotStep::Refuse),
                 (to, back, SlotStep::Freeze { to: from }),
-                (
-                    to,
-                    back,
-                    SlotStep::Release {
-                        epoch: takeover.0,
-                        to: from,
-                    },
-                ),
+                (to, back, SlotStep::Release { epoch: takeover.0, to: from }),
                 (from, moving, SlotStep::Thaw),
                 (from, back, SlotStep::Accept { from: to }),
                 (from, back, SlotStep::Own),
             ],
         };
-        let command = |(group, move_id, step)| {
-            (
-                group,
-                SlotCommand {
-                    move_id,
-                    slots: self.slots.clone(),
-                    step,
-                },
-            )
-        };
+        let command =
+            |(group, move_id, step)| (group, SlotCommand { move_id, slots: self.slots.clone(), step });
         steps.into_iter().map(command).collect()
     }
 }

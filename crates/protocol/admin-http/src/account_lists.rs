@@ -88,9 +88,7 @@ impl AccountFilter {
             let parts: Vec<_> = words.split_whitespace().map(str::to_lowercase).collect();
             return match (self.order, &self.prefix, parts.len()) {
                 (Some(Order::Address), None, 1..=WORDS_MAX) => Ok(Some(ListOrder::Containing(parts))),
-                _ => Err(Problem::invalid(
-                    "`contains` needs 1 to 8 words, `order=address` and no `prefix`",
-                )),
+                _ => Err(Problem::invalid("`contains` needs 1 to 8 words, `order=address` and no `prefix`")),
             };
         }
         Ok(match (self.order, self.prefix.as_deref().map(str::trim)) {
@@ -139,29 +137,17 @@ async fn list_accounts(
 ) -> Result<Json<Page<Account>>, Problem> {
     let name = path.name()?;
     let order = filter.order()?;
-    let paging = Paging {
-        after: filter.after,
-        limit: filter.limit,
-    };
+    let paging = Paging { after: filter.after, limit: filter.limit };
     let limit = paging.limit()?;
     let Some(order) = order else {
-        let accounts = ports
-            .domain_accounts(&name, input::account_page(&paging)?)
-            .await?;
+        let accounts = ports.domain_accounts(&name, input::account_page(&paging)?).await?;
         let items = accounts.map_ok(Account::from).try_collect().await?;
         return Ok(Json(Page::of(items, limit, |account| account.id.clone())));
     };
-    let query = ListQuery {
-        order,
-        after: paging.after,
-        limit,
-        may_be_partial: filter.partial == Some(true),
-    };
+    let query = ListQuery { order, after: paging.after, limit, may_be_partial: filter.partial == Some(true) };
     let list = ports.account_page(&name, &query).await?.ok_or_else(not_ready)?;
     let items = list.accounts.into_iter().map(Account::from).collect();
-    Ok(Json(
-        Page::new(items, list.next).with_partial(query.may_be_partial.then_some(list.is_partial)),
-    ))
+    Ok(Json(Page::new(items, list.next).with_partial(query.may_be_partial.then_some(list.is_partial))))
 }
 
 /// List the unused accounts of a domain
@@ -176,19 +162,11 @@ async fn list_unused_accounts(
     Query(filter): Query<UnusedFilter>,
 ) -> Result<Json<Page<Account>>, Problem> {
     if !(1..=UNUSED_DAYS_MAX).contains(&filter.days) {
-        return Err(Problem::invalid(format!(
-            "`days` must be from 1 to {UNUSED_DAYS_MAX}"
-        )));
+        return Err(Problem::invalid(format!("`days` must be from 1 to {UNUSED_DAYS_MAX}")));
     }
-    let paging = Paging {
-        after: filter.after,
-        limit: filter.limit,
-    };
+    let paging = Paging { after: filter.after, limit: filter.limit };
     let limit = usize::from(paging.limit()?);
-    let page = AccountPage {
-        limit: None,
-        ..input::account_page(&paging)?
-    };
+    let page = AccountPage { limit: None, ..input::account_page(&paging)? };
     let mut accounts = ports.domain_accounts(&path.name()?, page).await?;
     let period = ports.use_watch().await?.last_days(filter.days);
     let period =

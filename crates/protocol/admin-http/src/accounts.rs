@@ -96,24 +96,16 @@ fn unless_removed(info: AccountInfo) -> Result<AccountInfo, Problem> {
     let detail = if purge_after == Timestamp(0) {
         "the account is being purged".to_owned()
     } else {
-        format!(
-            "the account was removed; the end of its retention period is {}",
-            Time::from(purge_after).0
-        )
+        format!("the account was removed; the end of its retention period is {}", Time::from(purge_after).0)
     };
     Err(Problem::new(StatusCode::NOT_FOUND, "account_removed", detail))
 }
 
 fn idempotency_key(headers: &HeaderMap) -> Result<Option<String>, Problem> {
     let parse = |value: &axum::http::HeaderValue| {
-        let key = value
-            .to_str()
-            .ok()
-            .filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
+        let key = value.to_str().ok().filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()));
         key.map(str::to_owned).ok_or_else(|| {
-            Problem::invalid(format!(
-                "`Idempotency-Key` must have 1 to {KEY_BYTES_MAX} ASCII characters"
-            ))
+            Problem::invalid(format!("`Idempotency-Key` must have 1 to {KEY_BYTES_MAX} ASCII characters"))
         })
     };
     headers.get("Idempotency-Key").map(parse).transpose()
@@ -148,10 +140,7 @@ async fn create_account(
     if let Some(typed) = new.password.as_ref().filter(|_| has_ticket(&headers)) {
         check_strength(typed, Some(&address))?;
     }
-    let limits = new
-        .quota
-        .map(|quota| quota.change().map(|change| change.limits))
-        .transpose()?;
+    let limits = new.quota.map(|quota| quota.change().map(|change| change.limits)).transpose()?;
     let idempotency_key = idempotency_key(&headers)?;
     // A repetition waits for the request that it repeats.
     let _lock = shared.locks.lock(address.clone()).await;
@@ -178,11 +167,7 @@ async fn create_account(
         ports.shared_account_add(add).await?
     };
     let account = Account::from(ports.account_show(&AccountSelector::Id(id)).await?);
-    Ok((
-        StatusCode::CREATED,
-        [(LOCATION, format!("/v1/accounts/{id}"))],
-        Json(account),
-    ))
+    Ok((StatusCode::CREATED, [(LOCATION, format!("/v1/accounts/{id}"))], Json(account)))
 }
 
 /// Show an account
@@ -199,11 +184,7 @@ async fn get_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Resu
     responses((status = 204, description = "The account is removed.")))]
 async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     let account = path.selector()?;
-    if ports
-        .account_show(&account)
-        .await
-        .is_ok_and(|info| info.account.is_team())
-    {
+    if ports.account_show(&account).await.is_ok_and(|info| info.account.is_team()) {
         return Err(Rejection::from(ForwardingError::IsTeam).into());
     }
     ports.account_remove(&account, None).await?;
@@ -237,11 +218,9 @@ async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> 
     responses((status = 204, description = "The account is gone.")))]
 async fn purge_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
     match ports.account_purge(&path.selector()?).await {
-        Err(StoreError::Rejected(Rejection::AccountState)) => Err(Problem::new(
-            StatusCode::CONFLICT,
-            "conflict",
-            "the account is not removed",
-        )),
+        Err(StoreError::Rejected(Rejection::AccountState)) => {
+            Err(Problem::new(StatusCode::CONFLICT, "conflict", "the account is not removed"))
+        }
         purged => Ok(purged.map(|()| StatusCode::NO_CONTENT)?),
     }
 }
@@ -271,9 +250,7 @@ async fn rename_account(
     Body(new): Body<NewAddress>,
 ) -> Result<StatusCode, Problem> {
     let address = input::new_address("address", &new.address)?;
-    ports
-        .account_rename(&path.selector()?, address, new.keep_aliases)
-        .await?;
+    ports.account_rename(&path.selector()?, address, new.keep_aliases).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -297,11 +274,7 @@ async fn add_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<S
     let alias = input::new_alias(&path.alias)?;
     let mut account = input::account(&path.account)?;
     // A team address can have aliases too.
-    if !ports
-        .account_show(&account)
-        .await
-        .is_ok_and(|info| info.account.is_team())
-    {
+    if !ports.account_show(&account).await.is_ok_and(|info| info.account.is_team()) {
         account = changeable(&ports, account).await?;
     }
     ports.alias_add(&account, alias).await?;
@@ -313,11 +286,7 @@ async fn add_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<S
     responses((status = 204, description = "The alias is removed.")))]
 async fn delete_alias(Admin(ports): Admin, Path(path): Path<AliasPath>) -> Result<StatusCode, Problem> {
     let aliases = ports.account_show(&input::account(&path.account)?).await?.aliases;
-    let alias = Address::candidates(&path.alias)
-        .into_iter()
-        .find(|alias| aliases.contains(alias));
-    ports
-        .alias_remove(&alias.ok_or(Rejection::NoSuchAddress)?)
-        .await?;
+    let alias = Address::candidates(&path.alias).into_iter().find(|alias| aliases.contains(alias));
+    ports.alias_remove(&alias.ok_or(Rejection::NoSuchAddress)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -52,18 +52,12 @@ impl From<links::HeldAddress> for HeldAddress {
             team: holder.is_team,
             removed: holder.is_removed,
         };
-        Self {
-            address: held.address.to_string(),
-            alias: held.is_alias,
-            holder: held.holder.map(holder),
-        }
+        Self { address: held.address.to_string(), alias: held.is_alias, holder: held.holder.map(holder) }
     }
 }
 
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .routes(routes!(get_address))
-        .routes(routes!(list_aliases))
+    Routes::new().routes(routes!(get_address)).routes(routes!(list_aliases))
 }
 
 /// Show who has an address
@@ -78,11 +72,9 @@ async fn get_address(
     let address =
         Address::prepared(&path.address).ok_or_else(|| Problem::invalid("`address` is not an address"))?;
     match ports.address_show(&address).await {
-        Err(StoreError::Rejected(Rejection::NoSuchAddress)) => Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            "no_such_address",
-            "nobody has this address",
-        )),
+        Err(StoreError::Rejected(Rejection::NoSuchAddress)) => {
+            Err(Problem::new(StatusCode::NOT_FOUND, "no_such_address", "nobody has this address"))
+        }
         held => Ok(Json(held?.into())),
     }
 }
@@ -96,15 +88,10 @@ async fn list_aliases(
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<HeldAddress>>, Problem> {
     let limit = paging.limit()?;
-    let cursor = |text| {
-        Address::parse(text)
-            .filter(|alias| alias.domain().is_some())
-            .ok_or_else(input::not_a_cursor)
-    };
+    let cursor =
+        |text| Address::parse(text).filter(|alias| alias.domain().is_some()).ok_or_else(input::not_a_cursor);
     let after = paging.after.as_deref().map(cursor).transpose()?;
-    let aliases = ports
-        .domain_aliases(&path.name()?, after, Some(u64::from(limit) + 1))
-        .await?;
+    let aliases = ports.domain_aliases(&path.name()?, after, Some(u64::from(limit) + 1)).await?;
     let items = aliases.map_ok(HeldAddress::from).try_collect().await?;
     Ok(Json(Page::of(items, limit, |held| held.address.clone())))
 }

@@ -68,16 +68,10 @@ impl Shared {
 
     pub(crate) fn check_self_service(&self) -> Result<(), Problem> {
         if !self.options.self_service {
-            return Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                "forbidden",
-                "self-service is switched off",
-            ));
+            return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", "self-service is switched off"));
         }
         if (self.parts.topology)().is_none_or(|known| known.feature_level < FeatureLevel::REST_API) {
-            return Err(Problem::unavailable(
-                "self-service needs `facteur cluster finalize-upgrade`",
-            ));
+            return Err(Problem::unavailable("self-service needs `facteur cluster finalize-upgrade`"));
         }
         Ok(())
     }
@@ -139,20 +133,12 @@ impl Shared {
             return Ok((self.sign_on(token, origin).await?, Some(identity)));
         }
         let missing = || {
-            Problem::unauthenticated(
-                BASIC,
-                "no_password",
-                "send the address and password with HTTP Basic",
-            )
+            Problem::unauthenticated(BASIC, "no_password", "send the address and password with HTTP Basic")
         };
         let pair = basic_pair(headers).ok_or_else(missing)?;
         let mut halves = pair.splitn(2, |byte| *byte == b':');
         let (user, password) = halves.next().zip(halves.next()).ok_or_else(missing)?;
-        Ok((
-            self.log_in(&self.self_service_logins, origin, user, password)
-                .await?,
-            None,
-        ))
+        Ok((self.log_in(&self.self_service_logins, origin, user, password).await?, None))
     }
 
     /// Logs a user in with their verified ID token like any other login, with the same rules, history and log.
@@ -255,11 +241,7 @@ impl FromRequestParts<Arc<Shared>> for Admin {
             }
         })?;
         let authority = Authority::of(&token);
-        let actor = Actor {
-            name: token.name,
-            via: Via::Token,
-            address: Some(address),
-        };
+        let actor = Actor { name: token.name, via: Via::Token, address: Some(address) };
         Ok(Self(shared.parts.ports.guard(actor, authority)))
     }
 }

@@ -128,10 +128,7 @@ impl Logo {
             _ if file.windows(4).any(|tag| tag == b"<svg") => "svg+xml",
             _ => return Err("the file is not a PNG, JPEG or WebP picture, or SVG in UTF-8"),
         };
-        Ok(Self(format!(
-            "data:image/{format};base64,{}",
-            BASE64_STANDARD.encode(file)
-        )))
+        Ok(Self(format!("data:image/{format};base64,{}", BASE64_STANDARD.encode(file))))
     }
 }
 
@@ -190,9 +187,7 @@ async fn describe_provider(shared: &Shared) -> Option<(Value, String)> {
         "tokenEndpoint": token.map(Uri::to_string),
     });
     let called = issuer.parse::<Uri>().into_iter().chain(token.cloned());
-    let origins = called
-        .filter_map(|uri| origin_of(&uri))
-        .filter(|_| !client.is_confidential());
+    let origins = called.filter_map(|uri| origin_of(&uri)).filter(|_| !client.is_confidential());
     Some((provider, origins.into_iter().collect::<Vec<_>>().join(" ")))
 }
 
@@ -230,11 +225,7 @@ mod tests {
     #[test]
     fn logo_is_recognised_by_its_content() {
         let svg = "\u{feff}<?xml version=\"1.0\"?>\r\n<svg/>".as_bytes();
-        for (file, format) in [
-            (svg, "svg+xml"),
-            (b"\x89PNG\r\n", "png"),
-            (b"RIFF1234WEBPVP8 ", "webp"),
-        ] {
+        for (file, format) in [(svg, "svg+xml"), (b"\x89PNG\r\n", "png"), (b"RIFF1234WEBPVP8 ", "webp")] {
             let Logo(url) = Logo::new(file).expect(format);
             assert!(url.starts_with(&format!("data:image/{format};")), "{url}");
         }

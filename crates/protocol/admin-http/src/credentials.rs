@@ -69,11 +69,7 @@ pub(crate) fn check_strength(password: &str, address: Option<&Address>) -> Resul
     }
     let detail =
         format!("the new password is easy to guess, or has fewer than {PASSWORD_CHARS_MIN} characters");
-    Err(Problem::new(
-        StatusCode::UNPROCESSABLE_ENTITY,
-        "weak_password",
-        detail,
-    ))
+    Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail))
 }
 
 /// Refuses a weak password that staff have typed into the console. Programs may set any, as in a migration.
@@ -110,21 +106,12 @@ pub(crate) async fn create(
         None => Some(Protocols::ALL),
         Some(names) => Protocols::named(names.iter().map(String::as_str)).filter(|_| !names.is_empty()),
     };
-    let unknown = || {
-        Problem::invalid(format!(
-            "`protocols` must list some of {}",
-            Protocols::NAMES.join(", ")
-        ))
-    };
+    let unknown =
+        || Problem::invalid(format!("`protocols` must list some of {}", Protocols::NAMES.join(", ")));
     let name = AppPasswordName::for_new_password(name(&new.name)?.as_str())
         .ok_or_else(|| Problem::invalid("`name` must not have `.` or `..` as a path segment"))?;
-    let password = ports
-        .app_password_add(account, name.clone(), protocols.ok_or_else(unknown)?)
-        .await?;
-    let created = CreatedAppPassword {
-        name: name.as_str().to_owned(),
-        password: password.to_string(),
-    };
+    let password = ports.app_password_add(account, name.clone(), protocols.ok_or_else(unknown)?).await?;
+    let created = CreatedAppPassword { name: name.as_str().to_owned(), password: password.to_string() };
     Ok((StatusCode::CREATED, Json(created)))
 }
 

@@ -122,9 +122,7 @@ impl TryFrom<String> for Sharing {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let policy = SharingPolicy::parse(&text).filter(|policy| policy.as_str() == text);
-        policy
-            .map(Self::from)
-            .ok_or("expected `off`, `domain` or `anywhere`")
+        policy.map(Self::from).ok_or("expected `off`, `domain` or `anywhere`")
     }
 }
 
@@ -181,10 +179,7 @@ impl DomainUpdate {
             (DomainField::AliasOf, self.alias_of.is_some()),
             (DomainField::Hosting, self.hosted.is_some()),
         ];
-        let alias_of = self
-            .alias_of
-            .flatten()
-            .map(|name| input::domain("alias_of", &name));
+        let alias_of = self.alias_of.flatten().map(|name| input::domain("alias_of", &name));
         let settings = DomainSettings {
             default_limits: quota.change()?.limits,
             accounts_max: self.accounts_max.flatten(),
@@ -194,14 +189,8 @@ impl DomainUpdate {
             alias_of: alias_of.transpose()?,
             hosting: Hosting::switched(self.hosted.unwrap_or(true)),
         };
-        let fields = given
-            .into_iter()
-            .filter_map(|(field, is_given)| is_given.then_some(field));
-        Ok(DomainChange {
-            name,
-            settings,
-            fields: fields.collect(),
-        })
+        let fields = given.into_iter().filter_map(|(field, is_given)| is_given.then_some(field));
+        Ok(DomainChange { name, settings, fields: fields.collect() })
     }
 }
 
@@ -218,12 +207,7 @@ pub(crate) fn routes() -> Routes {
     responses((status = 200, description = "One page.", body = Page<Domain>)))]
 async fn list_domains(
     Admin(ports): Admin,
-    Query(DomainFilter {
-        after,
-        limit,
-        partial,
-        largest,
-    }): Query<DomainFilter>,
+    Query(DomainFilter { after, limit, partial, largest }): Query<DomainFilter>,
 ) -> Result<Json<Page<Domain>>, Problem> {
     let paging = Paging { after, limit };
     let limit = paging.limit()?;
@@ -242,9 +226,7 @@ async fn list_domains(
         domains.sort_by_key(|domain| std::cmp::Reverse(domain.accounts));
     }
     let items = domains.into_iter().take(usize::from(limit) + 1).map(Domain::from);
-    Ok(Json(
-        Page::of(items.collect(), limit, |domain| domain.name.clone()).with_partial(partial),
-    ))
+    Ok(Json(Page::of(items.collect(), limit, |domain| domain.name.clone()).with_partial(partial)))
 }
 
 /// Create a domain
@@ -276,11 +258,7 @@ async fn create_domain(
     if status == StatusCode::OK && domain.settings != settings {
         return Err(exists.into());
     }
-    Ok((
-        status,
-        [(LOCATION, format!("/v1/domains/{name}"))],
-        Json(Domain::from(domain)),
-    ))
+    Ok((status, [(LOCATION, format!("/v1/domains/{name}"))], Json(Domain::from(domain))))
 }
 
 /// Show a domain
@@ -323,13 +301,9 @@ async fn list_removed_accounts(
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Account>>, Problem> {
-    let accounts = ports
-        .domain_removed_accounts(&path.name()?, input::account_page(&paging)?)
-        .await?;
+    let accounts = ports.domain_removed_accounts(&path.name()?, input::account_page(&paging)?).await?;
     let items = accounts.map_ok(Account::from).try_collect().await?;
-    Ok(Json(Page::of(items, paging.limit()?, |account| {
-        account.id.clone()
-    })))
+    Ok(Json(Page::of(items, paging.limit()?, |account| account.id.clone())))
 }
 
 /// Add up what the accounts of a domain use
@@ -343,9 +317,7 @@ async fn get_domain_usage(
 ) -> Result<Json<DomainUsage>, Problem> {
     let accounts = ports.domain_accounts(&path.name()?, Default::default()).await?;
     let sum = accounts
-        .try_fold(domain::DomainUsage::default(), |sum, info| {
-            future::ok(sum.plus(&info.account))
-        })
+        .try_fold(domain::DomainUsage::default(), |sum, info| future::ok(sum.plus(&info.account)))
         .await?;
     Ok(Json(DomainUsage {
         accounts: sum.accounts,

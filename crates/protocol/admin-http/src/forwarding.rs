@@ -64,17 +64,8 @@ pub(crate) struct Vacation {
 
 async fn forward_of(ports: &Guard, account: &AccountSelector) -> Result<Json<Forward>, Problem> {
     let forward = existing(ports, account).await?.forwarding.forward;
-    let TargetList {
-        targets,
-        pending,
-        inactive,
-    } = TargetList::from(&forward.targets);
-    Ok(Json(Forward {
-        targets,
-        pending,
-        inactive,
-        keep_copy: forward.keeps_copy,
-    }))
+    let TargetList { targets, pending, inactive } = TargetList::from(&forward.targets);
+    Ok(Json(Forward { targets, pending, inactive, keep_copy: forward.keeps_copy }))
 }
 
 async fn replace_forward(
@@ -87,9 +78,7 @@ async fn replace_forward(
         targets: input::targets("targets", &new.targets, FORWARD_TARGETS_MAX)?,
         keeps_copy: new.keep_copy,
     };
-    ports
-        .forward_set(&changeable(ports, account).await?, forward)
-        .await?;
+    ports.forward_set(&changeable(ports, account).await?, forward).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -107,28 +96,17 @@ async fn edit_forward(
         added: input::targets("add", &edit.add, FORWARD_TARGETS_MAX)?,
         removed: input::stored_targets("remove", &edit.remove, FORWARD_TARGETS_MAX)?,
     };
-    ports
-        .forward_change(&changeable(ports, account).await?, change, edit.keep_copy)
-        .await?;
+    ports.forward_change(&changeable(ports, account).await?, change, edit.keep_copy).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 async fn vacation_of(ports: &Guard, account: &AccountSelector) -> Result<Json<Vacation>, Problem> {
     let vacation = existing(ports, account).await?.forwarding.vacation;
     let vacation = vacation.ok_or_else(|| {
-        Problem::new(
-            StatusCode::NOT_FOUND,
-            "no_vacation",
-            "the account has no vacation reply",
-        )
+        Problem::new(StatusCode::NOT_FOUND, "no_vacation", "the account has no vacation reply")
     })?;
     let [start, end] = [vacation.start, vacation.end].map(|time| time.map(|time| Time::from(time).0));
-    Ok(Json(Vacation {
-        subject: vacation.subject,
-        text: vacation.text,
-        start,
-        end,
-    }))
+    Ok(Json(Vacation { subject: vacation.subject, text: vacation.text, start, end }))
 }
 
 async fn change_vacation(
@@ -136,39 +114,20 @@ async fn change_vacation(
     account: AccountSelector,
     new: Option<Vacation>,
 ) -> Result<StatusCode, Problem> {
-    let parse = |Vacation {
-                     subject,
-                     text,
-                     start,
-                     end,
-                 }| {
+    let parse = |Vacation { subject, text, start, end }| {
         let [start, end] = [("start", start), ("end", end)]
             .map(|(field, text)| text.map(|text| input::time(field, &text)).transpose());
-        forwarding::Vacation {
-            subject,
-            text,
-            start: start?,
-            end: end?,
-        }
-        .checked()
-        .map_err(Problem::invalid)
+        forwarding::Vacation { subject, text, start: start?, end: end? }.checked().map_err(Problem::invalid)
     };
     let vacation = new.map(parse).transpose()?;
-    ports
-        .vacation_set(&changeable(ports, account).await?, vacation)
-        .await?;
+    ports.vacation_set(&changeable(ports, account).await?, vacation).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 pub(crate) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(get_forward, set_forward, change_forward, delete_forward))
-        .routes(routes!(
-            get_own_forward,
-            set_own_forward,
-            change_own_forward,
-            delete_own_forward
-        ))
+        .routes(routes!(get_own_forward, set_own_forward, change_own_forward, delete_own_forward))
         .routes(routes!(get_vacation, set_vacation, delete_vacation))
         .routes(routes!(get_own_vacation, set_own_vacation, delete_own_vacation))
 }

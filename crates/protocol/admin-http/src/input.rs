@@ -39,11 +39,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
     async fn from_request(request: Request, _: &S) -> Result<Self, Problem> {
         if !has_type(request.headers(), "application/json") {
             let detail = "send the body as JSON, with `Content-Type: application/json`";
-            return Err(Problem::new(
-                StatusCode::UNSUPPORTED_MEDIA_TYPE,
-                "media_type",
-                detail,
-            ));
+            return Err(Problem::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, "media_type", detail));
         }
         let bytes_max = bytes_max(request.uri());
         let bytes = read(request.into_body(), bytes_max).await?;
@@ -52,9 +48,7 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequest<S> for Body<T> {
             return Err(Problem::malformed("the body must be a JSON object in UTF-8"));
         }
         let parsed = axum::Json::from_bytes(text);
-        Ok(Self(
-            parsed.map_err(|error| Problem::malformed(error.body_text()))?.0,
-        ))
+        Ok(Self(parsed.map_err(|error| Problem::malformed(error.body_text()))?.0))
     }
 }
 
@@ -69,21 +63,13 @@ pub(crate) async fn buffered(request: Request) -> Result<Request, Problem> {
     let (head, body) = request.into_parts();
     let bytes = timeout(READ_TIMEOUT, read(body, bytes_max(&head.uri))).await;
     let bytes = bytes.map_err(|_| {
-        Problem::new(
-            StatusCode::REQUEST_TIMEOUT,
-            "timeout",
-            "the body did not arrive in time",
-        )
+        Problem::new(StatusCode::REQUEST_TIMEOUT, "timeout", "the body did not arrive in time")
     })?;
     Ok(Request::from_parts(head, bytes?.into()))
 }
 
 fn bytes_max(uri: &Uri) -> usize {
-    if uri.path().starts_with("/v1/teams") {
-        TEAM_BYTES_MAX
-    } else {
-        BODY_BYTES_MAX
-    }
+    if uri.path().starts_with("/v1/teams") { TEAM_BYTES_MAX } else { BODY_BYTES_MAX }
 }
 
 pub(crate) async fn read(body: axum::body::Body, bytes_max: usize) -> Result<Vec<u8>, Problem> {
@@ -110,9 +96,7 @@ pub(crate) fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 /// Reads an `int64` that is not negative, or `null`. For JSON Schema, `5.0` is an integer too.
 pub(crate) fn amount<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
     let parse = |number: serde_json::Number| {
-        let whole = number
-            .as_i64()
-            .or_else(|| number.as_f64()?.to_string().parse().ok());
+        let whole = number.as_i64().or_else(|| number.as_f64()?.to_string().parse().ok());
         let amount = whole.and_then(|whole| u64::try_from(whole).ok());
         amount.ok_or_else(|| D::Error::custom("expected a whole number from 0 to 2^63 - 1, or null"))
     };
@@ -149,9 +133,7 @@ impl Paging {
     pub(crate) fn limit(&self) -> Result<u16, Problem> {
         match self.limit.unwrap_or(PAGE_DEFAULT) {
             limit @ 1..=PAGE_MAX => Ok(limit),
-            _ => Err(Problem::malformed(format!(
-                "`limit` must be between 1 and {PAGE_MAX}"
-            ))),
+            _ => Err(Problem::malformed(format!("`limit` must be between 1 and {PAGE_MAX}"))),
         }
     }
 }
@@ -249,11 +231,7 @@ pub(crate) fn secret(password: Option<String>, hash: Option<String>) -> Result<S
 /// Parses the new targets of a team address or a forward, which somebody may have pasted.
 pub(crate) fn targets(field: &str, texts: &[String], count_max: usize) -> Result<Targets, Problem> {
     // One more than the limit is enough for the refusal.
-    let plain: Vec<_> = texts
-        .iter()
-        .take(count_max + 1)
-        .map(|text| plain_address(text))
-        .collect();
+    let plain: Vec<_> = texts.iter().take(count_max + 1).map(|text| plain_address(text)).collect();
     stored_targets(field, &plain, count_max)
 }
 
@@ -264,9 +242,7 @@ pub(crate) fn stored_targets(field: &str, texts: &[String], count_max: usize) ->
     }
     let parse = |(index, text): (usize, &String)| {
         parse_target(text).ok_or_else(|| {
-            Problem::invalid(format!(
-                "`{field}[{index}]` is not an address such as anna@example.org"
-            ))
+            Problem::invalid(format!("`{field}[{index}]` is not an address such as anna@example.org"))
         })
     };
     texts.iter().enumerate().map(parse).collect()
@@ -279,10 +255,8 @@ pub(crate) fn millis(field: &str, text: Option<String>) -> Result<Option<u64>, P
 
 /// Parses a time in RFC 3339 format.
 pub(crate) fn time(field: &str, text: &str) -> Result<Timestamp, Problem> {
-    let time = text
-        .parse::<jiff::Timestamp>()
-        .ok()
-        .and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    let time =
+        text.parse::<jiff::Timestamp>().ok().and_then(|time| u64::try_from(time.as_millisecond()).ok());
     time.map(Timestamp)
         .ok_or_else(|| Problem::invalid(format!("`{field}` is not a time such as 2027-08-01T09:00:00Z")))
 }

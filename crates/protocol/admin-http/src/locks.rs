@@ -14,18 +14,12 @@ pub(crate) struct Locks {
 
 impl Locks {
     pub(crate) fn new() -> Self {
-        Self {
-            stripes: (0..STRIPES).map(|_| Mutex::new(())).collect(),
-            hasher: RandomState::new(),
-        }
+        Self { stripes: (0..STRIPES).map(|_| Mutex::new(())).collect(), hasher: RandomState::new() }
     }
 
     pub(crate) async fn lock(&self, key: impl Hash) -> MutexGuard<'_, ()> {
         let index = usize::try_from(self.hasher.hash_one(key) % u64::from(STRIPES)).unwrap_or(0);
-        let stripe = self
-            .stripes
-            .get(index)
-            .expect("invariant: the index is below STRIPES");
+        let stripe = self.stripes.get(index).expect("invariant: the index is below STRIPES");
         stripe.lock().await
     }
 }

@@ -69,9 +69,7 @@ pub(crate) fn addresses(field: &str, texts: &[String]) -> Result<Vec<Address>, P
     }
     let parse = |(index, text): (usize, &String)| {
         Address::prepared(&plain_address(text)).ok_or_else(|| {
-            Problem::invalid(format!(
-                "`{field}[{index}]` is not an address such as anna@example.org"
-            ))
+            Problem::invalid(format!("`{field}[{index}]` is not an address such as anna@example.org"))
         })
     };
     texts.iter().enumerate().map(parse).collect()

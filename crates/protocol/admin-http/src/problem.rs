@@ -67,10 +67,7 @@ impl Problem {
     }
 
     pub(crate) fn unauthenticated(challenge: &'static str, code: &'static str, detail: &str) -> Self {
-        Self {
-            challenge: Some(challenge),
-            ..Self::new(StatusCode::UNAUTHORIZED, code, detail)
-        }
+        Self { challenge: Some(challenge), ..Self::new(StatusCode::UNAUTHORIZED, code, detail) }
     }
 }
 
@@ -91,10 +88,7 @@ impl From<StoreError> for Problem {
                 "the storage did not respond, and the change may have been made; repeat the request",
             ),
             StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
-                Self {
-                    describes_cluster: true,
-                    ..Self::unavailable(error.to_string())
-                }
+                Self { describes_cluster: true, ..Self::unavailable(error.to_string()) }
             }
             StoreError::Overloaded | StoreError::OffloadUnavailable | StoreError::NoSpace => {
                 Self::unavailable(error.to_string())
@@ -169,10 +163,7 @@ impl IntoResponse for Problem {
         if let Some(challenge) = challenge {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
         }
-        if matches!(
-            status,
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE
-        ) {
+        if matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
             headers.insert(RETRY_AFTER, HeaderValue::from_static("1"));
         }
         response

@@ -51,17 +51,10 @@ async fn update_protocols(
 ) -> Result<Json<Switches>, Problem> {
     let given = [update.imap, update.pop3, update.managesieve, update.submission];
     let [on, off] = [true, false].map(|wanted| {
-        let names = Protocols::NAMES
-            .into_iter()
-            .zip(given)
-            .filter(|(_, value)| *value == Some(wanted));
+        let names = Protocols::NAMES.into_iter().zip(given).filter(|(_, value)| *value == Some(wanted));
         Protocols::named(names.map(|(name, _)| name)).unwrap_or(Protocols::NONE)
     });
     let account = changeable(&ports, path.selector()?).await?;
-    ports
-        .account_switch_protocols(&account, ProtocolSwitch { on, off })
-        .await?;
-    Ok(Json(
-        existing(&ports, &account).await?.login_rules.protocols.into(),
-    ))
+    ports.account_switch_protocols(&account, ProtocolSwitch { on, off }).await?;
+    Ok(Json(existing(&ports, &account).await?.login_rules.protocols.into()))
 }

@@ -76,18 +76,10 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("POST", "/v1/ticket", Need::Nothing),
     // Takes something away, and destroys no mail.
     ("DELETE", "/v1/accounts/{account}/aliases/{alias}", Need::Nothing),
-    (
-        "DELETE",
-        "/v1/accounts/{account}/app-passwords/{name}",
-        Need::Nothing,
-    ),
+    ("DELETE", "/v1/accounts/{account}/app-passwords/{name}", Need::Nothing),
     ("DELETE", "/v1/accounts/{account}/forward", Need::Nothing),
     ("DELETE", "/v1/accounts/{account}/sessions", Need::Nothing),
-    (
-        "DELETE",
-        "/v1/accounts/{account}/sessions/{session}",
-        Need::Nothing,
-    ),
+    ("DELETE", "/v1/accounts/{account}/sessions/{session}", Need::Nothing),
     ("POST", "/v1/accounts/{account}/suspend", Need::Nothing),
     ("DELETE", "/v1/accounts/{account}/vacation", Need::Nothing),
     ("DELETE", "/v1/me/app-passwords/{name}", Need::Nothing),
@@ -95,11 +87,7 @@ const NEEDS: &[(&str, &str, Need)] = &[
     ("DELETE", "/v1/me/vacation", Need::Nothing),
     ("DELETE", "/v1/tokens/{name}", Need::Nothing),
     // Gives nobody mail that they did not have.
-    (
-        "POST",
-        "/v1/accounts/{account}/deleted-mail/restore",
-        Need::Nothing,
-    ),
+    ("POST", "/v1/accounts/{account}/deleted-mail/restore", Need::Nothing),
     ("POST", "/v1/accounts/{account}/mail/undo", Need::Nothing),
     ("PATCH", "/v1/accounts/{account}/quota", Need::Nothing),
     ("PUT", "/v1/accounts/{account}/sending-limit", Need::Nothing),
@@ -201,10 +189,8 @@ impl Shared {
 /// Returns the claims of a member of staff who acts now, unless they have been away.
 fn after_action(claims: ConsoleClaims, now: Timestamp) -> Option<ConsoleClaims> {
     let is_staff = matches!(claims.holder, TicketHolder::Staff { .. });
-    (is_staff && Recency::of(&claims, now) != Recency::Old).then_some(ConsoleClaims {
-        active: Some(now),
-        ..claims
-    })
+    (is_staff && Recency::of(&claims, now) != Recency::Old)
+        .then_some(ConsoleClaims { active: Some(now), ..claims })
 }
 
 fn need(method: &Method, path: &str) -> Need {
@@ -233,15 +219,9 @@ mod tests {
         let document = crate::routes::all().into_openapi();
         let mut changes = BTreeSet::new();
         for (path, item) in &document.paths.paths {
-            let operations = [
-                ("PUT", &item.put),
-                ("POST", &item.post),
-                ("PATCH", &item.patch),
-                ("DELETE", &item.delete),
-            ];
-            let present = operations
-                .into_iter()
-                .filter(|(_, operation)| operation.is_some());
+            let operations =
+                [("PUT", &item.put), ("POST", &item.post), ("PATCH", &item.patch), ("DELETE", &item.delete)];
+            let present = operations.into_iter().filter(|(_, operation)| operation.is_some());
             changes.extend(present.map(|(method, _)| (method, path.as_str())));
         }
         let decided: BTreeSet<_> = NEEDS.iter().map(|(method, path, _)| (*method, *path)).collect();
@@ -255,10 +235,7 @@ mod tests {
     fn each_action_of_staff_extends_their_presence_and_nothing_else() {
         let at = |minutes| Timestamp(0).after(Duration::from_mins(minutes));
         let login = ConsoleClaims {
-            holder: TicketHolder::Staff {
-                token: [1; 32],
-                created: at(0),
-            },
+            holder: TicketHolder::Staff { token: [1; 32], created: at(0) },
             expires: at(600),
             authenticated: Some(at(0)),
             hash_digest: None,
@@ -278,10 +255,7 @@ mod tests {
         assert!(Recency::of(&claims, at(550)).require_presence().is_err());
         assert_eq!(after_action(claims, at(550)), None);
 
-        let holder = TicketHolder::User {
-            account: AccountId([2; 16]),
-            credentials_version: 1,
-        };
+        let holder = TicketHolder::User { account: AccountId([2; 16]), credentials_version: 1 };
         assert_eq!(after_action(ConsoleClaims { holder, ..login }, at(1)), None);
     }
 }

@@ -119,10 +119,7 @@ pub(crate) fn routes() -> Routes {
 }
 
 fn account_page(paging: &Paging) -> Result<AccountPage, Problem> {
-    Ok(AccountPage {
-        limit: Some(paging.limit()?.into()),
-        ..input::account_page(paging)?
-    })
+    Ok(AccountPage { limit: Some(paging.limit()?.into()), ..input::account_page(paging)? })
 }
 
 fn page_of(scope: &AccountScope) -> AccountPage {
@@ -153,31 +150,16 @@ async fn remove(ports: &Guard, scope: &AccountScope, recency: Recency, new: NewR
         skips_drafts_and_sent: new.skip_drafts_and_sent,
         is_in_trash: new.trash,
     };
-    let request = RemovalRequest {
-        selection: Some(selection),
-        expected: new.expect,
-        id: new.id,
-        may_evict: new.evict,
-    };
-    totals(
-        ports.mail_remove(scope, request).await?,
-        scope,
-        new.expect.is_none(),
-    )
-    .await
+    let request =
+        RemovalRequest { selection: Some(selection), expected: new.expect, id: new.id, may_evict: new.evict };
+    totals(ports.mail_remove(scope, request).await?, scope, new.expect.is_none()).await
 }
 
 /// Fails if nothing is found in the whole scope. One page of several may well have nothing.
 async fn undo(ports: &Guard, scope: &AccountScope, name: RemovalName) -> Totals {
     let page = totals(ports.mail_undo(scope, name.id).await?, scope, false).await?;
     let is_partial = page.next.is_some() || page_of(scope).after.is_some();
-    let Removal {
-        messages,
-        gone,
-        failed,
-        withheld,
-        ..
-    } = page.totals;
+    let Removal { messages, gone, failed, withheld, .. } = page.totals;
     if !is_partial && messages + gone + failed + withheld == 0 {
         let detail = "the removal has no mail here: it is undone already, has expired, or has another ID";
         return Err(Problem::new(StatusCode::NOT_FOUND, "no_such_removal", detail));
@@ -198,11 +180,7 @@ async fn totals(
     // A page of the site goes on after a group that cannot be listed, and reports that as a failure.
     let ends_at_gap = !matches!(scope, AccountScope::SitePage(_));
     while let Some(mut step) = steps.try_next().await? {
-        if let Some(failure) = step
-            .failure
-            .as_ref()
-            .filter(|_| ends_at_gap && step.account.is_empty())
-        {
+        if let Some(failure) = step.failure.as_ref().filter(|_| ends_at_gap && step.account.is_empty()) {
             // The end of the page is not known.
             return Err(Problem::unavailable(format!("{failure}; repeat the request")));
         }
@@ -219,11 +197,7 @@ async fn totals(
     let is_full = page_of(scope).limit == Some(totals.searched);
     Ok(Json(RemovalPage {
         totals,
-        senders: senders
-            .into_list()
-            .into_iter()
-            .map(MatchingSender::from)
-            .collect(),
+        senders: senders.into_list().into_iter().map(MatchingSender::from).collect(),
         storage_bytes,
         before: before.and_then(exact_time),
         next: last.filter(|_| is_full),

@@ -105,12 +105,7 @@ pub fn server(options: ApiOptions, parts: ApiParts, meter: &Meter) -> HttpServer
         options,
         parts,
     });
-    HttpServer::new(
-        http,
-        routes::router(&shared),
-        Arc::clone(&shared.connections),
-        meter,
-    )
+    HttpServer::new(http, routes::router(&shared), Arc::clone(&shared.connections), meter)
 }
 
 fn refusal(limit: Limit) -> Vec<u8> {

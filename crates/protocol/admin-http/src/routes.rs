@@ -87,16 +87,11 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
     }
     complete(&mut document);
     let router = router.route_layer(from_fn_with_state(Arc::clone(shared), recency::guard));
-    let router = router.route_layer(from_fn_with_state(
-        Arc::new(document.paths.clone()),
-        unused_input::refuse,
-    ));
+    let router =
+        router.route_layer(from_fn_with_state(Arc::new(document.paths.clone()), unused_input::refuse));
     let document = axum::body::Bytes::from(document.to_json().unwrap_or_default());
     router
-        .route(
-            "/v1/openapi.json",
-            get(([(CONTENT_TYPE, "application/json")], document)),
-        )
+        .route("/v1/openapi.json", get(([(CONTENT_TYPE, "application/json")], document)))
         .merge(console::routes(shared))
         .layer(from_fn_with_state(Arc::clone(shared), around))
         .with_state(Arc::clone(shared))
@@ -106,37 +101,21 @@ pub(crate) fn router(shared: &Arc<Shared>) -> Router {
 fn complete(document: &mut utoipa::openapi::OpenApi) {
     document.info.license = None;
     let components = document.components.get_or_insert_default();
-    for (name, scheme) in [
-        ("token", HttpAuthScheme::Bearer),
-        ("password", HttpAuthScheme::Basic),
-    ] {
+    for (name, scheme) in [("token", HttpAuthScheme::Bearer), ("password", HttpAuthScheme::Basic)] {
         components.add_security_scheme(name, SecurityScheme::Http(Http::new(scheme)));
     }
     for item in document.paths.paths.values_mut() {
-        let operations = [
-            &mut item.get,
-            &mut item.put,
-            &mut item.post,
-            &mut item.patch,
-            &mut item.delete,
-        ];
+        let operations = [&mut item.get, &mut item.put, &mut item.post, &mut item.patch, &mut item.delete];
         operations.into_iter().flatten().for_each(add_errors);
     }
 }
 
 fn add_errors(operation: &mut Operation) {
-    let of_body = BODY_ERRORS
-        .into_iter()
-        .filter(|_| operation.request_body.is_some());
+    let of_body = BODY_ERRORS.into_iter().filter(|_| operation.request_body.is_some());
     for (status, description) in ERRORS.into_iter().chain(of_body) {
         let problem = Content::new(Some(Ref::from_schema_name("Problem")));
-        let response = ResponseBuilder::new()
-            .description(description)
-            .content(PROBLEM_JSON, problem);
-        operation
-            .responses
-            .responses
-            .insert(status.to_owned(), response.build().into());
+        let response = ResponseBuilder::new().description(description).content(PROBLEM_JSON, problem);
+        operation.responses.responses.insert(status.to_owned(), response.build().into());
     }
 }
 
@@ -183,9 +162,7 @@ async fn as_problem(response: Response) -> Response {
         return response;
     }
     let (head, body) = response.into_parts();
-    let text = axum::body::to_bytes(body, BODY_BYTES_MAX)
-        .await
-        .unwrap_or_default();
+    let text = axum::body::to_bytes(body, BODY_BYTES_MAX).await.unwrap_or_default();
     let problem = match head.status {
         StatusCode::NOT_FOUND => {
             Problem::new(head.status, "no_such_path", "no such path; see /v1/openapi.json")

@@ -62,11 +62,7 @@ impl PasswordChange {
         // Keeping the password is no change, so a help desk's stays temporary.
         if self.new_password == self.current_password {
             let detail = "the new password is the same as the current one";
-            return Err(Problem::new(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                "weak_password",
-                detail,
-            ));
+            return Err(Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "weak_password", detail));
         }
         Ok((owner, crate::input::secret(Some(self.new_password), None)?))
     }
@@ -144,9 +140,7 @@ async fn secure_own_account(
             Some(secret)
         }
         _ => {
-            return Err(Problem::invalid(
-                "give both `current_password` and `new_password`, or neither",
-            ));
+            return Err(Problem::invalid("give both `current_password` and `new_password`, or neither"));
         }
     };
     Ok(Json(ports.account_secure(&account, secret).await?.into()))

@@ -58,9 +58,7 @@ impl From<SessionInfo> for Session {
 }
 
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .routes(routes!(list_sessions, end_sessions))
-        .routes(routes!(end_session))
+    Routes::new().routes(routes!(list_sessions, end_sessions)).routes(routes!(end_session))
 }
 
 /// List the sessions of an account
@@ -94,15 +92,8 @@ async fn end_sessions(
 async fn end_session(Admin(ports): Admin, Path(path): Path<SessionPath>) -> Result<StatusCode, Problem> {
     let session = SessionId::from_hex(&path.session)
         .ok_or_else(|| Problem::malformed("`session` is not a session id"))?;
-    match ports
-        .session_kick(&input::account(&path.account)?, Some(session))
-        .await?
-    {
-        0 => Err(Problem::new(
-            StatusCode::NOT_FOUND,
-            "no_such_session",
-            "the account has no such session",
-        )),
+    match ports.session_kick(&input::account(&path.account)?, Some(session)).await? {
+        0 => Err(Problem::new(StatusCode::NOT_FOUND, "no_such_session", "the account has no such session")),
         _ => Ok(StatusCode::NO_CONTENT),
     }
 }

@@ -69,10 +69,7 @@ pub(crate) struct SendingLimit {
 
 impl HistoryFilter {
     fn query(self) -> Result<HistoryQuery, Problem> {
-        let paging = Paging {
-            after: self.after,
-            limit: self.limit,
-        };
+        let paging = Paging { after: self.after, limit: self.limit };
         if paging
             .after
             .as_ref()
@@ -101,11 +98,8 @@ impl HistoryFilter {
 }
 
 fn sizes(tree: MailboxTree) -> Page<Mailbox> {
-    let real = tree
-        .entries
-        .into_iter()
-        .filter_map(|entry| entry.mailbox)
-        .filter(|mailbox| !mailbox.is_virtual);
+    let real =
+        tree.entries.into_iter().filter_map(|entry| entry.mailbox).filter(|mailbox| !mailbox.is_virtual);
     real.map(|mailbox| Mailbox {
         name: mailbox.name.to_string(),
         special_use: SpecialUse::NAMES
@@ -158,12 +152,7 @@ async fn get_history(
     Path(path): Path<AccountPath>,
     Query(filter): Query<HistoryFilter>,
 ) -> Result<Json<History>, Problem> {
-    Ok(Json(
-        ports
-            .account_history(&path.selector()?, &filter.query()?)
-            .await?
-            .into(),
-    ))
+    Ok(Json(ports.account_history(&path.selector()?, &filter.query()?).await?.into()))
 }
 
 /// Show one's own history
@@ -173,9 +162,7 @@ async fn get_own_history(
     Owner(ports, account): Owner,
     Query(filter): Query<HistoryFilter>,
 ) -> Result<Json<History>, Problem> {
-    Ok(Json(
-        ports.account_history(&account, &filter.query()?).await?.into(),
-    ))
+    Ok(Json(ports.account_history(&account, &filter.query()?).await?.into()))
 }
 
 /// Show the mailboxes of an account
@@ -229,8 +216,6 @@ async fn set_sending_limit(
     let limit = new.recipients_per_hour.map(u32::try_from).transpose();
     let limit =
         limit.map_err(|_| Problem::invalid("`recipients_per_hour` is too large; send 0 for no limit"))?;
-    ports
-        .account_set_sending_limit(&changeable(&ports, path.selector()?).await?, limit)
-        .await?;
+    ports.account_set_sending_limit(&changeable(&ports, path.selector()?).await?, limit).await?;
     Ok(StatusCode::NO_CONTENT)
 }

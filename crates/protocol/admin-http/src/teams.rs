@@ -80,11 +80,7 @@ pub(crate) struct TeamPath {
 
 impl From<AccountInfo> for Team {
     fn from(info: AccountInfo) -> Self {
-        let TargetList {
-            targets,
-            pending,
-            inactive,
-        } = TargetList::from(&info.forwarding.forward.targets);
+        let TargetList { targets, pending, inactive } = TargetList::from(&info.forwarding.forward.targets);
         Self {
             id: info.account.id.to_string(),
             address: info.account.address.to_string(),
@@ -102,12 +98,7 @@ impl From<AccountInfo> for Team {
 impl Team {
     /// Returns whether an administrator has given it these targets and no others.
     fn has_exactly(&self, targets: &Targets) -> bool {
-        let own: BTreeSet<_> = self
-            .targets
-            .iter()
-            .chain(&self.inactive)
-            .map(String::as_str)
-            .collect();
+        let own: BTreeSet<_> = self.targets.iter().chain(&self.inactive).map(String::as_str).collect();
         !self.from_source && own == targets.iter().map(Address::as_str).collect()
     }
 }
@@ -146,10 +137,7 @@ async fn create_team(Admin(ports): Admin, Body(new): Body<NewTeam>) -> Result<im
     let address = input::new_address("address", &new.address)?;
     let targets = input::targets("targets", &new.targets, TEAM_TARGETS_MAX)?;
     let (status, team) = match ports.team_add(address.clone(), targets.clone()).await {
-        Ok(id) => (
-            StatusCode::CREATED,
-            shown(&ports, &AccountSelector::Id(id)).await?,
-        ),
+        Ok(id) => (StatusCode::CREATED, shown(&ports, &AccountSelector::Id(id)).await?),
         Err(taken @ StoreError::Rejected(Rejection::AddressTaken)) => {
             let existing = shown(&ports, &AccountSelector::Address(address)).await;
             let same = existing.ok().filter(|team| team.has_exactly(&targets));
@@ -177,17 +165,10 @@ async fn update_team(
 ) -> Result<Json<Team>, Problem> {
     let team = input::account(&path.team)?;
     let removed = input::stored_targets("remove", &update.remove, TEAM_TARGETS_MAX)?;
-    let replaced = input::targets(
-        "targets",
-        update.targets.as_deref().unwrap_or_default(),
-        TEAM_TARGETS_MAX,
-    )?;
+    let replaced =
+        input::targets("targets", update.targets.as_deref().unwrap_or_default(), TEAM_TARGETS_MAX)?;
     let added = &(&replaced - &removed) | &input::targets("add", &update.add, TEAM_TARGETS_MAX)?;
-    let change = TargetChange {
-        replaces: update.targets.is_some(),
-        added,
-        removed,
-    };
+    let change = TargetChange { replaces: update.targets.is_some(), added, removed };
     ports.team_change(&team, change).await.map_err(problem)?;
     shown(&ports, &team).await.map(Json)
 }
@@ -198,10 +179,7 @@ async fn update_team(
 #[utoipa::path(delete, path = "/v1/teams/{team}", tag = "teams", params(TeamPath),
     responses((status = 204, description = "It is removed.")))]
 async fn delete_team(Admin(ports): Admin, Path(path): Path<TeamPath>) -> Result<StatusCode, Problem> {
-    ports
-        .team_remove(&input::account(&path.team)?)
-        .await
-        .map_err(problem)?;
+    ports.team_remove(&input::account(&path.team)?).await.map_err(problem)?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -229,9 +207,7 @@ async fn list_teams(
     Path(path): Path<DomainPath>,
     Query(paging): Query<Paging>,
 ) -> Result<Json<Page<Team>>, Problem> {
-    let teams = ports
-        .domain_teams(&path.name()?, input::account_page(&paging)?)
-        .await?;
+    let teams = ports.domain_teams(&path.name()?, input::account_page(&paging)?).await?;
     let items = teams.map_ok(Team::from).try_collect().await?;
     Ok(Json(Page::of(items, paging.limit()?, |team| team.id.clone())))
 }

@@ -62,9 +62,6 @@ mod tests {
             let (sender, now) = (Sender::Token([token; 32]), start + Duration::from_secs(seconds));
             (0..100).filter(|_| throttle.admits(sender, now)).count()
         };
-        assert_eq!(
-            [admitted(1, 0), admitted(2, 0), admitted(1, 1), admitted(1, 60)],
-            [20, 20, 10, 20]
-        );
+        assert_eq!([admitted(1, 0), admitted(2, 0), admitted(1, 1), admitted(1, 60)], [20, 20, 10, 20]);
     }
 }

@@ -84,11 +84,7 @@ impl Shared {
         origin: &Origin,
         method: &Method,
     ) -> Result<Owner, Problem> {
-        let TicketHolder::User {
-            account,
-            credentials_version,
-        } = claims.holder
-        else {
+        let TicketHolder::User { account, credentials_version } = claims.holder else {
             return Err(ended());
         };
         self.check_self_service()?;
@@ -155,17 +151,12 @@ impl Shared {
             claims.authenticated = None;
             claims.hash_digest = None;
         }
-        Ok(Json(Ticket {
-            ticket: self.mint(&claims),
-            expires: claims.expires.into(),
-        }))
+        Ok(Json(Ticket { ticket: self.mint(&claims), expires: claims.expires.into() }))
     }
 }
 
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .routes(routes!(create_ticket))
-        .routes(routes!(create_own_ticket))
+    Routes::new().routes(routes!(create_ticket)).routes(routes!(create_own_ticket))
 }
 
 /// Get a ticket for the console
@@ -180,10 +171,7 @@ async fn create_ticket(
     shared.check_may_issue(&headers)?;
     let token = shared.staff_token(&headers).await?;
     let signed_on = shared.identity(&headers).await?.map(|(identity, _)| identity);
-    let holder = TicketHolder::Staff {
-        token: token.hash.0,
-        created: token.created,
-    };
+    let holder = TicketHolder::Staff { token: token.hash.0, created: token.created };
     let mut claims = shared.claims(holder, STAFF_LIFETIME, signed_on.as_ref());
     claims.expires = claims.expires.min(token.expires);
     shared.issue(claims)
@@ -202,18 +190,13 @@ async fn create_own_ticket(
 ) -> Result<Json<Ticket>, Problem> {
     shared.check_may_issue(&headers)?;
     let (login, signed_on) = shared.user_login(&headers, &origin).await?;
-    let holder = TicketHolder::User {
-        account: login.account,
-        credentials_version: login.credentials_version,
-    };
+    let holder =
+        TicketHolder::User { account: login.account, credentials_version: login.credentials_version };
     // A source may have several names for one address, and lock or remove only one of them.
     let has_login_names = shared.topology()?.feature_level >= FeatureLevel::LOGIN_NAMES;
     let login_name = basic_user(&headers).filter(|name| has_login_names && *name != login.address);
-    let source = shared
-        .parts
-        .ports
-        .source_login(login.account, origin.client.address, login_name.clone())
-        .await?;
+    let source =
+        shared.parts.ports.source_login(login.account, origin.client.address, login_name.clone()).await?;
     let mut claims = shared.claims(holder, USER_LIFETIME, signed_on.as_ref());
     if signed_on.is_none() && source.hides_password_changes() {
         claims.authenticated = None;

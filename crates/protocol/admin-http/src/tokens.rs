@@ -87,11 +87,9 @@ impl From<TokenError> for Problem {
         };
         match rejection {
             Rejection::NoSuchToken => Self::new(StatusCode::NOT_FOUND, "no_such_token", "no such token"),
-            Rejection::TokenExists => Self::new(
-                StatusCode::CONFLICT,
-                "token_exists",
-                "a token has this name; revoke it first",
-            ),
+            Rejection::TokenExists => {
+                Self::new(StatusCode::CONFLICT, "token_exists", "a token has this name; revoke it first")
+            }
             Rejection::BeyondIssuer => Self::new(StatusCode::FORBIDDEN, "forbidden", rejection.to_string()),
             Rejection::TooManyTokens | Rejection::TooManyIssued => {
                 Self::new(StatusCode::CONFLICT, "limit_reached", rejection.to_string())
@@ -105,9 +103,7 @@ impl From<TokenError> for Problem {
 }
 
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .routes(routes!(list_tokens, create_token))
-        .routes(routes!(delete_token))
+    Routes::new().routes(routes!(list_tokens, create_token)).routes(routes!(delete_token))
 }
 
 /// List the caller's token and those that descend from it, by name
@@ -148,25 +144,18 @@ async fn create_token(
     let caller = shared.staff_token(&headers).await?;
     let environment = &shared.parts.environment;
     if !ApiToken::is_valid_name(&new.name) {
-        return Err(Problem::invalid(
-            "`name` must have 1 to 64 letters, digits and .-_@",
-        ));
+        return Err(Problem::invalid("`name` must have 1 to 64 letters, digits and .-_@"));
     }
     let role = AdminRole::ALL.into_iter().find(|role| role.as_str() == new.role);
     let role = role
         .ok_or_else(|| Problem::invalid("`role` must be site-admin, domain-admin, help-desk or read-only"))?;
     let created = environment.now();
-    let given = new
-        .expires
-        .map(|text| input::time("expires", &text))
-        .transpose()?;
+    let given = new.expires.map(|text| input::time("expires", &text)).transpose()?;
     if given.is_some_and(|expires| expires <= created) {
         return Err(Problem::invalid("`expires` is in the past"));
     }
     if shared.topology()?.feature_level < FeatureLevel::ISSUED_TOKENS {
-        return Err(Problem::unavailable(
-            "issuing tokens needs `facteur cluster finalize-upgrade`",
-        ));
+        return Err(Problem::unavailable("issuing tokens needs `facteur cluster finalize-upgrade`"));
     }
     let mut random = [0; 32];
     environment.fill_random(&mut random);
@@ -175,18 +164,11 @@ async fn create_token(
         name: caller.name_for_issued(&new.name),
         hash: tokens::hash(&secret),
         role,
-        domains: new
-            .domains
-            .iter()
-            .map(|name| input::domain("domains", name))
-            .collect::<Result<_, _>>()?,
+        domains: new.domains.iter().map(|name| input::domain("domains", name)).collect::<Result<_, _>>()?,
         created,
         expires: given.unwrap_or(caller.expires.min(created.after(LIFETIME))),
     };
-    let issued = CreatedToken {
-        token: (&token).into(),
-        secret: secret.to_string(),
-    };
+    let issued = CreatedToken { token: (&token).into(), secret: secret.to_string() };
     ports.token_issue(&*shared.parts.tokens, &caller, token).await?;
     Ok((StatusCode::CREATED, Json(issued)))
 }
@@ -200,12 +182,6 @@ async fn delete_token(
     headers: HeaderMap,
     Path(path): Path<TokenPath>,
 ) -> Result<StatusCode, Problem> {
-    ports
-        .token_revoke(
-            &*shared.parts.tokens,
-            &shared.staff_token(&headers).await?,
-            &path.name,
-        )
-        .await?;
+    ports.token_revoke(&*shared.parts.tokens, &shared.staff_token(&headers).await?, &path.name).await?;
     Ok(StatusCode::NO_CONTENT)
 }

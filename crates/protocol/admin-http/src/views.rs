@@ -19,11 +19,7 @@ pub(crate) struct Time(pub(crate) String);
 impl From<Timestamp> for Time {
     fn from(time: Timestamp) -> Self {
         let seconds = i64::try_from(time.seconds()).unwrap_or(i64::MAX);
-        Self(
-            jiff::Timestamp::from_second(seconds)
-                .unwrap_or(jiff::Timestamp::MAX)
-                .to_string(),
-        )
+        Self(jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX).to_string())
     }
 }
 
@@ -41,11 +37,7 @@ pub(crate) struct Page<T> {
 
 impl<T> Page<T> {
     pub(crate) fn new(items: Vec<T>, next: Option<String>) -> Self {
-        Self {
-            items,
-            next,
-            partial: None,
-        }
+        Self { items, next, partial: None }
     }
 
     pub(crate) fn with_partial(self, partial: Option<bool>) -> Self {
@@ -87,9 +79,7 @@ impl Quota {
     pub(crate) fn change(&self) -> Result<QuotaChange, Problem> {
         // Other servers read 0 as unlimited.
         if [self.storage_bytes, self.messages, self.mailboxes].contains(&Some(Some(0))) {
-            return Err(Problem::invalid(
-                "a quota of 0 would refuse all mail; send null for no limit",
-            ));
+            return Err(Problem::invalid("a quota of 0 would refuse all mail; send null for no limit"));
         }
         Ok(QuotaChange {
             limits: QuotaLimits {
@@ -128,12 +118,7 @@ pub(crate) struct Switches {
 impl From<Protocols> for Switches {
     fn from(protocols: Protocols) -> Self {
         let [imap, pop3, managesieve, submission] = Protocols::NAMES.map(|name| protocols.contains(name));
-        Self {
-            imap,
-            pop3,
-            managesieve,
-            submission,
-        }
+        Self { imap, pop3, managesieve, submission }
     }
 }
 
@@ -205,12 +190,7 @@ impl From<AccountInfo> for Account {
             last_use: info.last_use.map(Time::from),
             from_source: info.is_from_source,
             protocols: info.login_rules.protocols.into(),
-            networks: info
-                .login_rules
-                .networks
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
+            networks: info.login_rules.networks.iter().map(ToString::to_string).collect(),
             temporary_password: account.marks.has(AccountMarks::TEMPORARY_PASSWORD),
             purge_after: match account.state {
                 AccountState::Removed { purge_after } => Some(purge_after.into()),

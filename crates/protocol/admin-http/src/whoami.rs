@@ -16,9 +16,7 @@ use crate::tokens::Token;
 use crate::views::Account;
 
 pub(crate) fn routes() -> Routes {
-    Routes::new()
-        .routes(routes!(whoami))
-        .routes(routes!(get_own_account))
+    Routes::new().routes(routes!(whoami)).routes(routes!(get_own_account))
 }
 
 /// Show the caller's role and domains

@@ -38,11 +38,7 @@ pub(crate) fn document(offers: &AdvertisedServers, address: &str) -> Option<Stri
 }
 
 fn server(xml: &mut Xml, way: &str, offer: &AdvertisedServer, address: &str) {
-    string(
-        xml,
-        &format!("{way}MailServerAuthentication"),
-        "EmailAuthPassword",
-    );
+    string(xml, &format!("{way}MailServerAuthentication"), "EmailAuthPassword");
     string(xml, &format!("{way}MailServerHostName"), &offer.host);
     xml.leaf("key", &format!("{way}MailServerPortNumber"));
     xml.leaf("integer", &offer.port.to_string());
@@ -72,14 +68,8 @@ fn id(parts: &[&str]) -> String {
     let hash = blake3::hash(parts.join("\0").as_bytes()).to_hex().to_uppercase();
     let part = |from: usize, to: usize| hash.get(from..to).unwrap_or_default();
     // The version and variant of custom UUIDs.
-    [
-        part(0, 8),
-        part(8, 12),
-        &format!("8{}", part(12, 15)),
-        &format!("8{}", part(15, 18)),
-        part(18, 30),
-    ]
-    .join("-")
+    [part(0, 8), part(8, 12), &format!("8{}", part(12, 15)), &format!("8{}", part(15, 18)), part(18, 30)]
+        .join("-")
 }
 
 #[cfg(test)]

@@ -66,12 +66,7 @@ mod tests {
         let address = address_in(request).expect("an address");
         assert_eq!(address, "a&b@example.org");
         let document = document(&example(), &address);
-        assert_eq!(
-            document
-                .matches("<LoginName>a&amp;b@example.org</LoginName>")
-                .count(),
-            4
-        );
+        assert_eq!(document.matches("<LoginName>a&amp;b@example.org</LoginName>").count(), 4);
         assert!(document.contains("<Type>SMTP</Type>"), "{document}");
     }
 }

@@ -80,9 +80,8 @@ async fn handle_request(
         }
         "/autodiscover/autodiscover.xml" => {
             let address = outlook::address_in(&String::from_utf8_lossy(&request));
-            let document = address
-                .and_then(checked)
-                .map(|address| (XML, outlook::document(&offers, &address)));
+            let document =
+                address.and_then(checked).map(|address| (XML, outlook::document(&offers, &address)));
             ("POST", document.ok_or(StatusCode::BAD_REQUEST))
         }
         path if path.ends_with(".mobileconfig") => {
@@ -164,10 +163,7 @@ mod tests {
             request.len()
         );
         let heard = fetch(&outlook).await;
-        assert!(
-            heard.contains("<LoginName>anna@example.org</LoginName>"),
-            "{heard}"
-        );
+        assert!(heard.contains("<LoginName>anna@example.org</LoginName>"), "{heard}");
         let heard = fetch(&get("/mail.mobileconfig?emailaddress=anna%40example.org")).await;
         assert!(heard.contains("x-apple-aspen-config"), "{heard}");
     }
@@ -181,18 +177,12 @@ mod tests {
         );
         for (request, status) in [
             ("GET / HTTP/1.1\r\nHost: x\r\n\r\n", 404),
-            (
-                "GET /autodiscover/autodiscover.xml HTTP/1.1\r\nHost: x\r\n\r\n",
-                405,
-            ),
+            ("GET /autodiscover/autodiscover.xml HTTP/1.1\r\nHost: x\r\n\r\n", 405),
             ("GET /mail.mobileconfig HTTP/1.1\r\nHost: x\r\n\r\n", 400),
             (too_long.as_str(), 413),
         ] {
             let heard = fetch(request).await;
-            assert!(
-                heard.starts_with(&format!("HTTP/1.1 {status}")),
-                "{status}: {heard}"
-            );
+            assert!(heard.starts_with(&format!("HTTP/1.1 {status}")), "{status}: {heard}");
         }
     }
 
@@ -203,13 +193,7 @@ mod tests {
         };
         check("x=1&EmailAddress=a%40b.example", Some("a@b.example"));
         check("emailaddress=a+c@b.example", Some("a+c@b.example"));
-        for none in [
-            "",
-            "emailaddress=",
-            "emailaddress=a",
-            "emailaddress=a%00%40b",
-            "emailaddress=%ff%40b",
-        ] {
+        for none in ["", "emailaddress=", "emailaddress=a", "emailaddress=a%00%40b", "emailaddress=%ff%40b"] {
             check(none, None);
         }
     }

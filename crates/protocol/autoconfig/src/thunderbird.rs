@@ -61,9 +61,6 @@ mod tests {
         let first = "<incomingServer type=\"imap\">\n      <hostname>mail.example.org</hostname>\n      \
                      <port>993</port>\n      <socketType>SSL</socketType>\n";
         assert!(document.contains(first), "{document}");
-        assert!(
-            document.contains("<displayName>Baker &amp; Sons</displayName>"),
-            "{document}"
-        );
+        assert!(document.contains("<displayName>Baker &amp; Sons</displayName>"), "{document}");
     }
 }

@@ -28,9 +28,7 @@ impl Xml {
 
     /// Writes an element that contains only text.
     pub(crate) fn leaf(&mut self, tag: &str, text: &str) {
-        self.within(tag, &[], |xml| {
-            xml.write(Event::Text(BytesText::new(&printable(text))))
-        });
+        self.within(tag, &[], |xml| xml.write(Event::Text(BytesText::new(&printable(text)))));
     }
 
     /// Writes an empty element.
@@ -44,29 +42,20 @@ impl Xml {
     }
 
     fn write(&mut self, event: Event<'_>) {
-        self.0
-            .write_event(event)
-            .expect("invariant: writing to a Vec succeeds");
+        self.0.write_event(event).expect("invariant: writing to a Vec succeeds");
     }
 }
 
 /// Drops control characters and the noncharacters that XML forbids.
 fn printable(text: &str) -> String {
-    text.replace(
-        |c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'),
-        "",
-    )
+    text.replace(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'), "")
 }
 
 /// Returns the content of the first element with this name, which must contain only text.
 pub(crate) fn text_in(document: &str, tag: &str) -> Option<String> {
     let (_, rest) = document.split_once(&format!("<{tag}>"))?;
     let (text, _) = rest.split_once("</")?;
-    let plain = text
-        .replace("&lt;", "<")
-        .replace("&gt;", ">")
-        .replace("&quot;", "\"")
-        .replace("&apos;", "'");
+    let plain = text.replace("&lt;", "<").replace("&gt;", ">").replace("&quot;", "\"").replace("&apos;", "'");
     // Last, so that nothing is unescaped twice.
     Some(plain.replace("&amp;", "&"))
 }

@@ -21,13 +21,8 @@ pub(crate) fn client_address(headers: &HeaderMap, proxy: IpAddr, networks: &Netw
 
 /// Some proxies add the port, or brackets.
 fn parse(hop: &str) -> Option<IpAddr> {
-    let bare = hop
-        .strip_prefix('[')
-        .and_then(|rest| rest.strip_suffix(']'))
-        .unwrap_or(hop);
-    bare.parse()
-        .or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip()))
-        .ok()
+    let bare = hop.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(hop);
+    bare.parse().or_else(|_| hop.parse().map(|socket: SocketAddr| socket.ip())).ok()
 }
 
 #[cfg(test)]
@@ -39,10 +34,7 @@ mod tests {
     #[test]
     fn the_client_is_the_last_untrusted_hop_and_never_a_guess() {
         let proxy = IpAddr::from([10, 0, 0, 1]);
-        let networks = Networks {
-            reverse_proxies: vec![proxy.into()],
-            ..Networks::default()
-        };
+        let networks = Networks { reverse_proxies: vec![proxy.into()], ..Networks::default() };
         for (field, expected) in [
             ("192.0.2.7:51234", "192.0.2.7"),
             ("[2001:db8::1]:443", "2001:db8::1"),
@@ -52,15 +44,8 @@ mod tests {
             ("", "refused"),
         ] {
             let mut headers = HeaderMap::new();
-            headers.insert(
-                "x-forwarded-for",
-                HeaderValue::from_bytes(field.as_bytes()).expect("a value"),
-            );
-            assert_eq!(
-                client_address(&headers, proxy, &networks),
-                expected.parse().ok(),
-                "{field}"
-            );
+            headers.insert("x-forwarded-for", HeaderValue::from_bytes(field.as_bytes()).expect("a value"));
+            assert_eq!(client_address(&headers, proxy, &networks), expected.parse().ok(), "{field}");
         }
     }
 }

@@ -88,12 +88,7 @@ impl HttpServer {
     /// Creates the server. It serves nothing until it is given a listener or a connection.
     #[must_use]
     pub fn new(options: HttpOptions, router: Router, connections: Arc<Connections>, meter: &Meter) -> Self {
-        Self {
-            options,
-            router,
-            connections,
-            metrics: Arc::new(ConnectionMetrics::new(meter)),
-        }
+        Self { options, router, connections, metrics: Arc::new(ConnectionMetrics::new(meter)) }
     }
 
     /// Serves a listener until [`shut_down`](Self::shut_down).
@@ -102,8 +97,7 @@ impl HttpServer {
             let serve = |stream, peer| {
                 let server = self.clone();
                 let security = security.clone();
-                self.connections
-                    .spawn(async move { server.serve(stream, peer, security).await });
+                self.connections.spawn(async move { server.serve(stream, peer, security).await });
             };
             self.connections.accept(&listener, serve).await;
         })
@@ -129,10 +123,8 @@ impl HttpServer {
         let Some(guest) = Box::pin(self.connections.receive(stream, peer, security, reception)).await? else {
             return Ok(());
         };
-        let is_proxied = listener::contain(
-            &self.connections.admission.networks().reverse_proxies,
-            guest.client.address,
-        );
+        let is_proxied =
+            listener::contain(&self.connections.admission.networks().reverse_proxies, guest.client.address);
         let connection = Arc::new(Connection {
             origin: Origin {
                 client: guest.client,
@@ -146,9 +138,7 @@ impl HttpServer {
             is_old_at: Instant::now() + options.connection_age_max,
         });
         let service = TowerToHyperService::new(
-            self.router
-                .clone()
-                .layer(from_fn_with_state(Arc::clone(&connection), respond)),
+            self.router.clone().layer(from_fn_with_state(Arc::clone(&connection), respond)),
         );
         let (idle_max, age_max) = if is_proxied && options.keeps_alive {
             (PROXY_IDLE_MAX, options.connection_age_max + PROXY_IDLE_MAX)
@@ -205,10 +195,8 @@ impl Connection {
         if origin.is_proxied {
             let networks = self.all.admission.networks();
             let proxy = origin.client.address;
-            origin.client = networks.client_behind(
-                proxy,
-                forwarded::client_address(request.headers(), proxy, networks)?,
-            );
+            origin.client =
+                networks.client_behind(proxy, forwarded::client_address(request.headers(), proxy, networks)?);
         }
         Some(origin)
     }
@@ -222,17 +210,11 @@ async fn respond(State(connection): State<Arc<Connection>>, request: Request, ne
             request.extensions_mut().insert(origin);
             next.run(request).await
         }
-        None => (
-            StatusCode::FORBIDDEN,
-            [(CONTENT_TYPE, "application/problem+json")],
-            UNREADABLE_ADDRESS,
-        )
+        None => (StatusCode::FORBIDDEN, [(CONTENT_TYPE, "application/problem+json")], UNREADABLE_ADDRESS)
             .into_response(),
     };
     if connection.unread.is_left() || Instant::now() >= connection.is_old_at {
-        response
-            .headers_mut()
-            .insert(CONNECTION, HeaderValue::from_static("close"));
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     response
 }

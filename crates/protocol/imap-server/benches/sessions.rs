@@ -49,10 +49,7 @@ async fn upload(store: &MemoryStore) -> BlobId {
         return BlobId([0; 32]);
     };
     let caller = login.caller();
-    let mut upload = store
-        .upload(&caller, MESSAGE.len() as u64)
-        .await
-        .expect("an upload");
+    let mut upload = store.upload(&caller, MESSAGE.len() as u64).await.expect("an upload");
     upload.push(MESSAGE.into()).await.expect("free space");
     upload.finish().await.expect("free space").blob
 }
@@ -62,10 +59,7 @@ fn fill(store: &MemoryStore, account: AccountId, blob: BlobId, count: u32) {
         blob,
         size: u32::try_from(MESSAGE.len()).unwrap_or(u32::MAX),
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         email_id: EmailId([0; 12]),
     };
     for _ in 0..count / 1000 {
@@ -74,9 +68,7 @@ fn fill(store: &MemoryStore, account: AccountId, blob: BlobId, count: u32) {
             messages: vec![message.clone(); 1000],
             create: false,
         };
-        store
-            .apply(account, None, Command::Message(append))
-            .expect("an append");
+        store.apply(account, None, Command::Message(append)).expect("an append");
     }
 }
 
@@ -86,19 +78,11 @@ async fn session(messages: u32) -> DuplexStream {
     let blob = upload(&store).await;
     fill(&store, account, blob, messages);
     let options = ProxyOptions {
-        logins: LoginOptions {
-            plaintext_on_loopback: true,
-            ..LoginOptions::default()
-        },
+        logins: LoginOptions { plaintext_on_loopback: true, ..LoginOptions::default() },
         ..ProxyOptions::default()
     };
     let ports = Arc::new(store);
-    let proxy = Proxy::new(
-        options,
-        ports.clone(),
-        ports,
-        Arc::new(FixedEnvironment::default()),
-    );
+    let proxy = Proxy::new(options, ports.clone(), ports, Arc::new(FixedEnvironment::default()));
     let (mut client, server) = tokio::io::duplex(1024 * 1024);
     proxy.spawn(server, IpAddr::from([127, 0, 0, 1]), Security::Plain);
     command(&mut client, "LOGIN demo@example.org secret").await;
@@ -108,19 +92,15 @@ async fn session(messages: u32) -> DuplexStream {
 
 /// Sends a command, reads its responses and returns their size in bytes.
 async fn command(client: &mut DuplexStream, text: &str) -> usize {
-    client
-        .write_all(format!("t {text}\r\n").as_bytes())
-        .await
-        .expect("a connection");
+    client.write_all(format!("t {text}\r\n").as_bytes()).await.expect("a connection");
     let mut space = vec![0; 256 * 1024];
     let (mut total, mut tail) = (0, Vec::new());
     loop {
         let read = client.read(&mut space).await.expect("a connection");
         total += read;
         tail.extend_from_slice(&space[read.saturating_sub(1000)..read]);
-        let end = tail
-            .windows(7)
-            .any(|line| line.starts_with(b"\r\nt OK ") || line.starts_with(b"\r\nt NO "));
+        let end =
+            tail.windows(7).any(|line| line.starts_with(b"\r\nt OK ") || line.starts_with(b"\r\nt NO "));
         if end || read == 0 {
             return total;
         }
@@ -135,11 +115,7 @@ fn sessions(criterion: &mut Criterion) {
     let commands = [
         ("select_100k", 100_000, "SELECT INBOX"),
         ("fetch_flags_10k", 10_000, "FETCH 1:* FLAGS"),
-        (
-            "fetch_summaries_10k",
-            10_000,
-            "FETCH 1:* (ENVELOPE BODYSTRUCTURE FLAGS INTERNALDATE RFC822.SIZE)",
-        ),
+        ("fetch_summaries_10k", 10_000, "FETCH 1:* (ENVELOPE BODYSTRUCTURE FLAGS INTERNALDATE RFC822.SIZE)"),
         ("noop_100k", 100_000, "NOOP"),
     ];
     for (name, messages, text) in commands {

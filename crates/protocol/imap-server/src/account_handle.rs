@@ -38,11 +38,7 @@ pub(crate) struct AccountHandle {
 
 impl AccountHandle {
     pub(crate) fn new(services: Arc<Services>, session: StorageSession) -> Self {
-        Self {
-            services,
-            account: session.caller().owner,
-            session: Arc::new(session),
-        }
+        Self { services, account: session.caller().owner, session: Arc::new(session) }
     }
 
     /// Returns the same session's handle for another account.
@@ -50,11 +46,7 @@ impl AccountHandle {
         if account == self.account {
             return Arc::clone(self);
         }
-        Arc::new(Self {
-            services: Arc::clone(&self.services),
-            account,
-            session: Arc::clone(&self.session),
-        })
+        Arc::new(Self { services: Arc::clone(&self.services), account, session: Arc::clone(&self.session) })
     }
 
     pub(crate) fn services(&self) -> &Services {
@@ -89,10 +81,7 @@ impl AccountHandle {
         if caller.owner == self.account {
             return caller;
         }
-        Arc::new(Caller {
-            owner: self.account,
-            ..(*caller).clone()
-        })
+        Arc::new(Caller { owner: self.account, ..(*caller).clone() })
     }
 
     /// Commits a command, optionally with the contents of the messages it adds. The commit runs in its own task, so it
@@ -126,8 +115,7 @@ impl AccountHandle {
             Ok::<_, StoreError>(reply)
         };
         let task = self.services.connections.tasks.spawn(commit.instrument(span));
-        task.await
-            .unwrap_or_else(|error| Err(StoreError::Internal(format!("commit task: {error}"))))
+        task.await.unwrap_or_else(|error| Err(StoreError::Internal(format!("commit task: {error}"))))
     }
 
     /// Looks up a mailbox's id for the mail log. A failure must not fail the command.
@@ -172,19 +160,13 @@ impl AccountHandle {
         number: TransferNumber,
     ) -> Result<Option<TransferState>, StoreError> {
         let mail = &self.services.mail;
-        self.call("transferred", |caller| async move {
-            mail.transferred(&caller, mailbox, number).await
-        })
-        .await
+        self.call("transferred", |caller| async move { mail.transferred(&caller, mailbox, number).await })
+            .await
     }
 
     pub(crate) async fn access(&self, mailbox: Option<&MailboxName>) -> Result<AccountAccess, StoreError> {
         let mail = &self.services.mail;
-        self.call(
-            "access",
-            |caller| async move { mail.access(&caller, mailbox).await },
-        )
-        .await
+        self.call("access", |caller| async move { mail.access(&caller, mailbox).await }).await
     }
 
     /// Gives up all rights that another account grants to this user.
@@ -196,10 +178,7 @@ impl AccountHandle {
     /// Replaces the account's quota limits. The storage checks whether the session is authorized.
     pub(crate) async fn set_limits(self: &Arc<Self>, limits: QuotaLimits) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::SetLimits(limits));
-        let entry = self
-            .session
-            .audit("account_set_limits")
-            .with_detail(format_args!("{limits:?}"));
+        let entry = self.session.audit("account_set_limits").with_detail(format_args!("{limits:?}"));
         let result = self.submit(command, Vec::new()).await.map(drop);
         entry.finish_with(&result);
         result
@@ -207,16 +186,12 @@ impl AccountHandle {
 
     pub(crate) async fn mailbox_tree(&self) -> Result<Arc<MailboxTree>, StoreError> {
         let mail = &self.services.mail;
-        self.call("mailbox_tree", |caller| async move {
-            mail.mailbox_tree(&caller).await
-        })
-        .await
+        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller).await }).await
     }
 
     pub(crate) async fn quota(&self) -> Result<Quota, StoreError> {
         let mail = &self.services.mail;
-        self.call("quota", |caller| async move { mail.quota(&caller).await })
-            .await
+        self.call("quota", |caller| async move { mail.quota(&caller).await }).await
     }
 
     pub(crate) async fn mailbox_summary(
@@ -224,18 +199,13 @@ impl AccountHandle {
         mailbox: &MailboxRef,
     ) -> Result<Option<MailboxSummary>, StoreError> {
         let mail = &self.services.mail;
-        self.call("mailbox_summary", |caller| async move {
-            mail.mailbox_summary(&caller, mailbox).await
-        })
-        .await
+        self.call("mailbox_summary", |caller| async move { mail.mailbox_summary(&caller, mailbox).await })
+            .await
     }
 
     pub(crate) async fn annotations(&self, query: &AnnotationQuery) -> Result<Vec<Annotation>, StoreError> {
         let mail = &self.services.mail;
-        self.call("annotations", |caller| async move {
-            mail.annotations(&caller, query).await
-        })
-        .await
+        self.call("annotations", |caller| async move { mail.annotations(&caller, query).await }).await
     }
 
     pub(crate) async fn changes(
@@ -244,18 +214,12 @@ impl AccountHandle {
         since: ModSeq,
     ) -> Result<MailboxChanges, StoreError> {
         let mail = &self.services.mail;
-        self.call("changes", |caller| async move {
-            mail.changes(&caller, mailbox, since).await
-        })
-        .await
+        self.call("changes", |caller| async move { mail.changes(&caller, mailbox, since).await }).await
     }
 
     pub(crate) async fn small_read(&self, read: &SmallRead) -> Result<Option<SmallResponse>, StoreError> {
         let mail = &self.services.mail;
-        self.call("small_read", |caller| async move {
-            mail.small_read(&caller, read).await
-        })
-        .await
+        self.call("small_read", |caller| async move { mail.small_read(&caller, read).await }).await
     }
 
     pub(crate) async fn messages(
@@ -265,9 +229,10 @@ impl AccountHandle {
         parts: MessageParts,
     ) -> Result<BoxStream<Result<Vec<FetchedMessage>, StoreError>>, StoreError> {
         let mail = &self.services.mail;
-        self.call("messages", |caller| async move {
-            mail.messages(&caller, mailbox, uids.clone(), parts).await
-        })
+        self.call(
+            "messages",
+            |caller| async move { mail.messages(&caller, mailbox, uids.clone(), parts).await },
+        )
         .await
         .map(|items| traced_stream("messages", items))
     }
@@ -278,11 +243,9 @@ impl AccountHandle {
         ranges: &[ContentRange],
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         let mail = &self.services.mail;
-        self.call("content", |caller| async move {
-            mail.content(&caller, mailbox, ranges.to_vec()).await
-        })
-        .await
-        .map(|items| traced_stream("content", items))
+        self.call("content", |caller| async move { mail.content(&caller, mailbox, ranges.to_vec()).await })
+            .await
+            .map(|items| traced_stream("content", items))
     }
 
     /// Like [`content`](Self::content), using a permit that was returned with the messages.
@@ -294,8 +257,7 @@ impl AccountHandle {
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         let mail = &self.services.mail;
         self.call("content", |caller| async move {
-            mail.content_by_permit(&caller, mailbox, permit.clone(), ranges.to_vec())
-                .await
+            mail.content_by_permit(&caller, mailbox, permit.clone(), ranges.to_vec()).await
         })
         .await
         .map(|items| traced_stream("content", items))
@@ -303,10 +265,7 @@ impl AccountHandle {
 
     pub(crate) async fn sign_link(&self, link: &UrlAuth) -> Result<Bytes, StoreError> {
         let mail = &self.services.mail;
-        self.call("sign_link", |caller| async move {
-            mail.sign_urlauth(&caller, link).await
-        })
-        .await
+        self.call("sign_link", |caller| async move { mail.sign_urlauth(&caller, link).await }).await
     }
 
     pub(crate) async fn open_link(
@@ -315,10 +274,7 @@ impl AccountHandle {
         token: &Bytes,
     ) -> Result<Option<UrlAuthMessage>, StoreError> {
         let mail = &self.services.mail;
-        self.call("open_link", |caller| async move {
-            mail.resolve_urlauth(&caller, link, token).await
-        })
-        .await
+        self.call("open_link", |caller| async move { mail.resolve_urlauth(&caller, link, token).await }).await
     }
 
     pub(crate) async fn search(
@@ -327,10 +283,8 @@ impl AccountHandle {
         program: &SearchProgram,
     ) -> Result<SearchResult, StoreError> {
         let mail = &self.services.mail;
-        self.call("search", |caller| async move {
-            mail.search(&caller, mailbox, program.clone()).await
-        })
-        .await
+        self.call("search", |caller| async move { mail.search(&caller, mailbox, program.clone()).await })
+            .await
     }
 
     pub(crate) async fn threads(
@@ -339,20 +293,16 @@ impl AccountHandle {
         program: &ThreadProgram,
     ) -> Result<Vec<ThreadMember>, StoreError> {
         let mail = &self.services.mail;
-        self.call("threads", |caller| async move {
-            mail.threads(&caller, mailbox, program.clone()).await
-        })
-        .await
+        self.call("threads", |caller| async move { mail.threads(&caller, mailbox, program.clone()).await })
+            .await
     }
 
     /// Runs Sieve scripts on messages, once per message.
     pub(crate) async fn filter(&self, program: &FilterProgram) -> Result<FilterResult, StoreError> {
         let request = self.session.next_request(self.services.environment.steady_now());
         let mail = &self.services.mail;
-        self.call("filter", |caller| async move {
-            mail.filter(&caller, request, program.clone()).await
-        })
-        .await
+        self.call("filter", |caller| async move { mail.filter(&caller, request, program.clone()).await })
+            .await
     }
 
     pub(crate) async fn check_append(

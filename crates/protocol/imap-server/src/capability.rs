@@ -155,9 +155,7 @@ impl Offer {
 
 /// Returns the capability that advertises the message limit, if one is set (RFC 9738 §3).
 pub(crate) fn message_limit(command: &CommandLimits) -> Option<Capability> {
-    let all = command
-        .messages_max
-        .map(|limit| Capability::MessageLimit(limit.get()));
+    let all = command.messages_max.map(|limit| Capability::MessageLimit(limit.get()));
     all.or_else(|| command.saved_max.map(|limit| Capability::SaveLimit(limit.get())))
 }
 
@@ -194,12 +192,7 @@ pub fn can_be_hidden(name: &str) -> bool {
     let richest = Offer {
         logged_in: true,
         starttls: false,
-        logins: Mechanisms {
-            passwords: true,
-            channel_binding: true,
-            access_tokens: true,
-            certificate: true,
-        },
+        logins: Mechanisms { passwords: true, channel_binding: true, access_tokens: true, certificate: true },
         compress: true,
         compressed: false,
         unauthenticate: true,
@@ -230,12 +223,8 @@ fn is_named(capability: Capability, name: &str) -> bool {
 mod tests {
     use super::*;
 
-    const NO_MECHANISMS: Mechanisms = Mechanisms {
-        passwords: false,
-        channel_binding: false,
-        access_tokens: false,
-        certificate: false,
-    };
+    const NO_MECHANISMS: Mechanisms =
+        Mechanisms { passwords: false, channel_binding: false, access_tokens: false, certificate: false };
 
     const BARE: Offer = Offer {
         logged_in: false,
@@ -257,11 +246,7 @@ mod tests {
         assert!(!list.iter().any(|one| matches!(one, Capability::Auth(_))));
         let secure = Offer {
             starttls: false,
-            logins: Mechanisms {
-                passwords: true,
-                channel_binding: true,
-                ..NO_MECHANISMS
-            },
+            logins: Mechanisms { passwords: true, channel_binding: true, ..NO_MECHANISMS },
             ..BARE
         };
         let list = secure.capabilities();
@@ -272,25 +257,16 @@ mod tests {
     /// RFC 4978 §3: COMPRESS=DEFLATE is not advertised once it is active.
     #[test]
     fn compression_is_not_advertised_when_active() {
-        let after = Offer {
-            logged_in: true,
-            ..BARE
-        };
+        let after = Offer { logged_in: true, ..BARE };
         assert!(after.capabilities().contains(&Capability::CompressDeflate));
-        let compressed = Offer {
-            compressed: true,
-            ..after
-        };
+        let compressed = Offer { compressed: true, ..after };
         assert!(!compressed.capabilities().contains(&Capability::CompressDeflate));
         assert!(!after.capabilities().contains(&Capability::StartTls));
         assert!(
             compressed.has(Capability::CompressDeflate),
             "permitted, so that the handler can report COMPRESSIONACTIVE"
         );
-        let never = Offer {
-            compress: false,
-            ..after
-        };
+        let never = Offer { compress: false, ..after };
         assert!(!never.capabilities().contains(&Capability::CompressDeflate));
         assert!(!never.has(Capability::CompressDeflate));
     }
@@ -302,10 +278,7 @@ mod tests {
             let offer = Offer { logged_in, ..BARE };
             let list = offer.capabilities();
             assert!(list.starts_with(&[Capability::Imap4Rev1, Capability::Imap4Rev2]));
-            let upgrading = Offer {
-                storage: StorageLevel::Queries,
-                ..offer
-            };
+            let upgrading = Offer { storage: StorageLevel::Queries, ..offer };
             let list = upgrading.capabilities();
             assert!(list.starts_with(&[Capability::Imap4Rev1, Capability::SaslIr]));
             assert!(!list.contains(&Capability::Imap4Rev2));
@@ -316,11 +289,7 @@ mod tests {
     #[test]
     fn capabilities_follow_storage_level() {
         let has = |storage, capability| {
-            let offer = Offer {
-                logged_in: true,
-                storage,
-                ..BARE
-            };
+            let offer = Offer { logged_in: true, storage, ..BARE };
             offer.has(capability)
         };
         for (level, capability) in [
@@ -328,17 +297,10 @@ mod tests {
             (StorageLevel::Queries, Capability::Sort),
             (StorageLevel::Sharing, Capability::Acl),
         ] {
-            for storage in [
-                StorageLevel::First,
-                StorageLevel::Queries,
-                StorageLevel::Sharing,
-                StorageLevel::Newest,
-            ] {
-                assert_eq!(
-                    has(storage, capability),
-                    storage >= level,
-                    "{capability:?}, {storage:?}"
-                );
+            for storage in
+                [StorageLevel::First, StorageLevel::Queries, StorageLevel::Sharing, StorageLevel::Newest]
+            {
+                assert_eq!(has(storage, capability), storage >= level, "{capability:?}, {storage:?}");
             }
         }
     }
@@ -347,20 +309,10 @@ mod tests {
     #[test]
     fn imapsieve_is_advertised_with_its_server() {
         let url = "sieve://sieve.example.com";
-        let offer = Offer {
-            logged_in: true,
-            sieve_server: Some(url),
-            ..BARE
-        };
+        let offer = Offer { logged_in: true, sieve_server: Some(url), ..BARE };
         assert!(offer.has(Capability::ImapSieve(url)));
-        let upgrading = Offer {
-            storage: StorageLevel::Sharing,
-            ..offer
-        };
-        let nowhere = Offer {
-            sieve_server: None,
-            ..offer
-        };
+        let upgrading = Offer { storage: StorageLevel::Sharing, ..offer };
+        let nowhere = Offer { sieve_server: None, ..offer };
         for offer in [upgrading, nowhere] {
             let list = offer.capabilities();
             assert!(!list.iter().any(|one| matches!(one, Capability::ImapSieve(_))));
@@ -369,26 +321,16 @@ mod tests {
 
     #[test]
     fn only_optional_advertised_capabilities_can_be_hidden() {
-        for name in [
-            "QRESYNC",
-            "qresync",
-            "IMAP4rev2",
-            "APPENDLIMIT",
-            "AUTH=PLAIN",
-            "COMPRESS=DEFLATE",
-            "IMAPSIEVE",
-        ] {
+        for name in
+            ["QRESYNC", "qresync", "IMAP4rev2", "APPENDLIMIT", "AUTH=PLAIN", "COMPRESS=DEFLATE", "IMAPSIEVE"]
+        {
             assert!(can_be_hidden(name), "{name}");
         }
         for name in ["IMAP4rev1", "LOGINDISABLED", "STARTTLS", "FROB", ""] {
             assert!(!can_be_hidden(name), "{name}");
         }
         let hidden = ["qresync".to_owned(), "APPENDLIMIT".to_owned()];
-        let list = vec![
-            Capability::CondStore,
-            Capability::QResync,
-            Capability::AppendLimit(Some(7)),
-        ];
+        let list = vec![Capability::CondStore, Capability::QResync, Capability::AppendLimit(Some(7))];
         assert_eq!(advertised(list, &hidden), [Capability::CondStore]);
     }
 }

@@ -96,12 +96,7 @@ async fn execute_append(connection: &mut Connection, append: Append) -> Result<(
         Some(replaced) => (CommandKind::Replace, replaced.addressing, None),
     };
     let _waiting = connection.services.metrics.wait(kind);
-    connection
-        .client
-        .transport
-        .flush()
-        .await
-        .map_err(Disconnect::Lost)?;
+    connection.client.transport.flush().await.map_err(Disconnect::Lost)?;
     let tag = append.tag.clone();
     connection.session.tag = Some(tag.clone());
     let running = RunningCommand::begin(connection, kind, addressing);
@@ -117,18 +112,12 @@ async fn parse_and_execute(connection: &mut Connection, frame: Frame) -> Result<
     }
     let parsed = parse::command(&frame, connection.parse_options());
     drop(frame);
-    let Command {
-        tag,
-        body,
-        leniencies,
-    } = match parsed {
+    let Command { tag, body, leniencies } = match parsed {
         Ok(command) => command,
         Err(error) => {
             let completion = refused(connection, error.error, error.found);
             deselect_on_failed_select(connection, error.kind, &completion);
-            return finish(connection, error.tag.as_ref(), Ok(completion), None)
-                .await
-                .map(drop);
+            return finish(connection, error.tag.as_ref(), Ok(completion), None).await.map(drop);
         }
     };
     let spec = body.kind().spec();
@@ -136,19 +125,13 @@ async fn parse_and_execute(connection: &mut Connection, frame: Frame) -> Result<
         connection.services.metrics.leniency();
     }
     if let Some(completion) = refusal(connection, &body) {
-        return finish(connection, Some(&tag), Ok(completion), None)
-            .await
-            .map(drop);
+        return finish(connection, Some(&tag), Ok(completion), None).await.map(drop);
     }
     let waiting = connection.services.metrics.wait(spec.kind);
     let running = RunningCommand::begin(connection, spec.kind, body.addressing());
     let fetches_content = matches!(&body, CommandBody::Fetch(fetch) if fetch::has_sections(fetch));
     let failed = |failure| {
-        if fetches_content {
-            fetch::interrupt(failure)
-        } else {
-            failure
-        }
+        if fetches_content { fetch::interrupt(failure) } else { failure }
     };
     let leaves = matches!(
         spec.kind,
@@ -156,34 +139,21 @@ async fn parse_and_execute(connection: &mut Connection, frame: Frame) -> Result<
     );
     if connection.session.is_opening()
         && !leaves
-        && let Err(failure) = Box::pin(connection.complete_opening())
-            .instrument(running.span.clone())
-            .await
+        && let Err(failure) = Box::pin(connection.complete_opening()).instrument(running.span.clone()).await
     {
         return running.finish(connection, &tag, Err(failed(failure)), None).await;
     }
     if spec.long {
         // Batch the responses to pipelined commands, but flush them before a slow command.
-        connection
-            .client
-            .transport
-            .flush()
-            .await
-            .map_err(Disconnect::Lost)?;
+        connection.client.transport.flush().await.map_err(Disconnect::Lost)?;
     }
     connection.session.tag = Some(tag.clone());
     let sync = post_command::sync_after(&body);
     let span = running.span.clone();
     let result = dispatch(connection, &tag, body).instrument(span).await;
-    running
-        .finish(connection, &tag, result.map_err(failed), sync)
-        .await?;
+    running.finish(connection, &tag, result.map_err(failed), sync).await?;
     drop(waiting);
-    if connection.session.is_opening() {
-        Box::pin(complete_opening_ahead(connection)).await
-    } else {
-        Ok(())
-    }
+    if connection.session.is_opening() { Box::pin(complete_opening_ahead(connection)).await } else { Ok(()) }
 }
 
 /// SELECT and EXAMINE deselect the current mailbox before looking up the next (RFC 9051 §6.3.2), even if the new name
@@ -202,12 +172,7 @@ fn deselect_on_failed_select(
 
 /// Loads the mailbox's messages while the client reads the SELECT response.
 async fn complete_opening_ahead(connection: &mut Connection) -> Result<(), Disconnect> {
-    connection
-        .client
-        .transport
-        .flush()
-        .await
-        .map_err(Disconnect::Lost)?;
+    connection.client.transport.flush().await.map_err(Disconnect::Lost)?;
     match connection.complete_opening().await {
         Ok(()) | Err(Failure::Completion(_)) => Ok(()),
         // The next command retries and reports any failure.
@@ -229,16 +194,8 @@ async fn dispatch(connection: &mut Connection, tag: &Tag, body: CommandBody) -> 
         CommandBody::Id(fields) => Ok(id::id(connection, &fields)),
         CommandBody::Language(ranges) => Ok(language::language(connection, &ranges)),
         CommandBody::StartTls => starttls::starttls(connection),
-        CommandBody::Authenticate {
-            mechanism,
-            initial_response,
-        } => {
-            Box::pin(authenticate::authenticate(
-                connection,
-                &mechanism,
-                initial_response,
-            ))
-            .await
+        CommandBody::Authenticate { mechanism, initial_response } => {
+            Box::pin(authenticate::authenticate(connection, &mechanism, initial_response)).await
         }
         CommandBody::Login { user, password } => Box::pin(login::login(connection, &user, &password)).await,
         CommandBody::Enable(names) => Box::pin(enable::enable(connection, &names)).await,
@@ -255,10 +212,9 @@ async fn dispatch_mailboxes(connection: &mut Connection, tag: &Tag, body: Comman
     match body {
         CommandBody::Select(select) => Box::pin(select::select(connection, select, Access::ReadWrite)).await,
         CommandBody::Examine(select) => Box::pin(select::select(connection, select, Access::ReadOnly)).await,
-        CommandBody::Create {
-            mailbox,
-            special_uses,
-        } => Box::pin(create::create(connection, &mailbox, &special_uses)).await,
+        CommandBody::Create { mailbox, special_uses } => {
+            Box::pin(create::create(connection, &mailbox, &special_uses)).await
+        }
         CommandBody::Delete(mailbox) => Box::pin(delete::delete(connection, &mailbox)).await,
         CommandBody::Rename { from, to } => Box::pin(rename::rename(connection, &from, &to)).await,
         CommandBody::Subscribe(mailbox) => Box::pin(subscribe::subscribe(connection, &mailbox, true)).await,
@@ -274,12 +230,9 @@ async fn dispatch_mailboxes(connection: &mut Connection, tag: &Tag, body: Comman
         CommandBody::ESearch(search) => Box::pin(esearch::esearch(connection, tag, search)).await,
         CommandBody::GetMetadata(get) => Box::pin(metadata::get_metadata(connection, get)).await,
         CommandBody::SetMetadata(set) => Box::pin(metadata::set_metadata(connection, set)).await,
-        CommandBody::SetAcl {
-            mailbox,
-            identifier,
-            action,
-            rights,
-        } => Box::pin(acl::set_acl(connection, &mailbox, &identifier, action, &rights)).await,
+        CommandBody::SetAcl { mailbox, identifier, action, rights } => {
+            Box::pin(acl::set_acl(connection, &mailbox, &identifier, action, &rights)).await
+        }
         CommandBody::DeleteAcl { mailbox, identifier } => {
             Box::pin(acl::delete_acl(connection, &mailbox, &identifier)).await
         }
@@ -365,12 +318,7 @@ async fn dispatch_messages(connection: &mut Connection, tag: &Tag, body: Command
 
 /// LOGOUT (RFC 3501 §6.1.3): sends BYE, then the tagged response, then disconnects.
 async fn logout(connection: &mut Connection, tag: &Tag) -> CommandResult {
-    let bye = Status {
-        tag: None,
-        condition: Condition::Bye,
-        code: None,
-        text: "Logging out",
-    };
+    let bye = Status { tag: None, condition: Condition::Bye, code: None, text: "Logging out" };
     connection.write_status(bye);
     connection.write_status(Completion::ok("Goodbye").status(Some(tag)));
     connection.client.transport.deliver().await?;
@@ -410,21 +358,13 @@ async fn finish(
     count_bad(connection, completion.condition)?;
     if connection.client.framer.is_closed() {
         // Whichever handler hit the unparsable line, the input after it cannot be framed.
-        over = over.or(Some(Disconnect::Bye(
-            None,
-            "Protocol error, closing the connection",
-        )));
+        over = over.or(Some(Disconnect::Bye(None, "Protocol error, closing the connection")));
     }
     if let Some(over) = over {
         return Err(over);
     }
     // Back-pressure: pipelined commands run no faster than the client reads.
-    connection
-        .client
-        .transport
-        .checkpoint()
-        .await
-        .map_err(Disconnect::Lost)?;
+    connection.client.transport.checkpoint().await.map_err(Disconnect::Lost)?;
     Ok(completion.condition)
 }
 
@@ -451,9 +391,7 @@ fn count_bad(connection: &mut Connection, condition: Condition) -> Result<(), Di
 /// Responds to input that the framer rejected. If the framer has closed, the connection ends after the response.
 async fn rejected(connection: &mut Connection, rejection: Rejection) -> Result<(), Disconnect> {
     let completion = refused(connection, rejection.error, rejection.found);
-    finish(connection, rejection.tag.as_ref(), Ok(completion), None)
-        .await
-        .map(drop)
+    finish(connection, rejection.tag.as_ref(), Ok(completion), None).await.map(drop)
 }
 
 /// Returns the response to malformed input, as a sentence that a webmail can display. Before login the input is never

@@ -63,51 +63,29 @@ pub(crate) type CommandResult = Result<Completion, Failure>;
 
 impl Completion {
     pub(crate) fn ok(text: &'static str) -> Self {
-        Self {
-            condition: Condition::Ok,
-            code: None,
-            text: text.into(),
-        }
+        Self { condition: Condition::Ok, code: None, text: text.into() }
     }
 
     pub(crate) fn no(code: ResponseCode<'static>, text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            condition: Condition::No,
-            code: Some(Code::Plain(code)),
-            text: text.into(),
-        }
+        Self { condition: Condition::No, code: Some(Code::Plain(code)), text: text.into() }
     }
 
     pub(crate) fn bad(text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            condition: Condition::Bad,
-            code: None,
-            text: text.into(),
-        }
+        Self { condition: Condition::Bad, code: None, text: text.into() }
     }
 
     /// Returns the response to a command that is interrupted by the disconnect.
     pub(crate) fn ending(code: Option<ResponseCode<'static>>, text: &'static str) -> Self {
-        Self {
-            condition: Condition::No,
-            code: code.map(Code::Plain),
-            text: text.into(),
-        }
+        Self { condition: Condition::No, code: code.map(Code::Plain), text: text.into() }
     }
 
     /// Turns a failure into a BYE, after which the command gets no tagged response.
     pub(crate) fn into_bye(self) -> Self {
-        Self {
-            condition: Condition::Bye,
-            ..self
-        }
+        Self { condition: Condition::Bye, ..self }
     }
 
     pub(crate) fn with(self, code: Code) -> Self {
-        Self {
-            code: Some(code),
-            ..self
-        }
+        Self { code: Some(code), ..self }
     }
 
     pub(crate) fn with_plain(self, code: ResponseCode<'static>) -> Self {

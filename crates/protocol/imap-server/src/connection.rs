@@ -101,9 +101,7 @@ impl Connection {
 
     /// Records that a limit closes the connection.
     pub(crate) fn record_rejection(&self, limit: Limit) {
-        let Services {
-            logins, connections, ..
-        } = &*self.services;
+        let Services { logins, connections, .. } = &*self.services;
         logins.record_rejection(connections, limit, self.protocol, &self.peer);
     }
 
@@ -205,11 +203,7 @@ impl Connection {
 
     /// Returns the current parser options.
     pub(crate) fn parse_options(&self) -> ParseOptions {
-        ParseOptions {
-            names: self.session.enabled.names(),
-            rev2: self.session.enabled.rev2,
-            strict: false,
-        }
+        ParseOptions { names: self.session.enabled.names(), rev2: self.session.enabled.rev2, strict: false }
     }
 
     /// Reconfigures the framer and transport for the session's state: limits rise at login, and the grammar changes

@@ -24,10 +24,7 @@ use crate::account_handle::AccountHandle;
 /// Converts a mailbox name; the model normalizes more than the wire type does.
 pub(crate) fn mailbox_name(name: &wire::MailboxName, style: &NameStyle) -> Result<MailboxName, Failure> {
     let Some(name) = style.parse(name.as_str()) else {
-        let text = format!(
-            "The mailbox name is reserved or lacks the prefix {}",
-            style.prefix()
-        );
+        let text = format!("The mailbox name is reserved or lacks the prefix {}", style.prefix());
         return Err(Completion::no(ResponseCode::NonExistent, text).into());
     };
     Ok(name.map_err(Rejection::Name)?)
@@ -78,10 +75,7 @@ pub(crate) fn uid_set(set: &SequenceSet, largest: Option<Uid>) -> UidSet {
 pub(crate) fn sequence_set(uids: &UidSet) -> SequenceSet {
     let mut set = SequenceSetBuilder::default();
     for (first, last) in uids.ranges() {
-        set.push(
-            SequenceNumber::Number(number(first)),
-            SequenceNumber::Number(number(last)),
-        );
+        set.push(SequenceNumber::Number(number(first)), SequenceNumber::Number(number(last)));
     }
     set.finish()
 }
@@ -98,14 +92,8 @@ pub(crate) fn wire_time(time: Timestamp) -> Option<DateTime> {
 
 pub(crate) fn internal_date(date: Option<DateTime>, now: Timestamp) -> InternalDate {
     match date {
-        Some(date) => InternalDate {
-            seconds: date.unix_seconds(),
-            zone_minutes: date.zone_minutes(),
-        },
-        None => InternalDate {
-            seconds: i64::try_from(now.seconds()).unwrap_or(i64::MAX),
-            zone_minutes: 0,
-        },
+        Some(date) => InternalDate { seconds: date.unix_seconds(), zone_minutes: date.zone_minutes() },
+        None => InternalDate { seconds: i64::try_from(now.seconds()).unwrap_or(i64::MAX), zone_minutes: 0 },
     }
 }
 
@@ -178,11 +166,7 @@ pub(crate) fn wire_special_uses(uses: SpecialUse) -> impl Iterator<Item = wire::
 /// Returns the MAILBOXID (RFC 8474 §4), unique among all that a client can see: mailboxes of different accounts can
 /// have the same number.
 pub(crate) fn mailbox_id(store: &AccountHandle, mailbox: MailboxId) -> String {
-    if store.is_own() {
-        mailbox.object_id()
-    } else {
-        format!("{}-{}", mailbox.object_id(), store.account())
-    }
+    if store.is_own() { mailbox.object_id() } else { format!("{}-{}", mailbox.object_id(), store.account()) }
 }
 
 pub(crate) fn sort_criterion(criterion: &wire::SortCriterion) -> SortCriterion {
@@ -198,10 +182,7 @@ pub(crate) fn sort_criterion(criterion: &wire::SortCriterion) -> SortCriterion {
         wire::SortKey::Subject => SortKey::Subject,
         wire::SortKey::To => SortKey::To,
     };
-    SortCriterion {
-        key,
-        reverse: criterion.reverse,
-    }
+    SortCriterion { key, reverse: criterion.reverse }
 }
 
 pub(crate) fn thread_algorithm(algorithm: wire::ThreadAlgorithm) -> ThreadAlgorithm {
@@ -291,18 +272,10 @@ mod tests {
             assert!(wire::MailboxName::new(text).is_err(), "{text:?}");
             assert!(MailboxName::parse(text).is_err(), "{text:?}");
         }
-        let directions = [
-            "\u{200e}", "\u{200f}", "\u{200b}", "\u{202e}", "\u{2066}", "\u{feff}", "\u{fffb}",
-        ];
-        for text in ["%", "*", "50% off", "a~", "...", "a&b", "\"\\"]
-            .into_iter()
-            .chain(directions)
-        {
+        let directions = ["\u{200e}", "\u{200f}", "\u{200b}", "\u{202e}", "\u{2066}", "\u{feff}", "\u{fffb}"];
+        for text in ["%", "*", "50% off", "a~", "...", "a&b", "\"\\"].into_iter().chain(directions) {
             let name = wire::MailboxName::new(text).unwrap();
-            assert_eq!(
-                mailbox_name(&name, &NameStyle::default()).ok().unwrap().as_str(),
-                text
-            );
+            assert_eq!(mailbox_name(&name, &NameStyle::default()).ok().unwrap().as_str(), text);
         }
     }
 

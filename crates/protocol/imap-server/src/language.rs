@@ -46,9 +46,7 @@ impl Language {
             if range.is_any() {
                 Some(Self::English)
             } else {
-                Self::ALL
-                    .into_iter()
-                    .find(|language| range.matches(language.tag()))
+                Self::ALL.into_iter().find(|language| range.matches(language.tag()))
             }
         })
     }
@@ -138,10 +136,7 @@ mod tests {
     fn words(text: &str) -> Vec<&str> {
         let words: Vec<&str> = text.split('{').skip(1).collect();
         assert!(words.len() <= 1, "more than one placeholder: {text}");
-        words
-            .iter()
-            .filter_map(|word| Some(word.split_once('}')?.0))
-            .collect()
+        words.iter().filter_map(|word| Some(word.split_once('}')?.0)).collect()
     }
 
     /// A change to a response text must be made in the table too.
@@ -149,12 +144,7 @@ mod tests {
     fn every_text_occurs_in_the_source() {
         let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let mut source = String::new();
-        for name in [
-            "protocol/imap-server",
-            "protocol/imap-wire",
-            "protocol/logins",
-            "model/mailstore",
-        ] {
+        for name in ["protocol/imap-server", "protocol/imap-wire", "protocol/logins", "model/mailstore"] {
             read_sources(&crates.join(name).join("src"), &mut source);
         }
         for text in TEXTS.iter() {
@@ -172,9 +162,7 @@ mod tests {
     fn every_ok_response_is_translated() {
         let mut source = String::new();
         read_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src"), &mut source);
-        let english = TEXTS
-            .iter()
-            .filter_map(|text| text.in_language(Language::English));
+        let english = TEXTS.iter().filter_map(|text| text.in_language(Language::English));
         let known: HashSet<&str> = english.collect();
         let mut texts = source.split("::ok(\"").skip(1).peekable();
         assert!(texts.peek().is_some());
@@ -196,12 +184,7 @@ mod tests {
     }
 
     fn check(language: Language, text: &str, expected: &str) {
-        let status = Status {
-            tag: None,
-            condition: Condition::No,
-            code: Some(ResponseCode::Cannot),
-            text,
-        };
+        let status = Status { tag: None, condition: Condition::No, code: Some(ResponseCode::Cannot), text };
         let mut out = Vec::new();
         language.write(status, &mut out);
         let expected = format!("* NO [CANNOT] {expected}\r\n");
@@ -216,11 +199,7 @@ mod tests {
         check(Language::German, text, "Diesen Ordner gibt es nicht");
         check(Language::French, text, "Ce dossier n’existe pas");
         let text = "Log in first, then use FETCH";
-        check(
-            Language::German,
-            text,
-            "Bitte zuerst anmelden, dann ist FETCH möglich",
-        );
+        check(Language::German, text, "Bitte zuerst anmelden, dann ist FETCH möglich");
         check(
             Language::French,
             "IDLE is not offered on this connection",
@@ -235,9 +214,7 @@ mod tests {
     #[test]
     fn first_supported_language_is_chosen() {
         let check = |wanted: &str, expected: Option<Language>| {
-            let ranges = wanted
-                .split(' ')
-                .filter_map(|range| LanguageRange::new(range.as_bytes()));
+            let ranges = wanted.split(' ').filter_map(|range| LanguageRange::new(range.as_bytes()));
             let ranges: Vec<_> = ranges.collect();
             assert_eq!(Language::chosen(&ranges), expected, "{wanted}");
         };

@@ -32,10 +32,7 @@ impl Metrics {
         let metrics = Self {
             connections: ConnectionMetrics::new(meter),
             commands: meter.u64_counter("facteur_imap_commands").build(),
-            durations: meter
-                .f64_histogram("facteur_imap_command_duration")
-                .with_unit("s")
-                .build(),
+            durations: meter.f64_histogram("facteur_imap_command_duration").with_unit("s").build(),
             waiting: meter.i64_up_down_counter("facteur_imap_commands_waiting").build(),
             leniencies: meter.u64_counter("facteur_imap_leniencies").build(),
         };
@@ -55,10 +52,8 @@ impl Metrics {
 
     pub(crate) fn command(&self, command: &str, condition: Condition, duration: Duration) {
         let command = KeyValue::new("command", command.to_owned());
-        self.durations
-            .record(duration.as_secs_f64(), std::slice::from_ref(&command));
-        self.commands
-            .add(1, &[command, KeyValue::new("outcome", outcome(condition))]);
+        self.durations.record(duration.as_secs_f64(), std::slice::from_ref(&command));
+        self.commands.add(1, &[command, KeyValue::new("outcome", outcome(condition))]);
     }
 
     /// Counts a command that was accepted despite violating the grammar (docs/internals/client-expectations.md, 12).

@@ -78,9 +78,7 @@ impl Proxy {
             metrics: Metrics::new(&meter),
             storage_sign: None,
         };
-        Self {
-            services: Arc::new(services),
-        }
+        Self { services: Arc::new(services) }
     }
 
     /// Rejects new connections while `sign` reports that the storage is overloaded. Call this before serving.

@@ -130,10 +130,6 @@ impl Enabled {
 
     /// Returns the mailbox name encoding for this client (RFC 9755 §3, RFC 9051 §5.1).
     pub(crate) fn names(self) -> NameEncoding {
-        if self.utf8 || self.rev2 {
-            NameEncoding::Utf8
-        } else {
-            NameEncoding::ModifiedUtf7
-        }
+        if self.utf8 || self.rev2 { NameEncoding::Utf8 } else { NameEncoding::ModifiedUtf7 }
     }
 }

@@ -13,35 +13,27 @@ pub(crate) fn to_completion(error: &StoreError) -> Completion {
     let (code, text) = match error {
         StoreError::Rejected(rejection) => rejected(rejection),
         StoreError::Unauthorized => (ResponseCode::AuthorizationFailed, "Session is not valid any more"),
-        StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => (
-            ResponseCode::Unavailable,
-            "Mail storage is not available, try again",
-        ),
+        StoreError::Unavailable(_) | StoreError::NotLeader { .. } | StoreError::WrongGroup { .. } => {
+            (ResponseCode::Unavailable, "Mail storage is not available, try again")
+        }
         StoreError::Overloaded => (ResponseCode::Unavailable, "Server is overloaded, try again"),
         StoreError::NoSpace => (ResponseCode::Unavailable, "No room for more mail at present"),
         StoreError::OutcomeUnknown => (ResponseCode::Unavailable, "The outcome of the command is unknown"),
-        StoreError::ContentUnavailable | StoreError::OffloadUnavailable => (
-            ResponseCode::Unavailable,
-            "Message content is not available at present",
-        ),
-        StoreError::Limit(ReachedLimit::UploadBudget) => (
-            ResponseCode::Limit,
-            "Too much mail was uploaded recently, try again later",
-        ),
-        StoreError::Limit(ReachedLimit::ScriptBudget) => (
-            ResponseCode::Limit,
-            "Your filters have used too much time, try again later",
-        ),
+        StoreError::ContentUnavailable | StoreError::OffloadUnavailable => {
+            (ResponseCode::Unavailable, "Message content is not available at present")
+        }
+        StoreError::Limit(ReachedLimit::UploadBudget) => {
+            (ResponseCode::Limit, "Too much mail was uploaded recently, try again later")
+        }
+        StoreError::Limit(ReachedLimit::ScriptBudget) => {
+            (ResponseCode::Limit, "Your filters have used too much time, try again later")
+        }
         StoreError::Limit(_) => (ResponseCode::Limit, "The command exceeds a resource limit"),
         StoreError::AmbiguousAddress(_) | StoreError::Internal(_) => {
             (ResponseCode::ServerBug, "Internal error")
         }
     };
-    Completion {
-        condition: Condition::No,
-        code: Some(Code::Plain(code)),
-        text: text.into(),
-    }
+    Completion { condition: Condition::No, code: Some(Code::Plain(code)), text: text.into() }
 }
 
 fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
@@ -62,44 +54,34 @@ fn rejected(rejection: &Rejection) -> (ResponseCode<'static>, &'static str) {
         Rejection::RenameBelowItself => (ResponseCode::Cannot, "Mailbox cannot be moved below itself"),
         Rejection::SpecialUseTaken => (ResponseCode::UseAttr, "Another mailbox has that special use"),
         Rejection::OverQuota => (ResponseCode::OverQuota, "Quota exceeded"),
-        Rejection::ImpliedMessageLimit => (
-            ResponseCode::OverQuota,
-            "Too many messages for the size of the quota",
-        ),
+        Rejection::ImpliedMessageLimit => {
+            (ResponseCode::OverQuota, "Too many messages for the size of the quota")
+        }
         Rejection::Domain(_) => (ResponseCode::Limit, "The domain does not allow this quota"),
         Rejection::TooManyKeywords => (ResponseCode::Limit, "Mailbox has too many keywords"),
         Rejection::TooManyMailboxes => (ResponseCode::Limit, "Account has too many mailboxes"),
         Rejection::TooManyMessages => (ResponseCode::Limit, "Too many messages in one command"),
-        Rejection::TransferQueueFull => (
-            ResponseCode::Limit,
-            "Too many pending transfers to other accounts",
-        ),
-        Rejection::ImapSieveQueueFull => (
-            ResponseCode::Unavailable,
-            "Your filters have not caught up with earlier changes, try again",
-        ),
+        Rejection::TransferQueueFull => (ResponseCode::Limit, "Too many pending transfers to other accounts"),
+        Rejection::ImapSieveQueueFull => {
+            (ResponseCode::Unavailable, "Your filters have not caught up with earlier changes, try again")
+        }
         Rejection::BeingRestored => (ResponseCode::Unavailable, "Account is being restored"),
         Rejection::MessagesInTransfer => (ResponseCode::InUse, "Messages are being moved to another account"),
         Rejection::ContentLost => (ResponseCode::Corruption, "Message content is lost"),
         Rejection::UidsExhausted => (ResponseCode::Limit, "Mailbox can take no more messages"),
         Rejection::MessageTooLarge => (ResponseCode::TooBig, "Message is too large"),
-        Rejection::AnnotationTooLarge => (
-            ResponseCode::MetadataMaxSize(ANNOTATION_BYTES_MAX as u64),
-            "The value is too long",
-        ),
+        Rejection::AnnotationTooLarge => {
+            (ResponseCode::MetadataMaxSize(ANNOTATION_BYTES_MAX as u64), "The value is too long")
+        }
         Rejection::TooManyAnnotations => (ResponseCode::MetadataTooMany, "No room for more annotations"),
         Rejection::NotPermitted | Rejection::Border(_) | Rejection::Forwarding(_) | Rejection::Members(_) => {
-            (
-                ResponseCode::NoPerm,
-                "The owner of the mailbox does not permit this",
-            )
+            (ResponseCode::NoPerm, "The owner of the mailbox does not permit this")
         }
         Rejection::TooManyGrants => (ResponseCode::Limit, "Too many users have rights in this mailbox"),
         Rejection::VirtualMailbox => (ResponseCode::Cannot, "Not possible with a mailbox of this kind"),
-        Rejection::MailboxHasMessages => (
-            ResponseCode::Cannot,
-            "Only an empty mailbox can become a virtual mailbox",
-        ),
+        Rejection::MailboxHasMessages => {
+            (ResponseCode::Cannot, "Only an empty mailbox can become a virtual mailbox")
+        }
         // No IMAP command can cause these.
         Rejection::NoSuchScript
         | Rejection::ScriptExists
@@ -170,12 +152,7 @@ mod tests {
     fn every_error_has_a_code_and_leaks_no_details() {
         check(StoreError::Unauthorized, "AUTHORIZATIONFAILED");
         check(StoreError::unavailable("secret"), "UNAVAILABLE");
-        check(
-            StoreError::NotLeader {
-                hint: Some("secret".to_owned()),
-            },
-            "UNAVAILABLE",
-        );
+        check(StoreError::NotLeader { hint: Some("secret".to_owned()) }, "UNAVAILABLE");
         check(StoreError::Overloaded, "UNAVAILABLE");
         check(StoreError::NoSpace, "UNAVAILABLE");
         check(StoreError::OutcomeUnknown, "UNAVAILABLE");

@@ -73,18 +73,14 @@ fn encode(criterion: &mut Criterion) {
     group.bench_function("UID FLAGS MODSEQ", |bencher| {
         bencher.iter(|| {
             out.clear();
-            (1..=MESSAGES)
-                .filter_map(NonZeroU32::new)
-                .for_each(|number| flags(&mut out, number));
+            (1..=MESSAGES).filter_map(NonZeroU32::new).for_each(|number| flags(&mut out, number));
             black_box(out.len())
         });
     });
     group.bench_function("message list", |bencher| {
         bencher.iter(|| {
             out.clear();
-            (1..=MESSAGES)
-                .filter_map(NonZeroU32::new)
-                .for_each(|number| list_entry(&mut out, number, date));
+            (1..=MESSAGES).filter_map(NonZeroU32::new).for_each(|number| list_entry(&mut out, number, date));
             black_box(out.len())
         });
     });

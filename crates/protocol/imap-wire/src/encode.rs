@@ -233,10 +233,7 @@ mod tests {
     fn unquotable_strings_become_literals() {
         check(|out| string(out, b"a\r\nb"), b"{4}\r\na\r\nb");
         check(|out| string(out, "é".as_bytes()), "{2}\r\né".as_bytes());
-        check(
-            |out| string(out, &[b'x'; 1025]),
-            &[b"{1025}\r\n".as_slice(), &[b'x'; 1025]].concat(),
-        );
+        check(|out| string(out, &[b'x'; 1025]), &[b"{1025}\r\n".as_slice(), &[b'x'; 1025]].concat());
     }
 
     #[test]

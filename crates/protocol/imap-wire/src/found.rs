@@ -101,19 +101,13 @@ mod tests {
         check(" ", "Expected a date, found the end of the line");
         check("\"[ALERT]\"\r\n", "Expected a date, found \"'[ALERT\"");
         check("a\0\u{7f}b\u{85}\r\n", "Expected a date, found \"a??b?\"");
-        check(
-            &"é".repeat(50),
-            &format!("Expected a date, found \"{}...\"", "é".repeat(40)),
-        );
+        check(&"é".repeat(50), &format!("Expected a date, found \"{}...\"", "é".repeat(40)));
     }
 
     #[test]
     fn offending_word_can_be_redacted() {
         let found = Found::at(b"secret\r\n");
         assert_eq!(format!("{found:?}"), "Text(..)");
-        assert_eq!(
-            found.without_text().explain(WireError::UnknownCommand),
-            "There is no such command"
-        );
+        assert_eq!(found.without_text().explain(WireError::UnknownCommand), "There is no such command");
     }
 }

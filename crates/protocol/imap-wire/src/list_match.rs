@@ -45,18 +45,11 @@ impl Pattern {
         for token in canonical_inbox(text, delimiter).chars().map(token) {
             push_collapsed(&mut tokens, token);
         }
-        let literals = tokens
-            .iter()
-            .filter(|token| matches!(token, Token::Literal(_)))
-            .count();
+        let literals = tokens.iter().filter(|token| matches!(token, Token::Literal(_))).count();
         if tokens.len() - literals > WILDCARDS_MAX {
             return Err(WireError::TooManyWildcards);
         }
-        Ok(Self {
-            tokens,
-            literals,
-            delimiter,
-        })
+        Ok(Self { tokens, literals, delimiter })
     }
 
     /// Returns whether `name`, a decoded mailbox name, matches the whole pattern.
@@ -70,9 +63,7 @@ impl Pattern {
     /// LIST returns a nonexistent parent when `%` stops at it (RFC 3501 §6.3.8), and RECURSIVEMATCH examines a
     /// mailbox's descendants (RFC 5258 §3).
     pub fn may_match_below(&self, name: &str) -> bool {
-        self.run(name.chars().chain([self.delimiter]))
-            .iter()
-            .any(|reached| *reached)
+        self.run(name.chars().chain([self.delimiter])).iter().any(|reached| *reached)
     }
 
     /// Returns the positions reached after all of `characters`.

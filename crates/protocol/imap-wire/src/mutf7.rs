@@ -76,10 +76,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, ModifiedUtf7Error> {
     while let Some((&byte, tail)) = rest.split_first() {
         match byte {
             b'&' => {
-                let end = tail
-                    .iter()
-                    .position(|b| *b == b'-')
-                    .ok_or(ModifiedUtf7Error::Unterminated)?;
+                let end = tail.iter().position(|b| *b == b'-').ok_or(ModifiedUtf7Error::Unterminated)?;
                 let (run, tail) = tail.split_at(end);
                 if run.is_empty() {
                     out.push('&');

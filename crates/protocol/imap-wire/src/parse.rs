@@ -97,11 +97,7 @@ pub fn command(bytes: &[u8], options: ParseOptions) -> Result<Command, CommandEr
     let (rest, body) =
         (spec.parse)(&context, addressing, rest).map_err(|error| fail(Some(spec.kind), explained(error)))?;
     end_of_line(&context, rest).map_err(|error| fail(Some(spec.kind), explained(error)))?;
-    Ok(Command {
-        tag,
-        body,
-        leniencies: context.leniencies(),
-    })
+    Ok(Command { tag, body, leniencies: context.leniencies() })
 }
 
 /// Returns the tag at the start of `line`, for responding to unparsable input. A truncated word is not a tag.
@@ -144,8 +140,5 @@ fn named(word: &[u8], addressing: Addressing) -> Result<&'static CommandSpec, Ex
 }
 
 fn unknown(name: &[u8]) -> Explained {
-    Explained {
-        error: WireError::UnknownCommand,
-        found: Found::word(name),
-    }
+    Explained { error: WireError::UnknownCommand, found: Found::word(name) }
 }

@@ -55,10 +55,7 @@ impl BlobName {
     }
 
     pub(crate) fn of_script(id: u64, content: &[u8]) -> Self {
-        Self {
-            root: Root::Script(script_version(id, content)),
-            parts: Vec::new(),
-        }
+        Self { root: Root::Script(script_version(id, content)), parts: Vec::new() }
     }
 
     /// Returns the Email that is or contains the blob.
@@ -79,10 +76,7 @@ impl BlobName {
 
     pub(crate) fn part(&self, index: usize) -> Self {
         let parts = [&self.parts[..], &[index]].concat();
-        Self {
-            root: self.root,
-            parts,
-        }
+        Self { root: self.root, parts }
     }
 
     pub(crate) fn parse(text: &str) -> Option<Self> {
@@ -93,10 +87,7 @@ impl BlobName {
             root: email
                 .or_else(|| ids::parse_hex("U", root).map(Root::Upload))
                 .or_else(|| ids::parse_hex("V", root).map(Root::Script))?,
-            parts: pieces
-                .take(NESTING_MAX)
-                .map(|index| index.parse().ok())
-                .collect::<Option<_>>()?,
+            parts: pieces.take(NESTING_MAX).map(|index| index.parse().ok()).collect::<Option<_>>()?,
         };
         (name.to_string() == text).then_some(name)
     }
@@ -109,9 +100,7 @@ impl fmt::Display for BlobName {
             Root::Upload(id) => ids::hex("U", &id),
             Root::Script(id) => ids::hex("V", &id),
         })?;
-        self.parts
-            .iter()
-            .try_for_each(|index| write!(formatter, "-{index}"))
+        self.parts.iter().try_for_each(|index| write!(formatter, "-{index}"))
     }
 }
 
@@ -126,11 +115,7 @@ pub(crate) struct Blob {
 
 impl Blob {
     fn exact(size: usize, pieces: Pieces) -> Self {
-        Self {
-            size: Some(size as u64),
-            bytes_max: size,
-            pieces,
-        }
+        Self { size: Some(size as u64), bytes_max: size, pieces }
     }
 
     /// Reads all of it. The result holds its memory.
@@ -161,11 +146,7 @@ impl Blob {
                 Ok(Some((decoded.into(), (pieces, Some(decoder)))))
             },
         );
-        Self {
-            size: None,
-            bytes_max: self.bytes_max,
-            pieces: pieces.boxed(),
-        }
+        Self { size: None, bytes_max: self.bytes_max, pieces: pieces.boxed() }
     }
 }
 
@@ -259,9 +240,7 @@ impl User {
             return Ok(None);
         };
         let found = match part {
-            Some(index) => SummaryRef::parse(&email.summary)
-                .ok()
-                .and_then(|summary| leaf(&summary, index)),
+            Some(index) => SummaryRef::parse(&email.summary).ok().and_then(|summary| leaf(&summary, index)),
             None => Some((Span::new(0, email.size), TransferEncoding::Identity)),
         };
         let Some((body, encoding)) = found else {
@@ -281,23 +260,16 @@ impl User {
     ) -> Result<BoxStream<Result<(usize, Bytes), StoreError>>, StoreError> {
         let copy = email.copies.first().ok_or(GONE)?;
         let mail = &self.service.parts.mail;
-        let range = |span: &Span| ContentRange {
-            uid: copy.uid,
-            offset: span.start(),
-            length: span.len(),
-        };
+        let range = |span: &Span| ContentRange { uid: copy.uid, offset: span.start(), length: span.len() };
         let chunks = self.call("content", |caller| async move {
-            mail.content(&caller, copy.mailbox, spans.iter().map(range).collect())
-                .await
+            mail.content(&caller, copy.mailbox, spans.iter().map(range).collect()).await
         });
         // The stream keeps the session, and with it its token, alive.
         let session = Arc::clone(&self.session);
         let pieces = chunks.await?.map(move |chunk| {
             session.check_open()?;
             let chunk = chunk?;
-            (!chunk.missing)
-                .then_some((chunk.range as usize, chunk.bytes))
-                .ok_or(GONE)
+            (!chunk.missing).then_some((chunk.range as usize, chunk.bytes)).ok_or(GONE)
         });
         Ok(pieces.boxed())
     }
@@ -337,9 +309,10 @@ impl User {
                 let emails = &emails;
                 let piece = session
                     .storage
-                    .call("read_upload", |caller| async move {
-                        emails.read_upload(&caller, upload, offset).await
-                    })
+                    .call(
+                        "read_upload",
+                        |caller| async move { emails.read_upload(&caller, upload, offset).await },
+                    )
                     .await?;
                 let length = u32::try_from(piece.len())
                     .ok()
@@ -390,18 +363,10 @@ fn upload_in(id: &[u8; UPLOAD_ID_BYTES]) -> StoredBlob {
 }
 
 fn upload_id(key: &[u8], upload: StoredBlob, time: i64) -> [u8; UPLOAD_ID_BYTES] {
-    let fields = [
-        &upload.blob.0[..],
-        &upload.size.to_be_bytes(),
-        &time.to_be_bytes(),
-    ]
-    .concat();
+    let fields = [&upload.blob.0[..], &upload.size.to_be_bytes(), &time.to_be_bytes()].concat();
     let mac = blake3::keyed_hash(blake3::hash(key).as_bytes(), &fields);
     std::array::from_fn(|index| {
-        fields
-            .get(index)
-            .copied()
-            .unwrap_or_else(|| mac.as_bytes()[index - UPLOAD_FIELDS_BYTES])
+        fields.get(index).copied().unwrap_or_else(|| mac.as_bytes()[index - UPLOAD_FIELDS_BYTES])
     })
 }
 

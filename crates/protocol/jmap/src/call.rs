@@ -96,17 +96,12 @@ impl<'a> Call<'a> {
 
     /// Returns the ID itself, or that of the record which a creation ID with `#` names.
     pub(crate) fn id<'b>(&'b self, given: &'b str) -> &'b str {
-        let created = given
-            .strip_prefix('#')
-            .and_then(|name| self.created_ids.get(name));
+        let created = given.strip_prefix('#').and_then(|name| self.created_ids.get(name));
         created.map_or(given, String::as_str)
     }
 
     pub(crate) fn next_request(&self) -> RequestId {
-        self.user
-            .session
-            .storage
-            .next_request(self.user.service.parts.environment.steady_now())
+        self.user.session.storage.next_request(self.user.service.parts.environment.steady_now())
     }
 
     /// Awaits a change. Unless it is refused, it may have taken effect, also if this is cancelled.
@@ -116,10 +111,7 @@ impl<'a> Call<'a> {
     ) -> Result<T, Failure> {
         let before = std::mem::replace(&mut self.may_have_changed, true);
         let result = change.await;
-        if matches!(
-            result,
-            Err(StoreError::Rejected(_) | StoreError::Limit(_) | StoreError::NoSpace)
-        ) {
+        if matches!(result, Err(StoreError::Rejected(_) | StoreError::Limit(_) | StoreError::NoSpace)) {
             self.may_have_changed = before;
         }
         Ok(result?)
@@ -139,31 +131,14 @@ impl<'a> Call<'a> {
         let guard = &guard;
         let submitted = user.call("submit", |caller| async move {
             match (guard.modseq, &guard.conditions[..]) {
-                (None, []) => {
-                    parts
-                        .mail
-                        .submit(&caller, request, sent.clone(), Vec::new())
-                        .await
-                }
-                (Some(modseq), []) => {
-                    parts
-                        .emails
-                        .submit_if(&caller, request, sent.clone(), modseq)
-                        .await
-                }
-                _ => {
-                    parts
-                        .emails
-                        .submit_guarded(&caller, request, sent.clone(), guard)
-                        .await
-                }
+                (None, []) => parts.mail.submit(&caller, request, sent.clone(), Vec::new()).await,
+                (Some(modseq), []) => parts.emails.submit_if(&caller, request, sent.clone(), modseq).await,
+                _ => parts.emails.submit_guarded(&caller, request, sent.clone(), guard).await,
             }
         });
         let reply = self.changing(submitted).await?;
         self.own_steps += u64::from(matches!(command, Command::Mailbox(_)) || own_modseq(&reply).is_some());
-        user.session
-            .storage
-            .log_change(user.account(), &command, &reply, context);
+        user.session.storage.log_change(user.account(), &command, &reply, context);
         Ok(reply)
     }
 
@@ -186,13 +161,9 @@ impl<'a> Call<'a> {
             special_use: None,
             search: None,
         };
-        self.submit(
-            Command::Mailbox(MailboxCommand::Annotate(annotate)),
-            guard,
-            Default::default(),
-        )
-        .await
-        .map(drop)
+        self.submit(Command::Mailbox(MailboxCommand::Annotate(annotate)), guard, Default::default())
+            .await
+            .map(drop)
     }
 }
 
@@ -220,19 +191,12 @@ impl User {
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
         let emails = &self.service.parts.emails;
         let selection = &selection;
-        Ok(self
-            .call("snapshot", |caller| async move {
-                emails.snapshot(&caller, selection).await
-            })
-            .await?)
+        Ok(self.call("snapshot", |caller| async move { emails.snapshot(&caller, selection).await }).await?)
     }
 
     /// Returns the mailboxes and the states. In another account, also the user's rights, which are at least as new.
     pub(crate) async fn mailboxes(&self) -> Result<(Snapshot, Option<Visit>), MethodError> {
-        let selection = Selection {
-            has_mailboxes: true,
-            ..Selection::default()
-        };
+        let selection = Selection { has_mailboxes: true, ..Selection::default() };
         let mut snapshot = self.snapshot(selection).await?;
         let visit = Box::pin(self.visit()).await?;
         if let Some(visit) = &visit {
@@ -246,9 +210,7 @@ impl User {
 
     pub(crate) async fn profile(&self) -> Result<Profile, MethodError> {
         let emails = &self.service.parts.emails;
-        Ok(self
-            .call("profile", |caller| async move { emails.profile(&caller).await })
-            .await?)
+        Ok(self.call("profile", |caller| async move { emails.profile(&caller).await }).await?)
     }
 
     /// Returns a private annotation of the account.
@@ -259,11 +221,8 @@ impl User {
             depth: EntryDepth::Entry,
         };
         let mail = &self.service.parts.mail;
-        let found = self
-            .call("annotations", |caller| async move {
-                mail.annotations(&caller, query).await
-            })
-            .await?;
+        let found =
+            self.call("annotations", |caller| async move { mail.annotations(&caller, query).await }).await?;
         Ok(found.into_iter().next().map(|found| found.value))
     }
 }

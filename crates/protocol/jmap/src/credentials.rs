@@ -35,11 +35,7 @@ impl Credentials {
     pub(crate) fn of(headers: &HeaderMap) -> Option<Self> {
         let (scheme, text) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
         match scheme.to_ascii_lowercase().as_str() {
-            "basic" => BASE64_STANDARD
-                .decode(text.trim())
-                .ok()
-                .map(Zeroizing::new)
-                .map(Self::Basic),
+            "basic" => BASE64_STANDARD.decode(text.trim()).ok().map(Zeroizing::new).map(Self::Basic),
             "bearer" => Some(Self::Bearer(Zeroizing::new(text.trim().to_owned()))),
             _ => None,
         }
@@ -51,8 +47,7 @@ impl Credentials {
             return REVOCABLE_REUSE_TIME;
         };
         expiry(token).map_or(REVOCABLE_REUSE_TIME, |end| {
-            end.saturating_sub(Duration::from_secs(now.unsigned_abs()))
-                .clamp(REUSE_TIME_MIN, REUSE_TIME_MAX)
+            end.saturating_sub(Duration::from_secs(now.unsigned_abs())).clamp(REUSE_TIME_MIN, REUSE_TIME_MAX)
         })
     }
 
@@ -81,19 +76,10 @@ impl Credentials {
         program: Option<Arc<String>>,
     ) -> Result<Verdict, StoreError> {
         // Plain HTTP is accepted only from this machine, and from proxies that have ended TLS.
-        let protection = Protection {
-            encrypted: true,
-            ..Protection::default()
-        };
+        let protection = Protection { encrypted: true, ..Protection::default() };
         let begin = |mechanism| {
             logins
-                .begin(
-                    &service.connections,
-                    logins.protocol,
-                    client,
-                    &protection,
-                    mechanism,
-                )
+                .begin(&service.connections, logins.protocol, client, &protection, mechanism)
                 .with_program(program.clone())
         };
         match self {
@@ -131,13 +117,8 @@ mod tests {
     fn a_token_is_checked_again_at_its_expiry_and_refused_without_a_password_prompt() {
         let token =
             Credentials::Bearer(format!("e30.{}.", BASE64_URL_SAFE_NO_PAD.encode(r#"{"exp":1000}"#)).into());
-        assert_eq!(
-            [0, 990, 1010].map(|now| token.reuse_time(now).as_secs()),
-            [300, 10, 1]
-        );
-        let response = token
-            .refusal(LoginFailure::AccessToken(AccessTokenFault::Expired))
-            .into_response();
+        assert_eq!([0, 990, 1010].map(|now| token.reuse_time(now).as_secs()), [300, 10, 1]);
+        let response = token.refusal(LoginFailure::AccessToken(AccessTokenFault::Expired)).into_response();
         assert_eq!(
             Vec::from_iter(response.headers().get_all("www-authenticate")),
             [r#"Bearer realm="mail", error="invalid_token""#]

@@ -24,9 +24,7 @@ pub(crate) fn utc(seconds: i64) -> String {
 pub(crate) fn local(date: SentDate) -> String {
     match offset(date) {
         Offset::UTC => utc(date.unix_seconds),
-        offset => timestamp(date.unix_seconds)
-            .display_with_offset(offset)
-            .to_string(),
+        offset => timestamp(date.unix_seconds).display_with_offset(offset).to_string(),
     }
 }
 

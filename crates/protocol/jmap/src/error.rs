@@ -32,27 +32,15 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(status: StatusCode, detail: impl Into<Text>) -> Self {
-        Self {
-            status,
-            kind: None,
-            limit: None,
-            detail: detail.into(),
-            is_of_token: false,
-        }
+        Self { status, kind: None, limit: None, detail: detail.into(), is_of_token: false }
     }
 
     pub(crate) fn invalid(kind: &'static str, detail: impl Into<Text>) -> Self {
-        Self {
-            kind: Some(kind),
-            ..Self::new(StatusCode::BAD_REQUEST, detail)
-        }
+        Self { kind: Some(kind), ..Self::new(StatusCode::BAD_REQUEST, detail) }
     }
 
     pub(crate) fn limit(limit: &'static str) -> Self {
-        Self {
-            limit: Some(limit),
-            ..Self::invalid("limit", format!("the request exceeds {limit}"))
-        }
+        Self { limit: Some(limit), ..Self::invalid("limit", format!("the request exceeds {limit}")) }
     }
 
     pub(crate) fn unavailable(detail: impl Into<Text>) -> Self {
@@ -66,20 +54,15 @@ impl Problem {
 
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
-        let kind = self.kind.map_or_else(
-            || "about:blank".to_owned(),
-            |kind| format!("urn:ietf:params:jmap:error:{kind}"),
-        );
+        let kind = self
+            .kind
+            .map_or_else(|| "about:blank".to_owned(), |kind| format!("urn:ietf:params:jmap:error:{kind}"));
         let mut body = json!({ "type": kind, "status": self.status.as_u16(), "detail": self.detail });
         if let Some(limit) = self.limit {
             body["limit"] = limit.into();
         }
-        let mut response = (
-            self.status,
-            [(CONTENT_TYPE, "application/problem+json")],
-            body.to_string(),
-        )
-            .into_response();
+        let mut response =
+            (self.status, [(CONTENT_TYPE, "application/problem+json")], body.to_string()).into_response();
         let headers = response.headers_mut();
         match self.status {
             StatusCode::UNAUTHORIZED if self.is_of_token => {
@@ -93,10 +76,7 @@ impl IntoResponse for Problem {
                     WWW_AUTHENTICATE,
                     HeaderValue::from_static("Basic realm=\"mail\", charset=\"UTF-8\""),
                 );
-                headers.append(
-                    WWW_AUTHENTICATE,
-                    HeaderValue::from_static("Bearer realm=\"mail\""),
-                );
+                headers.append(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"mail\""));
             }
             StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
                 drop(headers.insert(RETRY_AFTER, HeaderValue::from(5)))
@@ -141,10 +121,7 @@ impl MethodError {
     };
 
     pub(crate) const fn bare(kind: &'static str) -> Self {
-        Self {
-            kind,
-            description: None,
-        }
+        Self { kind, description: None }
     }
 
     pub(crate) fn new(kind: &'static str, description: impl Into<Text>) -> Self {
@@ -183,10 +160,7 @@ impl MethodError {
 
     /// Every other error promises that nothing has changed.
     pub(crate) fn after_changes(self) -> Self {
-        Self {
-            kind: "serverPartialFail",
-            ..self
-        }
+        Self { kind: "serverPartialFail", ..self }
     }
 
     pub(crate) fn into_value(self) -> Value {
@@ -234,10 +208,7 @@ impl SetError {
     }
 
     pub(crate) fn no_mailbox() -> Self {
-        Self::property(
-            "mailboxIds",
-            "an Email is in at least one mailbox, and all must exist",
-        )
+        Self::property("mailboxIds", "an Email is in at least one mailbox, and all must exist")
     }
 
     pub(crate) fn no_email() -> Self {
@@ -246,10 +217,7 @@ impl SetError {
 
     /// A client replaces a draft by one call that creates and destroys.
     pub(crate) fn kept_draft() -> Self {
-        Self::new(
-            "forbidden",
-            "the draft is kept, because a creation in the same call has failed",
-        )
+        Self::new("forbidden", "the draft is kept, because a creation in the same call has failed")
     }
 
     pub(crate) fn property(name: &str, description: impl Into<Text>) -> Self {
@@ -258,19 +226,16 @@ impl SetError {
 
     /// Fails with the first of these errors, which then also names the invalid properties of the others (RFC 8620 §5.3).
     pub(crate) fn merge(errors: impl IntoIterator<Item = Self>) -> Result<(), Self> {
-        let merged = errors
-            .into_iter()
-            .take(crate::limits::PROPERTIES_MAX)
-            .reduce(|mut first, other| {
-                if let Some(Value::Array(names)) = first.0.get_mut("properties") {
-                    for name in other.0["properties"].as_array().into_iter().flatten() {
-                        if !names.contains(name) {
-                            names.push(name.clone());
-                        }
+        let merged = errors.into_iter().take(crate::limits::PROPERTIES_MAX).reduce(|mut first, other| {
+            if let Some(Value::Array(names)) = first.0.get_mut("properties") {
+                for name in other.0["properties"].as_array().into_iter().flatten() {
+                    if !names.contains(name) {
+                        names.push(name.clone());
                     }
                 }
-                first
-            });
+            }
+            first
+        });
         merged.map_or(Ok(()), Err)
     }
 

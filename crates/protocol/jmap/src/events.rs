@@ -81,19 +81,13 @@ pub(crate) async fn serve(
         Some("state") => true,
         Some("no") | None => false,
         Some(_) => {
-            return Err(Problem::new(
-                StatusCode::BAD_REQUEST,
-                "closeafter is `state` or `no`",
-            ));
+            return Err(Problem::new(StatusCode::BAD_REQUEST, "closeafter is `state` or `no`"));
         }
     };
     let permit = user.session.share.event_sources.clone().try_acquire_owned();
     let mut source = Source {
         _permit: permit.map_err(|_| {
-            Problem::new(
-                StatusCode::TOO_MANY_REQUESTS,
-                "the account has too many event sources",
-            )
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, "the account has too many event sources")
         })?,
         own: Watched::of(user),
         shared: Vec::new(),
@@ -102,14 +96,9 @@ pub(crate) async fn serve(
             .filter(|types| types != "*")
             .map(|types| types.split(',').map(str::to_owned).collect()),
     };
-    let last_event = headers
-        .get("last-event-id")
-        .map(|id| id.to_str().unwrap_or_default());
+    let last_event = headers.get("last-event-id").map(|id| id.to_str().unwrap_or_default());
     Box::pin(source.open(last_event)).await?;
-    let ping = parameters
-        .ping
-        .filter(|seconds| *seconds > 0)
-        .map(|seconds| seconds.min(PING_SECONDS_MAX));
+    let ping = parameters.ping.filter(|seconds| *seconds > 0).map(|seconds| seconds.min(PING_SECONDS_MAX));
     let until = Instant::now() + CONNECTION_AGE_MAX;
     // An ID without data is no event, but a client that reconnects sends it, and so misses nothing.
     let opening = format!("id: {}\n\n", source.event_id());
@@ -128,11 +117,8 @@ pub(crate) async fn serve(
         };
         Some((text, (!is_last).then_some(source)))
     });
-    let body = Body::from_stream(
-        stream::iter([opening])
-            .chain(without_silence(events.boxed()))
-            .map(Ok::<_, !>),
-    );
+    let body =
+        Body::from_stream(stream::iter([opening]).chain(without_silence(events.boxed())).map(Ok::<_, !>));
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
     Ok(([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response())
 }
@@ -144,10 +130,8 @@ impl Source {
         self.own.last_read = None;
         let mut owners = self.own.user.owners().await?.found;
         owners.retain(|owner| !owner.is_public);
-        self.shared = owners
-            .iter()
-            .map(|owner| Watched::of(self.own.user.in_account(owner.account)))
-            .collect();
+        self.shared =
+            owners.iter().map(|owner| Watched::of(self.own.user.in_account(owner.account))).collect();
         let reads = self.shared.iter_mut().map(|watched| async move {
             match timeout(PATIENCE, watched.read()).await {
                 Ok(Ok(now)) => watched.told = now,
@@ -159,9 +143,7 @@ impl Source {
             let (own, shared) = last.split_once('+').unwrap_or((last, ""));
             self.own.resume(parse_event_id(own).unwrap_or_default());
             if self.shared_digest().is_some_and(|digest| digest != shared) {
-                self.shared
-                    .iter_mut()
-                    .for_each(|watched| watched.resume(Position::default()));
+                self.shared.iter_mut().for_each(|watched| watched.resume(Position::default()));
             }
         }
         Ok(())
@@ -174,18 +156,14 @@ impl Source {
 
     fn event_id(&self) -> String {
         let own = event_id(self.own.told);
-        self.shared_digest()
-            .into_iter()
-            .fold(own, |own, shared| format!("{own}+{shared}"))
+        self.shared_digest().into_iter().fold(own, |own, shared| format!("{own}+{shared}"))
     }
 
     /// Returns the next event. Cancel-safe.
     async fn next_change(&mut self) -> String {
         let types = self.types.as_deref();
         let all = std::iter::once(&mut self.own).chain(&mut self.shared);
-        let changed = select_all(all.map(|watched| Box::pin(watched.next_change(types))))
-            .await
-            .0;
+        let changed = select_all(all.map(|watched| Box::pin(watched.next_change(types)))).await.0;
         let change = json!({ "@type": "StateChange", "changed": changed });
         format!("event: state\nid: {}\ndata: {change}\n\n", self.event_id())
     }
@@ -193,13 +171,7 @@ impl Source {
 
 impl Watched {
     fn of(user: User) -> Self {
-        Self {
-            user,
-            hints: None,
-            told: Position::default(),
-            due: None,
-            last_read: None,
-        }
+        Self { user, hints: None, told: Position::default(), due: None, last_read: None }
     }
 
     fn resume(&mut self, told: Position) {
@@ -213,10 +185,8 @@ impl Watched {
         let hints = match &mut self.hints {
             Some(hints) => hints,
             none => {
-                let watched = self
-                    .user
-                    .call("watch", |caller| async move { mail.watch(&caller, None).await })
-                    .await;
+                let watched =
+                    self.user.call("watch", |caller| async move { mail.watch(&caller, None).await }).await;
                 if watched.is_err() {
                     self.user.check_account().await?;
                 }
@@ -230,26 +200,14 @@ impl Watched {
             }
         }
         self.last_read = Some(Instant::now());
-        let selection = Selection {
-            is_for_push: true,
-            ..Selection::default()
-        };
+        let selection = Selection { is_for_push: true, ..Selection::default() };
         let now = self.user.snapshot(selection).await?;
         if let Some(visit) = Box::pin(self.user.visit()).await? {
             let mailbox = visit.convert(now.states.mailbox);
             // The owner's modification sequence would show hidden activity.
-            return Ok(Position {
-                states: States {
-                    mailbox,
-                    ..now.states
-                },
-                modseq: None,
-            });
+            return Ok(Position { states: States { mailbox, ..now.states }, modseq: None });
         }
-        Ok(Position {
-            states: now.states,
-            modseq: Some(now.modseq),
-        })
+        Ok(Position { states: now.states, modseq: Some(now.modseq) })
     }
 
     /// Returns the next changed states of these types, by the account's ID. Cancel-safe.
@@ -260,9 +218,7 @@ impl Watched {
             {
                 self.hints = None;
             }
-            let soonest = self
-                .last_read
-                .map_or_else(Instant::now, |last| last + READ_INTERVAL_MIN);
+            let soonest = self.last_read.map_or_else(Instant::now, |last| last + READ_INTERVAL_MIN);
             sleep_until(*self.due.get_or_insert(soonest)).await;
             let (now, retry) = match self.read().await {
                 Ok(now) => (now, None),
@@ -280,9 +236,8 @@ impl Watched {
             let pairs = named(now.states).into_iter().zip(named(before.states));
             let is_wanted = |name: &str| types.is_none_or(|types| types.iter().any(|wanted| wanted == name));
             let changed = pairs.filter(|(now, before)| now != before && is_wanted(now.0));
-            let changed: Map<_, _> = changed
-                .map(|((name, state), _)| (name.to_owned(), ids::state(state).into()))
-                .collect();
+            let changed: Map<_, _> =
+                changed.map(|((name, state), _)| (name.to_owned(), ids::state(state).into())).collect();
             if !changed.is_empty() {
                 return json!({ self.user.account_id(): changed });
             }
@@ -300,36 +255,21 @@ fn named(states: States) -> [(&'static str, State); 4] {
 }
 
 fn event_id(position: Position) -> String {
-    let states = named(position.states)
-        .map(|(_, state)| ids::state(state))
-        .join(".");
-    position
-        .modseq
-        .into_iter()
-        .fold(states, |states, modseq| format!("{states}.{}", modseq.0))
+    let states = named(position.states).map(|(_, state)| ids::state(state)).join(".");
+    position.modseq.into_iter().fold(states, |states, modseq| format!("{states}.{}", modseq.0))
 }
 
 fn parse_event_id(text: &str) -> Option<Position> {
     let mut fields = text.split('.');
     let mut state = || ids::parse_state(fields.next()?);
-    let states = States {
-        mailbox: state()?,
-        thread: state()?,
-        email: state()?,
-        delivery: state()?,
-    };
-    Some(Position {
-        states,
-        modseq: fields.next().and_then(|number| number.parse().ok()).map(ModSeq),
-    })
+    let states = States { mailbox: state()?, thread: state()?, email: state()?, delivery: state()? };
+    Some(Position { states, modseq: fields.next().and_then(|number| number.parse().ok()).map(ModSeq) })
 }
 
 /// Adds a comment to each long pause.
 fn without_silence(events: BoxStream<String>) -> impl futures::Stream<Item = String> {
     stream::unfold(events, |mut events| async move {
-        let text = timeout(SILENCE_MAX, events.next())
-            .await
-            .unwrap_or_else(|_| Some(":\n".to_owned()))?;
+        let text = timeout(SILENCE_MAX, events.next()).await.unwrap_or_else(|_| Some(":\n".to_owned()))?;
         Some((text, events))
     })
 }

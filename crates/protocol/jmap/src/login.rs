@@ -52,11 +52,7 @@ impl SessionCache {
     pub(crate) fn new(environment: &dyn Environment) -> Self {
         let mut key = [0; 32];
         environment.fill_random(&mut key);
-        Self {
-            key,
-            slots: Mutex::default(),
-            shares: Mutex::default(),
-        }
+        Self { key, slots: Mutex::default(), shares: Mutex::default() }
     }
 }
 
@@ -86,11 +82,7 @@ pub(crate) struct Session {
 impl Session {
     /// Stops a transfer that has outlasted its login.
     pub(crate) fn check_open(&self) -> Result<(), StoreError> {
-        if self.ended.is_cancelled() {
-            Err(StoreError::Unauthorized)
-        } else {
-            Ok(())
-        }
+        if self.ended.is_cancelled() { Err(StoreError::Unauthorized) } else { Ok(()) }
     }
 }
 
@@ -109,8 +101,7 @@ pub(crate) struct User {
 /// Refuses a request before its login, with a span that counts it as a failed answer.
 fn unavailable(reason: &'static str) -> Problem {
     let span = trace_context::command_span!("jmap.command", command = "request");
-    span.record("error.type", "unavailable")
-        .record("outcome", "unavailable");
+    span.record("error.type", "unavailable").record("outcome", "unavailable");
     Problem::unavailable(reason)
 }
 
@@ -134,24 +125,16 @@ impl FromRequestParts<Arc<Service>> for User {
         match (service.parts.support)() {
             StorageSupport::Unknown => return Err(unavailable("no storage node reached yet")),
             StorageSupport::None => {
-                return Err(Problem::unavailable(
-                    "JMAP needs `facteur cluster finalize-upgrade`",
-                ));
+                return Err(Problem::unavailable("JMAP needs `facteur cluster finalize-upgrade`"));
             }
             StorageSupport::Stepwise
             | StorageSupport::Atomic
             | StorageSupport::Recording
             | StorageSupport::Sharing => {}
         }
-        let authorization = parts
-            .headers
-            .get(AUTHORIZATION)
-            .map_or(&[][..], |value| value.as_bytes());
+        let authorization = parts.headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
         let mut key = blake3::Hasher::new_keyed(&service.sessions.key);
-        let key = key
-            .update(format!("{} ", client.address).as_bytes())
-            .update(authorization)
-            .finalize();
+        let key = key.update(format!("{} ", client.address).as_bytes()).update(authorization).finalize();
         let program = parts
             .headers
             .get(USER_AGENT)
@@ -160,10 +143,7 @@ impl FromRequestParts<Arc<Service>> for User {
         let session = Box::pin(service.session(key, &credentials, client, program)).await?;
         let open = Arc::clone(&session.share.open).try_acquire_owned();
         let open = open.map_err(|_| {
-            Problem::new(
-                StatusCode::TOO_MANY_REQUESTS,
-                "the account has too many open requests",
-            )
+            Problem::new(StatusCode::TOO_MANY_REQUESTS, "the account has too many open requests")
         })?;
         origin.mark_authenticated();
         Ok(Self {
@@ -220,10 +200,8 @@ impl Service {
         if let Some((_, failure)) = cached.refusal.filter(|(at, _)| *at > asked) {
             return Err(credentials.refusal(failure));
         }
-        let admitted = credentials
-            .log_in(self, &self.logins, client, program.clone())
-            .await?
-            .map_err(|failure| {
+        let admitted =
+            credentials.log_in(self, &self.logins, client, program.clone()).await?.map_err(|failure| {
                 cached.refusal = Some((Instant::now(), failure));
                 credentials.refusal(failure)
             })?;
@@ -266,11 +244,7 @@ impl Service {
                 )
                 .await;
                 let turn = Turn::at(&service.sessions, key);
-                turn.slot
-                    .lock()
-                    .await
-                    .session
-                    .take_if(|session| Arc::as_ptr(session) == cached.as_ptr());
+                turn.slot.lock().await.session.take_if(|session| Arc::as_ptr(session) == cached.as_ptr());
             };
             tokio::join!(registration, eviction);
             service.logins.end_session(&service.connections, &storage);
@@ -311,10 +285,7 @@ impl User {
 
     /// Returns the same user in another account.
     pub(crate) fn in_account(&self, owner: AccountId) -> Self {
-        Self {
-            owner,
-            ..self.clone()
-        }
+        Self { owner, ..self.clone() }
     }
 
     /// Returns the same user in their own account.
@@ -348,10 +319,7 @@ impl User {
             if caller.owner == self.owner {
                 call(caller)
             } else {
-                call(Arc::new(Caller {
-                    owner: self.owner,
-                    ..Caller::clone(&caller)
-                }))
+                call(Arc::new(Caller { owner: self.owner, ..Caller::clone(&caller) }))
             }
         };
         let result = self.session.storage.call(name, in_account).await;
@@ -375,26 +343,20 @@ impl User {
                 environment: Arc::clone(&self.service.parts.environment),
                 session: Arc::clone(&self.session.storage),
             }),
-            Ok(false) => Err(MethodError::new(
-                "forbidden",
-                "filters are switched off for this account or password",
-            )),
+            Ok(false) => {
+                Err(MethodError::new("forbidden", "filters are switched off for this account or password"))
+            }
             Err(Failure::Call(error)) => Err(error),
-            Err(Failure::Record(_) | Failure::Conflict) => Err(MethodError::unavailable(
-                "too many logins have failed; try again later",
-            )),
+            Err(Failure::Record(_) | Failure::Conflict) => {
+                Err(MethodError::unavailable("too many logins have failed; try again later"))
+            }
         }
     }
 
     async fn may_use(&self, logins: &Logins) -> Result<bool, Failure> {
         match self
             .credentials
-            .log_in(
-                &self.service,
-                logins,
-                self.client,
-                self.session.storage.caller().program.clone(),
-            )
+            .log_in(&self.service, logins, self.client, self.session.storage.caller().program.clone())
             .await
             .map_err(MethodError::from)?
         {
@@ -428,8 +390,5 @@ pub(crate) async fn turn(
     limit: &'static str,
 ) -> Result<OwnedSemaphorePermit, Problem> {
     let permit = tokio::time::timeout(WAIT_MAX, Arc::clone(turns).acquire_owned()).await;
-    permit
-        .ok()
-        .and_then(Result::ok)
-        .ok_or_else(|| Problem::limit(limit))
+    permit.ok().and_then(Result::ok).ok_or_else(|| Problem::limit(limit))
 }

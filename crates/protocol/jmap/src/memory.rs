@@ -30,13 +30,8 @@ impl Budget {
 
     /// Takes bytes, unless fewer than `spared` would be left.
     fn take(&self, bytes: usize, spared: usize) -> bool {
-        let within = |used: usize| {
-            used.checked_add(bytes)
-                .filter(|sum| *sum <= self.bytes_max - spared)
-        };
-        self.used
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, within)
-            .is_ok()
+        let within = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= self.bytes_max - spared);
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, within).is_ok()
     }
 
     fn release(&self, bytes: usize) {
@@ -96,25 +91,17 @@ impl Reservation {
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), MethodError> {
         debug_assert!(self.lender.is_none(), "a sibling keeps its size");
         if self.request.load(Ordering::Relaxed).saturating_add(bytes) > self.account.bytes_max {
-            return Err(MethodError::too_large(
-                "the request needs too much memory; ask for less at once",
-            ));
+            return Err(MethodError::too_large("the request needs too much memory; ask for less at once"));
         }
         let is_modest = self.account.used.load(Ordering::Relaxed).saturating_add(bytes) <= MODEST_BYTES_MAX;
-        let spared = if is_modest {
-            0
-        } else {
-            self.process.bytes_max / SPARED_SHARES
-        };
+        let spared = if is_modest { 0 } else { self.process.bytes_max / SPARED_SHARES };
         let is_taken = self.account.take(bytes, 0)
             && (self.process.take(bytes, spared) || {
                 self.account.release(bytes);
                 false
             });
         if !is_taken {
-            return Err(MethodError::unavailable(
-                "other requests use the memory that this one needs",
-            ));
+            return Err(MethodError::unavailable("other requests use the memory that this one needs"));
         }
         self.request.fetch_add(bytes, Ordering::Relaxed);
         self.bytes += bytes;

@@ -95,10 +95,7 @@ impl MessageMemory {
             Some(match bytes {
                 0 => Vec::new(),
                 1..=SMALL_BYTES_MAX => vec![self.small.take(bytes).await?],
-                _ => vec![
-                    Arc::clone(account).acquire_owned().await.ok()?,
-                    self.large.take(bytes).await?,
-                ],
+                _ => vec![Arc::clone(account).acquire_owned().await.ok()?, self.large.take(bytes).await?],
             })
         };
         let _permits = timeout(WAIT_MAX, permits).await.ok()??;
@@ -127,11 +124,7 @@ pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) 
             shared.extend(guests.map(|guest| (guest.account(), guest)));
         }
     }
-    let emails: BTreeSet<_> = messages
-        .iter()
-        .flat_map(|message| &message.emails)
-        .copied()
-        .collect();
+    let emails: BTreeSet<_> = messages.iter().flat_map(|message| &message.emails).copied().collect();
     let emails = emails.into_iter().take(EMAILS_MAX).collect();
     let sizes = Box::pin(sizes(user, shared.into_values().collect(), emails)).await?;
     let largest = messages.iter().map(|message| {
@@ -139,16 +132,9 @@ pub(crate) async fn reserve(user: &User, calls: &[(String, Arguments, String)]) 
         message.bytes.saturating_add(stored)
     });
     // A larger message is refused once that much of it has been read.
-    let largest = largest
-        .max()
-        .map(|bytes| bytes.min(user.service.options.message_bytes_max));
-    let bytes = largest.map_or(0, |bytes| {
-        bytes.saturating_mul(COPIES).saturating_add(OVERHEAD_BYTES)
-    });
-    let granted = user
-        .service
-        .message_memory
-        .wait_for(bytes, &user.session.share.large_messages);
+    let largest = largest.max().map(|bytes| bytes.min(user.service.options.message_bytes_max));
+    let bytes = largest.map_or(0, |bytes| bytes.saturating_mul(COPIES).saturating_add(OVERHEAD_BYTES));
+    let granted = user.service.message_memory.wait_for(bytes, &user.session.share.large_messages);
     granted.await.ok_or_else(|| {
         tracing::warn!(account = %user.account(), bytes, "timed out waiting for the memory of a message; the request is refused");
         for method in methods {
@@ -172,19 +158,14 @@ async fn sizes(
     emails.retain(|id| !sizes.contains_key(id));
     if !emails.is_empty() {
         let owners = user.owners().await.unwrap_or_default().found;
-        let others: Vec<_> = owners
-            .iter()
-            .map(|owner| user.in_account(owner.account))
-            .collect();
+        let others: Vec<_> = owners.iter().map(|owner| user.in_account(owner.account)).collect();
         sizes.append(&mut shared_sizes(&others, &emails).await);
     }
     Ok(sizes)
 }
 
 async fn shared_sizes(guests: &[User], emails: &[EmailId]) -> BTreeMap<EmailId, usize> {
-    let asked = guests
-        .iter()
-        .map(|guest| timeout(PATIENCE, sizes_in(guest, emails)));
+    let asked = guests.iter().map(|guest| timeout(PATIENCE, sizes_in(guest, emails)));
     let answers = join_all(asked).await.into_iter();
     answers.filter_map(|answer| answer.ok()?.ok()).flatten().collect()
 }
@@ -193,16 +174,9 @@ async fn sizes_in(user: &User, emails: &[EmailId]) -> Result<BTreeMap<EmailId, u
     if emails.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let selection = Selection {
-        emails: emails.to_vec(),
-        includes_removed: true,
-        ..Selection::default()
-    };
+    let selection = Selection { emails: emails.to_vec(), includes_removed: true, ..Selection::default() };
     let found = user.snapshot(selection).await?.emails;
-    Ok(found
-        .iter()
-        .map(|email| (email.id, email.size as usize))
-        .collect())
+    Ok(found.iter().map(|email| (email.id, email.size as usize)).collect())
 }
 
 /// What a record puts into a message.
@@ -224,9 +198,7 @@ impl Content {
                 ("blobId", Value::String(id)) => {
                     let Some(blob) = BlobName::parse(id) else { continue };
                     content.emails.extend(blob.email());
-                    content.bytes = content
-                        .bytes
-                        .saturating_add(blob.upload_size().unwrap_or(0) as usize);
+                    content.bytes = content.bytes.saturating_add(blob.upload_size().unwrap_or(0) as usize);
                 }
                 (_, Value::String(text)) => content.bytes = content.bytes.saturating_add(text.len()),
                 (_, Value::Array(values)) => open.extend(values.iter().map(|value| ("", value))),
@@ -255,24 +227,15 @@ mod tests {
         let email = BlobName::of_email(EmailId([1; 12]));
         let parts = [upload, email.part(1).to_string(), email.part(2).to_string()]
             .map(|blob| json!({ "blobId": blob }));
-        let expected = Content {
-            bytes: 5_005,
-            emails: [EmailId([1; 12])].into(),
-        };
-        assert_eq!(
-            Content::of(&json!({ "subject": "hello", "attachments": parts })),
-            expected
-        );
+        let expected = Content { bytes: 5_005, emails: [EmailId([1; 12])].into() };
+        assert_eq!(Content::of(&json!({ "subject": "hello", "attachments": parts })), expected);
     }
 
     #[tokio::test(start_paused = true)]
     async fn large_requests_wait_in_turn_for_a_bounded_time_and_small_ones_pass() {
         let memory = MessageMemory::new(16 << 20);
         let accounts = [account(), account(), account()];
-        let first = memory
-            .wait_for(usize::MAX, &accounts[0])
-            .await
-            .expect("the whole pool");
+        let first = memory.wait_for(usize::MAX, &accounts[0]).await.expect("the whole pool");
         let mut second = Box::pin(memory.wait_for(10 << 20, &accounts[1]));
         assert!(second.as_mut().now_or_never().is_none());
         assert!(memory.wait_for(SMALL_BYTES_MAX, &accounts[1]).await.is_some());

@@ -97,11 +97,7 @@ impl Method {
         let is_usable = |method: &Self| {
             uses(method.capability) || ([CORE, SUBMISSION, QUOTA].contains(&method.capability) && uses(MAIL))
         };
-        METHODS
-            .iter()
-            .copied()
-            .find(|method| method.name == name)
-            .filter(is_usable)
+        METHODS.iter().copied().find(|method| method.name == name).filter(is_usable)
     }
 
     pub(crate) async fn run(self, call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
@@ -159,17 +155,10 @@ fn push_set(_: &mut Call<'_>, arguments: Arguments) -> impl Future<Output = Meth
             .into_iter()
             .flat_map(Map::keys)
             .map(String::as_str);
-        let items = arguments
-            .get(argument)
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
+        let items =
+            arguments.get(argument).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
         let ids = keys.chain(items).take(crate::limits::OBJECTS_MAX);
-        standard::or_null(
-            ids.map(|id| (id.to_owned(), error.clone().into_value()))
-                .collect(),
-        )
+        standard::or_null(ids.map(|id| (id.to_owned(), error.clone().into_value())).collect())
     };
     ready(Ok(json!({
         "notCreated": refuse("create", SetError::new("forbidden", "push subscriptions are not offered; use the event source")),

@@ -25,11 +25,8 @@ pub(crate) fn resolve(
     earlier: &[Invocation],
     memory: &mut Reservation,
 ) -> Result<Arguments, MethodError> {
-    let names: Vec<_> = arguments
-        .keys()
-        .filter_map(|name| name.strip_prefix('#'))
-        .map(str::to_owned)
-        .collect();
+    let names: Vec<_> =
+        arguments.keys().filter_map(|name| name.strip_prefix('#')).map(str::to_owned).collect();
     for name in names {
         if arguments.contains_key(&name) {
             return Err(MethodError::arguments(format!(
@@ -56,10 +53,7 @@ fn invalid(description: &str) -> MethodError {
 fn evaluate(root: &Value, path: &str, memory: &mut Reservation) -> Result<Value, MethodError> {
     let missing = || invalid("the path names nothing in the response");
     let mut tokens = path.split('/');
-    tokens
-        .next()
-        .filter(|first| first.is_empty())
-        .ok_or_else(missing)?;
+    tokens.next().filter(|first| first.is_empty()).ok_or_else(missing)?;
     let mut values = vec![root];
     let mut is_mapped = false;
     for token in tokens {
@@ -72,10 +66,7 @@ fn evaluate(root: &Value, path: &str, memory: &mut Reservation) -> Result<Value,
                     is_mapped = true;
                 }
                 Value::Array(items) => {
-                    let index = token
-                        .parse::<usize>()
-                        .ok()
-                        .filter(|index| index.to_string() == token);
+                    let index = token.parse::<usize>().ok().filter(|index| index.to_string() == token);
                     next.push(index.and_then(|index| items.get(index)).ok_or_else(missing)?);
                 }
                 other => next.push(other.get(&name).ok_or_else(missing)?),
@@ -88,11 +79,9 @@ fn evaluate(root: &Value, path: &str, memory: &mut Reservation) -> Result<Value,
     if !is_mapped {
         return values.pop().cloned().ok_or_else(missing);
     }
-    let flat = values.into_iter().flat_map(|value| {
-        value
-            .as_array()
-            .map_or(std::slice::from_ref(value), Vec::as_slice)
-    });
+    let flat = values
+        .into_iter()
+        .flat_map(|value| value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice));
     Ok(flat.cloned().collect())
 }
 

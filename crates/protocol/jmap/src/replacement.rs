@@ -15,9 +15,7 @@ pub(crate) fn is_pair(call: &MethodCall, next_call: &MethodCall) -> bool {
     let (next_name, second, _) = next_call;
     [name, next_name] == [METHOD; 2]
         && [first.len(), second.len()] == [2; 2]
-        && first
-            .get("accountId")
-            .is_some_and(|account| second.get("accountId") == Some(account))
+        && first.get("accountId").is_some_and(|account| second.get("accountId") == Some(account))
         && (replaces(first, second) || replaces(second, first))
 }
 
@@ -44,11 +42,7 @@ pub(crate) fn split_off_second(both: &mut Value, creates_first: bool) -> Value {
     let mut second = both.clone();
     if let Some(state) = both.get("newState") {
         second["oldState"] = state.clone();
-        let (creation, destruction) = if creates_first {
-            (both, &mut second)
-        } else {
-            (&mut second, both)
-        };
+        let (creation, destruction) = if creates_first { (both, &mut second) } else { (&mut second, both) };
         for (created, destroyed) in [("created", "destroyed"), ("notCreated", "notDestroyed")] {
             destruction[created] = Value::Null;
             creation[destroyed] = Value::Null;

@@ -46,14 +46,9 @@ struct Responses {
 }
 
 pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<Response, Problem> {
-    let media_type = headers
-        .get(CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok()?.split(';').next());
+    let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
     if !media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json")) {
-        return Err(Problem::invalid(
-            "notJSON",
-            "the content type must be application/json",
-        ));
+        return Err(Problem::invalid("notJSON", "the content type must be application/json"));
     }
     let mut memory = user.reservation();
     let text = read_body(body, REQUEST_BYTES_MAX, "maxSizeRequest", &mut memory).await?;
@@ -72,10 +67,7 @@ pub(crate) async fn serve(user: User, headers: HeaderMap, body: Body) -> Result<
     });
     if changes {
         // A request can make several changes, and a client that disconnects must not leave it half done.
-        tasks
-            .spawn(work)
-            .await
-            .map_err(|_| Problem::unavailable("the request was interrupted"))
+        tasks.spawn(work).await.map_err(|_| Problem::unavailable("the request was interrupted"))
     } else {
         Ok(work.await)
     }
@@ -87,16 +79,9 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
         .method_calls
         .iter()
         .flat_map(|(_, arguments, _)| ["accountId", "fromAccountId"].map(|name| arguments.get(name)));
-    let others = names
-        .filter_map(|id| user.named_account(id?.as_str()?))
-        .filter(User::is_guest);
+    let others = names.filter_map(|id| user.named_account(id?.as_str()?)).filter(User::is_guest);
     let accounts: Vec<_> = [user.clone()].into_iter().chain(others).collect();
-    let mut call = Call::new(
-        &accounts,
-        memory,
-        request.using,
-        request.created_ids.unwrap_or_default(),
-    );
+    let mut call = Call::new(&accounts, memory, request.using, request.created_ids.unwrap_or_default());
     let mut method_responses = Vec::new();
     let until = Instant::now() + REQUEST_TIME_MAX;
     let mut calls = request.method_calls.into_iter().peekable();
@@ -112,13 +97,9 @@ async fn respond(user: &User, request: Request, memory: Reservation) -> Response
         for (name, mut response) in Box::pin(run(&mut call, &name, arguments, &method_responses, until)).await
         {
             call.keeps_drafts |= creates_emails && replacement::has_refusal(name, &response);
-            let second = partner_id.clone().map(|id| {
-                (
-                    name.to_owned(),
-                    replacement::split_off_second(&mut response, creates_first),
-                    id,
-                )
-            });
+            let second = partner_id
+                .clone()
+                .map(|id| (name.to_owned(), replacement::split_off_second(&mut response, creates_first), id));
             method_responses.push((name.to_owned(), response, id.clone()));
             method_responses.extend(second);
         }
@@ -147,16 +128,10 @@ pub(crate) async fn read_body(
     let mut pieces = body.into_data_stream();
     let mut text = Vec::new();
     let until = Instant::now() + REQUEST_TIME_MAX;
-    let incomplete = || {
-        Problem::new(
-            axum::http::StatusCode::REQUEST_TIMEOUT,
-            "the body has not arrived completely",
-        )
-    };
-    while let Some(piece) = timeout_at(until, timeout(WAIT_MAX, pieces.next()))
-        .await
-        .flatten()
-        .map_err(|_| incomplete())?
+    let incomplete =
+        || Problem::new(axum::http::StatusCode::REQUEST_TIMEOUT, "the body has not arrived completely");
+    while let Some(piece) =
+        timeout_at(until, timeout(WAIT_MAX, pieces.next())).await.flatten().map_err(|_| incomplete())?
     {
         let piece = piece.map_err(|_| incomplete())?;
         if text.len() + piece.len() > bytes_max {
@@ -182,9 +157,7 @@ fn count_values(text: &[u8]) -> Result<usize, Problem> {
             _ => {}
         }
     }
-    Some(count)
-        .filter(|count| *count <= REQUEST_VALUES_MAX)
-        .ok_or_else(|| Problem::limit("maxSizeRequest"))
+    Some(count).filter(|count| *count <= REQUEST_VALUES_MAX).ok_or_else(|| Problem::limit("maxSizeRequest"))
 }
 
 fn parse(text: &[u8]) -> Result<Request, Problem> {
@@ -196,15 +169,8 @@ fn parse(text: &[u8]) -> Result<Request, Problem> {
     }
     let request: Request =
         serde_json::from_value(value).map_err(|error| Problem::invalid("notRequest", error.to_string()))?;
-    if let Some(unknown) = request
-        .using
-        .iter()
-        .find(|name| !session::CAPABILITIES.contains(&name.as_str()))
-    {
-        return Err(Problem::invalid(
-            "unknownCapability",
-            format!("{unknown:.200} is not supported"),
-        ));
+    if let Some(unknown) = request.using.iter().find(|name| !session::CAPABILITIES.contains(&name.as_str())) {
+        return Err(Problem::invalid("unknownCapability", format!("{unknown:.200} is not supported")));
     }
     if request.method_calls.len() > CALLS_MAX {
         Err(Problem::limit("maxCallsInRequest"))
@@ -252,34 +218,21 @@ async fn run(
     };
     let late = MethodError::unavailable("the request takes too long");
     let result = if began < until {
-        timeout_at(until, work.instrument(span.clone()))
-            .await
-            .unwrap_or(Err(late))
+        timeout_at(until, work.instrument(span.clone())).await.unwrap_or(Err(late))
     } else {
         drop(work);
         Err(late)
     };
-    let result = result.map_err(|error| {
-        if call.may_have_changed {
-            error.after_changes()
-        } else {
-            error
-        }
-    });
+    let result = result.map_err(|error| if call.may_have_changed { error.after_changes() } else { error });
     let fault = result.as_ref().err().and_then(MethodError::fault);
     let outcome = fault.unwrap_or(if result.is_ok() { "ok" } else { "refused" });
     let labels = [KeyValue::new("method", label), KeyValue::new("result", outcome)];
     user.service.calls.add(1, &labels);
-    user.service
-        .call_durations
-        .record(began.elapsed().as_secs_f64(), &labels[..1]);
+    user.service.call_durations.record(began.elapsed().as_secs_f64(), &labels[..1]);
     span.record("error.type", fault)
         .record("outcome", result.as_ref().err().map_or("ok", |error| error.kind));
     match result {
-        Ok(response) => [(label, response)]
-            .into_iter()
-            .chain(call.implicit_response.take())
-            .collect(),
+        Ok(response) => [(label, response)].into_iter().chain(call.implicit_response.take()).collect(),
         Err(error) => {
             call.memory.shrink_to(reserved);
             call.has_lost_account |= error.is_no_account() && call.user.is_guest();
@@ -315,11 +268,8 @@ mod tests {
 
     fn values() -> impl Strategy<Value = Value> {
         let word = || "(#?ids|filter|sort|operator|conditions|AND|NOT|text|header|before|resultOf|name|path|0|/\\*|/ids/\\*|~|property|keyword)";
-        let leaf = prop_oneof![
-            Just(Value::Null),
-            any::<i64>().prop_map(Value::from),
-            word().prop_map(Value::from)
-        ];
+        let leaf =
+            prop_oneof![Just(Value::Null), any::<i64>().prop_map(Value::from), word().prop_map(Value::from)];
         leaf.prop_recursive(5, 60, 4, move |inner| {
             let members = proptest::collection::btree_map(word(), inner.clone(), 0..4);
             prop_oneof![

@@ -117,11 +117,7 @@ impl Service {
     }
 
     pub(crate) fn new_message_id(&self) -> String {
-        format!(
-            "<{}@{}>",
-            ids::hex("", &self.random::<16>()),
-            self.options.host_name
-        )
+        format!("<{}@{}>", ids::hex("", &self.random::<16>()), self.options.host_name)
     }
 
     /// Returns the time in seconds since 1970.
@@ -135,10 +131,7 @@ impl Service {
 pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServer {
     let logins = |protocol| Logins {
         protocol,
-        options: LoginOptions {
-            backends: None,
-            ..options.logins.clone()
-        },
+        options: LoginOptions { backends: None, ..options.logins.clone() },
         authentication: Arc::clone(&parts.authentication),
         metrics: LoginMetrics::new(meter),
         repeats: Default::default(),
@@ -175,10 +168,7 @@ pub fn server(options: JmapOptions, parts: JmapParts, meter: &Meter) -> HttpServ
         .route("/jmap/session/", get(session::serve))
         .route(request::PATH, post(request::serve))
         .route("/jmap/upload/{account}", post(transfers::upload))
-        .route(
-            "/jmap/download/{account}/{blob}/{*name}",
-            get(transfers::download),
-        )
+        .route("/jmap/download/{account}/{blob}/{*name}", get(transfers::download))
         .route("/jmap/download/{account}/{blob}/", get(transfers::download))
         .route("/jmap/download/{account}/{blob}", get(transfers::download))
         .route(events::PATH, get(events::serve))
@@ -209,10 +199,7 @@ async fn for_browsers(request: Request, next: Next) -> Response {
         (header::CONTENT_SECURITY_POLICY, "sandbox; default-src 'none'"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ] {
-        response
-            .headers_mut()
-            .entry(name)
-            .or_insert(HeaderValue::from_static(value));
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
     }
     response
 }

@@ -52,10 +52,8 @@ pub(crate) async fn serve(
     let account = user.account_id();
     let address = user.session.storage.address();
     let message_bytes_max = user.service.options.message_bytes_max;
-    let mut capabilities: Map<_, _> = CAPABILITIES
-        .map(|name| (name.to_owned(), json!({})))
-        .into_iter()
-        .collect();
+    let mut capabilities: Map<_, _> =
+        CAPABILITIES.map(|name| (name.to_owned(), json!({}))).into_iter().collect();
     let mut of_account = capabilities.clone();
     capabilities[CORE] = json!({
         "maxSizeUpload": message_bytes_max,
@@ -92,10 +90,7 @@ pub(crate) async fn serve(
         "eventSourceUrl": format!("{base}{}?types={{types}}&closeafter={{closeafter}}&ping={{ping}}", events::PATH),
         "state": state(&user),
     });
-    Ok(Json(SessionResource {
-        accounts,
-        other_properties,
-    }))
+    Ok(Json(SessionResource { accounts, other_properties }))
 }
 
 /// A [`Map`] would sort the members by name.
@@ -129,13 +124,8 @@ pub(crate) fn state(user: &User) -> String {
 
 /// Only the client that has chosen the Host gets these URLs, and no cache keeps them.
 fn requested_url(origin: &Origin, headers: &HeaderMap) -> Option<String> {
-    let host: Authority = headers
-        .get(HOST)?
-        .to_str()
-        .ok()
-        .filter(|host| !host.contains('@'))?
-        .parse()
-        .ok()?;
+    let host: Authority =
+        headers.get(HOST)?.to_str().ok().filter(|host| !host.contains('@'))?.parse().ok()?;
     let is_forwarded = headers.contains_key("x-forwarded-for");
     let is_plain = !origin.protection.encrypted && origin.client.is_local && !is_forwarded;
     Some(format!("{}://{host}", if is_plain { "http" } else { "https" }))

@@ -24,12 +24,8 @@ const OWNERS_MAX: usize = 32;
 /// How long a session waits for another account.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 /// With any of these, an account is not read-only.
-const CHANGING: Rights = Rights::ALL.without(
-    Rights::LOOKUP
-        .with(Rights::READ)
-        .with(Rights::POST)
-        .with(Rights::ADMINISTER),
-);
+const CHANGING: Rights =
+    Rights::ALL.without(Rights::LOOKUP.with(Rights::READ).with(Rights::POST).with(Rights::ADMINISTER));
 
 /// An account that shares mailboxes.
 #[derive(Clone)]
@@ -45,13 +41,7 @@ pub(crate) struct Owner {
 
 impl Owner {
     fn unasked(account: AccountId, address: Option<Address>) -> Self {
-        Self {
-            account,
-            address,
-            is_public: false,
-            is_read_only: false,
-            has_member: false,
-        }
+        Self { account, address, is_public: false, is_read_only: false, has_member: false }
     }
 
     pub(crate) fn name(&self) -> String {
@@ -121,11 +111,7 @@ impl User {
 
     /// Fails with `accountNotFound` unless the account is the user's own, or shares something with them.
     pub(crate) async fn check_account(&self) -> Result<(), MethodError> {
-        if self.is_guest() {
-            self.snapshot(Selection::default()).await.map(drop)
-        } else {
-            Ok(())
-        }
+        if self.is_guest() { self.snapshot(Selection::default()).await.map(drop) } else { Ok(()) }
     }
 
     /// Returns `None` in the user's own account.
@@ -147,11 +133,7 @@ impl User {
         let subscribed = tree.entries.iter().filter(|entry| entry.subscribed);
         let subscribed = subscribed.filter_map(|entry| entry.name.as_str().strip_prefix(&prefix));
         Ok(Some(Visit {
-            rights: access
-                .mailboxes
-                .iter()
-                .map(|one| (one.mailbox.id, one.rights))
-                .collect(),
+            rights: access.mailboxes.iter().map(|one| (one.mailbox.id, one.rights)).collect(),
             subscribed: subscribed.map(str::to_owned).collect(),
             prefix,
         }))
@@ -165,13 +147,9 @@ impl User {
         }
         let tree = self.tree().await?;
         let public = self.service.options.public_account.as_ref();
-        let subscribed = tree
-            .entries
-            .iter()
-            .filter(|entry| entry.subscribed && entry.mailbox.is_none());
-        let subscribed: BTreeSet<_> = subscribed
-            .filter_map(|entry| Some(split_shared(&entry.name, None)?.0))
-            .collect();
+        let subscribed = tree.entries.iter().filter(|entry| entry.subscribed && entry.mailbox.is_none());
+        let subscribed: BTreeSet<_> =
+            subscribed.filter_map(|entry| Some(split_shared(&entry.name, None)?.0)).collect();
         let addresses = public.into_iter().chain(subscribed.iter().take(OWNERS_MAX));
         let named = join_all(addresses.map(|address| self.owner_at(address))).await;
         let is_partial = named.iter().any(Result::is_err);
@@ -213,20 +191,15 @@ impl User {
     async fn confirm(&self, mut owner: Owner) -> Option<Owner> {
         match timeout(PATIENCE, self.in_account(owner.account).access()).await {
             Ok(Ok(access)) => {
-                let rights = access
-                    .mailboxes
-                    .iter()
-                    .filter(|one| !one.mailbox.is_virtual)
-                    .map(|one| one.rights);
+                let rights =
+                    access.mailboxes.iter().filter(|one| !one.mailbox.is_virtual).map(|one| one.rights);
                 owner.is_read_only = !rights.reduce(Rights::with)?.intersects(CHANGING);
                 owner.address = Some(access.owner);
             }
             Ok(Err(StoreError::Rejected(_))) => return None,
             Ok(Err(_)) | Err(_) => {
                 tracing::debug!(owner = %owner.account, "an account that shares mailboxes does not answer; it stays in the session");
-                owner = self
-                    .known_owner(|known| known.account == owner.account)
-                    .unwrap_or(owner);
+                owner = self.known_owner(|known| known.account == owner.account).unwrap_or(owner);
             }
         }
         owner.is_public = owner.address.is_some() && owner.address == self.service.options.public_account;
@@ -234,26 +207,16 @@ impl User {
     }
 
     fn known_owner(&self, is_wanted: impl Fn(&Owner) -> bool) -> Option<Owner> {
-        self.session
-            .share
-            .owners
-            .lock()
-            .iter()
-            .find(|owner| is_wanted(owner))
-            .cloned()
+        self.session.share.owners.lock().iter().find(|owner| is_wanted(owner)).cloned()
     }
 
     async fn access(&self) -> Result<AccountAccess, StoreError> {
         let mail = &self.service.parts.mail;
-        self.call("access", |caller| async move { mail.access(&caller, None).await })
-            .await
+        self.call("access", |caller| async move { mail.access(&caller, None).await }).await
     }
 
     async fn tree(&self) -> Result<Arc<MailboxTree>, StoreError> {
         let mail = &self.service.parts.mail;
-        self.call("mailbox_tree", |caller| async move {
-            mail.mailbox_tree(&caller).await
-        })
-        .await
+        self.call("mailbox_tree", |caller| async move { mail.mailbox_tree(&caller).await }).await
     }
 }

@@ -40,10 +40,7 @@ pub(crate) async fn upload(
         let _turn = turn(&user.session.share.uploads, "maxConcurrentUpload").await?;
         let key = user.profile().await?.upload_key;
         let stored = receive(&user, body).await?;
-        let media_type = headers
-            .get(CONTENT_TYPE)
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or(OCTETS);
+        let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or(OCTETS);
         let name = user.name_upload(&key, stored).to_string();
         let described =
             json!({ "accountId": account, "blobId": name, "type": media_type, "size": stored.size });
@@ -73,10 +70,7 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
         .filter(|size| *size <= bytes_max)
         .ok_or_else(too_large)?;
     let upload = user
-        .call(
-            "upload",
-            |caller| async move { mail.upload(&caller, announced).await },
-        )
+        .call("upload", |caller| async move { mail.upload(&caller, announced).await })
         .await
         .map_err(refused)?;
     let storage = Arc::clone(&user.session.storage);
@@ -84,14 +78,9 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
     let mut pieces = body.into_data_stream();
     let mut size = 0;
     let incomplete = || Problem::new(StatusCode::REQUEST_TIMEOUT, "the body has not arrived completely");
-    while let Some(piece) = tokio::time::timeout(WAIT_MAX, pieces.next())
-        .await
-        .map_err(|_| incomplete())?
-    {
+    while let Some(piece) = tokio::time::timeout(WAIT_MAX, pieces.next()).await.map_err(|_| incomplete())? {
         let piece = piece.map_err(|_| incomplete())?;
-        size = Some(size + piece.len() as u64)
-            .filter(|size| *size <= announced)
-            .ok_or_else(too_large)?;
+        size = Some(size + piece.len() as u64).filter(|size| *size <= announced).ok_or_else(too_large)?;
         user.session.check_open()?;
         push_content(&mut *upload, piece).await.map_err(refused)?;
     }
@@ -112,24 +101,16 @@ pub(crate) async fn download(
     Path(Download { account, blob, name }): Path<Download>,
     RawQuery(query): RawQuery,
 ) -> Result<Response, Problem> {
-    let (blob, user) = BlobName::parse(&blob)
-        .zip(user.named_account(&account))
-        .ok_or_else(Problem::not_found)?;
+    let (blob, user) =
+        BlobName::parse(&blob).zip(user.named_account(&account)).ok_or_else(Problem::not_found)?;
     let work = async {
-        let mut blob = user
-            .open_blob(&blob, &user.reservation())
-            .await?
-            .ok_or_else(Problem::not_found)?;
+        let mut blob = user.open_blob(&blob, &user.reservation()).await?.ok_or_else(Problem::not_found)?;
         // Most failures can still have a status. A later one breaks the connection, so that the file cannot look complete.
         let first = blob.pieces.try_next().await?;
-        let pieces = stream::iter(first.map(Ok))
-            .chain(blob.pieces)
-            .try_filter(|piece| ready(!piece.is_empty()));
-        let name: String = name
-            .chars()
-            .filter(|character| !character.is_control())
-            .take(NAME_CHARS_MAX)
-            .collect();
+        let pieces =
+            stream::iter(first.map(Ok)).chain(blob.pieces).try_filter(|piece| ready(!piece.is_empty()));
+        let name: String =
+            name.chars().filter(|character| !character.is_control()).take(NAME_CHARS_MAX).collect();
         let headers = [
             (CONTENT_TYPE, media_type(query.as_deref().unwrap_or_default())),
             (
@@ -137,19 +118,14 @@ pub(crate) async fn download(
                 if name.is_empty() {
                     "attachment".to_owned()
                 } else {
-                    format!(
-                        "attachment; filename*=UTF-8''{}",
-                        utf8_percent_encode(&name, ESCAPED)
-                    )
+                    format!("attachment; filename*=UTF-8''{}", utf8_percent_encode(&name, ESCAPED))
                 },
             ),
             (CACHE_CONTROL, "private, immutable, max-age=31536000".to_owned()),
         ];
         let mut response =
             (headers, Body::from_stream(pieces.inspect_err(logins::log_error))).into_response();
-        response
-            .headers_mut()
-            .extend(blob.size.map(|size| (CONTENT_LENGTH, size.into())));
+        response.headers_mut().extend(blob.size.map(|size| (CONTENT_LENGTH, size.into())));
         Ok(response)
     };
     let response = traced(&user, "download", Box::pin(work)).await?;
@@ -167,18 +143,11 @@ fn media_type(query: &str) -> String {
     let given = percent_decode_str(given.unwrap_or_default()).decode_utf8_lossy();
     let is_token = |text: &str| {
         !text.is_empty()
-            && text
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"!#$&^_.+-".contains(&byte))
+            && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"!#$&^_.+-".contains(&byte))
     };
-    let essence = given
-        .split(';')
-        .next()
-        .and_then(|essence| essence.trim().split_once('/'));
+    let essence = given.split(';').next().and_then(|essence| essence.trim().split_once('/'));
     let is_plain = given.len() <= NAME_CHARS_MAX
-        && given
-            .bytes()
-            .all(|byte| (b' '..=b'~').contains(&byte) && byte != b',');
+        && given.bytes().all(|byte| (b' '..=b'~').contains(&byte) && byte != b',');
     if is_plain && essence.is_some_and(|(main, sub)| is_token(main) && is_token(sub)) {
         given.into_owned()
     } else {

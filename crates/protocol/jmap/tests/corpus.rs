@@ -11,9 +11,7 @@ use proptest::sample::{Index, select};
 fn corpus() -> Vec<Vec<u8>> {
     let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus/jmap");
     let entries = std::fs::read_dir(corpus).expect("the corpus");
-    entries
-        .map(|entry| std::fs::read(entry.expect("an entry").path()).expect("a file"))
-        .collect()
+    entries.map(|entry| std::fs::read(entry.expect("an entry").path()).expect("a file")).collect()
 }
 
 #[test]

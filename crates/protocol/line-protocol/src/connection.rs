@@ -41,11 +41,7 @@ pub(crate) struct LoggedIn {
 impl Connection {
     pub(crate) fn new(shared: Arc<Shared>, protocol: &'static str, accepted: PreAuthConnection) -> Self {
         let options = &shared.options;
-        let transport = Transport::new(
-            accepted.stream,
-            options.output_bytes_max,
-            options.timeouts.write_max,
-        );
+        let transport = Transport::new(accepted.stream, options.output_bytes_max, options.timeouts.write_max);
         let held = shared.connections.load.track_usage();
         let connection = Self {
             transport: transport.counted(shared.metrics.traffic(protocol), held),
@@ -127,11 +123,7 @@ impl Connection {
     /// Fails if a user is already logged in or TLS must be started first.
     pub fn expect_privacy(&self) -> Result<(), Refusal> {
         self.expect_no_login()?;
-        if self.offered().passwords {
-            Ok(())
-        } else {
-            Err(Refusal::TlsFirst)
-        }
+        if self.offered().passwords { Ok(()) } else { Err(Refusal::TlsFirst) }
     }
 
     /// Looks up a SASL mechanism by name.
@@ -149,12 +141,7 @@ impl Connection {
 
     fn offered(&self) -> Mechanisms {
         let shared = &self.shared;
-        Mechanisms::offered(
-            &shared.logins.options,
-            &self.client,
-            &self.protection,
-            (shared.storage)(),
-        )
+        Mechanisms::offered(&shared.logins.options, &self.client, &self.protection, (shared.storage)())
     }
 
     /// Marks the connection as authenticated.

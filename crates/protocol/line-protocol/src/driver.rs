@@ -92,12 +92,7 @@ impl<S: Session> Driver<S> {
     }
 
     async fn wait(&mut self) -> Result<Secret<Vec<u8>>, Disconnect<S::Reply>> {
-        let Self {
-            session_io,
-            session_end,
-            drain_position,
-            deadline,
-        } = self;
+        let Self { session_io, session_end, drain_position, deadline } = self;
         let shared = Arc::clone(&session_io.connection.shared);
         let is_logged_in = session_io.connection.login.is_some();
         let has_pending_changes = session_io.session.has_pending_changes();
@@ -125,12 +120,7 @@ impl<S: Session> Driver<S> {
     /// Runs a command to completion. Before login, the deadline cancels it; if the session is terminated, it gets a
     /// grace period.
     async fn execute(&mut self, command: &[u8]) -> Result<(), Disconnect<S::Reply>> {
-        let Self {
-            session_io,
-            session_end,
-            deadline,
-            ..
-        } = self;
+        let Self { session_io, session_end, deadline, .. } = self;
         let shared = Arc::clone(&session_io.connection.shared);
         let is_logged_in = session_io.connection.login.is_some();
         let mut limit = (!is_logged_in).then_some(*deadline);

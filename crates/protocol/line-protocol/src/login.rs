@@ -67,23 +67,12 @@ impl<S: Session> SessionIo<S> {
         let connection = &self.connection;
         let logins = &shared.logins;
         let connections = &shared.connections;
-        logins.begin(
-            connections,
-            connection.protocol,
-            connection.client,
-            &connection.protection,
-            mechanism,
-        )
+        logins.begin(connections, connection.protocol, connection.client, &connection.protection, mechanism)
     }
 
     /// Starts the session, or returns the reply for a failed login.
     async fn conclude(&mut self, verdict: Verdict) -> Result<S::Reply, Failure<S::Reply>> {
-        let Admitted {
-            login,
-            permit,
-            passthrough,
-            subscription,
-        } = match verdict {
+        let Admitted { login, permit, passthrough, subscription } = match verdict {
             Ok(admitted) => admitted,
             Err(failure @ LoginFailure::Unavailable) => {
                 return Ok(with_support_code(Reply::refusal(failure), "unavailable"));
@@ -106,10 +95,7 @@ impl<S: Session> SessionIo<S> {
             shared.logins.end_session(&shared.connections, &session);
             return Err(error.into());
         }
-        self.connection.log_in(LoggedIn {
-            session,
-            _permit: permit,
-        });
+        self.connection.log_in(LoggedIn { session, _permit: permit });
         Ok(Reply::done("Logged in"))
     }
 
@@ -121,10 +107,7 @@ impl<S: Session> SessionIo<S> {
             return Ok(());
         }
         connection.record_rejection(Limit::FailuresPerConnection);
-        Err(Disconnect::with_reply(
-            "Too many failed logins",
-            ErrorKind::Client,
-        ))
+        Err(Disconnect::with_reply("Too many failed logins", ErrorKind::Client))
     }
 
     /// Logs out. A logout cannot be refused, so the connection is closed if it cannot continue unauthenticated.
@@ -149,11 +132,7 @@ impl<S: Session> SaslPrompter for SessionIo<S> {
         S::write_challenge(&STANDARD.encode(challenge), self.connection.output());
         let line = self.next_command().await?;
         let response = S::challenge_response(line.expose())?;
-        if *response == b"*"[..] {
-            Err(Refusal::Cancelled.into())
-        } else {
-            Ok(decode(&response)?)
-        }
+        if *response == b"*"[..] { Err(Refusal::Cancelled.into()) } else { Ok(decode(&response)?) }
     }
 
     fn transport(&self) -> Option<&Transport> {

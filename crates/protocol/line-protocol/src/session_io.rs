@@ -73,9 +73,7 @@ impl<S: Session> SessionIo<S> {
     fn take_command(&mut self) -> Option<Result<Secret<Vec<u8>>, S::Reply>> {
         let session = &mut self.session;
         let connection = &mut self.connection;
-        let taken = connection
-            .transport
-            .consume(|unread| session.take_command(unread));
+        let taken = connection.transport.consume(|unread| session.take_command(unread));
         if connection.login.is_none() {
             connection.transport.erase_consumed();
         }
@@ -85,9 +83,7 @@ impl<S: Session> SessionIo<S> {
     /// Executes a command and writes the reply.
     pub(crate) async fn execute(&mut self, command: &[u8]) -> Result<(), Disconnect<S::Reply>> {
         let keyword = command.split(u8::is_ascii_whitespace).next().unwrap_or_default();
-        let name = S::COMMANDS
-            .iter()
-            .find(|name| name.as_bytes().eq_ignore_ascii_case(keyword));
+        let name = S::COMMANDS.iter().find(|name| name.as_bytes().eq_ignore_ascii_case(keyword));
         let span = S::span(name.copied().unwrap_or("unknown"), self.connection.client.address);
         let session =
             |connection: &Connection| connection.login.as_ref().map(|login| Arc::clone(&login.session));
@@ -153,11 +149,7 @@ impl<S: Session> SessionIo<S> {
     fn count_syntax_error(&mut self) -> Result<(), Disconnect<S::Reply>> {
         let options = &self.connection.shared.options;
         let is_logged_in = self.connection.login.is_some();
-        let max = if is_logged_in {
-            options.bad_commands_max
-        } else {
-            options.bad_commands_before_login_max
-        };
+        let max = if is_logged_in { options.bad_commands_max } else { options.bad_commands_before_login_max };
         self.bad_commands += 1;
         if self.bad_commands < max {
             return Ok(());
@@ -165,10 +157,7 @@ impl<S: Session> SessionIo<S> {
         if !is_logged_in {
             self.connection.record_rejection(Limit::BadCommandsBeforeLogin);
         }
-        Err(Disconnect::with_reply(
-            "Too many invalid commands",
-            ErrorKind::Client,
-        ))
+        Err(Disconnect::with_reply("Too many invalid commands", ErrorKind::Client))
     }
 
     /// Ends the session and returns the final reply once its pending work is done.
@@ -195,13 +184,7 @@ impl<S: Session> SessionIo<S> {
             shared.logins.end_session(&shared.connections, &session);
             done
         };
-        Some(
-            self.connection
-                .shared
-                .connections
-                .tasks
-                .spawn(ending.in_current_span()),
-        )
+        Some(self.connection.shared.connections.tasks.spawn(ending.in_current_span()))
     }
 }
 

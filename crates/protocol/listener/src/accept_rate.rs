@@ -104,11 +104,7 @@ impl AcceptRate {
             let mut state = self.state.lock();
             state.counts.accepted = state.counts.accepted.saturating_add(1);
             let Some(limit) = state.limit else { return };
-            let cost = Cost::of(
-                1,
-                u64::from(limit / BURSTS_PER_SECOND),
-                SECOND / BURSTS_PER_SECOND,
-            );
+            let cost = Cost::of(1, u64::from(limit / BURSTS_PER_SECOND), SECOND / BURSTS_PER_SECOND);
             let now = self.created.elapsed();
             let wait = state.bucket.wait(cost, now);
             state.bucket.take(cost, now);
@@ -168,11 +164,7 @@ impl AcceptRate {
             asleep += PROBE;
         }
         let length = began.elapsed();
-        Period {
-            counts: self.state.lock().counts,
-            length,
-            late: length.saturating_sub(asleep),
-        }
+        Period { counts: self.state.lock().counts, length, late: length.saturating_sub(asleep) }
     }
 }
 

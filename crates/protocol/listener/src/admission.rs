@@ -63,12 +63,7 @@ impl Admission {
     /// Creates the counters, all at zero.
     #[must_use]
     pub fn new(limits: ConnectionLimits) -> Self {
-        Self {
-            limits,
-            total: Arc::default(),
-            before_login: Arc::default(),
-            logged_in: Arc::default(),
-        }
+        Self { limits, total: Arc::default(), before_login: Arc::default(), logged_in: Arc::default() }
     }
 
     /// Returns the networks that get special treatment.
@@ -112,19 +107,13 @@ impl Admission {
         }
         let per_address = take(&self.before_login, client.address, per_address_max);
         let per_address = per_address.ok_or(Limit::ConnectionsBeforeLogin)?;
-        Ok(AdmissionPermit {
-            release: Some(Box::new(move || drop((per_address, shared)))),
-        })
+        Ok(AdmissionPermit { release: Some(Box::new(move || drop((per_address, shared)))) })
     }
 
     /// Admits a session. For a shared address, only the storage's per-account session limit applies.
     #[must_use]
     pub fn log_in(&self, account: AccountId, client: &Client) -> Option<AdmissionPermit> {
-        let max = if client.is_shared {
-            usize::MAX
-        } else {
-            self.limits.per_account_and_peer_max
-        };
+        let max = if client.is_shared { usize::MAX } else { self.limits.per_account_and_peer_max };
         take(&self.logged_in, (account, client.address), max)
     }
 }
@@ -141,9 +130,7 @@ where
     *count += 1;
     drop(counts);
     let counters = Arc::clone(counters);
-    Some(AdmissionPermit {
-        release: Some(Box::new(move || release_count(&counters, &key))),
-    })
+    Some(AdmissionPermit { release: Some(Box::new(move || release_count(&counters, &key))) })
 }
 
 fn release_count<K: Eq + Hash>(counters: &Mutex<Counters<K>>, key: &K) {
@@ -169,10 +156,7 @@ mod tests {
     use super::*;
 
     fn admission(limits: ConnectionLimits) -> Admission {
-        let networks = Networks {
-            shared: vec!["192.0.2.0/24".parse().unwrap()],
-            ..Networks::default()
-        };
+        let networks = Networks { shared: vec!["192.0.2.0/24".parse().unwrap()], ..Networks::default() };
         Admission::new(ConnectionLimits { networks, ..limits })
     }
 
@@ -191,15 +175,8 @@ mod tests {
         let one = client(&admission, "198.51.100.1");
         let permit = admission.before_login(&one);
         assert!(permit.is_ok());
-        assert_eq!(
-            admission.before_login(&one).err(),
-            Some(Limit::ConnectionsBeforeLogin)
-        );
-        assert!(
-            admission
-                .before_login(&client(&admission, "198.51.100.2"))
-                .is_ok()
-        );
+        assert_eq!(admission.before_login(&one).err(), Some(Limit::ConnectionsBeforeLogin));
+        assert!(admission.before_login(&client(&admission, "198.51.100.2")).is_ok());
         drop(permit);
         assert!(admission.before_login(&one).is_ok());
         let connections: Vec<_> = (0..4).map_while(|_| admission.connect()).collect();
@@ -218,13 +195,9 @@ mod tests {
         });
         let permits = |address| {
             let client = client(&admission, address);
-            let permits: Vec<_> = (0..20)
-                .map_while(|_| admission.before_login(&client).ok())
-                .collect();
+            let permits: Vec<_> = (0..20).map_while(|_| admission.before_login(&client).ok()).collect();
             let account = AccountId([1; 16]);
-            let sessions: Vec<_> = (0..20)
-                .map_while(|_| admission.log_in(account, &client))
-                .collect();
+            let sessions: Vec<_> = (0..20).map_while(|_| admission.log_in(account, &client)).collect();
             (permits.len(), sessions.len())
         };
         assert_eq!(permits("198.51.100.1"), (2, 1));

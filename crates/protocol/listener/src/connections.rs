@@ -141,13 +141,7 @@ impl Connections {
             }
             HeaderOutcome::Source(Source::Balancer) => {
                 // The balancer may be forwarding a client whose address it does not know.
-                (
-                    Client {
-                        is_local: false,
-                        ..direct
-                    },
-                    permit,
-                )
+                (Client { is_local: false, ..direct }, permit)
             }
             HeaderOutcome::Gone => return None,
             HeaderOutcome::Nothing(error) => {
@@ -155,11 +149,7 @@ impl Connections {
                 (direct, Err(Limit::ProxyHeader))
             }
         };
-        Some(IncomingConnection {
-            stream: Box::new(stream),
-            client,
-            permit,
-        })
+        Some(IncomingConnection { stream: Box::new(stream), client, permit })
     }
 
     /// Counts and logs a new connection that a limit rejects.
@@ -221,9 +211,7 @@ mod tests {
         let accepting = Arc::clone(&connections);
         let mut accepts = tokio::task::JoinSet::new();
         accepts.spawn(async move {
-            accepting
-                .accept(&listener, |_, peer| handed_over.try_send(peer).unwrap())
-                .await;
+            accepting.accept(&listener, |_, peer| handed_over.try_send(peer).unwrap()).await;
         });
         let _client = UnixStream::connect(&path).await.unwrap();
         assert_eq!(peers.recv().await, Some(Peer::Local));
@@ -236,10 +224,7 @@ mod tests {
     fn behind_a_balancer(total_max: usize) -> Connections {
         let limits = ConnectionLimits {
             total_max,
-            networks: Networks {
-                balancers: vec!["10.0.0.0/24".parse().unwrap()],
-                ..Networks::default()
-            },
+            networks: Networks { balancers: vec!["10.0.0.0/24".parse().unwrap()], ..Networks::default() },
             ..ConnectionLimits::default()
         };
         Connections::new(limits, 100)
@@ -283,9 +268,7 @@ mod tests {
         let mut next = String::new();
         known.stream.read_to_string(&mut next).await.unwrap();
         assert_eq!(next, "next");
-        let health_check = arrival(&connections, BALANCER, b"PROXY UNKNOWN\r\n")
-            .await
-            .unwrap();
+        let health_check = arrival(&connections, BALANCER, b"PROXY UNKNOWN\r\n").await.unwrap();
         assert!(
             health_check.permit.is_ok() && health_check.client.address == BALANCER.parse::<IpAddr>().unwrap()
         );
@@ -294,19 +277,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn missing_or_late_proxy_header_is_rejected() {
         let connections = behind_a_balancer(10);
-        for first in [
-            &b""[..],
-            b"PROXY TCP4 192.0.2.7 ",
-            b"a NOOP\r\n",
-            b"PROXY TCP4 x\r\n",
-        ] {
+        for first in [&b""[..], b"PROXY TCP4 192.0.2.7 ", b"a NOOP\r\n", b"PROXY TCP4 x\r\n"] {
             let arrival = arrival(&connections, BALANCER, first).await.unwrap();
-            assert_eq!(
-                arrival.permit.err(),
-                Some(Limit::ProxyHeader),
-                "{}",
-                first.escape_ascii()
-            );
+            assert_eq!(arrival.permit.err(), Some(Limit::ProxyHeader), "{}", first.escape_ascii());
             assert_eq!(arrival.client.address, BALANCER.parse::<IpAddr>().unwrap());
         }
     }

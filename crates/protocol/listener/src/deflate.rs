@@ -71,11 +71,7 @@ impl DeflateStream {
             return Ok(None);
         }
         // Drain the inflater's pending output before feeding it more input.
-        let end = if self.more {
-            0
-        } else {
-            flush_end(self.last, input).unwrap_or(input.len())
-        };
+        let end = if self.more { 0 } else { flush_end(self.last, input).unwrap_or(input.len()) };
         let input = input.get(..end).unwrap_or(input);
         let read_before = self.inflate.total_in();
         let written_before = self.inflate.total_out();
@@ -95,27 +91,22 @@ impl DeflateStream {
         buffer.advance(written);
         match (status, written) {
             (Status::StreamEnd, 0) => Err(io::ErrorKind::UnexpectedEof.into()),
-            (Status::Ok | Status::BufError, 0) if read == 0 && !input.is_empty() => Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "deflate stream makes no progress",
-            )),
+            (Status::Ok | Status::BufError, 0) if read == 0 && !input.is_empty() => {
+                Err(io::Error::new(io::ErrorKind::InvalidData, "deflate stream makes no progress"))
+            }
             (_, 0) => Ok(None),
             (_, written) => Ok(Some(written)),
         }
     }
 
     fn compress(&mut self, input: &[u8], flush: FlushCompress) -> io::Result<usize> {
-        let deflate = self
-            .deflate
-            .get_or_insert_with(|| Box::new(Compress::new(Compression::fast(), false)));
+        let deflate = self.deflate.get_or_insert_with(|| Box::new(Compress::new(Compression::fast(), false)));
         let before = deflate.total_in();
         loop {
             let read = difference(deflate.total_in(), before);
             self.pending.reserve(STEP_BYTES);
             let rest = input.get(read..).unwrap_or_default();
-            deflate
-                .compress_vec(rest, &mut self.pending, flush)
-                .map_err(io::Error::other)?;
+            deflate.compress_vec(rest, &mut self.pending, flush).map_err(io::Error::other)?;
             let read = difference(deflate.total_in(), before);
             // A call that finishes sending an earlier block leaves spare capacity, but has not flushed yet.
             let is_flushed = flush == FlushCompress::None || self.pending.ends_with(&FLUSH_END.to_be_bytes());
@@ -258,10 +249,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn flush_sends_a_response_of_any_length_whole() {
         let words = (0..5000_u64).map(|number| {
-            format!(
-                "{:016x}",
-                (number + 1).wrapping_pow(9).swap_bytes() % 0xfedc_ba98_7654_3211
-            )
+            format!("{:016x}", (number + 1).wrapping_pow(9).swap_bytes() % 0xfedc_ba98_7654_3211)
         });
         let text = String::from_iter(words).into_bytes();
         for length in (1..text.len()).step_by(1500) {
@@ -273,9 +261,7 @@ mod tests {
             let mut packet = Vec::new();
             client.read_to_end(&mut packet).await.unwrap();
             let mut inflated = Vec::with_capacity(text.len());
-            Decompress::new(false)
-                .decompress_vec(&packet, &mut inflated, FlushDecompress::Sync)
-                .unwrap();
+            Decompress::new(false).decompress_vec(&packet, &mut inflated, FlushDecompress::Sync).unwrap();
             assert!(inflated == text[..length], "{} of {length} bytes", inflated.len());
         }
     }
@@ -296,9 +282,7 @@ mod tests {
                     let read =
                         tokio::time::timeout(std::time::Duration::from_secs(1), stream.read(&mut buffer))
                             .await;
-                    left -= read
-                        .unwrap_or_else(|_| panic!("{left} of {length} withheld"))
-                        .unwrap();
+                    left -= read.unwrap_or_else(|_| panic!("{left} of {length} withheld")).unwrap();
                 }
             }
         }

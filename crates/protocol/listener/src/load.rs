@@ -103,10 +103,7 @@ impl Load {
     /// Starts tracking a connection's buffered bytes.
     #[must_use]
     pub fn track_usage(&self) -> BufferUsage {
-        BufferUsage {
-            all: Arc::clone(&self.buffers),
-            own: 0,
-        }
+        BufferUsage { all: Arc::clone(&self.buffers), own: 0 }
     }
 }
 

@@ -34,22 +34,14 @@ impl ConnectionMetrics {
 
     /// Counts a rejected connection, labelled with the limit that it hit.
     pub(crate) fn refused(&self, protocol: &'static str, limit: Limit) {
-        let labels = [
-            KeyValue::new("protocol", protocol),
-            KeyValue::new("limit", limit.label()),
-        ];
+        let labels = [KeyValue::new("protocol", protocol), KeyValue::new("limit", limit.label())];
         self.refused.add(1, &labels);
     }
 
     /// Returns the traffic counter for a connection of this protocol.
     #[must_use]
     pub fn traffic(&self, protocol: &'static str) -> Traffic {
-        Traffic {
-            counter: self.traffic.clone(),
-            protocol,
-            received: 0,
-            sent: 0,
-        }
+        Traffic { counter: self.traffic.clone(), protocol, received: 0, sent: 0 }
     }
 }
 
@@ -71,10 +63,8 @@ impl Traffic {
     pub(crate) fn publish(&mut self) {
         for (direction, bytes) in [("in", &mut self.received), ("out", &mut self.sent)] {
             if *bytes > 0 {
-                let labels = [
-                    KeyValue::new("protocol", self.protocol),
-                    KeyValue::new("direction", direction),
-                ];
+                let labels =
+                    [KeyValue::new("protocol", self.protocol), KeyValue::new("direction", direction)];
                 self.counter.add(std::mem::take(bytes) as u64, &labels);
             }
         }

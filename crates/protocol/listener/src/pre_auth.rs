@@ -60,11 +60,7 @@ impl Connections {
         let Some(arrival) = Box::pin(self.arrival(stream, peer)).await else {
             return Ok(None);
         };
-        let IncomingConnection {
-            stream,
-            client,
-            permit,
-        } = arrival;
+        let IncomingConnection { stream, client, permit } = arrival;
         let record_rejection =
             |limit| self.record_rejection(accept_options.metrics, limit, accept_options.protocol, &client);
         let before_login = |permit| Ok((permit, self.admission.before_login(&client)?));
@@ -94,13 +90,7 @@ impl Connections {
                 record_rejection(Limit::ProxyHeader);
             }
         })?;
-        Ok(Some(PreAuthConnection {
-            stream,
-            client,
-            protection,
-            permit,
-            before_login,
-        }))
+        Ok(Some(PreAuthConnection { stream, client, protection, permit, before_login }))
     }
 
     /// Other limits concern one client, which must not slow down the listener for everybody.

@@ -34,9 +34,7 @@ struct UnexpectedHeader;
 /// Returns whether the error is a PROXY header from an untrusted peer.
 #[must_use]
 pub fn is_unexpected_header(error: &io::Error) -> bool {
-    error
-        .get_ref()
-        .is_some_and(|inner| inner.is::<UnexpectedHeader>())
+    error.get_ref().is_some_and(|inner| inner.is::<UnexpectedHeader>())
 }
 
 /// The outcome of reading a load balancer's PROXY header.
@@ -52,20 +50,13 @@ pub(crate) enum HeaderOutcome {
 impl PrefacedStream {
     /// Returns a stream that first replays bytes already read from it.
     pub(crate) fn resumed(read: BytesMut, stream: Box<dyn ByteStream>) -> Self {
-        let first = if read.is_empty() {
-            First::Passed
-        } else {
-            First::Read(read)
-        };
+        let first = if read.is_empty() { First::Passed } else { First::Read(read) };
         Self { stream, first }
     }
 
     /// Returns a stream that fails if it starts with a PROXY header.
     pub(crate) fn without_proxy_header(stream: Box<dyn ByteStream>) -> Self {
-        Self {
-            stream,
-            first: First::Unread,
-        }
+        Self { stream, first: First::Unread }
     }
 
     /// Reads the PROXY header of a load balancer's connection, within `time_max`. The returned stream continues after
@@ -194,10 +185,7 @@ mod tests {
     #[tokio::test]
     async fn stream_continues_after_the_header() {
         let (mut balancer, stream) = tokio::io::duplex(1024);
-        balancer
-            .write_all(b"PROXY TCP4 192.0.2.7 10.0.0.1 1 143\r\na NOOP\r\n")
-            .await
-            .unwrap();
+        balancer.write_all(b"PROXY TCP4 192.0.2.7 10.0.0.1 1 143\r\na NOOP\r\n").await.unwrap();
         let (mut prefaced, announced) = PrefacedStream::announced(Box::new(stream), TIME_MAX).await;
         let client = Source::Client("192.0.2.7:1".parse().unwrap());
         assert!(matches!(announced, HeaderOutcome::Source(source) if source == client));
@@ -222,18 +210,12 @@ mod tests {
     async fn health_check_is_not_an_error() {
         let (balancer, stream) = tokio::io::duplex(1024);
         drop(balancer);
-        assert!(matches!(
-            PrefacedStream::announced(Box::new(stream), TIME_MAX).await.1,
-            HeaderOutcome::Gone
-        ));
+        assert!(matches!(PrefacedStream::announced(Box::new(stream), TIME_MAX).await.1, HeaderOutcome::Gone));
         let (mut balancer, stream) = tokio::io::duplex(1024);
         balancer.write_all(b"PROXY TC").await.unwrap();
         drop(balancer);
         let (_, announced) = PrefacedStream::announced(Box::new(stream), TIME_MAX).await;
-        assert!(matches!(
-            announced,
-            HeaderOutcome::Nothing(HeaderError::Malformed)
-        ));
+        assert!(matches!(announced, HeaderOutcome::Nothing(HeaderError::Malformed)));
     }
 
     #[tokio::test]
@@ -242,15 +224,11 @@ mod tests {
             let (mut client, stream) = tokio::io::duplex(1024);
             client.write_all(first).await.unwrap();
             let mut received = [0; 64];
-            PrefacedStream::without_proxy_header(Box::new(stream))
-                .read(&mut received)
-                .await
+            PrefacedStream::without_proxy_header(Box::new(stream)).read(&mut received).await
         };
         let refused = begin(b"PROXY TCP4 192.0.2.7 10.0.0.1 1 143\r\n").await;
         assert!(is_unexpected_header(&refused.unwrap_err()));
-        assert!(is_unexpected_header(
-            &begin(b"\r\n\r\n\0\r\nQUIT\n!").await.unwrap_err()
-        ));
+        assert!(is_unexpected_header(&begin(b"\r\n\r\n\0\r\nQUIT\n!").await.unwrap_err()));
         assert_eq!(begin(b"PROXYING NOOP\r\n").await.unwrap(), 15);
     }
 }

@@ -66,11 +66,7 @@ fn matches_prefix(bytes: &[u8], prefix: &[u8]) -> bool {
 fn line(bytes: &[u8]) -> Result<Option<(Source, usize)>, HeaderError> {
     let within = bytes.get(..LINE_BYTES_MAX).unwrap_or(bytes);
     let Some(end) = within.windows(2).position(|pair| pair == b"\r\n") else {
-        return if bytes.len() >= LINE_BYTES_MAX {
-            Err(HeaderError::TooLong)
-        } else {
-            Ok(None)
-        };
+        return if bytes.len() >= LINE_BYTES_MAX { Err(HeaderError::TooLong) } else { Ok(None) };
     };
     let line = within.get(V1_PREFIX.len()..end).ok_or(HeaderError::Malformed)?;
     let line = std::str::from_utf8(line).map_err(|_| HeaderError::Malformed)?;
@@ -143,14 +139,10 @@ mod tests {
     /// Builds a version 2 header with `added` after the addresses.
     fn binary_header(source: IpAddr, added: &[u8]) -> Vec<u8> {
         let (family, ends) = match source {
-            IpAddr::V4(source) => (
-                0x11,
-                [source.octets().as_slice(), &[192, 0, 2, 1, 1, 2, 0, 143]].concat(),
-            ),
-            IpAddr::V6(source) => (
-                0x21,
-                [source.octets().as_slice(), &[7; 16], &[1, 2, 0, 143]].concat(),
-            ),
+            IpAddr::V4(source) => {
+                (0x11, [source.octets().as_slice(), &[192, 0, 2, 1, 1, 2, 0, 143]].concat())
+            }
+            IpAddr::V6(source) => (0x21, [source.octets().as_slice(), &[7; 16], &[1, 2, 0, 143]].concat()),
         };
         let length = u16::try_from(ends.len() + added.len()).unwrap().to_be_bytes();
         [SIGNATURE, &[0x21, family], &length, &ends, added].concat()
@@ -163,29 +155,12 @@ mod tests {
 
     #[test]
     fn v1_header_names_the_client() {
-        let client = |text: &str| {
-            Ok(Some(Source::Client(SocketAddr::new(
-                text.parse().unwrap(),
-                56324,
-            ))))
-        };
-        check(
-            b"PROXY TCP4 192.0.2.7 10.0.0.1 56324 143\r\n",
-            client("192.0.2.7"),
-        );
-        check(
-            b"PROXY TCP6 2001:db8::7 2001:db8::1 56324 143\r\n",
-            client("2001:db8::7"),
-        );
-        check(
-            b"PROXY TCP6 ::ffff:192.0.2.7 ::1 56324 143\r\n",
-            client("192.0.2.7"),
-        );
+        let client = |text: &str| Ok(Some(Source::Client(SocketAddr::new(text.parse().unwrap(), 56324))));
+        check(b"PROXY TCP4 192.0.2.7 10.0.0.1 56324 143\r\n", client("192.0.2.7"));
+        check(b"PROXY TCP6 2001:db8::7 2001:db8::1 56324 143\r\n", client("2001:db8::7"));
+        check(b"PROXY TCP6 ::ffff:192.0.2.7 ::1 56324 143\r\n", client("192.0.2.7"));
         check(b"PROXY UNKNOWN\r\n", Ok(Some(Source::Balancer)));
-        check(
-            b"PROXY UNKNOWN ffff::1 ffff::2 65535 65535\r\na NOOP\r\n",
-            Ok(Some(Source::Balancer)),
-        );
+        check(b"PROXY UNKNOWN ffff::1 ffff::2 65535 65535\r\na NOOP\r\n", Ok(Some(Source::Balancer)));
         check(b"PROXY TCP4 192.0.2.7 10.0.0.1 56324 143\r", Ok(None));
         check(b"", Ok(None));
     }
@@ -204,10 +179,7 @@ mod tests {
         for line in malformed {
             check(line.as_bytes(), Err(HeaderError::Malformed));
         }
-        check(
-            format!("PROXY UNKNOWN {}", "x".repeat(200)).as_bytes(),
-            Err(HeaderError::TooLong),
-        );
+        check(format!("PROXY UNKNOWN {}", "x".repeat(200)).as_bytes(), Err(HeaderError::TooLong));
         check(b"a1 CAPABILITY\r\n", Err(HeaderError::Missing));
         check(&[0x16, 3, 1], Err(HeaderError::Missing));
     }
@@ -219,18 +191,10 @@ mod tests {
             &binary_header(client, &[3, 0, 4, 1, 2, 3, 4]),
             Ok(Some(Source::Client(SocketAddr::new(client, BINARY_PORT)))),
         );
-        check(
-            &binary_header(client, &[0; HEADER_BYTES_MAX]),
-            Err(HeaderError::TooLong),
-        );
+        check(&binary_header(client, &[0; HEADER_BYTES_MAX]), Err(HeaderError::TooLong));
         let health_check = [SIGNATURE, &[0x20, 0, 0, 0]].concat();
         check(&health_check, Ok(Some(Source::Balancer)));
-        for wrong in [
-            [0x11, 0x11, 0, 0],
-            [0x22, 0x11, 0, 0],
-            [0x21, 0x12, 0, 0],
-            [0x21, 0x11, 0, 0],
-        ] {
+        for wrong in [[0x11, 0x11, 0, 0], [0x22, 0x11, 0, 0], [0x21, 0x12, 0, 0], [0x21, 0x11, 0, 0]] {
             check(&[SIGNATURE, &wrong].concat(), Err(HeaderError::Malformed));
         }
     }

@@ -8,10 +8,7 @@ use crate::client::Client;
 use crate::limit::Limit;
 
 /// Log rate per limit. Suppressed rejections are counted in the next line.
-const PACE: LogRate = LogRate {
-    window: Duration::from_secs(60),
-    lines_max: 10,
-};
+const PACE: LogRate = LogRate { window: Duration::from_secs(60), lines_max: 10 };
 
 /// Logs rejected clients. Addresses appear only in the authentication log.
 pub struct Refusals {
@@ -44,11 +41,7 @@ impl Refusals {
             untold = suppressed,
         );
         if is_first {
-            tracing::warn!(
-                protocol,
-                limit = limit.setting(),
-                "limit reached; rejecting clients"
-            );
+            tracing::warn!(protocol, limit = limit.setting(), "limit reached; rejecting clients");
         }
     }
 }

@@ -49,10 +49,7 @@ impl Security {
             Self::Plain => Ok((stream, Protection::default())),
             Self::StartTls(server) => {
                 let starttls = Some(server);
-                let protection = Protection {
-                    starttls,
-                    ..Protection::default()
-                };
+                let protection = Protection { starttls, ..Protection::default() };
                 Ok((stream, protection))
             }
             Self::Implicit(server) => {
@@ -91,9 +88,6 @@ fn certificate(proof: PresentedCertificate) -> Arc<ClientCertificate> {
 fn binding(bindings: &ChannelBindings) -> ChannelBinding {
     ChannelBinding {
         tls_exporter: bindings.exporter.map(|bytes| Bytes::copy_from_slice(&bytes)),
-        tls_server_end_point: bindings
-            .server_end_point
-            .as_ref()
-            .map(|bytes| Bytes::copy_from_slice(bytes)),
+        tls_server_end_point: bindings.server_end_point.as_ref().map(|bytes| Bytes::copy_from_slice(bytes)),
     }
 }

@@ -19,10 +19,7 @@ pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
 
     let socket = socket2::SockRef::from(stream);
     socket.set_tcp_notsent_lowat(1)?;
-    let ready = poll(
-        &mut [PollFd::new(stream, PollFlags::OUT)],
-        Some(&Timespec::default()),
-    );
+    let ready = poll(&mut [PollFd::new(stream, PollFlags::OUT)], Some(&Timespec::default()));
     socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
     Ok(ready? == 0)
 }
@@ -32,10 +29,7 @@ pub(crate) fn has_unsent(stream: &tokio::net::TcpStream) -> io::Result<bool> {
 pub(crate) fn has_stopped_sending(stream: &tokio::net::TcpStream) -> io::Result<bool> {
     use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
-    let ready = poll(
-        &mut [PollFd::new(stream, PollFlags::RDHUP)],
-        Some(&Timespec::default()),
-    );
+    let ready = poll(&mut [PollFd::new(stream, PollFlags::RDHUP)], Some(&Timespec::default()));
     Ok(ready? > 0)
 }
 

@@ -136,10 +136,7 @@ impl Transport {
     pub async fn read_more(&mut self) -> io::Result<usize> {
         self.compact();
         if self.input.len() >= UNREAD_BYTES_MAX {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidData,
-                "too much unconsumed input",
-            ));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "too much unconsumed input"));
         }
         let stream = &mut self.stream;
         let input = &mut self.input;
@@ -287,12 +284,7 @@ impl Transport {
             }
             Ok(())
         };
-        timed(
-            self.write_max,
-            self.held.as_ref(),
-            awaiting_client(&mut self.waited, pin!(sent)),
-        )
-        .await
+        timed(self.write_max, self.held.as_ref(), awaiting_client(&mut self.waited, pin!(sent))).await
     }
 
     /// Releases the memory of empty buffers before waiting.
@@ -386,11 +378,7 @@ impl Transport {
     }
 
     async fn send(&mut self) -> io::Result<()> {
-        while let Some(remaining) = self
-            .output
-            .get(self.sent..)
-            .filter(|remaining| !remaining.is_empty())
-        {
+        while let Some(remaining) = self.output.get(self.sent..).filter(|remaining| !remaining.is_empty()) {
             let written = timed(
                 self.write_max,
                 self.held.as_ref(),
@@ -484,9 +472,7 @@ mod tests {
         let read = read.expect("something was sent").unwrap();
         let mut inflated = Vec::with_capacity(2048);
         let mut inflate = Decompress::new(false);
-        inflate
-            .decompress_vec(&sent[..read], &mut inflated, FlushDecompress::None)
-            .unwrap();
+        inflate.decompress_vec(&sent[..read], &mut inflated, FlushDecompress::None).unwrap();
         assert_eq!(inflated, [b'x'; 1024]);
     }
 
@@ -502,10 +488,7 @@ mod tests {
             transport.held = Some(load.track_usage());
             transport.output().extend_from_slice(&[b'x'; 4096]);
             let began = tokio::time::Instant::now();
-            assert_eq!(
-                transport.checkpoint().await.unwrap_err().kind(),
-                io::ErrorKind::TimedOut
-            );
+            assert_eq!(transport.checkpoint().await.unwrap_err().kind(), io::ErrorKind::TimedOut);
             assert_eq!(began.elapsed().as_secs(), expected.as_secs());
         }
     }

@@ -25,10 +25,7 @@ impl Mailbox {
     pub(crate) fn new(local: &str, domain: Option<&str>) -> Option<Self> {
         let writable =
             !local.is_empty() && local.len() <= LOCAL_BYTES_MAX && !local.contains(char::is_control);
-        writable.then(|| Self {
-            local: local.into(),
-            domain: domain.map(Into::into),
-        })
+        writable.then(|| Self { local: local.into(), domain: domain.map(Into::into) })
     }
 
     /// Parses an address without angle brackets.

@@ -139,11 +139,7 @@ impl Command {
 }
 
 fn without_arguments(arguments: &str, command: Command) -> Result<Command, CommandError> {
-    if arguments.is_empty() {
-        Ok(command)
-    } else {
-        Err(CommandError::Syntax)
-    }
+    if arguments.is_empty() { Ok(command) } else { Err(CommandError::Syntax) }
 }
 
 fn client_name(text: &str) -> Result<ClientName, CommandError> {
@@ -159,12 +155,7 @@ fn mail(arguments: &str) -> Result<MailFrom, CommandError> {
     let (rest, mailbox) = grammar::path(path).map_err(|_| CommandError::Sender)?;
     let reverse_path = mailbox.map_or(ReversePath::Null, ReversePath::Mailbox);
     let parameters = path_parameters(rest, CommandError::Sender)?;
-    let mut mail = MailFrom {
-        reverse_path,
-        size_bytes: None,
-        body: Body::SevenBit,
-        smtputf8: false,
-    };
+    let mut mail = MailFrom { reverse_path, size_bytes: None, body: Body::SevenBit, smtputf8: false };
     for parameter in &parameters {
         mail.apply(parameter)?;
     }
@@ -175,11 +166,7 @@ fn mail(arguments: &str) -> Result<MailFrom, CommandError> {
 fn mail_without_sender(line: &[u8]) -> Option<Command> {
     let start = line.iter().position(|byte| *byte == b'<')?;
     let end = line.iter().rposition(|byte| *byte == b'>')?;
-    if line
-        .get(start..end)?
-        .iter()
-        .any(|byte| matches!(byte, b'\r' | b'\n' | 0))
-    {
+    if line.get(start..end)?.iter().any(|byte| matches!(byte, b'\r' | b'\n' | 0)) {
         return None;
     }
     let command = Command::parse_strictly(&[line.get(..=start)?, line.get(end..)?].concat());
@@ -209,9 +196,7 @@ fn rcpt(arguments: &str) -> Result<RcptTo, CommandError> {
         matches!(parameter.keyword.as_str(), "NOTIFY" | "ORCPT") && parameter.value.is_some()
     };
     if parameters.iter().all(known) {
-        Ok(RcptTo {
-            forward_path: ForwardPath(mailbox),
-        })
+        Ok(RcptTo { forward_path: ForwardPath(mailbox) })
     } else {
         Err(CommandError::Parameter)
     }
@@ -231,16 +216,9 @@ fn path_parameters(rest: &str, path_error: CommandError) -> Result<Vec<Parameter
     }
     let parameters = grammar::parameters(rest).ok_or(CommandError::Syntax)?;
     let is_repeated = |(index, parameter): (usize, &Parameter<'_>)| {
-        parameters
-            .iter()
-            .skip(index + 1)
-            .any(|later| later.keyword == parameter.keyword)
+        parameters.iter().skip(index + 1).any(|later| later.keyword == parameter.keyword)
     };
-    if parameters.iter().enumerate().any(is_repeated) {
-        Err(CommandError::Syntax)
-    } else {
-        Ok(parameters)
-    }
+    if parameters.iter().enumerate().any(is_repeated) { Err(CommandError::Syntax) } else { Ok(parameters) }
 }
 
 /// RFC 1870 §3: `size-value = 1*20DIGIT`, which can overflow 64 bits.
@@ -268,10 +246,7 @@ fn bdat(arguments: &str) -> Result<Command, CommandError> {
         marker if marker.eq_ignore_ascii_case("LAST") => true,
         _ => return Err(CommandError::Syntax),
     };
-    Ok(Command::Bdat {
-        bytes: number(size)?,
-        last,
-    })
+    Ok(Command::Bdat { bytes: number(size)?, last })
 }
 
 /// Writes the command as a client would, without CRLF.
@@ -292,9 +267,7 @@ impl fmt::Display for Command {
             Self::Xclient(address) => write!(f, "XCLIENT {}", Forwarded::Address(*address)),
             Self::Xforward(attributes) => {
                 f.write_str("XFORWARD")?;
-                attributes
-                    .iter()
-                    .try_for_each(|attribute| write!(f, " {attribute}"))
+                attributes.iter().try_for_each(|attribute| write!(f, " {attribute}"))
             }
         }
     }
@@ -311,11 +284,7 @@ impl fmt::Display for MailFrom {
             Body::EightBitMime => f.write_str(" BODY=8BITMIME")?,
             Body::BinaryMime => f.write_str(" BODY=BINARYMIME")?,
         }
-        if self.smtputf8 {
-            f.write_str(" SMTPUTF8")
-        } else {
-            Ok(())
-        }
+        if self.smtputf8 { f.write_str(" SMTPUTF8") } else { Ok(()) }
     }
 }
 

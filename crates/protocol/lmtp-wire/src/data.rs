@@ -71,9 +71,7 @@ impl DataDecoder {
             self.state = self.step(byte, output);
             rest = after;
         }
-        DataProgress::Finished {
-            consumed: input.len() - rest.len(),
-        }
+        DataProgress::Finished { consumed: input.len() - rest.len() }
     }
 
     /// Returns the number of bare CRs and LFs so far.
@@ -130,10 +128,7 @@ fn clean_prefix(input: &[u8]) -> usize {
     }
     let (blocks, _) = input.as_chunks();
     let (successors, _) = input.get(1..).unwrap_or_default().as_chunks();
-    let clean = blocks
-        .iter()
-        .zip(successors)
-        .take_while(|(block, next)| is_clean(block, next));
+    let clean = blocks.iter().zip(successors).take_while(|(block, next)| is_clean(block, next));
     let (prefix, _) = input.split_at(clean.count() * BLOCK_BYTES);
     prefix.len() - usize::from(prefix.last() == Some(&b'\r'))
 }
@@ -223,14 +218,8 @@ mod tests {
     #[test]
     fn nothing_is_consumed_after_the_end() {
         let (mut decoder, mut output) = (DataDecoder::new(), Vec::new());
-        assert_eq!(
-            decoder.decode(b".\r\nNOOP", &mut output),
-            DataProgress::Finished { consumed: 3 }
-        );
-        assert_eq!(
-            decoder.decode(b"NOOP", &mut output),
-            DataProgress::Finished { consumed: 0 }
-        );
+        assert_eq!(decoder.decode(b".\r\nNOOP", &mut output), DataProgress::Finished { consumed: 3 });
+        assert_eq!(decoder.decode(b"NOOP", &mut output), DataProgress::Finished { consumed: 0 });
         assert_eq!(output, b"");
     }
 
@@ -238,13 +227,7 @@ mod tests {
     fn stuff(message: &str) -> String {
         let lines = message.split_inclusive("\r\n");
         let stuffed: String = lines
-            .map(|line| {
-                if line.starts_with('.') {
-                    format!(".{line}")
-                } else {
-                    line.to_owned()
-                }
-            })
+            .map(|line| if line.starts_with('.') { format!(".{line}") } else { line.to_owned() })
             .collect();
         format!("{stuffed}.\r\n")
     }

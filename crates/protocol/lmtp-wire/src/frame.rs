@@ -41,11 +41,7 @@ impl Default for LineFramer {
 impl LineFramer {
     /// Returns a framer for lines up to this length, CRLF included.
     pub fn new(line_bytes_max: usize) -> Self {
-        Self {
-            line_bytes_max,
-            searched: 0,
-            discarding: false,
-        }
+        Self { line_bytes_max, searched: 0, discarding: false }
     }
 
     /// Takes the next line from `input`. After [`Line::Incomplete`], `input` is shorter than the line limit and the
@@ -110,14 +106,8 @@ mod tests {
 
     #[test]
     fn lines_end_with_crlf() {
-        assert_eq!(
-            lines(&[b"NOOP\r\nRSET\r\nQU"], 64),
-            [complete("NOOP"), complete("RSET")]
-        );
-        assert_eq!(
-            lines(&[b"NOOP\r", b"\nRSET\r\n"], 64),
-            [complete("NOOP"), complete("RSET")]
-        );
+        assert_eq!(lines(&[b"NOOP\r\nRSET\r\nQU"], 64), [complete("NOOP"), complete("RSET")]);
+        assert_eq!(lines(&[b"NOOP\r", b"\nRSET\r\n"], 64), [complete("NOOP"), complete("RSET")]);
         assert_eq!(lines(&[b"\r\n"], 64), [complete("")]);
     }
 
@@ -135,10 +125,7 @@ mod tests {
         let bytes: Vec<&[u8]> = long.chunks(1).collect();
         assert_eq!(lines(&bytes, 8), [refused, complete("NOOP")]);
         assert_eq!(lines(&[b"123456\r\n"], 8), [complete("123456")]);
-        assert_eq!(
-            lines(&[b"1234567\r\n"], 8),
-            [Line::Refused(CommandError::LineTooLong)]
-        );
+        assert_eq!(lines(&[b"1234567\r\n"], 8), [Line::Refused(CommandError::LineTooLong)]);
     }
 
     proptest! {

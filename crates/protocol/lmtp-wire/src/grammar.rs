@@ -36,10 +36,7 @@ pub(crate) fn blanks(input: &str) -> IResult<&str, &str> {
 
 /// Parses an address that is the whole text.
 pub(crate) fn whole_mailbox(text: &str) -> Option<Mailbox> {
-    all_consuming(mailbox)
-        .parse(text)
-        .ok()
-        .map(|(_, mailbox)| mailbox)
+    all_consuming(mailbox).parse(text).ok().map(|(_, mailbox)| mailbox)
 }
 
 /// `Path = "<" [ A-d-l ":" ] Mailbox ">"`, or an address alone; `None` for `<>`.
@@ -52,11 +49,7 @@ pub(crate) fn path(input: &str) -> IResult<&str, Option<Mailbox>> {
 
 /// `A-d-l = At-domain *( "," At-domain )`
 fn source_route(input: &str) -> IResult<&str, &str> {
-    recognize(terminated(
-        separated_list1(char(','), preceded(char('@'), domain)),
-        char(':'),
-    ))
-    .parse(input)
+    recognize(terminated(separated_list1(char(','), preceded(char('@'), domain)), char(':'))).parse(input)
 }
 
 /// `Mailbox = Local-part "@" ( Domain / address-literal )`, the domain being optional here.
@@ -75,11 +68,7 @@ fn failure(input: &str) -> nom::Err<nom::error::Error<&str>> {
 
 /// `Local-part = Dot-string / Quoted-string`
 fn local_part(input: &str) -> IResult<&str, String> {
-    alt((
-        quoted_string,
-        map(take_while1(|c| is_atext(c) || c == '.'), str::to_owned),
-    ))
-    .parse(input)
+    alt((quoted_string, map(take_while1(|c| is_atext(c) || c == '.'), str::to_owned))).parse(input)
 }
 
 /// `Quoted-string = DQUOTE *QcontentSMTP DQUOTE`. Returns the unquoted content.
@@ -96,9 +85,7 @@ fn quoted_string(input: &str) -> IResult<&str, String> {
 /// `Domain = sub-domain *("." sub-domain)`
 pub(crate) fn domain(input: &str) -> IResult<&str, &str> {
     let label_character = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_' || is_utf8_non_ascii(c);
-    let label = verify(take_while1(label_character), |label: &str| {
-        label.len() <= LABEL_BYTES_MAX
-    });
+    let label = verify(take_while1(label_character), |label: &str| label.len() <= LABEL_BYTES_MAX);
     let domain = recognize(separated_list1(char('.'), label));
     verify(domain, |domain: &str| domain.len() <= DOMAIN_BYTES_MAX).parse(input)
 }
@@ -121,16 +108,10 @@ pub(crate) fn parameters(input: &str) -> Option<Vec<Parameter<'_>>> {
 /// `esmtp-param = esmtp-keyword ["=" esmtp-value]`
 fn parameter(input: &str) -> IResult<&str, Parameter<'_>> {
     let first = satisfy(|c| c.is_ascii_alphanumeric());
-    let keyword = recognize((
-        first,
-        many0_count(satisfy(|c| c.is_ascii_alphanumeric() || c == '-')),
-    ));
+    let keyword = recognize((first, many0_count(satisfy(|c| c.is_ascii_alphanumeric() || c == '-'))));
     // esmtp-value = 1*(%d33-60 / %d62-126), extended to non-ASCII by RFC 6531 §3.3.
     let value = take_while1(|c: char| (c.is_ascii_graphic() && c != '=') || is_utf8_non_ascii(c));
     let parameter = (keyword, opt(preceded(tag("="), value)));
-    map(parameter, |(keyword, value): (&str, _)| Parameter {
-        keyword: keyword.to_ascii_uppercase(),
-        value,
-    })
-    .parse(input)
+    map(parameter, |(keyword, value): (&str, _)| Parameter { keyword: keyword.to_ascii_uppercase(), value })
+        .parse(input)
 }

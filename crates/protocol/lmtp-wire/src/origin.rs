@@ -46,11 +46,7 @@ pub(crate) fn xclient(arguments: &str) -> Result<Option<IpAddr>, CommandError> {
 pub(crate) fn xforward(arguments: &str) -> Result<Vec<Forwarded>, CommandError> {
     let attributes = arguments.split_ascii_whitespace().map(forwarded);
     let attributes: Vec<Forwarded> = attributes.collect::<Result<_, _>>()?;
-    if attributes.is_empty() {
-        Err(CommandError::Syntax)
-    } else {
-        Ok(attributes)
-    }
+    if attributes.is_empty() { Err(CommandError::Syntax) } else { Ok(attributes) }
 }
 
 fn forwarded(attribute: &str) -> Result<Forwarded, CommandError> {

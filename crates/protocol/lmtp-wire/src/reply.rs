@@ -218,11 +218,7 @@ impl Reply {
         if lines.is_empty() {
             lines.push(String::new());
         }
-        Self {
-            code,
-            enhanced,
-            lines,
-        }
+        Self { code, enhanced, lines }
     }
 }
 
@@ -266,26 +262,14 @@ mod tests {
 
     #[test]
     fn replies_are_encoded() {
-        check(
-            Reply::bare(ReplyCode::READY, "host LMTP ready"),
-            "220 host LMTP ready\r\n",
-        );
-        check(
-            Reply::new(ReplyCode::OK, Enhanced::RECIPIENT_VALID, "ok"),
-            "250 2.1.5 ok\r\n",
-        );
+        check(Reply::bare(ReplyCode::READY, "host LMTP ready"), "220 host LMTP ready\r\n");
+        check(Reply::new(ReplyCode::OK, Enhanced::RECIPIENT_VALID, "ok"), "250 2.1.5 ok\r\n");
         check(
             Reply::new(ReplyCode::INSUFFICIENT_STORAGE, Enhanced::MAILBOX_FULL, "full"),
             "452 4.2.2 full\r\n",
         );
-        check(
-            Reply::new(ReplyCode::EXCEEDED_STORAGE, Enhanced::MAILBOX_FULL, "full"),
-            "552 5.2.2 full\r\n",
-        );
-        check(
-            Reply::new(ReplyCode::START_MAIL_INPUT, Enhanced::OTHER, "go on"),
-            "354 go on\r\n",
-        );
+        check(Reply::new(ReplyCode::EXCEEDED_STORAGE, Enhanced::MAILBOX_FULL, "full"), "552 5.2.2 full\r\n");
+        check(Reply::new(ReplyCode::START_MAIL_INPUT, Enhanced::OTHER, "go on"), "354 go on\r\n");
         check(
             Reply::new(ReplyCode::HELP, Enhanced::OTHER, "one\r\ntwo\nthree"),
             "214-2.0.0 one\r\n214-2.0.0 two\r\n214 2.0.0 three\r\n",

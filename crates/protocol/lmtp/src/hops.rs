@@ -111,10 +111,8 @@ mod tests {
         check(&other.repeat(4), false);
         let long = "x".repeat(2 * LINE_BYTES_MAX);
         check(&format!("Delivered-To: {long}\r\n").repeat(4), false);
-        let after_long_line = format!(
-            "X-Long: {long}\r\n{}",
-            "Delivered-To: anna+lists@example.org\r\n".repeat(4)
-        );
+        let after_long_line =
+            format!("X-Long: {long}\r\n{}", "Delivered-To: anna+lists@example.org\r\n".repeat(4));
         check(&after_long_line, true);
     }
 

@@ -27,8 +27,7 @@ impl Instruments {
 
     /// Counts the reply for one recipient of a message.
     pub(crate) fn answered(&self, reply: &Reply) {
-        self.recipients
-            .add(1, &[KeyValue::new("outcome", outcome(reply))]);
+        self.recipients.add(1, &[KeyValue::new("outcome", outcome(reply))]);
     }
 
     /// Records the time from the end of a message to its last reply.

@@ -38,11 +38,7 @@ impl Mail<'_> {
         let elapsed = self.elapsed.map(|elapsed| elapsed.as_millis());
         // A script's text may quote the subject or an address.
         let is_from_script = reply.enhanced() == Some(Enhanced::NOT_AUTHORIZED);
-        let reason = if is_from_script {
-            "Rejected by a script"
-        } else {
-            reply.text()
-        };
+        let reason = if is_from_script { "Rejected by a script" } else { reply.text() };
         tracing::info!(
             target: TARGET,
             transaction = %self.transaction,

@@ -65,9 +65,7 @@ impl Lmtp {
             instruments: Instruments::new(&parts.meter),
             connections: Connections::new(limits, usize::MAX),
         };
-        Self {
-            shared: Arc::new(shared),
-        }
+        Self { shared: Arc::new(shared) }
     }
 
     /// Serves a listener until [`shut_down`](Self::shut_down).
@@ -99,10 +97,8 @@ impl Lmtp {
         let timeouts = shared.options.timeouts.clone();
         let transport = Transport::new(arrival.stream, OUTPUT_BYTES_MAX, timeouts.write_max);
         let traffic = shared.instruments.connections.traffic("lmtp");
-        let channel = Channel::new(
-            transport.counted(traffic, shared.connections.load.track_usage()),
-            timeouts,
-        );
+        let channel =
+            Channel::new(transport.counted(traffic, shared.connections.load.track_usage()), timeouts);
         let _permit = match arrival.permit {
             Ok(permit) => permit,
             Err(limit) => {
@@ -112,9 +108,7 @@ impl Lmtp {
                 };
                 let metrics = &shared.instruments.connections;
                 let client = &arrival.client;
-                shared
-                    .connections
-                    .record_rejection(metrics, limit, "lmtp", client);
+                shared.connections.record_rejection(metrics, limit, "lmtp", client);
                 if let Some(_permit) = shared.connections.begin_refusal() {
                     reject(channel, limit).await;
                 }
@@ -133,10 +127,7 @@ impl Lmtp {
     /// sessions and for every delivery in progress.
     pub async fn shut_down(&self) {
         let shared = &self.shared;
-        shared
-            .connections
-            .shut_down(shared.options.timeouts.drain_max)
-            .await;
+        shared.connections.shut_down(shared.options.timeouts.drain_max).await;
     }
 }
 
@@ -147,11 +138,7 @@ async fn reject(mut channel: Channel, limit: Limit) {
     } else {
         "Too many connections, try again later"
     };
-    let reply = Reply::new(
-        ReplyCode::SERVICE_UNAVAILABLE,
-        Enhanced::SYSTEM_NOT_ACCEPTING,
-        text,
-    );
+    let reply = Reply::new(ReplyCode::SERVICE_UNAVAILABLE, Enhanced::SYSTEM_NOT_ACCEPTING, text);
     channel.reply(&reply);
     channel.close().await;
 }

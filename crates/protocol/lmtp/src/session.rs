@@ -80,9 +80,7 @@ impl Rules {
             message_bytes_max: options.message_bytes_max,
             recipients_max: options.recipients_max,
             bad_commands_max: options.bad_commands_max,
-            status: Status {
-                over_quota: options.over_quota,
-            },
+            status: Status { over_quota: options.over_quota },
             starttls,
             agents: options.agents.clone(),
         }
@@ -145,11 +143,9 @@ impl Session {
                 Enhanced::OTHER,
                 "Cannot verify user, but will attempt delivery",
             )),
-            Command::Help => Step::Reply(Reply::new(
-                ReplyCode::HELP,
-                Enhanced::OTHER,
-                "See RFC 2033 and RFC 5321",
-            )),
+            Command::Help => {
+                Step::Reply(Reply::new(ReplyCode::HELP, Enhanced::OTHER, "See RFC 2033 and RFC 5321"))
+            }
             Command::StartTls => self.starttls(),
             Command::Xclient(address) => self.xclient(address),
             Command::Xforward(attributes) => self.xforward(attributes),
@@ -188,10 +184,7 @@ impl Session {
         if mail.body == Body::BinaryMime {
             return self.bad(CommandError::Parameter.reply());
         }
-        if mail
-            .size_bytes
-            .is_some_and(|size| size > self.rules.message_bytes_max)
-        {
+        if mail.size_bytes.is_some_and(|size| size > self.rules.message_bytes_max) {
             return Step::Reply(too_large());
         }
         let text = match mail.reverse_path {
@@ -236,10 +229,7 @@ impl Session {
             Err(refusal) => return self.rules.status.refusal(&refusal),
         };
         if let Some((transaction, rcpt)) = self.transaction.as_mut().zip(pending) {
-            transaction.recipients.push(Accepted {
-                path: rcpt.forward_path,
-                recipient,
-            });
+            transaction.recipients.push(Accepted { path: rcpt.forward_path, recipient });
         }
         Reply::new(ReplyCode::OK, Enhanced::RECIPIENT_VALID, "Recipient OK")
     }
@@ -296,10 +286,7 @@ impl Session {
         }
         self.reset();
         self.client = None;
-        self.substitute = Some(Origin {
-            address,
-            queue_id: None,
-        });
+        self.substitute = Some(Origin { address, queue_id: None });
         Step::Reply(self.greeting())
     }
 
@@ -372,11 +359,7 @@ impl Session {
     }
 
     fn out_of_order(&mut self, text: &str) -> Step {
-        self.bad(Reply::new(
-            ReplyCode::BAD_SEQUENCE,
-            Enhanced::INVALID_COMMAND,
-            text,
-        ))
+        self.bad(Reply::new(ReplyCode::BAD_SEQUENCE, Enhanced::INVALID_COMMAND, text))
     }
 
     /// Counts a command that no correct client sends. A peer that sends many is not an MTA and is disconnected.
@@ -385,11 +368,7 @@ impl Session {
         if self.bad_commands < self.rules.bad_commands_max {
             return Step::Reply(reply);
         }
-        Step::Close(Reply::new(
-            ReplyCode::SERVICE_UNAVAILABLE,
-            Enhanced::SECURITY,
-            "Too many bad commands",
-        ))
+        Step::Close(Reply::new(ReplyCode::SERVICE_UNAVAILABLE, Enhanced::SECURITY, "Too many bad commands"))
     }
 }
 

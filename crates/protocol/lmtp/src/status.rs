@@ -56,11 +56,9 @@ impl Status {
             DeliveryOutcome::RejectedByScript(reason) => {
                 Reply::new(ReplyCode::MAILBOX_UNAVAILABLE, Enhanced::NOT_AUTHORIZED, reason)
             }
-            DeliveryOutcome::Loop => Reply::new(
-                ReplyCode::MAILBOX_UNAVAILABLE,
-                Enhanced::ROUTING_LOOP,
-                DeliveryOutcome::LOOP_TEXT,
-            ),
+            DeliveryOutcome::Loop => {
+                Reply::new(ReplyCode::MAILBOX_UNAVAILABLE, Enhanced::ROUTING_LOOP, DeliveryOutcome::LOOP_TEXT)
+            }
             DeliveryOutcome::Deferred(error) => self.store_error(error),
         }
     }
@@ -69,11 +67,9 @@ impl Status {
     pub(crate) fn failure(self, failure: &Failure) -> Reply {
         match failure {
             Failure::TooLarge => too_large(),
-            Failure::Loop => Reply::new(
-                ReplyCode::TRANSACTION_FAILED,
-                Enhanced::ROUTING_LOOP,
-                "Mail loop detected",
-            ),
+            Failure::Loop => {
+                Reply::new(ReplyCode::TRANSACTION_FAILED, Enhanced::ROUTING_LOOP, "Mail loop detected")
+            }
             Failure::Store(error) => self.store_error(error),
         }
     }
@@ -185,20 +181,12 @@ impl OverQuota {
 
 /// RFC 1870 §6.1.
 pub(crate) fn too_large() -> Reply {
-    Reply::new(
-        ReplyCode::EXCEEDED_STORAGE,
-        Enhanced::MESSAGE_TOO_BIG,
-        "Message is too large",
-    )
+    Reply::new(ReplyCode::EXCEEDED_STORAGE, Enhanced::MESSAGE_TOO_BIG, "Message is too large")
 }
 
 /// If the reply reports a failure of the server, marks the command as failed and adds its support code.
 pub(crate) fn with_support_code(reply: Reply, command: &tracing::Span) -> Reply {
-    let of_server = [
-        Enhanced::SYSTEM,
-        Enhanced::SYSTEM_FULL,
-        Enhanced::SYSTEM_NOT_ACCEPTING,
-    ];
+    let of_server = [Enhanced::SYSTEM, Enhanced::SYSTEM_FULL, Enhanced::SYSTEM_NOT_ACCEPTING];
     match reply.enhanced().filter(|enhanced| of_server.contains(enhanced)) {
         Some(enhanced) => {
             let text = [reply.text(), &trace_context::mark_failed(command, "unavailable")].concat();
@@ -209,11 +197,7 @@ pub(crate) fn with_support_code(reply: Reply, command: &tracing::Span) -> Reply 
 }
 
 fn no_such_user() -> Reply {
-    Reply::new(
-        ReplyCode::MAILBOX_UNAVAILABLE,
-        Enhanced::BAD_MAILBOX,
-        "No such mailbox here",
-    )
+    Reply::new(ReplyCode::MAILBOX_UNAVAILABLE, Enhanced::BAD_MAILBOX, "No such mailbox here")
 }
 
 fn insufficient_storage() -> Reply {
@@ -225,26 +209,17 @@ fn insufficient_storage() -> Reply {
 }
 
 fn try_later() -> Reply {
-    Reply::new(
-        ReplyCode::LOCAL_ERROR,
-        Enhanced::SYSTEM,
-        "Storage is not available now, try again later",
-    )
+    Reply::new(ReplyCode::LOCAL_ERROR, Enhanced::SYSTEM, "Storage is not available now, try again later")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const STATUS: Status = Status {
-        over_quota: OverQuota::Defer,
-    };
+    const STATUS: Status = Status { over_quota: OverQuota::Defer };
 
     fn check(reply: &Reply, expected: &str) {
-        assert!(
-            reply.to_string().starts_with(expected),
-            "{reply} is not {expected}"
-        );
+        assert!(reply.to_string().starts_with(expected), "{reply} is not {expected}");
     }
 
     #[test]
@@ -278,26 +253,15 @@ mod tests {
         check(&STATUS.refusal(&RecipientRefusal::Temporary), "451 4.3.0 ");
         check(&STATUS.failure(&Failure::TooLarge), "552 5.3.4 ");
         check(&STATUS.failure(&Failure::Loop), "554 5.4.6 ");
-        check(
-            &STATUS.delivered(&DeliveryOutcome::Loop),
-            "550 5.4.6 Mail forwarding loop",
-        );
-        check(
-            &STATUS.failure(&Failure::Store(StoreError::NoSpace)),
-            "452 4.3.1 ",
-        );
+        check(&STATUS.delivered(&DeliveryOutcome::Loop), "550 5.4.6 Mail forwarding loop");
+        check(&STATUS.failure(&Failure::Store(StoreError::NoSpace)), "452 4.3.1 ");
     }
 
     #[test]
     fn over_quota_can_be_permanent() {
-        let status = Status {
-            over_quota: OverQuota::Refuse,
-        };
+        let status = Status { over_quota: OverQuota::Refuse };
         check(&status.refusal(&RecipientRefusal::OverQuota), "552 5.2.2 ");
-        check(
-            &status.delivered(&DeliveryOutcome::Refused(Rejection::OverQuota)),
-            "552 5.2.2 ",
-        );
+        check(&status.delivered(&DeliveryOutcome::Refused(Rejection::OverQuota)), "552 5.2.2 ");
     }
 
     #[test]

@@ -43,8 +43,7 @@ impl Trace<'_> {
         let recipient = recipient.as_deref().map(with_ascii_domain);
         let mut text = String::with_capacity(512);
         let mut write = |arguments: std::fmt::Arguments<'_>| {
-            text.write_fmt(arguments)
-                .expect("invariant: writing to a String cannot fail");
+            text.write_fmt(arguments).expect("invariant: writing to a String cannot fail");
         };
         write(format_args!("Return-Path: {}\r\n", self.reverse_path));
         if let Some(recipient) = &recipient {
@@ -59,10 +58,7 @@ impl Trace<'_> {
         }
         let host = self.host_name;
         let protocol = self.protocol();
-        write(format_args!(
-            "\r\n\tby {host} with {protocol} id {}",
-            self.transaction
-        ));
+        write(format_args!("\r\n\tby {host} with {protocol} id {}", self.transaction));
         if let Some(recipient) = &recipient {
             write(format_args!("\r\n\tfor <{recipient}>"));
         }
@@ -132,10 +128,8 @@ mod tests {
              \tTue, 14 Nov 2023 22:13:20 +0000\r\n"
         );
         let mailbox = |text| Mailbox::parse(text).expect("an address");
-        let (sender, recipient) = (
-            ReversePath::Mailbox(mailbox("\"a b\"@example.org")),
-            ForwardPath(mailbox("ünï@example.org")),
-        );
+        let (sender, recipient) =
+            (ReversePath::Mailbox(mailbox("\"a b\"@example.org")), ForwardPath(mailbox("ünï@example.org")));
         let full = Trace {
             client: Some(IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 1])),
             smtputf8: true,
@@ -165,10 +159,7 @@ mod tests {
     #[test]
     fn recipient_is_recorded_with_a_labels() {
         let recipient = ForwardPath(Mailbox::parse("anna@bücher.example").expect("an address"));
-        let named = Trace {
-            recipient: Some(&recipient),
-            ..trace(&ReversePath::Null)
-        };
+        let named = Trace { recipient: Some(&recipient), ..trace(&ReversePath::Null) };
         let encoded = named.encode();
         assert!(encoded.contains("Delivered-To: anna@xn--bcher-kva.example\r\n"));
         assert!(encoded.contains("\tfor <anna@xn--bcher-kva.example>;"));

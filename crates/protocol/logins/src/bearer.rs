@@ -15,8 +15,7 @@ impl Exchange<'_> {
     /// Fails if the storage cannot decide the login or the process is overloaded.
     pub async fn token(mut self, token: &str) -> Result<Verdict, StoreError> {
         let message = Secret::new(format!("n,,\x01auth=Bearer {token}\x01\x01").into_bytes());
-        self.run(Some(Bytes::from_owner(message)), &mut Acknowledging)
-            .await
+        self.run(Some(Bytes::from_owner(message)), &mut Acknowledging).await
     }
 }
 

@@ -143,10 +143,7 @@ impl Logins {
             default_backend: None,
             program: None,
         };
-        let named = ClaimedNames {
-            user: String::new(),
-            acts_for: None,
-        };
+        let named = ClaimedNames { user: String::new(), acts_for: None };
         Exchange {
             logins: self,
             connections,
@@ -220,9 +217,8 @@ impl Exchange<'_> {
         let storage_max = client.storage_max();
         loop {
             let step = timeout(storage_max, self.respond(message, client.transport())).await;
-            let step = step.unwrap_or(Err(StoreError::unavailable(
-                "timed out waiting for the login response",
-            )));
+            let step =
+                step.unwrap_or(Err(StoreError::unavailable("timed out waiting for the login response")));
             let challenge = match step? {
                 Step::Challenge(challenge) => challenge,
                 Step::Done(verdict) => return Ok(verdict),
@@ -271,17 +267,12 @@ impl Exchange<'_> {
         client: Option<&Transport>,
     ) -> Result<Verdict, StoreError> {
         self.mechanism_label = COMMAND;
-        let texts = std::str::from_utf8(user)
-            .ok()
-            .zip(std::str::from_utf8(password).ok());
+        let texts = std::str::from_utf8(user).ok().zip(std::str::from_utf8(password).ok());
         let message = texts.and_then(|(user, password)| Some((user, sasl::plain_message(user, password)?)));
         let Some((user, message)) = message else {
             return Ok(self.refuse(LoginFailure::Credentials).await);
         };
-        let unreadable = || ClaimedNames {
-            user: user.to_owned(),
-            acts_for: None,
-        };
+        let unreadable = || ClaimedNames { user: user.to_owned(), acts_for: None };
         let named = self.names_in(message.expose()).unwrap_or_else(unreadable);
         let relayed = match self.relay(named, client).await? {
             Ok(relayed) => relayed,
@@ -330,26 +321,16 @@ impl Exchange<'_> {
         named: ClaimedNames,
         client: Option<&Transport>,
     ) -> Result<Result<Box<dyn SaslExchange>, LoginFailure>, StoreError> {
-        let request = LoginRequest {
-            user: named.user.clone(),
-            ..self.request.clone()
-        };
+        let request = LoginRequest { user: named.user.clone(), ..self.request.clone() };
         self.named = named;
         if let Some(limit) = self.connections.load.reached() {
             self.connections.load.count_refused_login();
             self.record(LoginOutcome::Unavailable, Some(limit));
             return Err(StoreError::Overloaded);
         }
-        let begin = in_span(
-            storage_span!("login"),
-            self.logins.authentication.begin_login(request),
-        );
+        let begin = in_span(storage_span!("login"), self.logins.authentication.begin_login(request));
         let begun = match client {
-            Some(client) => client
-                .unless_reset(begin)
-                .await
-                .ok()
-                .filter(|_| !client.is_reset()),
+            Some(client) => client.unless_reset(begin).await.ok().filter(|_| !client.is_reset()),
             None => Some(begin.await),
         };
         let Some(begun) = begun else {
@@ -365,16 +346,10 @@ impl Exchange<'_> {
         message: Bytes,
     ) -> Result<Step, StoreError> {
         // SCRAM hides whether a password is the same, so its failures for one name count as one. The storage's throttle counts each.
-        let is_scram = matches!(
-            self.mechanism,
-            Mechanism::ScramSha256 | Mechanism::ScramSha256Plus
-        );
+        let is_scram = matches!(self.mechanism, Mechanism::ScramSha256 | Mechanism::ScramSha256Plus);
         let guess = if is_scram { &[][..] } else { &message };
-        self.fingerprint = Some(self.logins.repeats.fingerprint(
-            self.client.address,
-            &self.named.user,
-            guess,
-        ));
+        self.fingerprint =
+            Some(self.logins.repeats.fingerprint(self.client.address, &self.named.user, guess));
         let outcome = in_span(storage_span!("login"), relayed.respond(message.clone())).await;
         let outcome = outcome.inspect_err(|error| self.record_unavailable(error))?;
         self.subscription = relayed.take_subscription();
@@ -383,17 +358,11 @@ impl Exchange<'_> {
                 self.relayed = Some(relayed);
                 Step::Challenge(challenge)
             }
-            SaslOutcome::Success {
-                login,
-                additional: Some(last),
-            } => {
+            SaslOutcome::Success { login, additional: Some(last) } => {
                 self.proven = Some(login);
                 Step::Challenge(last)
             }
-            SaslOutcome::Success {
-                login,
-                additional: None,
-            } => Step::Done(self.admit(login, None).await),
+            SaslOutcome::Success { login, additional: None } => Step::Done(self.admit(login, None).await),
             SaslOutcome::Passthrough(backend) => {
                 Step::Done(self.log_in_at_backend(relayed, backend, &message).await?)
             }
@@ -421,12 +390,7 @@ impl Exchange<'_> {
         };
         self.named = resolved_names(&login, &self.named.user);
         self.record(LoginOutcome::Ok, None);
-        Ok(Admitted {
-            login,
-            permit,
-            passthrough,
-            subscription: self.subscription.take(),
-        })
+        Ok(Admitted { login, permit, passthrough, subscription: self.subscription.take() })
     }
 
     /// Ends a session that has only just been created, with this failure.
@@ -487,14 +451,9 @@ impl Exchange<'_> {
     }
 
     fn audit_master_login(&self, account: &str, outcome: LoginOutcome) {
-        let actor = Actor {
-            name: self.named.user.clone(),
-            via: Via::Login,
-            address: Some(self.client.address),
-        };
-        let entry = Entry::new(&actor, "master_login")
-            .on_account(account)
-            .with_detail(self.protocol);
+        let actor =
+            Actor { name: self.named.user.clone(), via: Via::Login, address: Some(self.client.address) };
+        let entry = Entry::new(&actor, "master_login").on_account(account).with_detail(self.protocol);
         match outcome {
             LoginOutcome::Ok => entry.finish(Outcome::Ok, None),
             LoginOutcome::Unavailable => entry.finish(Outcome::Failed, Some(&outcome.label())),
@@ -511,8 +470,5 @@ fn resolved_names(login: &Login, user: &str) -> ClaimedNames {
         None if user.is_empty() => account,
         None => user,
     };
-    ClaimedNames {
-        user: user.to_owned(),
-        acts_for: login.master.as_ref().map(|_| account.to_owned()),
-    }
+    ClaimedNames { user: user.to_owned(), acts_for: login.master.as_ref().map(|_| account.to_owned()) }
 }

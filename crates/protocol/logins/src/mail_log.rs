@@ -73,22 +73,16 @@ fn describe<'a>(
     reply: &Reply,
     context: ChangeContext,
 ) -> Option<(&'static str, Location<'a>, Location<'a>)> {
-    let named = |name: &'a MailboxName, id: Option<MailboxId>| Location {
-        name: Some(name),
-        id,
-        uids: None,
-    };
+    let named = |name: &'a MailboxName, id: Option<MailboxId>| Location { name: Some(name), id, uids: None };
     let messages = |name: Option<&'a MailboxName>, id: MailboxId, uids: &UidSet| Location {
         name,
         id: Some(id),
         uids: Some(uids.clone()),
     };
     Some(match (command, reply) {
-        (Command::Message(MessageCommand::Expunge { mailbox, .. }), Reply::Expunged(expunged)) => (
-            "expunged",
-            messages(None, *mailbox, &expunged.uids),
-            Location::default(),
-        ),
+        (Command::Message(MessageCommand::Expunge { mailbox, .. }), Reply::Expunged(expunged)) => {
+            ("expunged", messages(None, *mailbox, &expunged.uids), Location::default())
+        }
         (Command::Message(MessageCommand::Move { mailbox, target, .. }), Reply::Copied(moved)) => (
             "moved",
             messages(None, *mailbox, &moved.source),
@@ -99,12 +93,7 @@ fn describe<'a>(
             messages(None, *mailbox, &copied.source),
             messages(Some(target), copied.target, &copied.uids),
         ),
-        (
-            Command::Message(MessageCommand::Replace {
-                mailbox, uid, target, ..
-            }),
-            Reply::Appended(new),
-        ) => (
+        (Command::Message(MessageCommand::Replace { mailbox, uid, target, .. }), Reply::Appended(new)) => (
             "replaced",
             messages(None, *mailbox, &UidSet::range(*uid, *uid)),
             messages(Some(target), new.mailbox, &new.uids),
@@ -114,22 +103,14 @@ fn describe<'a>(
                 TransferKind::Copy => "copy_queued",
                 TransferKind::Move => "move_queued",
             };
-            (
-                event,
-                messages(None, new.mailbox, &begun.uids),
-                named(&new.target, None),
-            )
+            (event, messages(None, new.mailbox, &begun.uids), named(&new.target, None))
         }
-        (Command::Mailbox(MailboxCommand::Delete { name }), _) => (
-            "mailbox_deleted",
-            named(name, context.mailbox),
-            Location::default(),
-        ),
-        (Command::Mailbox(MailboxCommand::Rename { from, to }), _) => (
-            "mailbox_renamed",
-            named(from, context.mailbox),
-            named(to, context.target),
-        ),
+        (Command::Mailbox(MailboxCommand::Delete { name }), _) => {
+            ("mailbox_deleted", named(name, context.mailbox), Location::default())
+        }
+        (Command::Mailbox(MailboxCommand::Rename { from, to }), _) => {
+            ("mailbox_renamed", named(from, context.mailbox), named(to, context.target))
+        }
         _ => return None,
     })
 }

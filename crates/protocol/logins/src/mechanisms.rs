@@ -67,9 +67,7 @@ impl Mechanisms {
             (Mechanism::XOAuth2, self.access_tokens),
             (Mechanism::External, self.certificate),
         ];
-        let offered = all
-            .into_iter()
-            .filter(move |(_, offered)| self.passwords && *offered);
+        let offered = all.into_iter().filter(move |(_, offered)| self.passwords && *offered);
         offered.map(|(mechanism, _)| mechanism)
     }
 
@@ -77,9 +75,7 @@ impl Mechanisms {
     #[must_use]
     pub fn announced(self, options: &LoginOptions) -> Vec<&'static str> {
         let is_scram = |one: &Mechanism| matches!(one, Mechanism::ScramSha256 | Mechanism::ScramSha256Plus);
-        let announced = self
-            .iter()
-            .filter(|one| options.announces_scram() || !is_scram(one));
+        let announced = self.iter().filter(|one| options.announces_scram() || !is_scram(one));
         announced.map(Mechanism::as_str).collect()
     }
 
@@ -108,25 +104,14 @@ mod tests {
     /// RFC 8314 §4.1: no mechanism is offered before TLS, even if it could be verified.
     #[test]
     fn no_mechanism_is_offered_without_tls() {
-        let mut options = LoginOptions {
-            access_tokens: true,
-            ..LoginOptions::default()
-        };
+        let mut options = LoginOptions { access_tokens: true, ..LoginOptions::default() };
         let offered = |options: &LoginOptions, address| {
             let protection = Protection::default();
-            names(Mechanisms::offered(
-                options,
-                &client(address),
-                &protection,
-                StorageLevel::Newest,
-            ))
+            names(Mechanisms::offered(options, &client(address), &protection, StorageLevel::Newest))
         };
         assert_eq!(offered(&options, "127.0.0.1"), "");
         options.plaintext_on_loopback = true;
-        assert_eq!(
-            offered(&options, "127.0.0.1"),
-            "PLAIN LOGIN SCRAM-SHA-256 OAUTHBEARER XOAUTH2"
-        );
+        assert_eq!(offered(&options, "127.0.0.1"), "PLAIN LOGIN SCRAM-SHA-256 OAUTHBEARER XOAUTH2");
         assert_eq!(offered(&options, "192.0.2.1"), "");
     }
 
@@ -141,24 +126,13 @@ mod tests {
         };
         let protection = Protection {
             encrypted: true,
-            binding: ChannelBinding {
-                tls_exporter: Some("binding".into()),
-                tls_server_end_point: None,
-            },
+            binding: ChannelBinding { tls_exporter: Some("binding".into()), tls_server_end_point: None },
             certificate: Some(Arc::new(certificate)),
             ..Protection::default()
         };
         let offered = |access_tokens, storage| {
-            let options = LoginOptions {
-                access_tokens,
-                ..LoginOptions::default()
-            };
-            names(Mechanisms::offered(
-                &options,
-                &client("192.0.2.1"),
-                &protection,
-                storage,
-            ))
+            let options = LoginOptions { access_tokens, ..LoginOptions::default() };
+            names(Mechanisms::offered(&options, &client("192.0.2.1"), &protection, storage))
         };
         let by_password = "PLAIN LOGIN SCRAM-SHA-256 SCRAM-SHA-256-PLUS";
         assert_eq!(offered(true, StorageLevel::First), by_password);

@@ -44,10 +44,7 @@ impl LoginMetrics {
         }
         for (stage, change) in [(from, -1), (to, 1)] {
             if let Some(stage) = stage {
-                let labels = [
-                    KeyValue::new("protocol", protocol),
-                    KeyValue::new("state", stage.label()),
-                ];
+                let labels = [KeyValue::new("protocol", protocol), KeyValue::new("state", stage.label())];
                 self.stages.add(change, &labels);
             }
         }

@@ -117,12 +117,7 @@ impl Exchange<'_> {
     }
 
     fn credentials<'v>(&self, user: &'v str, password: Option<Secret<Vec<u8>>>) -> BackendCredentials<'v> {
-        BackendCredentials {
-            protocol: self.logins.protocol,
-            user,
-            password,
-            address: self.client.address,
-        }
+        BackendCredentials { protocol: self.logins.protocol, user, password, address: self.client.address }
     }
 }
 

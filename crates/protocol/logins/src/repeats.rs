@@ -19,10 +19,7 @@ impl Default for Repeats {
     fn default() -> Self {
         let mut failed = LruCache::unbounded();
         failed.resize(REMEMBERED_MAX);
-        Self {
-            key: RandomState::new(),
-            failed: Mutex::new(failed),
-        }
+        Self { key: RandomState::new(), failed: Mutex::new(failed) }
     }
 }
 

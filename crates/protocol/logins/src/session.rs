@@ -45,10 +45,7 @@ impl StorageSession {
     /// Takes over the subscription of its login, if there is one.
     #[must_use]
     pub fn with_subscription(self, subscription: Option<Box<dyn SessionSubscription>>) -> Self {
-        Self {
-            subscription: Mutex::new(subscription),
-            ..self
-        }
+        Self { subscription: Mutex::new(subscription), ..self }
     }
 
     pub(crate) fn take_subscription(&self) -> Option<Box<dyn SessionSubscription>> {
@@ -79,10 +76,7 @@ impl StorageSession {
 
     /// Names the client program in the mail log and the history. The caller bounds its length.
     pub fn set_program(&self, program: Option<Arc<String>>) {
-        self.caller.rcu(|caller| Caller {
-            program: program.clone(),
-            ..Caller::clone(caller)
-        });
+        self.caller.rcu(|caller| Caller { program: program.clone(), ..Caller::clone(caller) });
     }
 
     /// Returns the current caller identity, for the account that the user logged in to.
@@ -131,10 +125,7 @@ impl StorageSession {
 
     /// Uses a renewed token for subsequent calls.
     pub(crate) fn renew_token(&self, token: Bytes) {
-        self.caller.rcu(move |caller| Caller {
-            token: token.clone(),
-            ..Caller::clone(caller)
-        });
+        self.caller.rcu(move |caller| Caller { token: token.clone(), ..Caller::clone(caller) });
     }
 }
 

@@ -28,10 +28,7 @@ pub fn traced_stream<T: Send + 'static>(
     stream: BoxStream<Result<T, StoreError>>,
 ) -> BoxStream<Result<T, StoreError>> {
     let items = futures::stream::unfold(stream, move |mut stream| async move {
-        let item = in_span(storage_span!(wait: call), async {
-            stream.next().await.transpose()
-        })
-        .await;
+        let item = in_span(storage_span!(wait: call), async { stream.next().await.transpose() }).await;
         Some((item.transpose()?, stream))
     });
     items.fuse().boxed()

@@ -21,10 +21,7 @@ impl ScriptChecker {
     /// Returns a checker for this dialect and its limits.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self {
-            options: Arc::new(options),
-            permits: Arc::new(Semaphore::new(CHECKS_MAX)),
-        }
+        Self { options: Arc::new(options), permits: Arc::new(Semaphore::new(CHECKS_MAX)) }
     }
 
     /// Returns the maximum script size in bytes.
@@ -34,11 +31,7 @@ impl ScriptChecker {
 
     /// Fails if a script of this size is too large.
     pub(crate) fn check_size(&self, size: u64) -> Result<(), Rejection> {
-        if size > self.bytes_max() as u64 {
-            Err(Rejection::ScriptTooLarge)
-        } else {
-            Ok(())
-        }
+        if size > self.bytes_max() as u64 { Err(Rejection::ScriptTooLarge) } else { Ok(()) }
     }
 
     /// Compiles a script and returns it or the text of its errors.
@@ -64,9 +57,7 @@ impl ScriptChecker {
             drop(permit);
             checked
         });
-        let checked = checked
-            .await
-            .map(|compiled| compiled.map_err(|errors| format_errors(name, &errors)));
+        let checked = checked.await.map(|compiled| compiled.map_err(|errors| format_errors(name, &errors)));
         checked.map_err(|error| StoreError::Internal(format!("script check task failed: {error}")))
     }
 }

@@ -62,11 +62,7 @@ impl ManageSieve {
         let scripts = self.scripts()?;
         let name = script_name(name)?;
         let warning = checked(&self.shared.checker, scripts, Some(&name), script).await?;
-        let put = ScriptCommand::Put {
-            name,
-            content: Bytes::copy_from_slice(script),
-            replace: true,
-        };
+        let put = ScriptCommand::Put { name, content: Bytes::copy_from_slice(script), replace: true };
         scripts.change(put).await?;
         Ok(accepted("The script is stored", warning))
     }

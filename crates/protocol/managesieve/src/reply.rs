@@ -63,18 +63,11 @@ impl Reply {
     }
 
     fn new(status: Status, text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            status,
-            code: None,
-            text: text.into(),
-        }
+        Self { status, code: None, text: text.into() }
     }
 
     pub(crate) fn with(self, code: Code) -> Self {
-        Self {
-            code: Some(code),
-            ..self
-        }
+        Self { code: Some(code), ..self }
     }
 }
 
@@ -173,10 +166,9 @@ fn explain(rejection: &Rejection) -> Option<(Code, &'static str)> {
         Rejection::ScriptActive => (Code::Active, "The active script cannot be deleted"),
         Rejection::ScriptTooLarge => (Code::MaxSize, "The script is too large"),
         Rejection::TooManyScripts => (Code::MaxScripts, "There are too many scripts, delete one first"),
-        Rejection::OverQuota => (
-            Code::Quota,
-            "There is not enough space for the script, delete another one first",
-        ),
+        Rejection::OverQuota => {
+            (Code::Quota, "There is not enough space for the script, delete another one first")
+        }
         _ => return None,
     })
 }
@@ -213,18 +205,12 @@ mod tests {
     #[test]
     fn errors_have_a_code_and_no_internal_detail() {
         for (error, expected) in [
-            (
-                StoreError::unavailable("secret"),
-                "NO (TRYLATER) \"Scripts are not",
-            ),
+            (StoreError::unavailable("secret"), "NO (TRYLATER) \"Scripts are not"),
             (StoreError::Internal("secret".to_owned()), "NO \"Scripts cannot"),
             (StoreError::Unauthorized, "NO \"Session is not"),
             (Rejection::NoSuchAccount.into(), "NO \"Session is not"),
             (Rejection::ScriptActive.into(), "NO (ACTIVE) \"The active"),
-            (
-                Rejection::OverQuota.into(),
-                "NO (QUOTA) \"There is not enough space",
-            ),
+            (Rejection::OverQuota.into(), "NO (QUOTA) \"There is not enough space"),
         ] {
             let line = line(&Reply::failure(&error));
             assert!(line.starts_with(expected) && !line.contains("secret"), "{line}");

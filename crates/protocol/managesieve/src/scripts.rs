@@ -28,9 +28,7 @@ impl AccountScripts {
     /// Those of the storage.
     pub async fn list(&self) -> Result<ScriptList, StoreError> {
         let storage = &self.storage;
-        let result = self
-            .session
-            .call("scripts", |caller| async move { storage.scripts(&caller).await });
+        let result = self.session.call("scripts", |caller| async move { storage.scripts(&caller).await });
         result.await
     }
 
@@ -40,10 +38,7 @@ impl AccountScripts {
     /// Those of the storage.
     pub async fn content(&self, name: &ScriptName) -> Result<Bytes, StoreError> {
         let storage = &self.storage;
-        let result = self.session.call(
-            "script",
-            |caller| async move { storage.script(&caller, name).await },
-        );
+        let result = self.session.call("script", |caller| async move { storage.script(&caller, name).await });
         result.await
     }
 

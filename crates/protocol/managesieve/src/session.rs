@@ -34,11 +34,7 @@ pub fn service(options: ManageSieveOptions, scripts: Arc<dyn Scripts>, parts: Se
         environment: Arc::clone(&parts.environment),
         storage: Arc::clone(&parts.storage),
     });
-    let begin = move || ManageSieve {
-        shared: Arc::clone(&shared),
-        framer: Framer::default(),
-        open: None,
-    };
+    let begin = move || ManageSieve { shared: Arc::clone(&shared), framer: Framer::default(), open: None };
     Service::new(options.service, parts, begin)
 }
 

@@ -76,8 +76,7 @@ impl Lookups {
     }
 
     fn count(&self, status: RecipientStatus, answers: u64) {
-        self.answers
-            .add(answers, &[KeyValue::new("outcome", status.label())]);
+        self.answers.add(answers, &[KeyValue::new("outcome", status.label())]);
     }
 
     /// Serves an MTA until its connection ends.
@@ -100,14 +99,9 @@ impl Lookups {
             return channel.read_more(channel.options.idle_max).await;
         };
         let span = command_span!("lookup.command", command = request.subject());
-        let (outcome, response) = self
-            .answer(&request, channel.options.storage_max)
-            .instrument(span.clone())
-            .await;
-        span.record(
-            "error.type",
-            (outcome == Outcome::Unavailable).then_some("unavailable"),
-        );
+        let (outcome, response) =
+            self.answer(&request, channel.options.storage_max).instrument(span.clone()).await;
+        span.record("error.type", (outcome == Outcome::Unavailable).then_some("unavailable"));
         span.record("outcome", if outcome == Outcome::Ok { "ok" } else { "no" });
         channel.send(&response);
         Ok(())
@@ -140,9 +134,7 @@ impl Lookups {
             DirectoryQuery::Sender(Some(address)) => {
                 let logins = self.directory.sender_logins(address).await?;
                 let logins: Vec<_> = logins.iter().map(ToString::to_string).collect();
-                Some(logins.join(","))
-                    .filter(|list| !list.is_empty())
-                    .ok_or(RecipientRefusal::Unknown)
+                Some(logins.join(",")).filter(|list| !list.is_empty()).ok_or(RecipientRefusal::Unknown)
             }
             DirectoryQuery::Domain(_) | DirectoryQuery::Sender(None) => Err(RecipientRefusal::Unknown),
         }

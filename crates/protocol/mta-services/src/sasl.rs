@@ -69,13 +69,7 @@ enum Failure {
 impl Sasl {
     /// Serves an MTA until its connection ends.
     pub(crate) async fn serve(&self, channel: Channel<'_>, mta: IpAddr) -> CloseReason {
-        let mut connection = AuthConnection {
-            sasl: self,
-            channel,
-            mta,
-            login: 0,
-            pending_line: None,
-        };
+        let mut connection = AuthConnection { sasl: self, channel, mta, login: 0, pending_line: None };
         connection.greet();
         let close_reason = loop {
             if let Err(close_reason) = connection.step().await {
@@ -92,19 +86,12 @@ impl AuthConnection<'_> {
     /// and both MTAs disconnect if no mechanism precedes `SPID`.
     fn greet(&mut self) {
         let options = &self.sasl.logins.options;
-        let secured = Protection {
-            encrypted: true,
-            ..Protection::default()
-        };
+        let secured = Protection { encrypted: true, ..Protection::default() };
         let offered = Mechanisms::offered(options, &self.client(None), &secured, (self.sasl.storage)());
         let mut text = "VERSION\t1\t2\n".to_owned();
         for name in offered.announced(options) {
             // Postfix filters mechanisms by these properties (`smtpd_sasl_security_options`).
-            let property = if name.starts_with("SCRAM") {
-                "mutual-auth"
-            } else {
-                "plaintext"
-            };
+            let property = if name.starts_with("SCRAM") { "mutual-auth" } else { "plaintext" };
             // Writing to a string cannot fail.
             let _ = writeln!(text, "MECH\t{name}\t{property}");
         }
@@ -140,19 +127,12 @@ impl AuthConnection<'_> {
     async fn log_in(&mut self, login: &Login<'_>) -> Result<Address, Failure> {
         let Sasl { logins, storage } = self.sasl;
         let connections = self.channel.connections;
-        let protection = Protection {
-            encrypted: login.is_secured,
-            ..Protection::default()
-        };
+        let protection = Protection { encrypted: login.is_secured, ..Protection::default() };
         let client = self.client(login.client).at_port(login.client.and(login.port));
         let offered = Mechanisms::offered(&logins.options, &client, &protection, storage());
         let Some(mechanism) = login.mechanism.filter(|one| offered.has(*one)) else {
             // RFC 8314 §4.1: no password without TLS.
-            let reason = if offered.passwords {
-                "Mechanism is not available"
-            } else {
-                "Start TLS first"
-            };
+            let reason = if offered.passwords { "Mechanism is not available" } else { "Start TLS first" };
             return Err(Failure::Refused(None, reason));
         };
         let initial = login.initial.map(decode).transpose()?;

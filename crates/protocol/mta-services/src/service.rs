@@ -78,9 +78,7 @@ impl MtaService {
         };
         let mut service = Shared::new(options, Handler::Logins(Box::new(sasl)), &parts.meter);
         service.connections.load.storage = Some(parts.overload);
-        Self {
-            shared: Arc::new(service),
-        }
+        Self { shared: Arc::new(service) }
     }
 
     /// Creates a lookup service. It serves nothing until it is given a listener or a connection.
@@ -88,9 +86,7 @@ impl MtaService {
     pub fn lookups(options: ServiceOptions, rules: RecipientRules, parts: LookupParts) -> Self {
         let lookups = Lookups::new(rules, &parts);
         let service = Shared::new(options, Handler::Recipients(lookups), &parts.meter);
-        Self {
-            shared: Arc::new(service),
-        }
+        Self { shared: Arc::new(service) }
     }
 
     /// Serves a listener until [`shut_down`](Self::shut_down).
@@ -113,12 +109,7 @@ impl MtaService {
     /// # Errors
     /// Fails if there are too many connections.
     pub async fn serve(&self, stream: impl ByteStream + 'static, peer: Peer) -> Result<(), ServeError> {
-        let Shared {
-            options,
-            connections,
-            metrics,
-            handler,
-        } = &*self.shared;
+        let Shared { options, connections, metrics, handler } = &*self.shared;
         let protocol = handler.protocol();
         let arrival = Box::pin(connections.arrival(Box::new(stream), peer));
         let Some(arrival) = arrival.await else {
@@ -147,9 +138,7 @@ impl MtaService {
 
     /// Stops accepting connections, closes idle ones, and waits for pending requests.
     pub async fn shut_down(&self) {
-        let Shared {
-            options, connections, ..
-        } = &*self.shared;
+        let Shared { options, connections, .. } = &*self.shared;
         connections.shut_down(options.drain_max).await;
     }
 }

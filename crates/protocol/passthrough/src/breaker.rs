@@ -46,10 +46,8 @@ impl Breaker {
     pub(crate) fn admit(&self, backend: &BackendServer, kind: &'static str) -> Option<Admitted<'_>> {
         let key = (backend.clone(), kind);
         let mut all = self.0.lock();
-        let backlog = all.entry(key.clone()).or_insert_with(|| Backlog {
-            waiting: 0,
-            silent_since: Instant::now(),
-        });
+        let backlog =
+            all.entry(key.clone()).or_insert_with(|| Backlog { waiting: 0, silent_since: Instant::now() });
         if backlog.waiting >= TRIALS_MAX && backlog.is_stalled() {
             return None;
         }
@@ -100,10 +98,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn requests_that_already_wait_are_released_when_the_backend_stalls() {
-        let (breaker, hung) = (
-            Breaker::default(),
-            BackendServer::parse("a.example.org").expect("a name"),
-        );
+        let (breaker, hung) = (Breaker::default(), BackendServer::parse("a.example.org").expect("a name"));
         let request = |_| async {
             let admitted = breaker.admit(&hung, "recipient").expect("not stalled yet");
             let response = admitted.unless_excess(std::future::pending::<()>());
@@ -124,10 +119,7 @@ mod tests {
         assert_eq!(first.len(), 100);
         tokio::time::sleep(SILENCE_MAX).await;
         assert_eq!(admit(&hung, "imap").len(), 0);
-        assert_eq!(
-            (admit(&other, "imap").len(), admit(&hung, "pop3").len()),
-            (100, 100)
-        );
+        assert_eq!((admit(&other, "imap").len(), admit(&hung, "pop3").len()), (100, 100));
 
         drop(first);
         let mut trials = admit(&hung, "imap");

@@ -34,14 +34,9 @@ impl TlsParameters<'_> {
 
     /// Upgrades the connection to TLS.
     pub(crate) async fn start_tls(&self, connection: LineConnection) -> Result<LineConnection, BackendError> {
-        let secured = self
-            .tls
-            .connect(connection.stream, self.host, HANDSHAKE_MAX)
-            .await;
+        let secured = self.tls.connect(connection.stream, self.host, HANDSHAKE_MAX).await;
         let stream = secured.map_err(|error| BackendError::Tls(Box::new(error)))?;
-        Ok(LineConnection {
-            stream: Box::new(stream),
-        })
+        Ok(LineConnection { stream: Box::new(stream) })
     }
 }
 

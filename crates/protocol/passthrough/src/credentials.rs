@@ -23,11 +23,9 @@ impl BackendLogin {
         master: Option<&BackendMasterUser>,
     ) -> Result<Self, BackendError> {
         let credentials = match (&visitor.password, master) {
-            (Some(password), _) => Self {
-                acts_for: None,
-                user: visitor.user.to_owned(),
-                password: password.clone(),
-            },
+            (Some(password), _) => {
+                Self { acts_for: None, user: visitor.user.to_owned(), password: password.clone() }
+            }
             (None, Some(master)) => {
                 let separator = master.separator.as_deref();
                 Self {
@@ -45,9 +43,7 @@ impl BackendLogin {
         let ends = |byte: &u8| matches!(byte, b'\0' | b'\r' | b'\n');
         let has_delimiter = credentials.parts().iter().any(|part| part.iter().any(ends));
         if has_delimiter {
-            Err(BackendError::Refused(
-                "credentials contain NUL, CR or LF".to_owned(),
-            ))
+            Err(BackendError::Refused("credentials contain NUL, CR or LF".to_owned()))
         } else {
             Ok(credentials)
         }

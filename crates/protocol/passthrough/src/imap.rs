@@ -61,11 +61,8 @@ async fn greet(
     stream: Box<dyn ByteStream>,
     tls_parameters: &TlsParameters<'_>,
 ) -> Result<ImapBackend, BackendError> {
-    let mut server = ImapBackend {
-        connection: tls_parameters.begin(stream).await?,
-        commands: 0,
-        capabilities: None,
-    };
+    let mut server =
+        ImapBackend { connection: tls_parameters.begin(stream).await?, commands: 0, capabilities: None };
     let greeting = server.connection.read_line().await?;
     if !greeting.starts_with("* OK") {
         return Err(BackendError::Unavailable(greeting));
@@ -81,9 +78,7 @@ async fn greet(
 impl ImapBackend {
     fn offers(&self, capability: &str) -> bool {
         let offered = self.capabilities.as_deref().unwrap_or_default();
-        offered
-            .split(' ')
-            .any(|word| word.eq_ignore_ascii_case(capability))
+        offered.split(' ').any(|word| word.eq_ignore_ascii_case(capability))
     }
 
     async fn authenticate(&mut self, credentials: &BackendLogin) -> Result<(), BackendError> {
@@ -92,9 +87,7 @@ impl ImapBackend {
         // Capabilities may change with authentication (RFC 3501 §7.2.1).
         self.capabilities = None;
         if has_plain {
-            return self
-                .run_command("AUTHENTICATE PLAIN", &[credentials.plain().expose().as_bytes()])
-                .await;
+            return self.run_command("AUTHENTICATE PLAIN", &[credentials.plain().expose().as_bytes()]).await;
         }
         if !has_login || credentials.acts_for.is_some() {
             return Err(BackendError::NotOffered("AUTH=PLAIN"));
@@ -109,9 +102,7 @@ impl ImapBackend {
 
     /// Sends a command that precedes authentication.
     async fn prepare(&mut self, command: &str) -> Result<(), BackendError> {
-        self.run_command(command, &[])
-            .await
-            .map_err(BackendError::before_login)
+        self.run_command(command, &[]).await.map_err(BackendError::before_login)
     }
 
     /// Sends a command, and the next line of `more` for each continuation request.
@@ -163,10 +154,7 @@ impl ImapBackend {
             }
             return Ok(());
         }
-        if TRANSIENT_CODES
-            .iter()
-            .any(|transient| transient.eq_ignore_ascii_case(name))
-        {
+        if TRANSIENT_CODES.iter().any(|transient| transient.eq_ignore_ascii_case(name)) {
             Err(BackendError::Unavailable(text.to_owned()))
         } else {
             Err(BackendError::Refused(text.to_owned()))

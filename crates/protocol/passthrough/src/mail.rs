@@ -47,9 +47,7 @@ impl BackendDelivery for BackendMailRelay {
         let ask = async {
             let admitted = self.admit(backend, "recipient")?;
             let address = address.quoted();
-            let asked = admitted
-                .unless_excess(timeout(CHECK_MAX, client.check_recipient(&address)))
-                .await;
+            let asked = admitted.unless_excess(timeout(CHECK_MAX, client.check_recipient(&address))).await;
             let asked = asked.ok_or(SmarthostError::Timeout(SILENCE_MAX))?;
             let result = asked.unwrap_or(Err(SmarthostError::Timeout(CHECK_MAX)));
             result.inspect(|_| admitted.responded())
@@ -121,9 +119,7 @@ impl BackendMailRelay {
             .await;
             let line = |text: &str| format!("backend {}:{}: {text}", client.host, client.port);
             let probed = probed.unwrap_or(Err(SmarthostError::Timeout(PROBE_MAX)));
-            probed
-                .map(|()| line("reachable"))
-                .map_err(|error| line(&error.detail()))
+            probed.map(|()| line("reachable")).map_err(|error| line(&error.detail()))
         });
         futures::future::join_all(probes).await.into_iter().collect()
     }
@@ -131,15 +127,11 @@ impl BackendMailRelay {
     /// Returns a client for a backend, if the settings list it.
     fn client(&self, backend: &BackendServer) -> Option<SmtpClient> {
         if !self.servers.contains(backend) {
-            self.metrics
-                .log_failure(backend, "lmtp", "backend is not listed in `passthrough.servers`");
+            self.metrics.log_failure(backend, "lmtp", "backend is not listed in `passthrough.servers`");
             return None;
         }
         let host = self.host.as_deref().unwrap_or(backend.as_str());
-        Some(SmtpClient {
-            host: host.to_owned(),
-            ..self.client.clone()
-        })
+        Some(SmtpClient { host: host.to_owned(), ..self.client.clone() })
     }
 
     /// Sends a message and returns one reply per recipient, or `None` if sending failed.
@@ -188,8 +180,7 @@ impl BackendMailRelay {
             Ok(admitted) => sent.await.inspect(|_| admitted.responded()),
             Err(error) => Err(error),
         };
-        sent.inspect_err(|error| self.metrics.log_failure(backend, "lmtp", &error.detail()))
-            .ok()
+        sent.inspect_err(|error| self.metrics.log_failure(backend, "lmtp", &error.detail())).ok()
     }
 
     fn admit(&self, backend: &BackendServer, kind: &'static str) -> Result<Admitted<'_>, SmarthostError> {
@@ -203,8 +194,7 @@ impl BackendMailRelay {
             "5.2.2" => RecipientRefusal::OverQuota,
             // A policy rejection is about us, not the recipient, who must not lose mail over it.
             status if status.starts_with("5.7.") => {
-                self.metrics
-                    .log_failure(backend, "lmtp", "backend refuses mail from this host");
+                self.metrics.log_failure(backend, "lmtp", "backend refuses mail from this host");
                 RecipientRefusal::Temporary
             }
             _ => RecipientRefusal::Unknown,
@@ -253,28 +243,13 @@ mod tests {
         let refusal = |status: &str| Refusal {
             status: status.to_owned(),
             stage: RefusalStage::Data,
-            reply: Some(Reply {
-                code: 550,
-                lines: vec!["no".to_owned(), "spam".to_owned()],
-            }),
+            reply: Some(Reply { code: 550, lines: vec!["no".to_owned(), "spam".to_owned()] }),
         };
         for (result, expected) in [
-            (
-                RecipientResult::Accepted { reports: false },
-                DeliveryOutcome::Done,
-            ),
-            (
-                RecipientResult::Refused(refusal("5.1.1")),
-                DeliveryOutcome::Refused(Rejection::NoSuchAccount),
-            ),
-            (
-                RecipientResult::Deferred(refusal("4.2.2")),
-                DeliveryOutcome::Refused(Rejection::OverQuota),
-            ),
-            (
-                RecipientResult::Deferred(refusal("4.3.0")),
-                DeliveryOutcome::Deferred(DEFERRED),
-            ),
+            (RecipientResult::Accepted { reports: false }, DeliveryOutcome::Done),
+            (RecipientResult::Refused(refusal("5.1.1")), DeliveryOutcome::Refused(Rejection::NoSuchAccount)),
+            (RecipientResult::Deferred(refusal("4.2.2")), DeliveryOutcome::Refused(Rejection::OverQuota)),
+            (RecipientResult::Deferred(refusal("4.3.0")), DeliveryOutcome::Deferred(DEFERRED)),
             (
                 RecipientResult::Refused(refusal("5.7.1")),
                 DeliveryOutcome::RejectedByScript("no spam".to_owned()),
@@ -297,9 +272,6 @@ mod tests {
         let forwarder = BackendMailRelay::new(options, &opentelemetry::global::meter("test"));
         let backend = BackendServer::parse("localhost").expect("a name");
         let anna = EnvelopeAddress::parse("anna@example.org").expect("an address");
-        assert_eq!(
-            forwarder.check(&backend, &anna).await,
-            Err(RecipientRefusal::Temporary)
-        );
+        assert_eq!(forwarder.check(&backend, &anna).await, Err(RecipientRefusal::Temporary));
     }
 }

@@ -23,27 +23,18 @@ pub(crate) async fn log_in(
         tls_mode: BackendTlsMode::StartTls,
     };
     let mut connection = tls_parameters.begin(stream).await?;
-    read_response(&mut connection)
-        .await
-        .map_err(BackendError::before_login)?;
+    read_response(&mut connection).await.map_err(BackendError::before_login)?;
     connection.write_line("STARTTLS").await?;
-    read_response(&mut connection)
-        .await
-        .map_err(BackendError::before_login)?;
+    read_response(&mut connection).await.map_err(BackendError::before_login)?;
     connection = tls_parameters.start_tls(connection).await?;
     // The server reissues its capabilities (RFC 5804 §2.2).
-    read_response(&mut connection)
-        .await
-        .map_err(BackendError::before_login)?;
+    read_response(&mut connection).await.map_err(BackendError::before_login)?;
     let message = credentials.plain();
     let command = format!("AUTHENTICATE \"PLAIN\" {{{}+}}", message.expose().len());
     connection.write_line(command).await?;
     connection.write_line(message.expose()).await?;
     read_response(&mut connection).await?;
-    Ok(BackendConnection {
-        stream: connection.into_stream(),
-        capabilities: String::new(),
-    })
+    Ok(BackendConnection { stream: connection.into_stream(), capabilities: String::new() })
 }
 
 /// Reads a response up to its final status line, skipping capability lines.

@@ -52,10 +52,7 @@ impl BackendMetrics {
     }
 
     fn add(&self, protocol: &'static str, outcome: Outcome, count: u64) {
-        let labels = [
-            KeyValue::new("protocol", protocol),
-            KeyValue::new("outcome", outcome.label()),
-        ];
+        let labels = [KeyValue::new("protocol", protocol), KeyValue::new("outcome", outcome.label())];
         self.forwarded.add(count, &labels);
     }
 

@@ -46,10 +46,7 @@ pub(crate) async fn log_in(
             run_command(&mut connection, credentials.plain().expose().as_bytes()).await?;
         }
     }
-    Ok(BackendConnection {
-        stream: connection.into_stream(),
-        capabilities: String::new(),
-    })
+    Ok(BackendConnection { stream: connection.into_stream(), capabilities: String::new() })
 }
 
 async fn run_command(connection: &mut LineConnection, command: &[u8]) -> Result<String, BackendError> {
@@ -65,10 +62,7 @@ async fn read_response(connection: &mut LineConnection) -> Result<String, Backen
     }
     let text = line.strip_prefix("-ERR").ok_or(BackendError::Malformed)?.trim();
     let code = text.to_ascii_uppercase();
-    if TRANSIENT_CODES
-        .iter()
-        .any(|transient| code.starts_with(transient))
-    {
+    if TRANSIENT_CODES.iter().any(|transient| code.starts_with(transient)) {
         Err(BackendError::Unavailable(text.to_owned()))
     } else {
         Err(BackendError::Refused(text.to_owned()))

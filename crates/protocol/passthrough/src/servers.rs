@@ -71,28 +71,16 @@ impl TcpBackendConnector {
     ///
     /// The line of the first that does not work.
     pub async fn probe(&self) -> Result<Vec<String>, String> {
-        let BackendOptions {
-            servers,
-            tls,
-            tls_mode,
-            ports,
-            ..
-        } = &self.options;
+        let BackendOptions { servers, tls, tls_mode, ports, .. } = &self.options;
         let probes = servers.iter().map(|backend| async move {
-            let parameters = TlsParameters {
-                host: backend.as_str(),
-                tls,
-                tls_mode: *tls_mode,
-            };
+            let parameters = TlsParameters { host: backend.as_str(), tls, tls_mode: *tls_mode };
             let probed = timeout(CONNECT_MAX, async {
                 imap::probe(self.dial(backend, "imap").await?, &parameters).await
             })
             .await;
             let line = |text: &str| format!("backend {}:{}: {text}", backend.as_str(), ports.imap);
             let probed = probed.unwrap_or(Err(BackendError::Timeout(CONNECT_MAX)));
-            probed
-                .map(|()| line("reachable"))
-                .map_err(|error| line(&error.detail()))
+            probed.map(|()| line("reachable")).map_err(|error| line(&error.detail()))
         });
         futures::future::join_all(probes).await.into_iter().collect()
     }
@@ -127,18 +115,9 @@ impl TcpBackendConnector {
         backend: &BackendServer,
         visitor: &BackendCredentials<'_>,
     ) -> Result<BackendConnection, BackendError> {
-        let BackendOptions {
-            tls_mode,
-            tls,
-            master,
-            ..
-        } = &self.options;
+        let BackendOptions { tls_mode, tls, master, .. } = &self.options;
         let credentials = BackendLogin::of(visitor, master.as_ref())?;
-        let tls_parameters = TlsParameters {
-            host: backend.as_str(),
-            tls,
-            tls_mode: *tls_mode,
-        };
+        let tls_parameters = TlsParameters { host: backend.as_str(), tls, tls_mode: *tls_mode };
         let session = match visitor.protocol {
             "pop3" => pop3::log_in(stream, &tls_parameters, &credentials, visitor.address).await?,
             "managesieve" => managesieve::log_in(stream, tls_parameters.host, tls, &credentials).await?,

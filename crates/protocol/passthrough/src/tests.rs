@@ -19,11 +19,7 @@ use crate::servers::TcpBackendConnector;
 fn options(tls: MailClient, tls_mode: BackendTlsMode) -> BackendOptions {
     BackendOptions {
         servers: BTreeSet::new(),
-        ports: Ports {
-            imap: 993,
-            pop3: 995,
-            managesieve: 4190,
-        },
+        ports: Ports { imap: 993, pop3: 995, managesieve: 4190 },
         tls_mode,
         tls,
         master: None,
@@ -79,10 +75,7 @@ async fn log_in(
     connection: &str,
 ) -> Result<BackendConnection, BackendError> {
     let TlsPair { server, client } = TlsPair::default();
-    let options = BackendOptions {
-        master,
-        ..options(client, tls_mode)
-    };
+    let options = BackendOptions { master, ..options(client, tls_mode) };
     let servers = TcpBackendConnector::new(options, &opentelemetry::global::meter("test"));
     let backend = BackendServer::parse("localhost").expect("a name");
     let (near, far) = tokio::io::duplex(64 * 1024);
@@ -100,13 +93,7 @@ async fn logs_in_over_imap() {
                     C: a3 AUTHENTICATE PLAIN\nS: + \nC: AGFubmEAc2VjcmV0\n\
                     S: a3 OK [CAPABILITY IMAP4rev1 IDLE] Logged in\n\
                     C: a4 LIST \"\" \"\"\nS: * LIST (\\Noselect) \"/\" \"\"\nS: a4 OK done\nS: * OK and more";
-    let session = log_in(
-        BackendTlsMode::Implicit,
-        None,
-        anna("imap", Some("secret")),
-        connection,
-    )
-    .await;
+    let session = log_in(BackendTlsMode::Implicit, None, anna("imap", Some("secret")), connection).await;
     let mut session = session.expect("logged in");
     assert_eq!(session.capabilities, "IMAP4rev1 IDLE");
     let mut rest = [0; 15];
@@ -122,12 +109,7 @@ async fn falls_back_to_login_command() {
                     C: a3 LOGIN {4}\nS: + go on\nC: anna {7}\nS: + go on\nC: a \"key\"\nS: a3 OK done\n\
                     C: a4 CAPABILITY\nS: * CAPABILITY IMAP4rev1 CHILDREN\nS: a4 OK done\n\
                     C: a5 LIST \"\" \"\"\nS: a5 OK done";
-    let session = log_in(
-        BackendTlsMode::StartTls,
-        None,
-        anna("imap", Some("a \"key\"")),
-        connection,
-    );
+    let session = log_in(BackendTlsMode::StartTls, None, anna("imap", Some("a \"key\"")), connection);
     let session = session.await.expect("logged in");
     assert_eq!(session.capabilities, "IMAP4rev1 CHILDREN");
 }
@@ -137,13 +119,7 @@ async fn falls_back_to_login_command() {
 async fn logs_in_over_pop3() {
     let connection = "TLS\nS: +OK [XCLIENT] ready\nC: XCLIENT ADDR=192.0.2.1\nS: +OK Updated\n\
                     C: USER anna\nS: +OK\nC: PASS secret\nS: +OK Logged in.";
-    let session = log_in(
-        BackendTlsMode::Implicit,
-        None,
-        anna("pop3", Some("secret")),
-        connection,
-    )
-    .await;
+    let session = log_in(BackendTlsMode::Implicit, None, anna("pop3", Some("secret")), connection).await;
     assert!(session.is_ok());
 }
 
@@ -153,11 +129,7 @@ async fn logs_in_over_managesieve() {
     let connection = "S: \"SIEVE\" \"fileinto\"\nS: \"STARTTLS\"\nS: OK \"ready\"\nC: STARTTLS\nS: OK\nTLS\n\
                     S: \"SASL\" \"PLAIN\"\nS: OK\nC: AUTHENTICATE \"PLAIN\" {16+}\nC: AGFubmEAc2VjcmV0\nS: OK";
     let anna = anna("managesieve", Some("secret"));
-    assert!(
-        log_in(BackendTlsMode::Implicit, None, anna, connection)
-            .await
-            .is_ok()
-    );
+    assert!(log_in(BackendTlsMode::Implicit, None, anna, connection).await.is_ok());
 }
 
 /// RFC 4616 §2, and the master user syntax of Dovecot and UW IMAP.
@@ -167,12 +139,7 @@ async fn master_user_logs_in_for_others() {
     let name = "TLS\nS: +OK ready\nC: USER anna*chief\nS: +OK\nC: PASS master\nS: +OK";
     for (separator, connection) in [(None, identity), (Some("*"), name)] {
         let master = master(separator);
-        let session = log_in(
-            BackendTlsMode::Implicit,
-            Some(master),
-            anna("pop3", None),
-            connection,
-        );
+        let session = log_in(BackendTlsMode::Implicit, Some(master), anna("pop3", None), connection);
         assert!(session.await.is_ok(), "{separator:?}");
     }
     let nobody = log_in(BackendTlsMode::Implicit, None, anna("pop3", None), "").await;
@@ -190,10 +157,7 @@ async fn wrong_password_is_distinguished_from_unavailable_backend() {
     let imap = "TLS\nS: * OK ready\nC: a1 CAPABILITY\nS: * CAPABILITY AUTH=PLAIN\nS: a1 OK done\n\
                 C: a2 AUTHENTICATE PLAIN\nS: +\nC: AGFubmEAc2VjcmV0\n";
     for (result, expected) in [
-        (
-            "S: a2 NO [AUTHENTICATIONFAILED] wrong",
-            BackendLoginError::Refused,
-        ),
+        ("S: a2 NO [AUTHENTICATIONFAILED] wrong", BackendLoginError::Refused),
         ("S: a2 NO [UNAVAILABLE] later", BackendLoginError::Unanswered),
         ("S: * BYE too busy", BackendLoginError::Unanswered),
         ("", BackendLoginError::Unanswered),
@@ -207,18 +171,8 @@ async fn wrong_password_is_distinguished_from_unavailable_backend() {
     }
     check("imap", "TLS\nS: * BYE full", BackendLoginError::Unanswered).await;
     let pop3 = "TLS\nS: +OK ready\nC: USER anna\nS: +OK\nC: PASS secret\n";
-    check(
-        "pop3",
-        &format!("{pop3}S: -ERR [AUTH] wrong"),
-        BackendLoginError::Refused,
-    )
-    .await;
-    check(
-        "pop3",
-        &format!("{pop3}S: -ERR [SYS/TEMP] later"),
-        BackendLoginError::Unanswered,
-    )
-    .await;
+    check("pop3", &format!("{pop3}S: -ERR [AUTH] wrong"), BackendLoginError::Refused).await;
+    check("pop3", &format!("{pop3}S: -ERR [SYS/TEMP] later"), BackendLoginError::Unanswered).await;
     check("pop3", "TLS\nS: -ERR full", BackendLoginError::Unanswered).await;
 }
 

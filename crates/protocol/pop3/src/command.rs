@@ -66,10 +66,7 @@ fn message_command<'a>(keyword: &[u8], arguments: &[u8]) -> Result<Command<'a>, 
         (b"LIST", Some([])) => Command::List(None),
         (b"LIST", Some([message])) => Command::List(Some(*message)),
         (b"RETR", Some([message])) => Command::Retr(*message),
-        (b"TOP", Some([message, lines])) => Command::Top {
-            message: *message,
-            lines: *lines,
-        },
+        (b"TOP", Some([message, lines])) => Command::Top { message: *message, lines: *lines },
         (b"UIDL", Some([])) => Command::Uidl(None),
         (b"UIDL", Some([message])) => Command::Uidl(Some(*message)),
         (b"DELE" | b"LIST" | b"RETR" | b"TOP" | b"UIDL", _) => return Err(SyntaxError::Arguments),
@@ -80,10 +77,7 @@ fn message_command<'a>(keyword: &[u8], arguments: &[u8]) -> Result<Command<'a>, 
 fn auth(arguments: &[u8]) -> Result<Command<'_>, SyntaxError> {
     let mut words = words(arguments);
     let mechanism = words.next().map(std::str::from_utf8).transpose();
-    Ok(Command::Auth {
-        mechanism: mechanism.map_err(|_| SyntaxError::Arguments)?,
-        initial: words.next(),
-    })
+    Ok(Command::Auth { mechanism: mechanism.map_err(|_| SyntaxError::Arguments)?, initial: words.next() })
 }
 
 fn words(arguments: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -105,21 +99,9 @@ mod tests {
             ("list 7", Ok(Command::List(Some(7)))),
             ("TOP 1 0", Ok(Command::Top { message: 1, lines: 0 })),
             ("PASS a b ", Ok(Command::Pass(b"a b "))),
-            (
-                "AUTH",
-                Ok(Command::Auth {
-                    mechanism: None,
-                    initial: None,
-                }),
-            ),
+            ("AUTH", Ok(Command::Auth { mechanism: None, initial: None })),
             // RFC 5034 §4: an empty initial response, which some mechanisms use.
-            (
-                "AUTH PLAIN =",
-                Ok(Command::Auth {
-                    mechanism: Some("PLAIN"),
-                    initial: Some(b"="),
-                }),
-            ),
+            ("AUTH PLAIN =", Ok(Command::Auth { mechanism: Some("PLAIN"), initial: Some(b"=") })),
             ("RETR", Err(SyntaxError::Arguments)),
             ("RETR 1 2", Err(SyntaxError::Arguments)),
             ("DELE -1", Err(SyntaxError::Arguments)),

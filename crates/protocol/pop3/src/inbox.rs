@@ -35,19 +35,16 @@ impl Inbox {
     pub(crate) async fn open(&self) -> Result<Maildrop, StoreError> {
         let mail = &self.mail;
         let inbox = &MailboxRef::Name(MailboxName::inbox());
-        let changes = self.session.call("changes", |caller| async move {
-            mail.changes(&caller, inbox, ModSeq::ZERO).await
-        });
+        let changes = self
+            .session
+            .call("changes", |caller| async move { mail.changes(&caller, inbox, ModSeq::ZERO).await });
         let changes = changes.await?;
         let mailbox = changes.mailbox.id;
         let states = changes.changed.iter();
         let seen = states.clone().filter(|state| state.flags.has(SystemFlag::Seen));
         let seen: UidSet = seen.map(|state| state.uid).collect();
         let uids = &states.map(|state| state.uid).collect::<UidSet>();
-        let parts = MessageParts {
-            uidl: true,
-            ..MessageParts::default()
-        };
+        let parts = MessageParts { uidl: true, ..MessageParts::default() };
         let records = self.session.call("messages", |caller| async move {
             mail.messages(&caller, mailbox, uids.clone(), parts).await
         });
@@ -72,20 +69,13 @@ impl Inbox {
     pub(crate) async fn read(&self, mailbox: MailboxId, uid: Uid) -> Result<Content, StoreError> {
         let found = self.find(mailbox, uid).await?;
         let length = found.batch.first().ok_or(Rejection::NoSuchMessage)?.record.size;
-        let is_whole = found
-            .content
-            .last()
-            .is_some_and(|chunk| chunk.last && !chunk.missing);
+        let is_whole = found.content.last().is_some_and(|chunk| chunk.last && !chunk.missing);
         let chunks = found.content.into_iter().map(Ok);
         Ok(Content {
             inbox: self.clone(),
             mailbox,
             permit: ReadPermit::of(&found.batch),
-            rest: Some(ContentRange {
-                uid,
-                offset: 0,
-                length,
-            }),
+            rest: Some(ContentRange { uid, offset: 0, length }),
             stream: is_whole.then(|| futures::stream::iter(chunks).boxed()),
             caller: self.session.caller(),
         })
@@ -93,10 +83,7 @@ impl Inbox {
 
     async fn find(&self, mailbox: MailboxId, uid: Uid) -> Result<FoundMessages, StoreError> {
         let mail = &self.mail;
-        let parts = MessageParts {
-            permit: true,
-            ..MessageParts::default()
-        };
+        let parts = MessageParts { permit: true, ..MessageParts::default() };
         let read = &SmallRead {
             mailbox: MailboxRef::Id(mailbox),
             since: ModSeq::MAX,
@@ -108,24 +95,16 @@ impl Inbox {
                 content_bytes_max: BYTES_MAX,
             },
         };
-        let small = self.session.call("small_read", |caller| async move {
-            mail.small_read(&caller, read).await
-        });
+        let small =
+            self.session.call("small_read", |caller| async move { mail.small_read(&caller, read).await });
         if let Some(small) = small.await?.filter(|small| small.messages.answered.contains(uid)) {
             return Ok(small.messages);
         }
         let result = self.session.call("messages", |caller| async move {
-            mail.messages(&caller, mailbox, UidSet::range(uid, uid), parts)
-                .await
+            mail.messages(&caller, mailbox, UidSet::range(uid, uid), parts).await
         });
-        let batch = traced_stream("messages", result.await?)
-            .next()
-            .await
-            .transpose()?;
-        Ok(FoundMessages {
-            batch: batch.unwrap_or_default(),
-            ..FoundMessages::default()
-        })
+        let batch = traced_stream("messages", result.await?).next().await.transpose()?;
+        Ok(FoundMessages { batch: batch.unwrap_or_default(), ..FoundMessages::default() })
     }
 
     /// Removes messages in a single expunge. They are flagged as deleted first, as in IMAP; if the storage fails
@@ -135,10 +114,7 @@ impl Inbox {
             return Ok(());
         }
         self.mark(mailbox, uids.clone(), SystemFlag::Deleted).await?;
-        let expunge = MessageCommand::Expunge {
-            mailbox,
-            uids: Some(uids),
-        };
+        let expunge = MessageCommand::Expunge { mailbox, uids: Some(uids) };
         self.submit(expunge).await.map(drop)
     }
 
@@ -156,10 +132,7 @@ impl Inbox {
             mailbox,
             uids,
             operation: FlagOperation::Add,
-            flags: NamedFlags {
-                system: FlagBits::system(flag),
-                keywords: Vec::new(),
-            },
+            flags: NamedFlags { system: FlagBits::system(flag), keywords: Vec::new() },
             unchanged_since: None,
         };
         self.submit(store).await.map(drop)
@@ -174,8 +147,7 @@ impl Inbox {
         });
         let reply = submitted.await?;
         let owner = self.session.caller().owner;
-        self.session
-            .log_change(owner, command, &reply, ChangeContext::default());
+        self.session.log_change(owner, command, &reply, ChangeContext::default());
         Ok(reply)
     }
 }
@@ -232,10 +204,7 @@ async fn open(
     let mail = &inbox.mail;
     let opened = inbox.session.call("content", |caller| async move {
         match permit {
-            Some(permit) => {
-                mail.content_by_permit(&caller, mailbox, permit.clone(), vec![range])
-                    .await
-            }
+            Some(permit) => mail.content_by_permit(&caller, mailbox, permit.clone(), vec![range]).await,
             None => mail.content(&caller, mailbox, vec![range]).await,
         }
     });

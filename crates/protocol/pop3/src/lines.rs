@@ -30,11 +30,7 @@ enum Line {
 impl MultilineEncoder {
     /// Starts a message, limited to `wanted` body lines.
     pub(crate) fn new(wanted: Option<u32>) -> Self {
-        Self {
-            wanted,
-            in_body: false,
-            line: Line::Nothing,
-        }
+        Self { wanted, in_body: false, line: Line::Nothing }
     }
 
     /// Returns whether more of the message is needed.
@@ -77,9 +73,7 @@ impl MultilineEncoder {
         extend_without_nul(out, text);
         self.line = match self.line {
             Line::Nothing if text == b"\r" => Line::Return,
-            _ => Line::Text {
-                returned: *last == b'\r',
-            },
+            _ => Line::Text { returned: *last == b'\r' },
         };
     }
 
@@ -116,10 +110,7 @@ mod tests {
     fn messages_are_dot_stuffed_and_terminated() {
         let cases = [
             ("a: b\r\n\r\nc\r\n", "a: b\r\n\r\nc\r\n.\r\n"),
-            (
-                "a: b\r\n\r\n.\r\n..\r\n.c",
-                "a: b\r\n\r\n..\r\n...\r\n..c\r\n.\r\n",
-            ),
+            ("a: b\r\n\r\n.\r\n..\r\n.c", "a: b\r\n\r\n..\r\n...\r\n..c\r\n.\r\n"),
             // Bare LFs: a client that treats them as line endings must not see a terminator.
             ("a: b\n\n.\n.\r\nc\n", "a: b\r\n\r\n..\r\n..\r\nc\r\n.\r\n"),
             ("a: b\r\n\r\nc\0", "a: b\r\n\r\nc\u{fffd}\r\n.\r\n"),
@@ -132,11 +123,7 @@ mod tests {
             ("a\r\rb\r\r\n", "a\r\rb\r\r\n\r\n.\r\n"),
         ];
         for (message, expected) in cases {
-            assert_eq!(
-                written(message.as_bytes(), None, usize::MAX),
-                expected,
-                "{message:?}"
-            );
+            assert_eq!(written(message.as_bytes(), None, usize::MAX), expected, "{message:?}");
         }
     }
 

@@ -62,29 +62,18 @@ impl Maildrop {
         let last = messages.iter().rposition(|message| seen.contains(message.uid));
         let read = last.map_or(0, |last| last + 1);
         let read = u32::try_from(read).unwrap_or(u32::MAX);
-        Self {
-            mailbox,
-            has_deleted: false,
-            messages,
-            read_before: read,
-            last: read,
-        }
+        Self { mailbox, has_deleted: false, messages, read_before: read, last: read }
     }
 
     /// Returns the UIDLs that must be stored, or they would change when an earlier message is removed.
     pub(crate) fn uidls_to_pin(&self) -> Vec<(Uid, Uidl)> {
         let assigned = self.messages.iter().filter(|message| message.needs_pin);
-        assigned
-            .filter_map(|message| Some((message.uid, *message.stored_uidl.clone()?)))
-            .collect()
+        assigned.filter_map(|message| Some((message.uid, *message.stored_uidl.clone()?))).collect()
     }
 
     /// Returns the memory used by the messages.
     pub(crate) fn bytes(&self) -> usize {
-        let stored_uidl = self
-            .messages
-            .iter()
-            .filter_map(|message| message.stored_uidl.as_ref());
+        let stored_uidl = self.messages.iter().filter_map(|message| message.stored_uidl.as_ref());
         let names = stored_uidl.map(|uidl| size_of::<Uidl>() + uidl.as_str().len());
         self.messages.capacity() * size_of::<Message>() + names.sum::<usize>()
     }
@@ -103,9 +92,7 @@ impl Maildrop {
     /// Returns the count and total size of the messages not marked as deleted.
     pub(crate) fn total(&self) -> (usize, u64) {
         let left = self.messages.iter().filter(|message| !message.is_deleted);
-        left.fold((0, 0), |(count, bytes), message| {
-            (count + 1, bytes + u64::from(message.size))
-        })
+        left.fold((0, 0), |(count, bytes), message| (count + 1, bytes + u64::from(message.size)))
     }
 
     /// Marks a message as deleted, and returns whether it existed.
@@ -123,10 +110,7 @@ impl Maildrop {
 
     fn change(&mut self, number: u32, change: impl FnOnce(&mut Message)) -> bool {
         let message = index(number).and_then(|index| self.messages.get_mut(index));
-        message
-            .filter(|message| !message.is_deleted)
-            .map(change)
-            .is_some()
+        message.filter(|message| !message.is_deleted).map(change).is_some()
     }
 
     /// Returns the highest number of a read message.
@@ -170,9 +154,7 @@ fn make_unique(messages: &mut [Message]) {
         let position = message.stored_uidl.take().and_then(|uidl| uidl.position());
         let plain = message.unique_id();
         let numbered = (u64::from(message.uid.get())..).map(|number| format!("{plain}-{number}"));
-        let free = std::iter::once(plain.clone())
-            .chain(numbered)
-            .find(|name| taken.insert(name.clone()));
+        let free = std::iter::once(plain.clone()).chain(numbered).find(|name| taken.insert(name.clone()));
         let uidl = free.as_deref().and_then(Uidl::parse).map(Uidl::pinned);
         message.stored_uidl = uidl.map(|uidl| Box::new(position.into_iter().fold(uidl, Uidl::at)));
         message.needs_pin = true;
@@ -228,19 +210,11 @@ mod tests {
             uid: Uid::new(uid).unwrap(),
             blob: BlobId([id; 32]),
             size: 10 * uid,
-            internal_date: InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
             saved: Timestamp(0),
             email_id: EmailId([id; 12]),
         };
-        Message::from(FetchedMessage {
-            record,
-            summary: None,
-            permit: None,
-            uidl,
-        })
+        Message::from(FetchedMessage { record, summary: None, permit: None, uidl })
     }
 
     fn maildrop(messages: &[(u32, u8)]) -> Maildrop {
@@ -259,15 +233,9 @@ mod tests {
         let (one, other) = (format!("M{}", "01".repeat(12)), format!("M{}", "02".repeat(12)));
         assert_eq!(names(&maildrop(&[(2, 1), (5, 2)])), [one.clone(), other.clone()]);
         let copied = names(&maildrop(&[(2, 1), (5, 2), (6, 1), (7, 1)]));
-        assert_eq!(
-            copied,
-            [one.clone(), other.clone(), format!("{one}-6"), format!("{one}-7")]
-        );
+        assert_eq!(copied, [one.clone(), other.clone(), format!("{one}-6"), format!("{one}-7")]);
         assert_eq!(names(&maildrop(&[(5, 2)])), [other]);
-        let copies = [1, u32::MAX].map(|uid| Message {
-            uid: Uid::new(uid).unwrap(),
-            ..message(1, 255)
-        });
+        let copies = [1, u32::MAX].map(|uid| Message { uid: Uid::new(uid).unwrap(), ..message(1, 255) });
         let name = &names(&Maildrop::new(MailboxId(1), copies.into(), &UidSet::new()))[1];
         assert!(name.len() <= 70 && name.bytes().all(|byte| byte.is_ascii_graphic()));
     }

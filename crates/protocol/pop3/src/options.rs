@@ -18,15 +18,9 @@ pub struct Pop3Options {
 
 impl Default for Pop3Options {
     fn default() -> Self {
-        let timeouts = Timeouts {
-            inactivity_max: Duration::from_secs(10 * 60),
-            ..Timeouts::default()
-        };
+        let timeouts = Timeouts { inactivity_max: Duration::from_secs(10 * 60), ..Timeouts::default() };
         Self {
-            service: ServiceOptions {
-                timeouts,
-                ..ServiceOptions::default()
-            },
+            service: ServiceOptions { timeouts, ..ServiceOptions::default() },
             last: false,
             mark_read: true,
         }

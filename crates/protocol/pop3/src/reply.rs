@@ -32,26 +32,15 @@ pub(crate) enum Code {
 
 impl Reply {
     pub(crate) fn ok(text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            is_ok: true,
-            code: None,
-            text: text.into(),
-        }
+        Self { is_ok: true, code: None, text: text.into() }
     }
 
     pub(crate) fn error(text: impl Into<Cow<'static, str>>) -> Self {
-        Self {
-            is_ok: false,
-            code: None,
-            text: text.into(),
-        }
+        Self { is_ok: false, code: None, text: text.into() }
     }
 
     pub(crate) fn with(self, code: Code) -> Self {
-        Self {
-            code: Some(code),
-            ..self
-        }
+        Self { code: Some(code), ..self }
     }
 }
 
@@ -159,14 +148,8 @@ mod tests {
         assert_eq!(code(LoginFailure::AccessToken(AccessTokenFault::Expired)), "AUTH");
         assert_eq!(code(LoginFailure::Malformed), "");
         assert_eq!(code(LoginFailure::Unavailable), "SYS/TEMP");
-        assert_eq!(
-            code(LoginFailure::Limited(LoginLimit::FailuresPerUser)),
-            "SYS/TEMP"
-        );
-        assert_eq!(
-            code(LoginFailure::TooManySessions(LoginLimit::SessionsPerUser)),
-            "IN-USE"
-        );
+        assert_eq!(code(LoginFailure::Limited(LoginLimit::FailuresPerUser)), "SYS/TEMP");
+        assert_eq!(code(LoginFailure::TooManySessions(LoginLimit::SessionsPerUser)), "IN-USE");
     }
 
     #[test]

@@ -95,8 +95,7 @@ impl Session for Pop3 {
             Command::Dele(number) => self.delete(number)?,
             Command::Last => self.last_reply()?,
             Command::List(number) => {
-                self.list(number, |message| message.size.to_string(), connection)
-                    .await?
+                self.list(number, |message| message.size.to_string(), connection).await?
             }
             Command::Noop => ok("NOOP completed"),
             Command::Pass(password) => {
@@ -135,11 +134,8 @@ impl Session for Pop3 {
     }
 
     async fn log_in(&mut self, _: &Login, session: Arc<StorageSession>) -> Result<(), StoreError> {
-        let inbox = Inbox {
-            mail: Arc::clone(&self.mail),
-            environment: Arc::clone(&self.environment),
-            session,
-        };
+        let inbox =
+            Inbox { mail: Arc::clone(&self.mail), environment: Arc::clone(&self.environment), session };
         let maildrop = inbox.open().await?;
         self.open = Some(Authenticated { inbox, maildrop });
         Ok(())
@@ -153,15 +149,10 @@ impl Session for Pop3 {
             let Some(Authenticated { inbox, maildrop }) = open else {
                 return Ok(());
             };
-            let removed = if has_quit {
-                inbox.remove(maildrop.mailbox, maildrop.deleted()).await
-            } else {
-                Ok(())
-            };
+            let removed =
+                if has_quit { inbox.remove(maildrop.mailbox, maildrop.deleted()).await } else { Ok(()) };
             if marks_read
-                && let Err(error) = inbox
-                    .mark(maildrop.mailbox, maildrop.read(), SystemFlag::Seen)
-                    .await
+                && let Err(error) = inbox.mark(maildrop.mailbox, maildrop.read(), SystemFlag::Seen).await
             {
                 log_error(&error);
             }
@@ -247,11 +238,8 @@ impl Pop3 {
         while let Some(piece) = chunk {
             lines.push(&piece, connection.output());
             connection.checkpoint().await?;
-            chunk = if lines.is_open() {
-                content.next().await.map_err(|error| cut_short(&error))?
-            } else {
-                None
-            };
+            chunk =
+                if lines.is_open() { content.next().await.map_err(|error| cut_short(&error))? } else { None };
         }
         lines.end(connection.output());
         if wanted.is_none() {
@@ -288,13 +276,7 @@ fn write_capabilities(connection: &mut Connection) -> Next<Reply> {
     let sasl = format!("SASL {}", mechanisms.join(" "));
     let mut lines = vec!["TOP", "UIDL"];
     if !connection.may_pass_through() {
-        let own = [
-            "PIPELINING",
-            "RESP-CODES",
-            "AUTH-RESP-CODE",
-            "EXPIRE NEVER",
-            "UTF8 USER",
-        ];
+        let own = ["PIPELINING", "RESP-CODES", "AUTH-RESP-CODE", "EXPIRE NEVER", "UTF8 USER"];
         lines.extend(own);
     }
     lines.push("IMPLEMENTATION Facteur");

@@ -58,9 +58,7 @@ impl Addresses {
             }
         }
         for (scheme, bound) in [("jmap: https", &self.jmaps), ("jmap: http", &self.jmap)] {
-            bound
-                .iter()
-                .for_each(|address| line(scheme, address, "/.well-known/jmap"));
+            bound.iter().for_each(|address| line(scheme, address, "/.well-known/jmap"));
         }
         for (scheme, socket) in [
             ("lmtp", &self.lmtp_socket),
@@ -110,12 +108,8 @@ mod tests {
 
     #[test]
     fn each_listener_gets_one_line() {
-        let both = |port: u16| {
-            vec![
-                SocketAddr::from(([0u16; 8], port)),
-                SocketAddr::from(([127, 0, 0, 1], port)),
-            ]
-        };
+        let both =
+            |port: u16| vec![SocketAddr::from(([0u16; 8], port)), SocketAddr::from(([127, 0, 0, 1], port))];
         let addresses = Addresses {
             imap: both(143),
             pop3s: both(995),

@@ -45,10 +45,7 @@ impl CertificateCheck {
             Ok(()) => tracing::info!("reloaded the cluster secret"),
             Err(failure) => {
                 let reason = failure.lines().join("; ");
-                tracing::error!(
-                    reason,
-                    "failed to load the new cluster secret; keeping the current one"
-                );
+                tracing::error!(reason, "failed to load the new cluster secret; keeping the current one");
             }
         }
     }

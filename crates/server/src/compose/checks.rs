@@ -45,13 +45,7 @@ pub struct Checks {
 
 impl Checks {
     pub fn new(own: OwnReport, known: TopologyCache, dialers: Arc<TopologyClients>) -> Self {
-        Self {
-            own,
-            heard: Heartbeats::default(),
-            known,
-            dialers,
-            clients: Mutex::default(),
-        }
+        Self { own, heard: Heartbeats::default(), known, dialers, clients: Mutex::default() }
     }
 
     /// Returns the waits that this process reports.
@@ -62,16 +56,14 @@ impl Checks {
     /// Returns the clients of these nodes, and closes all others.
     fn clients_of<'a>(&self, nodes: impl Iterator<Item = &'a Node>) -> Vec<ProcessChecksClient> {
         let mut clients = self.clients.lock();
-        let wanted = nodes
-            .filter(|node| node.state != NodeState::Lost)
-            .filter_map(|node| {
-                let key = (node.name.clone(), node.address.clone());
-                let client = match clients.get(&key) {
-                    Some(client) => client.clone(),
-                    None => ProcessChecksClient::new(&self.dialers.dialer(Some(&node.name), &node.address)?),
-                };
-                Some((key, client))
-            });
+        let wanted = nodes.filter(|node| node.state != NodeState::Lost).filter_map(|node| {
+            let key = (node.name.clone(), node.address.clone());
+            let client = match clients.get(&key) {
+                Some(client) => client.clone(),
+                None => ProcessChecksClient::new(&self.dialers.dialer(Some(&node.name), &node.address)?),
+            };
+            Some((key, client))
+        });
         *clients = wanted.collect();
         clients.values().cloned().collect()
     }
@@ -95,19 +87,13 @@ impl ProcessChecks for Checks {
         let (own, others) = tokio::join!(self.check_node(age_max, with_metrics), join_all(asked));
         let mut reports: Vec<ProcessReport> = own?.into_iter().chain(others.into_iter().flatten()).collect();
         let silent = nodes.filter(|node| {
-            !reports
-                .iter()
-                .any(|report| report.name == node.name && report.has_role("storage"))
+            !reports.iter().any(|report| report.name == node.name && report.has_role("storage"))
         });
         let asked = silent.filter_map(|node| {
             let dialer = self.dialers.dialer(Some(&node.name), &node.address)?;
             Some(absence::find(node.name.clone(), dialer))
         });
-        let absences = join_all(asked.collect::<Vec<_>>())
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
+        let absences = join_all(asked.collect::<Vec<_>>()).await.into_iter().flatten().collect();
         if let Some(own) = reports.first_mut() {
             own.absences = absences;
         }

@@ -23,11 +23,8 @@ use crate::options;
 /// Fails if the role has no certificate.
 pub fn dialers(context: &ProcessContext, role: Role) -> Result<BTreeMap<String, Dialer>, Failure> {
     let topology = &context.topology;
-    let others: Vec<_> = topology
-        .addresses
-        .iter()
-        .filter(|(name, _)| topology.this.as_ref() != Some(name))
-        .collect();
+    let others: Vec<_> =
+        topology.addresses.iter().filter(|(name, _)| topology.this.as_ref() != Some(name)).collect();
     if others.is_empty() {
         return Ok(BTreeMap::new());
     }
@@ -143,13 +140,8 @@ struct NodeConnections {
 
 impl NodeConnections {
     fn of(&mut self, topology: &Topology) -> Nodes {
-        let named = topology
-            .nodes
-            .values()
-            .filter(|node| node.state != NodeState::Lost);
-        let wanted: Vec<_> = named
-            .map(|node| (node.name.clone(), node.address.clone()))
-            .collect();
+        let named = topology.nodes.values().filter(|node| node.state != NodeState::Lost);
+        let wanted: Vec<_> = named.map(|node| (node.name.clone(), node.address.clone())).collect();
         self.cache.retain(|cache, _| wanted.contains(cache));
         let mut nodes = Nodes::new();
         for (name, address) in wanted {
@@ -170,14 +162,10 @@ impl NodeConnections {
         if let Some(cache) = self.cache.get(&key) {
             return Some(Arc::clone(cache));
         }
-        let dialer = Dialer::storage(
-            address.to_owned(),
-            name.parse().ok()?,
-            Arc::clone(self.cluster.as_ref()?),
-        );
-        let node: Arc<dyn StorageNode> = Arc::new(NodeClient::new(
-            &dialer.with_address_book(&self.book).with_detours(),
-        ));
+        let dialer =
+            Dialer::storage(address.to_owned(), name.parse().ok()?, Arc::clone(self.cluster.as_ref()?));
+        let node: Arc<dyn StorageNode> =
+            Arc::new(NodeClient::new(&dialer.with_address_book(&self.book).with_detours()));
         self.cache.insert(key, Arc::clone(&node));
         Some(node)
     }

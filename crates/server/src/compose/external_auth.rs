@@ -34,15 +34,10 @@ pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
     let connect = |options| Issuer::new(options, Arc::clone(&client) as _, Clock::system());
     let domains = oauth.issuer_domains.iter();
     Ok(Some(Arc::new(Issuers {
-        others: logins::other_issuers(settings, &options)?
-            .into_iter()
-            .map(connect)
-            .collect(),
+        others: logins::other_issuers(settings, &options)?.into_iter().map(connect).collect(),
         console: console_client(settings, &options, Arc::clone(&client))?,
         main: connect(options),
-        domains: domains
-            .map(|pair| (pair.name.to_lowercase(), pair.value.clone()))
-            .collect(),
+        domains: domains.map(|pair| (pair.name.to_lowercase(), pair.value.clone())).collect(),
     })))
 }
 
@@ -58,12 +53,7 @@ fn console_client(
     // A node that serves no console only verifies its tokens.
     let file = console.client_secret_file.as_ref().filter(|_| console.enabled);
     let secret = file.map(|file| crate::options::read_required_secret("console.client_secret_file", file));
-    Ok(Some(ConsoleClient::new(
-        id,
-        secret.transpose()?,
-        issuer,
-        transport,
-    )))
+    Ok(Some(ConsoleClient::new(id, secret.transpose()?, issuer, transport)))
 }
 
 /// Returns the verifiers of external credentials, using this issuer.

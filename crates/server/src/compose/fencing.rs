@@ -52,10 +52,7 @@ pub(super) async fn consult(
     let replicas = &storage.replicas;
     let backups: &NodeBackups = storage.node.as_ref();
     backups.connect(access);
-    or_exit_on_start_error(
-        Box::pin(storage.node.take_over(replicas)).await,
-        "cannot take over",
-    )?;
+    or_exit_on_start_error(Box::pin(storage.node.take_over(replicas)).await, "cannot take over")?;
     let _ = tokio::join!(
         timeout(PEERS_WAIT_MAX, access.poll_all(context.name.as_str())),
         timeout(BACKUP_WAIT_MAX, backups.consult_destination())
@@ -64,10 +61,7 @@ pub(super) async fn consult(
         fence(replicas, testimony);
     }
     if replicas.contradiction().is_some() || replicas.is_rolled_back() {
-        Err(failure(
-            replicas.await_contradiction().await,
-            access.known().get().as_deref(),
-        ))
+        Err(failure(replicas.await_contradiction().await, access.known().get().as_deref()))
     } else {
         Ok(())
     }

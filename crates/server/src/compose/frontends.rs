@@ -93,10 +93,7 @@ impl Frontends {
                 metrics,
                 storage: storage_level_probe(access),
                 topology: access.known.clone(),
-                backends: clients
-                    .backend_logins
-                    .clone()
-                    .map(|connector| PassthroughConnector(connector)),
+                backends: clients.backend_logins.clone().map(|connector| PassthroughConnector(connector)),
             };
             frontends.pop3 = Some((users.pop3(), Arc::clone(&certificates)));
             frontends.managesieve = Some((users.managesieve(), Arc::clone(&certificates)));
@@ -167,12 +164,7 @@ impl Frontends {
         }
         serve_line_protocol(self.pop3.as_ref(), listeners.pop3, listeners.pop3s, tasks);
         // ManageSieve has no implicit TLS port: clients would wait there for a greeting.
-        serve_line_protocol(
-            self.managesieve.as_ref(),
-            listeners.managesieve,
-            Vec::new(),
-            tasks,
-        );
+        serve_line_protocol(self.managesieve.as_ref(), listeners.managesieve, Vec::new(), tasks);
         serve_http(self.autoconfig.as_ref(), listeners.http, listeners.https, tasks);
         serve_http(self.jmap.as_ref(), listeners.jmap, listeners.jmaps, tasks);
         if let Some(lmtp) = self.lmtp.clone() {
@@ -201,10 +193,7 @@ impl Frontends {
         let line_protocols = [&self.pop3, &self.managesieve].into_iter().flatten();
         let line_protocols = line_protocols.map(|(service, _)| service).map(Service::shut_down);
         let line_protocols = join_all(line_protocols);
-        let http = [&self.autoconfig, &self.jmap]
-            .into_iter()
-            .flatten()
-            .map(|(server, _)| server);
+        let http = [&self.autoconfig, &self.jmap].into_iter().flatten().map(|(server, _)| server);
         let http = join_all(http.chain(&self.api).map(HttpServer::shut_down));
         let lmtp = async {
             if let Some(lmtp) = &self.lmtp {
@@ -272,9 +261,7 @@ fn storage_level_probe(access: &StorageAccess<'_>) -> StorageLevelSignal {
     let known = access.known.clone();
     Arc::new(move || {
         let known = known.borrow();
-        known.as_ref().map_or(StorageLevel::Newest, |topology| {
-            storage_level(topology.feature_level)
-        })
+        known.as_ref().map_or(StorageLevel::Newest, |topology| storage_level(topology.feature_level))
     })
 }
 
@@ -309,9 +296,7 @@ impl LoginServices<'_> {
         let mail = Arc::clone(&self.router);
         let logins = Arc::clone(&self.router);
         let proxy = Proxy::new(options, mail, logins, Arc::new(Machine));
-        let proxy = proxy
-            .with_overload_sign(self.overload())
-            .with_storage_sign(Arc::clone(&self.storage));
+        let proxy = proxy.with_overload_sign(self.overload()).with_storage_sign(Arc::clone(&self.storage));
         match self.metrics {
             Some(metrics) => proxy.with_meter(&metrics.meter("proxy")),
             None => proxy,
@@ -328,11 +313,7 @@ impl LoginServices<'_> {
         let mut options =
             options::managesieve::managesieve(&self.context.settings, self.context.name.as_str());
         self.connect(&mut options.service.logins);
-        managesieve::service(
-            options,
-            Arc::clone(&self.router) as _,
-            self.service_parts("managesieve"),
-        )
+        managesieve::service(options, Arc::clone(&self.router) as _, self.service_parts("managesieve"))
     }
 
     fn jmap(&self) -> HttpServer {
@@ -344,16 +325,14 @@ impl LoginServices<'_> {
             emails: Arc::clone(&self.router) as _,
             scripts: Arc::clone(&self.router) as _,
             environment: Arc::new(Machine),
-            support: Box::new(
-                move || match topology.borrow().as_ref().map(|known| known.feature_level) {
-                    Some(level) if level >= FeatureLevel::SHARED_EMAILS => jmap::StorageSupport::Sharing,
-                    Some(level) if level >= FeatureLevel::SUBMISSIONS => jmap::StorageSupport::Recording,
-                    Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
-                    Some(level) if level >= FeatureLevel::JMAP => jmap::StorageSupport::Stepwise,
-                    Some(_) => jmap::StorageSupport::None,
-                    None => jmap::StorageSupport::Unknown,
-                },
-            ),
+            support: Box::new(move || match topology.borrow().as_ref().map(|known| known.feature_level) {
+                Some(level) if level >= FeatureLevel::SHARED_EMAILS => jmap::StorageSupport::Sharing,
+                Some(level) if level >= FeatureLevel::SUBMISSIONS => jmap::StorageSupport::Recording,
+                Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
+                Some(level) if level >= FeatureLevel::JMAP => jmap::StorageSupport::Stepwise,
+                Some(_) => jmap::StorageSupport::None,
+                None => jmap::StorageSupport::Unknown,
+            }),
         };
         let options = options::jmap::jmap(&context.settings, context.name.as_str(), &context.host);
         jmap::server(options, parts, &meter(self.metrics, "jmap"))
@@ -425,10 +404,7 @@ fn lookup_service(context: &ProcessContext, router: AccountRouter, metrics: Opti
 }
 
 pub fn meter(metrics: Option<&Metrics>, role: &'static str) -> Meter {
-    metrics.map_or_else(
-        || opentelemetry::global::meter(role),
-        |metrics| metrics.meter(role),
-    )
+    metrics.map_or_else(|| opentelemetry::global::meter(role), |metrics| metrics.meter(role))
 }
 
 #[cfg(test)]

@@ -173,10 +173,7 @@ fn observe_disk(meter: &Meter, context: &ProcessContext, storage: &Storage) {
         .u64_observable_gauge("facteur_disk")
         .with_callback(move |observer| {
             let own = FileSystem::of(&data, disk::DiskPath::root());
-            for found in own
-                .into_iter()
-                .chain(FileSystem::mounted_in(&data).unwrap_or_default())
-            {
+            for found in own.into_iter().chain(FileSystem::mounted_in(&data).unwrap_or_default()) {
                 let kinds = [
                     ("total", found.total_bytes),
                     ("free", found.free_bytes),
@@ -243,14 +240,7 @@ mod tests {
         let remote = || LeaderStatus::Remote("node-2".to_owned());
         let groups = [remote(), LeaderStatus::Local, LeaderStatus::Unknown, remote()];
         let counts = Counts::of(&groups.map(group));
-        assert_eq!(
-            counts,
-            Counts {
-                led: 1,
-                followed: 3,
-                leaderless: 1
-            }
-        );
+        assert_eq!(counts, Counts { led: 1, followed: 3, leaderless: 1 });
     }
 
     #[test]

@@ -36,10 +36,7 @@ pub struct SharedPhase {
 
 impl Default for SharedPhase {
     fn default() -> Self {
-        Self {
-            phase: Arc::new(AtomicU8::new(Phase::Starting as u8)),
-            blocker: watch::Sender::new(None),
-        }
+        Self { phase: Arc::new(AtomicU8::new(Phase::Starting as u8)), blocker: watch::Sender::new(None) }
     }
 }
 
@@ -122,13 +119,7 @@ pub fn health(progress: SharedPhase, listener_status: ListenerStatus, cluster: C
     let replicas = Arc::clone(&cluster.replicas);
     let low_space = move || disk.get().and_then(Replicas::low_space_warning);
     let status = move || replicas.get().map(Replication::status).unwrap_or_default();
-    of_groups(
-        progress,
-        listener_status,
-        status,
-        move || cluster.state(),
-        low_space,
-    )
+    of_groups(progress, listener_status, status, move || cluster.state(), low_space)
 }
 
 /// Returns whether this node's state allows stopping another node.
@@ -188,15 +179,9 @@ fn with_warning(state: State, low_space: Option<String>) -> State {
 
 /// Returns a bad state unless every group has a leader.
 fn leader_state(groups: &[GroupStatus]) -> State {
-    let leaderless = groups
-        .iter()
-        .filter(|group| group.leader == LeaderStatus::Unknown);
+    let leaderless = groups.iter().filter(|group| group.leader == LeaderStatus::Unknown);
     let named: Vec<String> = leaderless.map(|group| group.group.0.to_string()).collect();
-    if named.is_empty() {
-        State::Good
-    } else {
-        State::Bad(format!("no leader: group {}", named.join(", ")))
-    }
+    if named.is_empty() { State::Good } else { State::Bad(format!("no leader: group {}", named.join(", "))) }
 }
 
 fn group_health(status: &GroupStatus) -> GroupHealth {
@@ -205,12 +190,7 @@ fn group_health(status: &GroupStatus) -> GroupHealth {
         LeaderStatus::Remote(name) => ("follower", number(name)),
         LeaderStatus::Unknown => ("follower", None),
     };
-    GroupHealth {
-        group: status.group.0,
-        role,
-        leader,
-        writable: status.leader != LeaderStatus::Unknown,
-    }
+    GroupHealth { group: status.group.0, role, leader, writable: status.leader != LeaderStatus::Unknown }
 }
 
 /// Parses the id from a storage node's name.
@@ -248,10 +228,7 @@ mod tests {
     #[test]
     fn repair_keeps_only_established_nodes_with_clients_ready() {
         let groups = BTreeSet::from([GroupId(2), GroupId(5)]);
-        let mut readiness = Readiness {
-            repairing: groups.clone(),
-            ..Readiness::default()
-        };
+        let mut readiness = Readiness { repairing: groups.clone(), ..Readiness::default() };
         let repair = "replacing a voter: group 2, 5".to_owned();
         assert_eq!(quorum_state(&readiness, true), State::Impaired(repair.clone()));
         assert_eq!(quorum_state(&readiness, false), State::Bad(repair));
@@ -272,11 +249,7 @@ mod tests {
         assert_eq!(health.ready(), State::Good);
         progress.set(Phase::Stopping);
         assert_eq!(health.ready(), State::Bad("stopping".to_owned()));
-        assert_eq!(
-            health.live(),
-            State::Good,
-            "a graceful shutdown must not trigger a restart"
-        );
+        assert_eq!(health.live(), State::Good, "a graceful shutdown must not trigger a restart");
     }
 
     #[test]
@@ -307,10 +280,7 @@ mod tests {
         let progress = SharedPhase::default();
         progress.set(Phase::Serving);
         let check = |leaders: [LeaderStatus; 3], expected: State| {
-            let groups: Vec<_> = (1..)
-                .zip(leaders)
-                .map(|(number, leader)| group(number, leader))
-                .collect();
+            let groups: Vec<_> = (1..).zip(leaders).map(|(number, leader)| group(number, leader)).collect();
             let health = of_groups(
                 progress.clone(),
                 ListenerStatus::default(),
@@ -319,11 +289,7 @@ mod tests {
                 || None,
             );
             assert_eq!(health.ready(), expected);
-            assert_eq!(
-                health.live(),
-                State::Good,
-                "quorum loss is not this process's fault"
-            );
+            assert_eq!(health.live(), State::Good, "quorum loss is not this process's fault");
         };
         let remote = || LeaderStatus::Remote("node-2".to_owned());
         check([LeaderStatus::Local, remote(), LeaderStatus::Local], State::Good);
@@ -347,28 +313,17 @@ mod tests {
         let State::Impaired(both) = health.ready() else {
             panic!("neither is fatal");
         };
-        assert!(
-            both.contains("192.0.2.1") && both.ends_with("; the disk is full"),
-            "{both}"
-        );
+        assert!(both.contains("192.0.2.1") && both.ends_with("; the disk is full"), "{both}");
     }
 
     #[test]
     fn leaderless_group_is_not_writable() {
         let check = |leader, role, number, writable| {
             let health = group_health(&group(3, leader));
-            assert_eq!(
-                (health.role, health.leader, health.writable),
-                (role, number, writable)
-            );
+            assert_eq!((health.role, health.leader, health.writable), (role, number, writable));
         };
         check(LeaderStatus::Local, "leader", None, true);
-        check(
-            LeaderStatus::Remote("node-2".to_owned()),
-            "follower",
-            Some(2),
-            true,
-        );
+        check(LeaderStatus::Remote("node-2".to_owned()), "follower", Some(2), true);
         check(LeaderStatus::Unknown, "follower", None, false);
     }
 }

@@ -36,10 +36,7 @@ pub async fn start(
     offers: &[ReplaceableServices],
     progress: &SharedPhase,
 ) -> Result<InitialState, Failure> {
-    let kept = or_exit_on_start_error(
-        replicas::persisted_placement(&*context.data.disk()),
-        "cannot start",
-    )?;
+    let kept = or_exit_on_start_error(replicas::persisted_placement(&*context.data.disk()), "cannot start")?;
     super::fencing::check_unrecorded(context)?;
     let disk = disk_identity::read(&context.data)?;
     if let Some((disk, kept)) = disk.zip(kept.as_ref()) {
@@ -86,11 +83,7 @@ pub async fn start(
         topology.backup.predecessor =
             Box::pin(super::original::predecessor(&context.settings, topology.cluster)).await?;
     }
-    Ok(InitialState {
-        announcement: announcement(context, disk)?,
-        placement,
-        founding,
-    })
+    Ok(InitialState { announcement: announcement(context, disk)?, placement, founding })
 }
 
 /// Refuses to start a node that learned of its removal before it was stopped, regardless of which peers are reachable
@@ -100,13 +93,8 @@ fn check_membership(
     kept: &Placement,
     announcement: &Announcement,
 ) -> Result<(), Failure> {
-    let known = or_exit_on_start_error(
-        replicas::persisted_topology(&*context.data.disk()),
-        "cannot start",
-    )?;
-    let membership = known.map_or(Ok(()), |known| {
-        replicas::check_membership(&known, kept, announcement)
-    });
+    let known = or_exit_on_start_error(replicas::persisted_topology(&*context.data.disk()), "cannot start")?;
+    let membership = known.map_or(Ok(()), |known| replicas::check_membership(&known, kept, announcement));
     membership.or_exit(Exit::Config, "cluster")
 }
 
@@ -154,10 +142,7 @@ fn announcement(context: &ProcessContext, disk: DiskId) -> Result<Announcement, 
 pub(crate) fn advertised_address(settings: &Settings) -> Result<String, Failure> {
     let cluster = &settings.cluster;
     let listed = cluster.nodes.iter().find(|node| node.id == cluster.node_id);
-    let named = cluster
-        .advertise
-        .clone()
-        .or_else(|| listed.map(|node| node.address.clone()));
+    let named = cluster.advertise.clone().or_else(|| listed.map(|node| node.address.clone()));
     let bound = settings.listen.rpc.first();
     match (named, bound) {
         (Some(named), _) => Ok(named),
@@ -181,12 +166,7 @@ mod tests {
     fn settings_check_finds_a_missing_advertised_address() {
         let settings = settings_of(&[("cluster.seeds", "seed:7700"), ("listen.rpc", "0.0.0.0:7700")]);
         let failure = crate::options::check(&settings).expect_err("no address");
-        assert!(
-            failure
-                .lines()
-                .iter()
-                .any(|line| line.contains("`cluster.advertise`"))
-        );
+        assert!(failure.lines().iter().any(|line| line.contains("`cluster.advertise`")));
     }
 
     #[test]
@@ -200,13 +180,7 @@ mod tests {
         check(&[seeds, ("listen.rpc", "10.0.0.7:7700")], Some("10.0.0.7:7700"));
         check(&[seeds, ("listen.rpc", "0.0.0.0:7700")], None);
         let advertise = ("cluster.advertise", "node-4.mail:7700");
-        check(
-            &[seeds, ("listen.rpc", "0.0.0.0:7700"), advertise],
-            Some("node-4.mail:7700"),
-        );
-        check(
-            &[("cluster.nodes", "1=a:7700"), ("listen.rpc", "0.0.0.0:7700")],
-            Some("a:7700"),
-        );
+        check(&[seeds, ("listen.rpc", "0.0.0.0:7700"), advertise], Some("node-4.mail:7700"));
+        check(&[("cluster.nodes", "1=a:7700"), ("listen.rpc", "0.0.0.0:7700")], Some("a:7700"));
     }
 }

@@ -32,9 +32,7 @@ impl LinkWatcher {
             for node in self.nodes() {
                 let task = obsolete.remove(&node).unwrap_or_else(|| {
                     let (name, address) = node.clone();
-                    [self.clone().watch(name, address)]
-                        .into_iter()
-                        .collect::<JoinSet<_>>()
+                    [self.clone().watch(name, address)].into_iter().collect::<JoinSet<_>>()
                 });
                 watched.insert(node, task);
             }
@@ -59,15 +57,11 @@ impl LinkWatcher {
                 && Some(&node.name) != self.own.as_ref()
                 && (needs_all || node.site == known.sites.primary)
         });
-        nodes
-            .map(|node| (node.name.clone(), node.address.clone()))
-            .collect()
+        nodes.map(|node| (node.name.clone(), node.address.clone())).collect()
     }
 
     fn dialer(&self, name: String, address: String) -> Option<(String, Dialer)> {
-        self.clients
-            .dialer(Some(&name), &address)
-            .map(|dialer| (name, dialer))
+        self.clients.dialer(Some(&name), &address).map(|dialer| (name, dialer))
     }
 
     async fn watch(self, name: String, address: String) {
@@ -89,10 +83,7 @@ impl LinkWatcher {
 pub fn addresses(known: TopologyCache) -> NodeAddresses {
     Arc::new(move |name| {
         let known = known.get()?;
-        let node = known
-            .nodes
-            .values()
-            .find(|node| node.name == name && node.state != NodeState::Lost)?;
+        let node = known.nodes.values().find(|node| node.name == name && node.state != NodeState::Lost)?;
         Some(node.address.clone())
     })
 }

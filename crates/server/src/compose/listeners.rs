@@ -154,8 +154,7 @@ pub fn named(setting: &str, path: &Path) -> String {
 /// Returns the path of the admin socket.
 pub fn admin_socket(context: &ProcessContext) -> Option<PathBuf> {
     let path = context.settings.listen.admin_socket.as_ref();
-    path.filter(|_| context.has_role(Role::Storage))
-        .map(|path| context.data.join(path))
+    path.filter(|_| context.has_role(Role::Storage)).map(|path| context.data.join(path))
 }
 
 /// Adds mTLS to gRPC sockets.
@@ -164,8 +163,6 @@ fn with_mtls(context: &ProcessContext, sockets: Vec<Socket>) -> Result<Vec<RpcSo
         return Ok(Vec::new());
     }
     let cluster = context.certificates.cluster(tls::Role::Storage, &context.name)?;
-    let with_mtls = sockets
-        .into_iter()
-        .map(|socket| RpcSocket::Tcp(socket, Arc::clone(&cluster)));
+    let with_mtls = sockets.into_iter().map(|socket| RpcSocket::Tcp(socket, Arc::clone(&cluster)));
     Ok(with_mtls.collect())
 }

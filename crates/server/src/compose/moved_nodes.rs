@@ -24,9 +24,7 @@ impl AddressSources for KnownPeers {
     async fn exchange(&self) -> Vec<(String, String)> {
         let dialers = self.clients.dialers(self.known.get().as_deref()).await;
         let asked = dialers.iter().map(|dialer| async {
-            let response = AddressesClient::new(dialer)
-                .exchange(self.book.own_address())
-                .await;
+            let response = AddressesClient::new(dialer).exchange(self.book.own_address()).await;
             response.unwrap_or_default()
         });
         join_all(asked).await.into_iter().flatten().collect()

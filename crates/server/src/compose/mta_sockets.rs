@@ -102,11 +102,7 @@ impl MtaSockets {
     ) -> Result<Self, Failure> {
         let listen = &context.settings.listen;
         let (addresses, _) = purpose.endpoints(listen);
-        let addresses = if context.has_role(purpose.role()) {
-            addresses
-        } else {
-            &[]
-        };
+        let addresses = if context.has_role(purpose.role()) { addresses } else { &[] };
         Ok(Self {
             network: bind_all(purpose.name(), addresses, listen.backlog, listener_status)?,
             local: purpose.listen(context, listener_status)?,

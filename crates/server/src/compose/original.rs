@@ -45,9 +45,7 @@ impl Witnessed {
         let clients = match context.and_then(|context| TopologyClients::open(&context)) {
             Ok(clients) => clients,
             Err(failure) => {
-                return self
-                    .unasked
-                    .push(format!("the other nodes: {}", failure.lines().join("; ")));
+                return self.unasked.push(format!("the other nodes: {}", failure.lines().join("; ")));
             }
         };
         let dialers = clients.dialers(Some(known)).await;
@@ -55,18 +53,14 @@ impl Witnessed {
             timeout(REQUEST_TIMEOUT, DirectoryClient::new(dialer).describe()).await
         });
         for node in join_all(answers).await.into_iter().flatten().flatten() {
-            let topology = node
-                .directory
-                .and_then(|encoded| codec::decode_topology(encoded).ok());
+            let topology = node.directory.and_then(|encoded| codec::decode_topology(encoded).ok());
             let topology = topology.filter(|topology| topology.cluster == known.cluster);
             let sign = format!("{} still answers", node.name);
             // A node that has removed this one does not name its cluster.
             if (topology.is_some() || node.excluded_at.is_some()) && !self.signs_of_life.contains(&sign) {
                 self.signs_of_life.push(sign);
             }
-            self.takeover = self
-                .takeover
-                .max(topology.map(|topology| topology.takeover).unwrap_or_default());
+            self.takeover = self.takeover.max(topology.map(|topology| topology.takeover).unwrap_or_default());
         }
     }
 
@@ -87,8 +81,7 @@ impl Witnessed {
             if let Some(announce_wait) = announce_wait {
                 announce_wait(patience);
                 if repository.is_in_use(patience).await? {
-                    self.signs_of_life
-                        .push("a node still writes to the backup".to_owned());
+                    self.signs_of_life.push("a node still writes to the backup".to_owned());
                 }
             }
             Ok(())
@@ -108,11 +101,7 @@ pub(super) async fn predecessor(
     let Some(options) = options::backup::backups(settings)? else {
         return Ok(None);
     };
-    let found = timeout(
-        REQUEST_TIMEOUT,
-        storage_node::find_predecessor(&options.destination, own),
-    )
-    .await;
+    let found = timeout(REQUEST_TIMEOUT, storage_node::find_predecessor(&options.destination, own)).await;
     let Ok(Ok(found)) = found else {
         return Ok(Some(PredecessorCluster::Unknown));
     };
@@ -152,8 +141,6 @@ async fn at_destination(
     };
     let interval = storage_node::visit_interval_max(&destination.location);
     let work = async { work(destination.open(known.cluster).await?, interval).await };
-    let outcome = timeout(interval + BACKUP_TIME_MAX, work)
-        .await
-        .map_err(|_| "it does not respond")?;
+    let outcome = timeout(interval + BACKUP_TIME_MAX, work).await.map_err(|_| "it does not respond")?;
     outcome.map_err(|error| error.to_string())
 }

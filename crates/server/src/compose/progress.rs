@@ -75,10 +75,7 @@ impl Progress {
                 step.log(activity, began.elapsed());
             }
         });
-        Self {
-            step,
-            _reporter: reporter,
-        }
+        Self { step, _reporter: reporter }
     }
 }
 
@@ -96,16 +93,10 @@ impl Work {
         let table_bytes = kv::progress::bytes();
         match sign {
             Sign::None | Sign::Timeout(_) => Self::default(),
-            Sign::Disk => Self {
-                disk_bytes: host::disk_bytes(),
-                table_bytes,
-                replicas: None,
-            },
-            Sign::Replicas(replicas) => Self {
-                disk_bytes: 0,
-                table_bytes,
-                replicas: Some(replicas.start_progress()),
-            },
+            Sign::Disk => Self { disk_bytes: host::disk_bytes(), table_bytes, replicas: None },
+            Sign::Replicas(replicas) => {
+                Self { disk_bytes: 0, table_bytes, replicas: Some(replicas.start_progress()) }
+            }
         }
     }
 
@@ -131,15 +122,7 @@ struct Step {
 impl Step {
     fn new(name: &'static str, sign: Sign) -> Self {
         let work = Work::read(&sign);
-        Self {
-            name,
-            sign,
-            began: Instant::now(),
-            first: work,
-            last: work,
-            advanced: None,
-            warned: None,
-        }
+        Self { name, sign, began: Instant::now(), first: work, last: work, advanced: None, warned: None }
     }
 
     /// Returns whether there was progress since the last report. Reaching this step is progress too.
@@ -161,10 +144,7 @@ impl Step {
             return;
         };
         let size = |bytes: u64| (bytes > 0).then(|| human(bytes));
-        let replicas = self
-            .last
-            .replicas
-            .map(|(started, all)| format!("{started} of {all}"));
+        let replicas = self.last.replicas.map(|(started, all)| format!("{started} of {all}"));
         if idle < WARNING_INTERVAL {
             tracing::info!(
                 step = self.name,
@@ -175,10 +155,7 @@ impl Step {
                 idle_seconds = Some(idle.as_secs()).filter(|seconds| *seconds > 0),
                 "still {activity}"
             );
-        } else if self
-            .warned
-            .is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL)
-        {
+        } else if self.warned.is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL) {
             self.warned = Some(Instant::now());
             tracing::warn!(
                 step = self.name,

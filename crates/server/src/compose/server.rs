@@ -111,14 +111,7 @@ impl Server {
         };
         let restart = RestartCheck::new(launch.clone(), &context, Arc::clone(&topology_clients));
         tasks.spawn_until_stopped(restart.clone().watch(metrics.clone()));
-        let own = OwnReport::new(
-            &context,
-            storage.as_ref(),
-            &clients,
-            listening,
-            restart,
-            metrics.clone(),
-        )?;
+        let own = OwnReport::new(&context, storage.as_ref(), &clients, listening, restart, metrics.clone())?;
         let checks = Arc::new(Checks::new(own, access.known().clone(), topology_clients.clone()));
         if let Some(storage) = &storage {
             fencing::consult(&context, storage, &access).await?;
@@ -245,9 +238,7 @@ impl Server {
         let cancelled = tokio::time::Instant::now();
         self.tasks.shut_down(timeout).await;
         if let Some(storage) = self.storage {
-            let remaining = timeout
-                .saturating_sub(cancelled.elapsed())
-                .max(BACKUP_FLUSH_TIME_MIN);
+            let remaining = timeout.saturating_sub(cancelled.elapsed()).max(BACKUP_FLUSH_TIME_MIN);
             progress.enter("backing up the last changes", Sign::Timeout(remaining));
             storage.node.flush_backups(remaining).await;
             progress.enter(CLOSING_STORAGE, Sign::Disk);
@@ -264,10 +255,8 @@ fn open_frontends(
     checks: &Checks,
     metrics: Option<&Metrics>,
 ) -> Result<Frontends, Failure> {
-    let storage_access = StorageAccess {
-        local: storage.map(|storage| &storage.node),
-        known: context.known.follow(),
-    };
+    let storage_access =
+        StorageAccess { local: storage.map(|storage| &storage.node), known: context.known.follow() };
     let frontends = Frontends::open(context, &storage_access, clients, metrics)?;
     checks.waits().connect(&frontends, storage_access.local);
     if let Some(metrics) = metrics {
@@ -352,19 +341,13 @@ mod tests {
             is_optimised: false,
         };
         let context = ProcessContext::open(settings, &build).expect("opened");
-        let launch = Launch {
-            settings_file: None,
-            check_settings: Arc::new(|| Ok(Settings::default())),
-        };
+        let launch = Launch { settings_file: None, check_settings: Arc::new(|| Ok(Settings::default())) };
         let mut server = Server::start(context, None, &launch).await.expect("started");
         server.started().cancelled().await;
         std::fs::rename(&data, directory.path().join("aside")).expect("moved");
         let failure = tokio::time::timeout(TIMEOUT, server.failed()).await;
         let failure = failure.expect("detected in time");
         assert_eq!(failure.exit(), Exit::Gone);
-        assert!(
-            failure.lines()[0].contains("data directory is gone"),
-            "{failure:?}"
-        );
+        assert!(failure.lines()[0].contains("data directory is gone"), "{failure:?}");
     }
 }

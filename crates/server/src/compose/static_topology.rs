@@ -37,10 +37,7 @@ impl StaticTopology {
         let cluster = &settings.cluster;
         let stores = settings.server.roles.contains(&Role::Storage);
         let this = stores.then(|| node_name(cluster.node_id));
-        let listed = cluster
-            .nodes
-            .iter()
-            .map(|node| (node_name(node.id), node.address.clone()));
+        let listed = cluster.nodes.iter().map(|node| (node_name(node.id), node.address.clone()));
         let addresses: BTreeMap<_, _> = listed.collect();
         let mut nodes: Vec<String> = addresses.keys().cloned().collect();
         if nodes.is_empty() {
@@ -95,9 +92,7 @@ impl StaticTopology {
             replicas: directory.into_iter().chain(mail).collect(),
         };
         let placement = fixed.placement(this);
-        placement
-            .map(Some)
-            .or_exit(Exit::Config, "settings: `cluster.nodes`")
+        placement.map(Some).or_exit(Exit::Config, "settings: `cluster.nodes`")
     }
 }
 
@@ -140,11 +135,9 @@ mod tests {
 
     #[test]
     fn proxy_knows_the_nodes_without_being_one() {
-        let topology = StaticTopology::of(&settings_of(&[
-            ("server.roles", "proxy"),
-            ("cluster.nodes", "1=a:7700"),
-        ]))
-        .expect("valid");
+        let topology =
+            StaticTopology::of(&settings_of(&[("server.roles", "proxy"), ("cluster.nodes", "1=a:7700")]))
+                .expect("valid");
         let placement = topology.placement().expect("valid");
         assert_eq!((topology.this.as_ref(), placement), (None, None));
         assert_eq!(topology.nodes, ["node-1"]);

@@ -67,10 +67,8 @@ impl Storage {
         clients: &Clients,
         assigned: Placement,
     ) -> Result<Self, Failure> {
-        let persisted = or_exit_on_start_error(
-            replicas::persisted_topology(&*context.data.disk()),
-            "cannot start",
-        )?;
+        let persisted =
+            or_exit_on_start_error(replicas::persisted_topology(&*context.data.disk()), "cannot start")?;
         let topologies = persisted.map(Arc::new).into_iter().chain(context.known.get());
         let newest = topologies.max_by_key(|topology| topology.epoch);
         // A standby cannot refill the only voter.
@@ -129,10 +127,7 @@ impl Storage {
         describe_node(context, &replicas);
         let scripts = Arc::new(sieve::site_scripts(&context.settings));
         maintenance::reload_scripts(&scripts);
-        let filter = SieveFilter::new(
-            sieve::filter(&context.settings, &context.host),
-            Arc::clone(&scripts),
-        );
+        let filter = SieveFilter::new(sieve::filter(&context.settings, &context.host), Arc::clone(&scripts));
         let parts = node_parts(context, clients, &replicas, &content, events, filter)?;
         let node = Node::new(node_options, parts);
         super::webhook::enable(&node, clients, &context.settings);
@@ -194,10 +189,7 @@ impl Storage {
                 tokio::time::sleep(HAND_OVER_INTERVAL).await;
             }
         };
-        if tokio::time::timeout(HAND_OVER_TIME_MAX, handed_over)
-            .await
-            .is_err()
-        {
+        if tokio::time::timeout(HAND_OVER_TIME_MAX, handed_over).await.is_err() {
             tracing::info!("leadership transfer timed out for some groups; continuing shutdown");
         }
     }
@@ -336,10 +328,7 @@ fn text_indexes(context: &ProcessContext) -> Option<TextIndexes> {
         let opened = open_text_indexes(context);
         let opened = opened.inspect_err(|failure| {
             let error = failure.lines().join("; ");
-            tracing::warn!(
-                error,
-                "failed to open the full-text index directory; searches will be slower"
-            );
+            tracing::warn!(error, "failed to open the full-text index directory; searches will be slower");
         });
         return opened.ok();
     }
@@ -413,10 +402,8 @@ fn open_blobs(
     accepts_missing_segments: bool,
 ) -> Result<(BlobStore, OpenReport), Failure> {
     let salt = u64::from_le_bytes(host::random());
-    let blob_options = BlobStoreOptions {
-        accepts_missing_segments,
-        ..options::blobs(&context.settings, reserve, salt)
-    };
+    let blob_options =
+        BlobStoreOptions { accepts_missing_segments, ..options::blobs(&context.settings, reserve, salt) };
     let (engine, report) =
         match blobstore::Engine::open(context.data.disk(), disk_path("blobs"), blob_options) {
             Err(error @ blobstore::Error::MissingSegments(_)) => {
@@ -426,16 +413,10 @@ fn open_blobs(
             opened => opened.or_exit(Exit::Io, "blobs")?,
         };
     for damaged in &report.damaged {
-        tracing::error!(
-            ?damaged,
-            "blob segment is damaged; the affected blobs are not served"
-        );
+        tracing::error!(?damaged, "blob segment is damaged; the affected blobs are not served");
     }
     if report.dropped > 0 {
-        tracing::warn!(
-            blobs = report.dropped,
-            "dropped the blobs of missing segments from the index"
-        );
+        tracing::warn!(blobs = report.dropped, "dropped the blobs of missing segments from the index");
     }
     let blobs =
         BlobStore::spawn(engine).or_exit(Exit::TemporaryFailure, "failed to spawn the blob store thread")?;
@@ -473,15 +454,9 @@ mod tests {
             let failure = or_exit_on_start_error::<()>(Err(error), "cannot start").expect_err("failed");
             assert_eq!(failure.exit(), expected, "{failure:?}");
         };
-        let replica = |source| StartError::Replica {
-            group: GroupId(1),
-            source,
-        };
+        let replica = |source| StartError::Replica { group: GroupId(1), source };
         let (file, detail) = ("snapshot".to_owned(), "too short".to_owned());
-        check(
-            replica(SnapshotError::Damaged { file, detail }.into()),
-            Exit::Software,
-        );
+        check(replica(SnapshotError::Damaged { file, detail }.into()), Exit::Software);
         let detail = "a flush".to_owned();
         check(replica(consensus::Error::Failed { detail }), Exit::Io);
         check(StartError::TakenOut, Exit::Config);

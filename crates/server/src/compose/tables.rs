@@ -53,10 +53,7 @@ impl Tables {
         }
         let engine = Arc::clone(&self.engine);
         let measured = self.measuring.run_blocking(move || {
-            let reports = engine
-                .shard_count()
-                .shards()
-                .filter_map(|shard| engine.report(shard).ok());
+            let reports = engine.shard_count().shards().filter_map(|shard| engine.report(shard).ok());
             reports.map(|report| report.bytes_on_disk).sum()
         });
         tokio::time::timeout(MEASURE_TIMEOUT, measured).await.ok()?.ok()
@@ -91,9 +88,7 @@ pub(super) fn open(context: &ProcessContext, log: &Log, placement: &Placement) -
         }
     };
     let encryption = context.data.encryption();
-    let key = encryption.map_or(TableKey::None, |encryption| {
-        TableKey::Data(encryption.keys.newest())
-    });
+    let key = encryption.map_or(TableKey::None, |encryption| TableKey::Data(encryption.keys.newest()));
     let mut format = TableFormat { layout, key };
     let mut damaged_snapshots = Vec::new();
     if let Some(stored) = stored.filter(|stored| *stored != format) {
@@ -159,10 +154,7 @@ fn open_on_disk(
         TableKey::None => open_engine(context, format, directory, check_rebuild)?,
         TableKey::Foreign => return Err(unreadable_tables(context)),
         TableKey::Data(key) => {
-            let ciphers = context
-                .data
-                .encryption()
-                .and_then(|encryption| encryption.use_for_tables(key));
+            let ciphers = context.data.encryption().and_then(|encryption| encryption.use_for_tables(key));
             let ciphers = ciphers.ok_or_else(|| unreadable_tables(context))?;
             let key = format_args!("{key}-v{KEY_TEXT_VERSION}");
             let directory = at_rest::directory_for_key(&directory, key).or_exit(Exit::Io, TABLES)?;
@@ -173,11 +165,7 @@ fn open_on_disk(
     log_rebuilds(&*engine);
     let disk = context.data.disk();
     let tables = disk_path(TABLES);
-    let has_space = move || {
-        !disk
-            .free_bytes(&tables)
-            .is_ok_and(|free| free < FLUSH_SPACE_BYTES)
-    };
+    let has_space = move || !disk.free_bytes(&tables).is_ok_and(|free| free < FLUSH_SPACE_BYTES);
     let buffered = BufferedEngine::with_space_check(engine, BufferOptions::default(), has_space);
     let buffered = buffered.or_exit(Exit::TemporaryFailure, "failed to spawn the table writer thread")?;
     Ok(Arc::new(buffered))
@@ -230,10 +218,7 @@ fn interrupted_tables(context: &ProcessContext) -> Failure {
 
 /// Logs why this start takes longer than usual, if it does.
 fn log_rebuilds(engine: &dyn Engine) {
-    let reports = engine
-        .shard_count()
-        .shards()
-        .filter_map(|shard| engine.report(shard).ok());
+    let reports = engine.shard_count().shards().filter_map(|shard| engine.report(shard).ok());
     let mut reasons = reports.filter_map(|report| match report.state {
         ShardState::Rebuild(RebuildReason::New) | ShardState::Trusted | ShardState::Lost(_) => None,
         ShardState::Rebuild(reason) => Some(reason),

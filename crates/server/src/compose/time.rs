@@ -45,10 +45,7 @@ pub struct WithClocks(pub Arc<dyn TopologyHandler>);
 #[async_trait]
 impl TopologyHandler for WithClocks {
     fn describe(&self) -> NodeDescription {
-        NodeDescription {
-            clocks: Some(Machine::clocks()),
-            ..self.0.describe()
-        }
+        NodeDescription { clocks: Some(Machine::clocks()), ..self.0.describe() }
     }
 
     async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
@@ -72,10 +69,7 @@ impl TopologyHandler for WithClocks {
 pub fn resume(data: &DataDir) {
     let kept = fs::read_to_string(data.join(CLOCK_FILE)).ok();
     if let Some(kept) = kept.and_then(|text| text.trim().parse().ok()) {
-        Machine::resume_from(
-            Timestamp(kept),
-            read_unproven(data).filter(|time| time.shown.0 >= kept),
-        );
+        Machine::resume_from(Timestamp(kept), read_unproven(data).filter(|time| time.shown.0 >= kept));
     }
 }
 
@@ -94,21 +88,12 @@ fn read_unproven(data: &DataDir) -> Option<UnprovenTime> {
     };
     let stopped_for = host::uptime().saturating_sub(Duration::from_secs(fields.next()?.parse().ok()?));
     if stopped_for < STOP_TIME_MAX && boot_id().is_some_and(|boot| fields.next() == Some(&boot)) {
-        return Some(UnprovenTime {
-            shown: earlier.shown.after(stopped_for),
-            ..earlier
-        });
+        return Some(UnprovenTime { shown: earlier.shown.after(stopped_for), ..earlier });
     }
     earlier.is_slow.then_some(earlier)
 }
 
-fn encode_unproven(
-    UnprovenTime {
-        since,
-        shown,
-        is_slow,
-    }: UnprovenTime,
-) -> String {
+fn encode_unproven(UnprovenTime { since, shown, is_slow }: UnprovenTime) -> String {
     format!(
         "{} {} {is_slow} {} {}\n",
         since.0,
@@ -135,11 +120,7 @@ pub async fn keep_synchronized(access: TopologyAccess, data: DataDir) {
     let mut kept_at = None;
     let mut kept_standing = None;
     loop {
-        let pause = if agree(&access).await {
-            SYNC_INTERVAL
-        } else {
-            SYNC_RETRY_INTERVAL
-        };
+        let pause = if agree(&access).await { SYNC_INTERVAL } else { SYNC_RETRY_INTERVAL };
         let now = host::uptime();
         let standing = Machine::unproven_time().map(|time| (time.since, time.is_slow));
         if standing != kept_standing || kept_at.is_none_or(|at| now.saturating_sub(at) >= PERSIST_INTERVAL) {
@@ -167,10 +148,7 @@ async fn until_unsettled() {
 async fn persist(data: &DataDir) {
     let data = data.clone();
     let written = tokio::task::spawn_blocking(move || {
-        durable_file::replace(
-            &data.join(CLOCK_FILE),
-            format!("{}\n", Machine.expiry_now().0).as_bytes(),
-        )?;
+        durable_file::replace(&data.join(CLOCK_FILE), format!("{}\n", Machine.expiry_now().0).as_bytes())?;
         let unproven = Machine::unproven_time().map(encode_unproven).unwrap_or_default();
         durable_file::replace(&data.join(UNPROVEN_FILE), unproven.as_bytes())
     });

@@ -53,10 +53,7 @@ impl TopologyClients {
         };
         let networked = topology.is_networked();
         let cluster = networked.then(|| context.certificates.cluster(role, &context.name));
-        let others = topology
-            .addresses
-            .iter()
-            .filter(|(name, _)| topology.this.as_ref() != Some(name));
+        let others = topology.addresses.iter().filter(|(name, _)| topology.this.as_ref() != Some(name));
         let listed = others.map(|(name, address)| (Some(name.clone()), address.clone()));
         Ok(Self {
             cluster: cluster.transpose()?,
@@ -71,31 +68,23 @@ impl TopologyClients {
     /// Returns whether a process that starts with these settings, and knows no topology, would miss a cluster that is up.
     pub async fn would_miss(&self, settings: &Settings, known: &Topology) -> bool {
         let listed = settings.cluster.nodes.iter();
-        let listed: Vec<Target> = listed
-            .map(|node| (Some(node_name(node.id)), node.address.clone()))
-            .collect();
+        let listed: Vec<Target> =
+            listed.map(|node| (Some(node_name(node.id)), node.address.clone())).collect();
         let members = known.nodes.values().filter(|node| node.state != NodeState::Lost);
-        let members: Vec<Target> = members
-            .map(|node| (Some(node.name.clone()), node.address.clone()))
-            .collect();
+        let members: Vec<Target> =
+            members.map(|node| (Some(node.name.clone()), node.address.clone())).collect();
         // A member that is down is a finding of its own.
-        if members
-            .iter()
-            .any(|member| listed.contains(member) || settings.cluster.seeds.contains(&member.1))
+        if members.iter().any(|member| listed.contains(member) || settings.cluster.seeds.contains(&member.1))
         {
             return false;
         }
         let seeds = join_all(settings.cluster.seeds.iter().map(|seed| resolved(seed))).await;
-        let configured = listed
-            .into_iter()
-            .chain(seeds.into_iter().flatten().map(|address| (None, address)));
+        let configured = listed.into_iter().chain(seeds.into_iter().flatten().map(|address| (None, address)));
         !self.reaches_any(configured.collect()).await && self.reaches_any(members).await
     }
 
     async fn reaches_any(&self, targets: Vec<Target>) -> bool {
-        let asked = targets
-            .iter()
-            .filter_map(|(name, address)| self.dialer(name.as_deref(), address));
+        let asked = targets.iter().filter_map(|(name, address)| self.dialer(name.as_deref(), address));
         let mut asked: FuturesUnordered<_> = asked
             .map(|dialer| async move {
                 tokio::time::timeout(LOOKUP_TIME_MAX, DirectoryClient::new(&dialer).describe()).await
@@ -123,9 +112,7 @@ impl TopologyClients {
         let dialer = self.dialer(name, address)?;
         let key = (name.map(str::to_owned), address.to_owned());
         let mut clients = self.clients.lock();
-        let node = clients
-            .entry(key)
-            .or_insert_with(|| Arc::new(DirectoryClient::new(&dialer)));
+        let node = clients.entry(key).or_insert_with(|| Arc::new(DirectoryClient::new(&dialer)));
         Some(Arc::clone(node))
     }
 
@@ -144,23 +131,15 @@ impl TopologyClients {
         let nodes = known.into_iter().flat_map(|known| known.nodes.values());
         let nodes = nodes.filter(|node| node.state != NodeState::Lost);
         let named = nodes.map(|node| (Some(node.name.clone()), node.address.clone()));
-        let seeds = self
-            .seed_addresses()
-            .await
-            .into_iter()
-            .map(|address| (None, address));
+        let seeds = self.seed_addresses().await.into_iter().map(|address| (None, address));
         // A removed node may still be listed. Accept any node at its address, and expect none.
         let is_there = |name: &String| known.is_none_or(|known| known.node_named(name).is_some());
         let listed = self.listed.iter();
         let listed = listed.map(|(name, address)| (name.clone().filter(is_there), address.clone()));
         let targets: BTreeSet<Target> = listed.chain(named).chain(seeds).collect();
         let local = self.local.get().map(|(name, _)| name);
-        let others = targets
-            .iter()
-            .filter(|(name, _)| name.is_none() || name.as_ref() != local);
-        others
-            .filter_map(|(name, address)| self.dialer(name.as_deref(), address))
-            .collect()
+        let others = targets.iter().filter(|(name, _)| name.is_none() || name.as_ref() != local);
+        others.filter_map(|(name, address)| self.dialer(name.as_deref(), address)).collect()
     }
 
     /// Resolves all seeds.
@@ -187,9 +166,7 @@ async fn resolved(seed: &str) -> BTreeSet<String> {
 impl TopologyNodes for TopologyClients {
     async fn seeds(&self) -> Vec<Arc<dyn TopologyNode>> {
         let found = self.seed_addresses().await;
-        self.clients
-            .lock()
-            .retain(|(name, address), _| name.is_some() || found.contains(address));
+        self.clients.lock().retain(|(name, address), _| name.is_some() || found.contains(address));
         let local = self.local.get().map(|(_, node)| Arc::clone(node));
         let listed = self.listed.iter();
         let listed = listed.filter_map(|(name, address)| self.client(name.as_deref(), address));

@@ -77,11 +77,7 @@ impl TopologyHandler for TopologyService {
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
         if replicas::is_announcement_of(name, &command) {
-            self.submit(Submission {
-                command,
-                force: false,
-            })
-            .await
+            self.submit(Submission { command, force: false }).await
         } else {
             Err(StoreError::Unauthorized)
         }

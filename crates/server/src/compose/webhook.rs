@@ -49,11 +49,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
         .or_exit(Exit::Config, context)?;
     let secrets = secrets(&secret_file, std::fs::read(&secret_file))
         .map_err(|line| Failure::new(Exit::Config, line))?;
-    let client = HttpClient {
-        tls,
-        response_bytes_max: RESPONSE_BYTES_MAX,
-        handshake_max: HANDSHAKE_MAX,
-    };
+    let client = HttpClient { tls, response_bytes_max: RESPONSE_BYTES_MAX, handshake_max: HANDSHAKE_MAX };
     Ok(Some(ConfiguredReceiver {
         http: HttpReceiver::new(client, endpoint, secrets),
         secret_file,
@@ -62,9 +58,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
 }
 
 fn secrets(file: &Path, content: std::io::Result<Vec<u8>>) -> Result<Secrets, String> {
-    let parsed = content
-        .map_err(|error| error.to_string())
-        .and_then(|content| Ok(Secrets::parse(&content)?));
+    let parsed = content.map_err(|error| error.to_string()).and_then(|content| Ok(Secrets::parse(&content)?));
     parsed.map_err(|cause| format!("settings: `webhook.secret_file`: {}: {cause}", file.display()))
 }
 
@@ -75,10 +69,9 @@ impl Receiver for ConfiguredReceiver {
         if read_at.elapsed() >= SECRETS_AGE_MAX {
             match secrets(&self.secret_file, tokio::fs::read(&self.secret_file).await) {
                 Ok(secrets) => self.http.replace_secrets(secrets),
-                Err(error) => tracing::warn!(
-                    error,
-                    "failed to reload the webhook's secrets; keeping the earlier ones"
-                ),
+                Err(error) => {
+                    tracing::warn!(error, "failed to reload the webhook's secrets; keeping the earlier ones")
+                }
             }
             *read_at = Instant::now();
         }
@@ -91,10 +84,7 @@ impl Receiver for ConfiguredReceiver {
 pub(super) fn enable(node: &Node, clients: &Clients, settings: &Settings) {
     if let Some(receiver) = clients.webhook.clone() {
         let includes_headers = settings.webhook.include_headers;
-        node.webhooks().enable(WebhookOptions {
-            receiver,
-            includes_headers,
-        });
+        node.webhooks().enable(WebhookOptions { receiver, includes_headers });
     }
 }
 
@@ -106,21 +96,13 @@ pub async fn send_test(settings: &Settings) -> Result<String, Failure> {
     if let Some(problem) = options::webhook::problems(settings).into_iter().next() {
         return Err(Failure::new(Exit::Config, problem));
     }
-    let missing = || {
-        Failure::new(
-            Exit::Config,
-            "settings: set `webhook.url` and `webhook.secret_file`",
-        )
-    };
+    let missing = || Failure::new(Exit::Config, "settings: set `webhook.url` and `webhook.secret_file`");
     let receiver = receiver(settings)?.ok_or_else(missing)?;
     let now = replicas::Environment::now(&crate::machine::Machine);
     let notice = Notice::Test(now);
     let sent = receiver.send(&notice, now).await;
     sent.map_err(|error| {
-        Failure::new(
-            Exit::Unavailable,
-            format!("failed to send the test event: {}", error.detail()),
-        )
+        Failure::new(Exit::Unavailable, format!("failed to send the test event: {}", error.detail()))
     })?;
     Ok(notice.id())
 }
@@ -154,13 +136,7 @@ mod tests {
         let problem = |age, since_dropped: Option<u64>| {
             let last_error = Some("the receiver responded with 500".to_owned());
             let (age, since_dropped) = (Duration::from_secs(age), since_dropped.map(Duration::from_secs));
-            report(&WebhookHealth {
-                waiting: 7,
-                age,
-                last_error,
-                since_dropped,
-            })
-            .problem
+            report(&WebhookHealth { waiting: 7, age, last_error, since_dropped }).problem
         };
         assert_eq!(problem(59, Some(3600)), None);
         assert_eq!(

@@ -65,15 +65,12 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let cause = |name: &MailboxName| match name.as_str().strip_prefix(style.prefix()) {
         _ if is_reserved(name, public.as_ref()) => Some("is reserved for shared mailboxes".to_owned()),
         _ if deleted.as_ref() == Some(name) => Some("is also `undelete.mailbox`".to_owned()),
-        Some(rest) if style.prefix().ends_with('.') => Some(format!(
-            "has the personal prefix; write `{}`",
-            rest.replace('.', "/")
-        )),
+        Some(rest) if style.prefix().ends_with('.') => {
+            Some(format!("has the personal prefix; write `{}`", rest.replace('.', "/")))
+        }
         Some(_) | None => None,
     };
-    let causes = listed
-        .iter()
-        .filter_map(|(name, _)| Some(format!("`{name}` {}", cause(name)?)));
+    let causes = listed.iter().filter_map(|(name, _)| Some(format!("`{name}` {}", cause(name)?)));
     causes.map(problem).collect()
 }
 
@@ -115,12 +112,8 @@ pub(crate) fn sharing(settings: &Settings) -> storage_node::SharingOptions {
 /// Returns how clients and scripts spell mailbox names.
 pub(crate) fn name_style(settings: &Settings) -> Result<NameStyle, StyleError> {
     let imap = &settings.imap;
-    NameStyle::new(
-        &imap.personal_prefix,
-        &imap.hierarchy_separator,
-        !imap.public_account.is_empty(),
-    )
-    .map(|style| style.with_dot_leader(imap.dot_leader))
+    NameStyle::new(&imap.personal_prefix, &imap.hierarchy_separator, !imap.public_account.is_empty())
+        .map(|style| style.with_dot_leader(imap.dot_leader))
 }
 
 /// Parses a special-use attribute such as `\Sent`.
@@ -136,10 +129,7 @@ fn special_use(text: &str) -> Result<SpecialUse, String> {
 #[must_use]
 pub fn router(settings: &Settings, spool: PathBuf) -> RouterOptions {
     RouterOptions {
-        retry_policy: RetryPolicy {
-            total: settings.cluster.leaderless_timeout,
-            ..RetryPolicy::default()
-        },
+        retry_policy: RetryPolicy { total: settings.cluster.leaderless_timeout, ..RetryPolicy::default() },
         spool: spool_options(settings, spool),
         clock: Machine::clock(),
     }
@@ -215,10 +205,7 @@ mod tests {
     #[test]
     fn new_accounts_get_special_use_mailboxes() {
         let mailboxes = mailboxes(&Settings::default()).expect("valid");
-        let sent = mailboxes
-            .iter()
-            .find(|(name, _)| name.as_str() == "Sent")
-            .expect("Sent");
+        let sent = mailboxes.iter().find(|(name, _)| name.as_str() == "Sent").expect("Sent");
         assert_eq!(sent.1, SpecialUse::SENT);
         assert_eq!(mailboxes.len(), 5);
     }
@@ -247,11 +234,7 @@ mod tests {
         let router = router(&settings, PathBuf::new());
         assert_eq!(
             defaults(&settings).expect("valid").limits,
-            QuotaLimits {
-                storage_bytes: None,
-                messages: Some(7),
-                mailboxes: Some(8),
-            }
+            QuotaLimits { storage_bytes: None, messages: Some(7), mailboxes: Some(8) }
         );
         assert_eq!(router.retry_policy.total, settings.cluster.leaderless_timeout);
     }
@@ -262,10 +245,7 @@ mod tests {
         let settings = testkit::settings_of(&[("account.mailboxes", listed)]);
         assert_eq!(problems(&settings), [""; 0]);
         let created = mailboxes(&settings).expect("valid");
-        let created: Vec<_> = created
-            .iter()
-            .map(|(name, uses)| (name.as_str(), *uses))
-            .collect();
+        let created: Vec<_> = created.iter().map(|(name, uses)| (name.as_str(), *uses)).collect();
         let none = SpecialUse::NONE;
         let expected = [
             ("Sent", SpecialUse::SENT),
@@ -280,10 +260,7 @@ mod tests {
     #[test]
     fn mailboxes_that_cannot_work_are_refused() {
         let settings = testkit::settings_of(&[
-            (
-                "account.mailboxes",
-                "INBOX.Sent=, Other Users/a=, Recover=, Drafts=",
-            ),
+            ("account.mailboxes", "INBOX.Sent=, Other Users/a=, Recover=, Drafts="),
             ("imap.personal_prefix", "INBOX."),
             ("imap.hierarchy_separator", "."),
             ("undelete.mailbox", "Recover"),

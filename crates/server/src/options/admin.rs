@@ -26,20 +26,13 @@ pub fn api(settings: &Settings, name: &str, host: &str) -> Result<ApiOptions, Fa
         requests_per_second_max: settings.limits.api_requests_per_second_max,
         self_service: settings.auth.self_service,
         logins: super::logins::logins(settings, name),
-        console: settings
-            .console
-            .enabled
-            .then(|| console(settings, host))
-            .transpose()?,
+        console: settings.console.enabled.then(|| console(settings, host)).transpose()?,
     })
 }
 
 fn console(settings: &Settings, host: &str) -> Result<ConsoleOptions, Failure> {
     let console = &settings.console;
-    let name = console
-        .name
-        .as_ref()
-        .or(settings.autoconfig.display_name.as_ref());
+    let name = console.name.as_ref().or(settings.autoconfig.display_name.as_ref());
     let logo = console.logo_file.as_deref().map(|file| {
         let context = super::file_context(settings, "console.logo_file", file);
         let bytes = read_logo(file).or_exit(Exit::Config, &context)?;
@@ -56,9 +49,7 @@ fn console(settings: &Settings, host: &str) -> Result<ConsoleOptions, Failure> {
 /// Reads one byte more than a logo may have, at most.
 fn read_logo(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    File::open(file)?
-        .take(Logo::BYTES_MAX as u64 + 1)
-        .read_to_end(&mut bytes)?;
+    File::open(file)?.take(Logo::BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -89,25 +80,15 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let oauth = &settings.oauth;
     let console = &settings.console;
     let is_served = console.enabled && settings.server.roles.contains(&Role::Storage);
-    let is_link = |url: &String| {
-        HELP_SCHEMES
-            .iter()
-            .any(|scheme| url.to_lowercase().starts_with(scheme))
-    };
+    let is_link = |url: &String| HELP_SCHEMES.iter().any(|scheme| url.to_lowercase().starts_with(scheme));
     let rules = [
-        (
-            is_served && settings.listen.api.is_empty(),
-            "`console.enabled` needs `listen.api`",
-        ),
+        (is_served && settings.listen.api.is_empty(), "`console.enabled` needs `listen.api`"),
         (
             console.client_id.is_some() && (oauth.issuer.is_none() || oauth.keys_url.is_none()),
             "`console.client_id` needs `oauth.issuer` and `oauth.keys_url`",
         ),
         (
-            console
-                .client_id
-                .as_ref()
-                .is_some_and(|id| oauth.audiences.contains(id)),
+            console.client_id.as_ref().is_some_and(|id| oauth.audiences.contains(id)),
             "`console.client_id` must not be among `oauth.audiences`, or a mail client's token would open the console",
         ),
         (
@@ -120,17 +101,12 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         ),
     ];
     let broken = rules.into_iter().filter(|(is_broken, _)| *is_broken);
-    let mut problems: Vec<_> = broken
-        .map(|(_, problem)| format!("settings: {problem}"))
-        .collect();
+    let mut problems: Vec<_> = broken.map(|(_, problem)| format!("settings: {problem}")).collect();
     // The check of files reports one that cannot be read.
     if let Some(file) = console.logo_file.as_deref().filter(|_| is_served)
         && let Ok(Err(cause)) = read_logo(file).map(|bytes| Logo::new(&bytes))
     {
-        problems.push(format!(
-            "{}: {cause}",
-            super::file_context(settings, "console.logo_file", file)
-        ));
+        problems.push(format!("{}: {cause}", super::file_context(settings, "console.logo_file", file)));
     }
     problems
 }
@@ -138,10 +114,6 @@ pub fn problems(settings: &Settings) -> Vec<String> {
 /// Returns the accounts that reach the mail of other users.
 pub fn privileged_accounts(settings: &Settings) -> BTreeSet<Address> {
     let auth = &settings.auth;
-    let names = auth
-        .master_users
-        .iter()
-        .chain(&auth.submission_users)
-        .chain([&settings.imap.public_account]);
+    let names = auth.master_users.iter().chain(&auth.submission_users).chain([&settings.imap.public_account]);
     names.flat_map(|name| Address::candidates(name)).collect()
 }

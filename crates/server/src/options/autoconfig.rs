@@ -61,12 +61,7 @@ fn listeners(settings: &Settings) -> [(&'static str, Service, SocketType, &[Sock
         ("imap", Service::Imap, SocketType::StartTls, &listen.imap),
         ("pop3s", Service::Pop3, SocketType::Implicit, &listen.pop3s),
         ("pop3", Service::Pop3, SocketType::StartTls, &listen.pop3),
-        (
-            "managesieve",
-            Service::ManageSieve,
-            SocketType::StartTls,
-            &listen.managesieve,
-        ),
+        ("managesieve", Service::ManageSieve, SocketType::StartTls, &listen.managesieve),
     ]
 }
 
@@ -85,14 +80,12 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         )
     });
     let submission = autoconfig.submission.iter();
-    let submission = submission
-        .filter(|server| host_and_port(server).is_none())
-        .map(|server| {
-            format!(
-                "settings: `autoconfig.submission`: `{server}` is not host:port, such as \
+    let submission = submission.filter(|server| host_and_port(server).is_none()).map(|server| {
+        format!(
+            "settings: `autoconfig.submission`: `{server}` is not host:port, such as \
              \"mail.example.org:465\""
-            )
-        });
+        )
+    });
     ports.chain(submission).collect()
 }
 
@@ -115,9 +108,7 @@ mod tests {
         let offers = offers(&settings, "mail.example.org");
         assert_eq!(offers.display_name, "mail.example.org");
         let servers = offers.servers.iter();
-        let servers: Vec<_> = servers
-            .map(|offer| (offer.service, offer.host.as_str(), offer.port))
-            .collect();
+        let servers: Vec<_> = servers.map(|offer| (offer.service, offer.host.as_str(), offer.port)).collect();
         let expected = [
             (Service::Imap, "mail.example.org", 993),
             (Service::ManageSieve, "mail.example.org", 4190),

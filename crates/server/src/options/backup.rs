@@ -23,11 +23,7 @@ pub fn backups(settings: &Settings) -> Result<Option<BackupOptions>, Failure> {
     };
     let key = backup.key_file.as_ref().map(|file| key(file)).transpose()?;
     Ok(Some(BackupOptions {
-        destination: Destination {
-            location,
-            key,
-            data_dir: settings.server.data_dir.clone(),
-        },
+        destination: Destination { location, key, data_dir: settings.server.data_dir.clone() },
         interval: backup.interval,
         log_interval: backup.log_interval,
         retention: Retention {
@@ -48,10 +44,7 @@ pub fn backups(settings: &Settings) -> Result<Option<BackupOptions>, Failure> {
 fn key(file: &Path) -> Result<BackupKey, Failure> {
     let text = read_secret("backup.key_file", file)?;
     let key = BackupKey::from_key_file(&text.expose().clone().into());
-    key.or_exit(
-        Exit::Config,
-        format!("settings: `backup.key_file` ({})", file.display()),
-    )
+    key.or_exit(Exit::Config, format!("settings: `backup.key_file` ({})", file.display()))
 }
 
 #[cfg(test)]
@@ -89,10 +82,7 @@ mod tests {
         let S3Identity::AccessKey(key) = &location.identity else {
             panic!("{:?}", location.identity);
         };
-        assert_eq!(
-            (location.bucket.as_str(), location.prefix.as_str()),
-            ("mail", "of/us")
-        );
+        assert_eq!((location.bucket.as_str(), location.prefix.as_str()), ("mail", "of/us"));
         assert_eq!(key.key_id, "us");
         assert_eq!(key.secret.len(), 32, "without its trailing newline");
         fs::write(&file, "short\n").expect("written");

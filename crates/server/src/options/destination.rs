@@ -20,9 +20,7 @@ pub(super) fn location(
     stall_timeout: Duration,
 ) -> Result<Option<Location>, Failure> {
     let Some((bucket, prefix)) = of.bucket() else {
-        return Ok(of
-            .destination
-            .map(|path| Location::Directory(PathBuf::from(path))));
+        return Ok(of.destination.map(|path| Location::Directory(PathBuf::from(path))));
     };
     let (key, file) = of.s3_ca_file;
     let authority =
@@ -44,19 +42,13 @@ fn identity(
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<S3Identity, Failure> {
     let unset = |name: &str| {
-        let line = format!(
-            "settings: `{}.s3_credentials`: the environment variable {name} is not set",
-            of.section
-        );
+        let line =
+            format!("settings: `{}.s3_credentials`: the environment variable {name} is not set", of.section);
         Failure::new(Exit::Config, line)
             .advise("on EKS it is set in pods whose service account has an IAM role")
     };
     let required = |name| variable(name).ok_or_else(|| unset(name));
-    let endpoint = |name| {
-        of.s3_credentials_endpoint
-            .map(str::to_owned)
-            .or_else(|| variable(name))
-    };
+    let endpoint = |name| of.s3_credentials_endpoint.map(str::to_owned).or_else(|| variable(name));
     Ok(match of.s3_credentials {
         S3CredentialSource::AccessKey => S3Identity::AccessKey(credentials(of)?),
         S3CredentialSource::WebIdentity => S3Identity::WebIdentity {
@@ -105,16 +97,9 @@ fn credentials(of: &DestinationSettings<'_>) -> Result<S3Credentials, Failure> {
 /// Returns the files that backups and offloading need, each with its setting.
 pub fn files(settings: &Settings) -> impl Iterator<Item = (&'static str, Option<&PathBuf>)> {
     let backup = &settings.backup;
-    let key = backup
-        .destination
-        .as_ref()
-        .map(|_| ("backup.key_file", backup.key_file.as_ref()));
-    let in_s3 = settings
-        .destinations()
-        .into_iter()
-        .filter(|of| of.bucket().is_some());
-    key.into_iter()
-        .chain(in_s3.flat_map(|of| [of.s3_secret_file, of.s3_ca_file]))
+    let key = backup.destination.as_ref().map(|_| ("backup.key_file", backup.key_file.as_ref()));
+    let in_s3 = settings.destinations().into_iter().filter(|of| of.bucket().is_some());
+    key.into_iter().chain(in_s3.flat_map(|of| [of.s3_secret_file, of.s3_ca_file]))
 }
 
 /// Returns the problems that the `settings` crate cannot detect, one line each.
@@ -122,10 +107,8 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
     let mut problems = Vec::new();
     let [backup, offload] = settings.destinations();
     for (of, key) in [(backup, "backup.destination"), (offload, "offload.destination")] {
-        let is_valid = |path: &&str| {
-            of.bucket()
-                .map_or(path.starts_with('/'), |(bucket, _)| !bucket.is_empty())
-        };
+        let is_valid =
+            |path: &&str| of.bucket().map_or(path.starts_with('/'), |(bucket, _)| !bucket.is_empty());
         if let Some(location) = of.destination.filter(|path| !is_valid(path)) {
             let key = settings.written_key(key);
             let section = of.section;
@@ -133,10 +116,9 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
                 "settings: `{key}`: `{location}` is neither an absolute path, such as /mnt/{section}, nor s3://bucket/path"
             ));
         }
-        for (name, url) in [
-            ("s3_endpoint", of.s3_endpoint),
-            ("s3_credentials_endpoint", of.s3_credentials_endpoint),
-        ] {
+        for (name, url) in
+            [("s3_endpoint", of.s3_endpoint), ("s3_credentials_endpoint", of.s3_credentials_endpoint)]
+        {
             if let Some(url) = url.filter(|url| !url.starts_with("https://") && !url.starts_with("http://")) {
                 problems.push(format!(
                     "settings: `{}.{name}`: `{}` is not a URL, such as \"https://minio.example.org:9000\"",
@@ -147,11 +129,8 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
         }
     }
     let data_dir = std::path::absolute(&settings.server.data_dir).unwrap_or_default();
-    let directory = |of: &DestinationSettings<'_>| {
-        of.destination
-            .filter(|_| of.bucket().is_none())
-            .map(PathBuf::from)
-    };
+    let directory =
+        |of: &DestinationSettings<'_>| of.destination.filter(|_| of.bucket().is_none()).map(PathBuf::from);
     let bucket = |of: &DestinationSettings<'_>| {
         of.bucket().map(|(bucket, _)| {
             let service = of.s3_endpoint.unwrap_or_default().replace("{bucket}.", "");
@@ -204,10 +183,7 @@ mod tests {
             ("web-identity", ["AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE"]),
             (
                 "pod-identity",
-                [
-                    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-                    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-                ],
+                ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
             ),
         ];
         for (source, variables) in sources {

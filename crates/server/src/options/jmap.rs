@@ -19,14 +19,10 @@ pub fn jmap(settings: &Settings, name: &str, host: &str) -> JmapOptions {
     let mut connections = super::proxy::http_connections(settings);
     // The limit for one address applies to the clients behind them.
     connections.networks.shared.extend(&settings.jmap.trusted_proxies);
-    connections
-        .networks
-        .reverse_proxies
-        .extend(&settings.jmap.trusted_proxies);
+    connections.networks.reverse_proxies.extend(&settings.jmap.trusted_proxies);
     let budget = MemoryBudget::of(settings);
-    let for_large_messages = MESSAGES_MIN
-        .saturating_mul(message_bytes_max)
-        .min(budget.bytes.as_usize() / BUDGET_SHARES_MIN);
+    let for_large_messages =
+        MESSAGES_MIN.saturating_mul(message_bytes_max).min(budget.bytes.as_usize() / BUDGET_SHARES_MIN);
     JmapOptions {
         url: url(settings),
         scripts: super::sieve::language(settings),
@@ -45,11 +41,7 @@ pub fn jmap(settings: &Settings, name: &str, host: &str) -> JmapOptions {
 
 /// Returns `jmap.url` without a final slash.
 pub fn url(settings: &Settings) -> Option<String> {
-    settings
-        .jmap
-        .url
-        .as_ref()
-        .map(|url| url.trim().trim_end_matches('/').to_owned())
+    settings.jmap.url.as_ref().map(|url| url.trim().trim_end_matches('/').to_owned())
 }
 
 /// Returns the host and port at which HTTPS serves `/.well-known/jmap`, if any.
@@ -57,18 +49,14 @@ pub fn discovery(settings: &Settings, host: &str) -> Option<(String, u16)> {
     let Some(url) = url(settings) else {
         return Some((host.to_owned(), settings.jmap.https.first()?.port()));
     };
-    let authority = url
-        .strip_prefix("https://")
-        .filter(|rest| !rest.contains(['/', '[']))?;
+    let authority = url.strip_prefix("https://").filter(|rest| !rest.contains(['/', '[']))?;
     let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));
     Some((host.to_owned(), port.parse().ok()?))
 }
 
 pub(super) fn problem(settings: &Settings) -> Option<String> {
     let url = url(settings)?;
-    let host = url
-        .strip_prefix("https://")
-        .or_else(|| url.strip_prefix("http://"));
+    let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
     let is_valid = host.is_some_and(|host| {
         !host.is_empty()
             && !host.contains(|character: char| character.is_whitespace() || "?#{}@".contains(character))

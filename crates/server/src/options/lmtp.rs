@@ -67,10 +67,7 @@ mod tests {
         let options = lmtp(&settings, "mx.example.org");
         assert_eq!(options.over_quota, OverQuota::Defer);
         assert_eq!(options.host_name, "mx.example.org");
-        assert_eq!(
-            (options.recipients_max, options.message_bytes_max),
-            (7, 1024 * 1024)
-        );
+        assert_eq!((options.recipients_max, options.message_bytes_max), (7, 1024 * 1024));
         assert_eq!(options.timeouts.data_pause_max, Duration::from_secs(9));
     }
 }

@@ -68,10 +68,7 @@ pub(crate) fn other_issuers(
 ) -> Result<Vec<IssuerOptions>, Failure> {
     let others = settings.oauth.other_issuers.iter().map(|other| {
         Ok(IssuerOptions {
-            rules: TokenRules {
-                issuer: other.name.clone(),
-                ..main.rules.clone()
-            },
+            rules: TokenRules { issuer: other.name.clone(), ..main.rules.clone() },
             keys: endpoint(Some(&other.value)).or_exit(Exit::Config, "settings: `oauth.other_issuers`")?,
             introspection: None,
             credentials: None,
@@ -135,10 +132,9 @@ pub fn default_domain(settings: &Settings) -> Option<Arc<str>> {
 pub fn problems(settings: &Settings) -> Vec<String> {
     let mut problems = Vec::new();
     let auth = &settings.auth;
-    for (option, names) in [
-        ("master_users", &auth.master_users),
-        ("submission_users", &auth.submission_users),
-    ] {
+    for (option, names) in
+        [("master_users", &auth.master_users), ("submission_users", &auth.submission_users)]
+    {
         let wrong = names.iter().filter(|name| Address::prepared(name).is_none());
         problems.extend(
             wrong.map(|name| format!("settings: `auth.{option}`: `{name}` is not a valid account name")),
@@ -160,14 +156,9 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         }
     }
     let oauth = &settings.oauth;
-    let main = [
-        ("keys_url", oauth.keys_url.as_ref()),
-        ("introspection_url", oauth.introspection_url.as_ref()),
-    ];
-    let others = oauth
-        .other_issuers
-        .iter()
-        .map(|other| ("other_issuers", Some(&other.value)));
+    let main =
+        [("keys_url", oauth.keys_url.as_ref()), ("introspection_url", oauth.introspection_url.as_ref())];
+    let others = oauth.other_issuers.iter().map(|other| ("other_issuers", Some(&other.value)));
     for (option, url) in main.into_iter().chain(others) {
         if let Err(error) = endpoint(url) {
             problems.push(format!("settings: `oauth.{option}`: {error}"));
@@ -224,10 +215,7 @@ mod tests {
         assert!(problems[0].contains("`a b@`") && problems[1].contains("auth.submission_users"));
         assert!(problems[2].contains("`you@example.org`"));
         assert!(problems[3].contains("oauth.introspection_url"));
-        let bare = settings_of(&[
-            ("auth.master_users", "admin"),
-            ("identity.default_domain", "example.org"),
-        ]);
+        let bare = settings_of(&[("auth.master_users", "admin"), ("identity.default_domain", "example.org")]);
         assert!(super::problems(&bare)[0].contains("write `admin@example.org`"));
         assert_eq!(masters(&settings).len(), 1);
         assert!(quota_masters(&settings).is_superset(&masters(&settings)));

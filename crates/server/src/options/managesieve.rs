@@ -44,10 +44,7 @@ mod tests {
         settings.imap.unauthenticate = false;
         settings.limits.connections_per_user_and_ip_max = 3;
         let options = managesieve(&settings, "node-1");
-        assert_eq!(
-            (&*options.service.logins.name, options.redirects_max),
-            ("node-1", 2)
-        );
+        assert_eq!((&*options.service.logins.name, options.redirects_max), ("node-1", 2));
         assert!(!options.service.logins.announce_scram);
         assert!(!options.scripts.extensions.has(Extension::Regex) && !options.unauthenticate);
         assert_eq!(options.service.timeouts.inactivity_max, Duration::from_secs(3600));
@@ -58,10 +55,9 @@ mod tests {
     fn url_follows_the_listener() {
         let mut settings = Settings::default();
         assert_eq!(url(&settings, "mail.example.org"), None);
-        for (address, expected) in [
-            ("[::]:4190", "sieve://mail.example.org"),
-            ("127.0.0.1:44190", "sieve://mail.example.org:44190"),
-        ] {
+        for (address, expected) in
+            [("[::]:4190", "sieve://mail.example.org"), ("127.0.0.1:44190", "sieve://mail.example.org:44190")]
+        {
             settings.listen.managesieve = vec![address.parse().expect("an address")];
             assert_eq!(url(&settings, "mail.example.org"), Some(expected));
         }

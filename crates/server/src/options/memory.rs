@@ -92,11 +92,8 @@ impl MemoryBudget {
         let has_role = |role| u64::from(settings.server.roles.contains(&role));
         let storage = has_role(Role::Storage);
         let proxy = has_role(Role::Proxy);
-        let extractors = if settings.storage.attachment_search {
-            storage * extractors(bytes, cpus)
-        } else {
-            0
-        };
+        let extractors =
+            if settings.storage.attachment_search { storage * extractors(bytes, cpus) } else { 0 };
         let base_with = |engine| {
             PROCESS_BYTES
                 + storage * (STORAGE_BYTES + engine_memory(engine).0)
@@ -123,15 +120,11 @@ impl MemoryBudget {
         let listen = &settings.listen;
         let protocols = 1 + u64::from(!listen.pop3.is_empty() || !listen.pop3s.is_empty());
         let size = |set: Auto<ByteSize>, share: u64| set.0.unwrap_or(ByteSize::new(share / MIB * MIB));
-        let table_cache = size(
-            settings.storage.cache_bytes,
-            (tables / cache_factor).max(TABLE_CACHE_BYTES_MIN),
-        );
+        let table_cache =
+            size(settings.storage.cache_bytes, (tables / cache_factor).max(TABLE_CACHE_BYTES_MIN));
         let summary_cache = size(settings.storage.summary_cache_bytes, summaries);
-        let buffered = size(
-            settings.limits.buffered_bytes_max,
-            (buffers / protocols).max(BUFFERED_BYTES_MIN),
-        );
+        let buffered =
+            size(settings.limits.buffered_bytes_max, (buffers / protocols).max(BUFFERED_BYTES_MIN));
         let views = u32::try_from((views / VIEW_MESSAGE_BYTES).max(VIEW_MESSAGES_MIN)).unwrap_or(u32::MAX);
         let view_messages = settings.limits.view_messages_max.0.unwrap_or(views);
         let logins = u32::try_from((sixteenth / 4 / LOGIN_BYTES).max(LOGINS_MIN)).unwrap_or(u32::MAX);
@@ -232,9 +225,7 @@ fn stored_engine(settings: &Settings) -> Option<TableEngine> {
     if !settings.server.roles.contains(&Role::Storage) {
         return None;
     }
-    TableFormat::of(&settings.server.data_dir)
-        .ok()?
-        .map(TableFormat::engine)
+    TableFormat::of(&settings.server.data_dir).ok()?.map(TableFormat::engine)
 }
 
 /// Returns the budget in bytes and its source.
@@ -243,10 +234,9 @@ fn total(settings: &Settings, limits: MemoryLimits) -> (u64, &'static str) {
     let (bytes, source) = match (settings.server.memory_budget_bytes.0, limits.cgroup_bytes) {
         (Some(set), _) => return (set.bytes(), "set explicitly"),
         (None, Some(limit)) => (limit, "the cgroup's limit"),
-        (None, None) => (
-            (machine / 2).max(machine.min(MACHINE_BYTES_MIN)),
-            "derived from the machine's memory",
-        ),
+        (None, None) => {
+            ((machine / 2).max(machine.min(MACHINE_BYTES_MIN)), "derived from the machine's memory")
+        }
     };
     (bytes / MIB * MIB, source)
 }
@@ -265,18 +255,12 @@ fn engine_memory(engine: TableEngine) -> (u64, u64) {
 fn hash_threads(settings: &Settings, budget_bytes: u64, cpus: u64) -> u32 {
     let fitting = budget_bytes / 8 / settings.auth.argon2_memory.bytes();
     let threads = (cpus * 3 / 4).min(fitting).max(HASH_THREADS_MIN);
-    settings
-        .auth
-        .hash_threads
-        .0
-        .unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
+    settings.auth.hash_threads.0.unwrap_or(u32::try_from(threads).unwrap_or(u32::MAX))
 }
 
 /// Beyond the minimum, extractors get at most a quarter of the budget and half of the CPUs.
 fn extractors(budget_bytes: u64, cpus: u64) -> u64 {
-    (budget_bytes / 4 / EXTRACTION_BYTES)
-        .min(cpus / 2)
-        .max(EXTRACTORS_MIN)
+    (budget_bytes / 4 / EXTRACTION_BYTES).min(cpus / 2).max(EXTRACTORS_MIN)
 }
 
 /// The replicas of a node share this, however many it has.
@@ -298,27 +282,17 @@ mod tests {
 
     fn budget_on(cpus: u64, roles: &str, limit_mib: u64, more: &[(&str, &str)]) -> MemoryBudget {
         let mut settings = settings_of(more);
-        let all = [
-            ("proxy", Role::Proxy),
-            ("storage", Role::Storage),
-            ("lmtp", Role::Lmtp),
-        ];
+        let all = [("proxy", Role::Proxy), ("storage", Role::Storage), ("lmtp", Role::Lmtp)];
         let listed = all.into_iter().filter(|(name, _)| roles.contains(name));
         settings.server.roles = listed.map(|(_, role)| role).collect();
-        let limits = MemoryLimits {
-            machine_bytes: 1 << 50,
-            cgroup_bytes: Some(limit_mib * MIB),
-        };
+        let limits = MemoryLimits { machine_bytes: 1 << 50, cgroup_bytes: Some(limit_mib * MIB) };
         MemoryBudget::within(&settings, settings.storage.engine, limits, cpus)
     }
 
     #[test]
     fn machine_without_a_cgroup_limit_is_shared_above_one_gibibyte() {
         for (machine, expected) in [(512, 512), (1536, 1024), (8192, 4096)] {
-            let limits = MemoryLimits {
-                machine_bytes: machine * MIB + 1,
-                cgroup_bytes: None,
-            };
+            let limits = MemoryLimits { machine_bytes: machine * MIB + 1, cgroup_bytes: None };
             assert_eq!(total(&Settings::default(), limits).0, expected * MIB);
         }
     }
@@ -334,10 +308,7 @@ mod tests {
         assert_eq!(storage(budget(STANDALONE, 1024, &sled)), [70, 53]);
         assert_eq!(proxy(budget(STANDALONE, 1024, &sled)), (106, 1_740_800));
         assert_eq!(proxy(budget("proxy, lmtp", 2048, &[])), (756, 8_257_536));
-        assert_eq!(
-            proxy(budget("proxy", 2048, &[("listen.pop3", "127.0.0.1:110")])).0,
-            378
-        );
+        assert_eq!(proxy(budget("proxy", 2048, &[("listen.pop3", "127.0.0.1:110")])).0, 378);
     }
 
     #[test]
@@ -367,18 +338,11 @@ mod tests {
     #[test]
     fn at_least_two_extractors_have_their_memory_set_aside() {
         let enabled = [("storage.attachment_search", "true"), ("storage.engine", "fjall")];
-        for (cpus, limit_mib, extractors) in [
-            (1, 632, 2),
-            (2, 1024, 2),
-            (16, 1024, 2),
-            (2, 8192, 2),
-            (16, 8192, 8),
-        ] {
+        for (cpus, limit_mib, extractors) in
+            [(1, 632, 2), (2, 1024, 2), (16, 1024, 2), (2, 8192, 2), (16, 8192, 8)]
+        {
             let budget = budget_on(cpus, "storage", limit_mib, &enabled);
-            assert_eq!(
-                (budget.extractors, budget.problem(), budget.warnings()),
-                (extractors, None, vec![])
-            );
+            assert_eq!((budget.extractors, budget.problem(), budget.warnings()), (extractors, None, vec![]));
         }
         assert_eq!(budget("proxy", 1024, &enabled).extractors, 0);
         assert_eq!(budget("storage", 1024, &[]).extractors, 0);
@@ -390,10 +354,7 @@ mod tests {
         for (roles, minimum) in [("storage", 632), (STANDALONE, 656)] {
             let problem = budget(roles, minimum - 1, &enabled).problem().expect("refused");
             assert!(problem.contains(&format!("minimum of {minimum}MiB")), "{problem}");
-            assert!(
-                problem.contains("`storage.attachment_search`, which takes 384MiB"),
-                "{problem}"
-            );
+            assert!(problem.contains("`storage.attachment_search`, which takes 384MiB"), "{problem}");
             assert_eq!(budget(roles, minimum, &enabled).problem(), None);
         }
     }
@@ -410,35 +371,23 @@ mod tests {
 
     #[test]
     fn logins_scale_with_cpus_and_memory() {
-        for (cpus, limit_mib, threads, logins) in [
-            (1, 200, 2, 10_000),
-            (2, 1024, 2, 108_800),
-            (16, 1024, 6, 99_072),
-            (16, 8192, 12, 998_912),
-        ] {
+        for (cpus, limit_mib, threads, logins) in
+            [(1, 200, 2, 10_000), (2, 1024, 2, 108_800), (16, 1024, 6, 99_072), (16, 8192, 12, 998_912)]
+        {
             let budget = budget_on(cpus, "storage", limit_mib, &[("storage.engine", "sled")]);
             assert_eq!(
                 (budget.hash_threads, budget.cached_logins, budget.warnings()),
                 (threads, logins, vec![])
             );
         }
-        assert_eq!(
-            budget_on(16, "storage", 8192, &[("auth.hash_threads", "1")]).hash_threads,
-            1
-        );
+        assert_eq!(budget_on(16, "storage", 8192, &[("auth.hash_threads", "1")]).hash_threads, 1);
     }
 
     #[test]
     fn explicit_settings_win_with_a_warning_if_they_do_not_fit() {
         let cache = |size| budget(STANDALONE, 1024, &[("storage.cache_bytes", size)]);
-        assert_eq!(
-            (cache("128MiB").table_cache.bytes(), cache("128MiB").warnings()),
-            (128 * MIB, vec![])
-        );
-        assert_eq!(
-            (cache("2GiB").table_cache.bytes(), cache("2GiB").problem()),
-            (2048 * MIB, None)
-        );
+        assert_eq!((cache("128MiB").table_cache.bytes(), cache("128MiB").warnings()), (128 * MIB, vec![]));
+        assert_eq!((cache("2GiB").table_cache.bytes(), cache("2GiB").problem()), (2048 * MIB, None));
         assert!(cache("2GiB").warnings()[0].contains("more than the budget of 1GiB"));
         let raised = budget(STANDALONE, 100, &[("server.memory_budget_bytes", "1GiB")]);
         assert_eq!((raised.bytes.bytes(), raised.problem()), (1024 * MIB, None));

@@ -19,9 +19,7 @@ pub fn service(settings: &Settings) -> ServiceOptions {
 /// Returns the recipient lookup rules, which match LMTP's.
 pub fn recipients(settings: &Settings) -> RecipientRules {
     let reply = super::lmtp::over_quota(settings).reply();
-    RecipientRules {
-        over_quota: reply.to_string().trim_end().to_owned(),
-    }
+    RecipientRules { over_quota: reply.to_string().trim_end().to_owned() }
 }
 
 #[cfg(test)]

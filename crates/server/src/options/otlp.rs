@@ -24,20 +24,14 @@ pub struct Otlp {
 impl Otlp {
     /// Resolves the configuration, and reads the files that it names.
     pub fn of(settings: &Settings) -> Self {
-        let mut resolver = Resolver {
-            settings,
-            warnings: Vec::new(),
-            problems: Vec::new(),
-        };
+        let mut resolver = Resolver { settings, warnings: Vec::new(), problems: Vec::new() };
         let telemetry = &settings.telemetry;
         let options = OtlpOptions {
             traces: resolver.collector(OtlpSignal::Traces),
             metrics: resolver.collector(OtlpSignal::Metrics),
             logs: resolver.collector(OtlpSignal::Logs),
             trace_ratio: resolver.trace_ratio().unwrap_or(telemetry.trace_ratio),
-            trace_queue_max: resolver
-                .is_set("trace_queue_max")
-                .then_some(telemetry.trace_queue_max as usize),
+            trace_queue_max: resolver.is_set("trace_queue_max").then_some(telemetry.trace_queue_max as usize),
             metrics_interval: resolver.metrics_interval().unwrap_or(telemetry.metrics_interval),
             resource: resolver.resource(),
         };
@@ -46,11 +40,7 @@ impl Otlp {
             lines.dedup();
             lines
         });
-        Self {
-            options,
-            warnings,
-            problems,
-        }
+        Self { options, warnings, problems }
     }
 }
 
@@ -72,32 +62,19 @@ impl<'a> Resolver<'a> {
     fn collector(&mut self, signal: OtlpSignal) -> Option<Collector> {
         let telemetry = &self.settings.telemetry;
         let variable = self.exporter_variable("otlp_endpoint", signal, "ENDPOINT");
-        let setting = telemetry
-            .otlp_endpoint
-            .as_deref()
-            .map(|url| ("telemetry.otlp_endpoint".to_owned(), url));
+        let setting =
+            telemetry.otlp_endpoint.as_deref().map(|url| ("telemetry.otlp_endpoint".to_owned(), url));
         let (source, url) = variable.or(setting).filter(|_| self.is_enabled(signal))?;
-        let protocol = self.parse(
-            self.exporter_variable("otlp_protocol", signal, "PROTOCOL"),
-            |word| {
-                OtlpProtocol::ALL
-                    .iter()
-                    .copied()
-                    .find(|protocol| protocol.word() == word)
-            },
-        );
-        let is_grpc = protocol.unwrap_or(telemetry.otlp_protocol) == OtlpProtocol::Grpc;
-        let is_insecure = self.parse(self.exporter_variable("", signal, "INSECURE"), |word| {
-            word.parse().ok()
+        let protocol = self.parse(self.exporter_variable("otlp_protocol", signal, "PROTOCOL"), |word| {
+            OtlpProtocol::ALL.iter().copied().find(|protocol| protocol.word() == word)
         });
-        let timeout = self.parse(
-            self.exporter_variable("export_timeout", signal, "TIMEOUT"),
-            milliseconds,
-        );
+        let is_grpc = protocol.unwrap_or(telemetry.otlp_protocol) == OtlpProtocol::Grpc;
+        let is_insecure =
+            self.parse(self.exporter_variable("", signal, "INSECURE"), |word| word.parse().ok());
+        let timeout = self.parse(self.exporter_variable("export_timeout", signal, "TIMEOUT"), milliseconds);
         self.check_variables_of_sdk(signal);
         let path = |setting, suffix| {
-            self.exporter_variable(setting, signal, suffix)
-                .map(|(_, path)| PathBuf::from(path))
+            self.exporter_variable(setting, signal, suffix).map(|(_, path)| PathBuf::from(path))
         };
         let ca_file = path("otlp_ca_file", "CERTIFICATE").unwrap_or_else(|| telemetry.otlp_ca_file.clone());
         let chain = path("otlp_cert_file", "CLIENT_CERTIFICATE").or_else(|| telemetry.otlp_cert_file.clone());
@@ -127,12 +104,7 @@ impl<'a> Resolver<'a> {
             certificate: chain.zip(key).map(|(chain, key)| CertificateFiles { chain, key }),
             headers_file: telemetry.otlp_headers_file.clone(),
         };
-        self.problems.extend(
-            collector
-                .check()
-                .err()
-                .map(|error| format!("settings: `{source}`: {error}")),
-        );
+        self.problems.extend(collector.check().err().map(|error| format!("settings: `{source}`: {error}")));
         Some(collector)
     }
 
@@ -141,56 +113,43 @@ impl<'a> Resolver<'a> {
         self.parse(self.exporter_variable("", signal, "COMPRESSION"), |word| {
             matches!(word, "gzip" | "none").then_some(())
         });
-        let is_header = |pair: &str| {
-            pair.split_once('=')
-                .is_some_and(|(name, _)| !name.trim().contains([':', ' ']))
-        };
+        let is_header =
+            |pair: &str| pair.split_once('=').is_some_and(|(name, _)| !name.trim().contains([':', ' ']));
         if let Some((name, headers)) = self.exporter_variable("", signal, "HEADERS")
             && !headers.split_terminator(',').all(is_header)
         {
-            self.warnings.push(format!(
-                "ignoring part of {name}: its form is `name=value,name=value`"
-            ));
+            self.warnings.push(format!("ignoring part of {name}: its form is `name=value,name=value`"));
         }
     }
 
     fn is_enabled(&mut self, signal: OtlpSignal) -> bool {
-        let is_disabled = self.parse(self.variable("otlp_endpoint", "OTEL_SDK_DISABLED"), |word| {
-            word.parse().ok()
-        });
+        let is_disabled =
+            self.parse(self.variable("otlp_endpoint", "OTEL_SDK_DISABLED"), |word| word.parse().ok());
         let name = format!("OTEL_{signal}_EXPORTER").to_uppercase();
         let is_listed = match self.variable("otlp_signals", &name) {
-            Some((_, exporters)) => exporters
-                .split(',')
-                .any(|one| one.trim().eq_ignore_ascii_case("otlp")),
+            Some((_, exporters)) => exporters.split(',').any(|one| one.trim().eq_ignore_ascii_case("otlp")),
             None => self.settings.telemetry.otlp_signals.contains(&signal),
         };
         is_listed && is_disabled != Some(true)
     }
 
     fn metrics_interval(&mut self) -> Option<Duration> {
-        self.parse(
-            self.variable("metrics_interval", "OTEL_METRIC_EXPORT_INTERVAL"),
-            milliseconds,
-        )
+        self.parse(self.variable("metrics_interval", "OTEL_METRIC_EXPORT_INTERVAL"), milliseconds)
     }
 
     /// Every sampler follows the parent's decision: a trace is of no use without the spans of the other processes.
     fn trace_ratio(&mut self) -> Option<f64> {
         let ratio = self.parse(self.variable("trace_ratio", "OTEL_TRACES_SAMPLER_ARG"), |word| {
-            word.parse::<f64>()
-                .ok()
-                .filter(|ratio| (0.0..=1.0).contains(ratio))
+            word.parse::<f64>().ok().filter(|ratio| (0.0..=1.0).contains(ratio))
         });
-        self.parse(
-            self.variable("trace_ratio", "OTEL_TRACES_SAMPLER"),
-            |word| match word.trim_start_matches("parentbased_") {
+        self.parse(self.variable("trace_ratio", "OTEL_TRACES_SAMPLER"), |word| {
+            match word.trim_start_matches("parentbased_") {
                 "always_on" => Some(1.0),
                 "always_off" => Some(0.0),
                 "traceidratio" => ratio.or(Some(1.0)),
                 _ => None,
-            },
-        )
+            }
+        })
     }
 
     /// Returns the resource attributes in ascending order of precedence.
@@ -198,28 +157,15 @@ impl<'a> Resolver<'a> {
         let telemetry = &self.settings.telemetry;
         let service = |name: &str| ("service.name".to_owned(), name.to_owned());
         let decode = |text: &str| percent_decode_str(text.trim()).decode_utf8_lossy().into_owned();
-        let pairs = self
-            .settings
-            .otel_variable("OTEL_RESOURCE_ATTRIBUTES")
-            .unwrap_or_default()
-            .split(',');
+        let pairs = self.settings.otel_variable("OTEL_RESOURCE_ATTRIBUTES").unwrap_or_default().split(',');
         let mut resource = vec![service(&telemetry.service_name)];
         resource.extend(
-            pairs
-                .filter_map(|pair| pair.split_once('='))
-                .map(|(name, value)| (decode(name), decode(value))),
+            pairs.filter_map(|pair| pair.split_once('=')).map(|(name, value)| (decode(name), decode(value))),
         );
         resource.extend(self.settings.otel_variable("OTEL_SERVICE_NAME").map(service));
-        resource.extend(
-            telemetry
-                .resource_attributes
-                .iter()
-                .map(|pair| (pair.name.clone(), pair.value.clone())),
-        );
-        resource.extend(
-            self.is_set("service_name")
-                .then(|| service(&telemetry.service_name)),
-        );
+        resource
+            .extend(telemetry.resource_attributes.iter().map(|pair| (pair.name.clone(), pair.value.clone())));
+        resource.extend(self.is_set("service_name").then(|| service(&telemetry.service_name)));
         resource
     }
 
@@ -229,18 +175,12 @@ impl<'a> Resolver<'a> {
 
     /// Returns a variable, unless the setting overrides it.
     fn variable(&self, setting: &str, name: &str) -> Option<Variable<'a>> {
-        let value = self
-            .settings
-            .otel_variable(name)
-            .filter(|_| !self.is_set(setting))?;
+        let value = self.settings.otel_variable(name).filter(|_| !self.is_set(setting))?;
         Some((name.to_owned(), value))
     }
 
     fn exporter_variable(&self, setting: &str, signal: OtlpSignal, suffix: &str) -> Option<Variable<'a>> {
-        let own = self.variable(
-            setting,
-            &format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}").to_uppercase(),
-        );
+        let own = self.variable(setting, &format!("OTEL_EXPORTER_OTLP_{signal}_{suffix}").to_uppercase());
         own.or_else(|| self.variable(setting, &format!("OTEL_EXPORTER_OTLP_{suffix}")))
     }
 
@@ -248,8 +188,7 @@ impl<'a> Resolver<'a> {
         let (name, value) = variable?;
         let parsed = parse(&value.to_lowercase());
         if parsed.is_none() {
-            self.warnings
-                .push(format!("ignoring {name}: the value {value:?} is not supported"));
+            self.warnings.push(format!("ignoring {name}: the value {value:?} is not supported"));
         }
         parsed
     }
@@ -265,9 +204,7 @@ mod tests {
 
     /// Resolves variables, in which `~` stands for `OTEL_EXPORTER_OTLP_`, and a `telemetry` section.
     fn resolve(variables: &str, section: &str) -> Otlp {
-        let pairs = variables
-            .split_whitespace()
-            .filter_map(|pair| pair.split_once('='));
+        let pairs = variables.split_whitespace().filter_map(|pair| pair.split_once('='));
         let sources = Sources {
             file: Some((PathBuf::new(), format!("[telemetry]\n{section}"))),
             environment: pairs
@@ -282,16 +219,8 @@ mod tests {
     fn settings_override_the_variables_of_a_signal_and_those_override_the_others() {
         for (variables, section, expected) in [
             ("~ENDPOINT=", "", "- - -"),
-            (
-                "~ENDPOINT=http://a ~LOGS_ENDPOINT=http://b",
-                "",
-                "http://a http://a http://b",
-            ),
-            (
-                "~ENDPOINT=a:1 ~LOGS_INSECURE=TRUE OTEL_METRICS_EXPORTER=none",
-                "",
-                "https://a:1 - http://a:1",
-            ),
+            ("~ENDPOINT=http://a ~LOGS_ENDPOINT=http://b", "", "http://a http://a http://b"),
+            ("~ENDPOINT=a:1 ~LOGS_INSECURE=TRUE OTEL_METRICS_EXPORTER=none", "", "https://a:1 - http://a:1"),
             (
                 "~ENDPOINT=http://a/x/ ~LOGS_ENDPOINT=http://b/y ~PROTOCOL=http/protobuf ~METRICS_PROTOCOL=grpc",
                 "",
@@ -317,19 +246,11 @@ mod tests {
         for (sampler, section, expected) in [
             ("always_on", "", (1.0, 0)),
             ("always_on", "trace_ratio = 0.01", (0.01, 0)),
-            (
-                "parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.25",
-                "",
-                (0.25, 0),
-            ),
+            ("parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.25", "", (0.25, 0)),
             ("xray", "", (0.01, 1)),
         ] {
             let otlp = resolve(&format!("OTEL_TRACES_SAMPLER={sampler}"), section);
-            assert_eq!(
-                (otlp.options.trace_ratio, otlp.warnings.len()),
-                expected,
-                "{sampler}"
-            );
+            assert_eq!((otlp.options.trace_ratio, otlp.warnings.len()), expected, "{sampler}");
         }
     }
 
@@ -338,10 +259,7 @@ mod tests {
         let warnings = |variables| resolve(variables, "otlp_endpoint = 'http://a'").warnings;
         assert!(warnings("~HEADERS=a=b:c,d=e== ~COMPRESSION=gzip").is_empty());
         let found = warnings("~HEADERS=key:secret== ~COMPRESSION=zstd");
-        assert!(
-            found.len() == 2 && !found.concat().contains("secret"),
-            "{found:?}"
-        );
+        assert!(found.len() == 2 && !found.concat().contains("secret"), "{found:?}");
     }
 
     #[test]
@@ -351,36 +269,21 @@ mod tests {
             Vec::from_iter(BTreeMap::from_iter(resolve(variables, section).options.resource).into_values())
         };
         assert_eq!(merged(""), ["1,2", "2", "y"]);
-        assert_eq!(
-            merged("resource_attributes = ['b=3']\nservice_name = 'z'"),
-            ["1,2", "3", "z"]
-        );
+        assert_eq!(merged("resource_attributes = ['b=3']\nservice_name = 'z'"), ["1,2", "3", "z"]);
     }
 
     #[test]
     fn mistake_is_named_once_and_without_secrets() {
         for (variables, expected) in [
-            (
-                "~ENDPOINT=http://user:hunter2@a",
-                "`OTEL_EXPORTER_OTLP_ENDPOINT`: the collector's URL",
-            ),
+            ("~ENDPOINT=http://user:hunter2@a", "`OTEL_EXPORTER_OTLP_ENDPOINT`: the collector's URL"),
             ("~ENDPOINT=grpc://a", "the collector's URL"),
             ("~ENDPOINT=http://a:431700", "the collector's URL"),
-            (
-                "~ENDPOINT=https://a ~CERTIFICATE=/nonexistent",
-                "CA file /nonexistent",
-            ),
+            ("~ENDPOINT=https://a ~CERTIFICATE=/nonexistent", "CA file /nonexistent"),
             ("~ENDPOINT=http://a ~CLIENT_KEY=k", "must be set together"),
-            (
-                "~ENDPOINT=http://a ~CLIENT_KEY=k ~CLIENT_CERTIFICATE=c",
-                "starts with https://",
-            ),
+            ("~ENDPOINT=http://a ~CLIENT_KEY=k ~CLIENT_CERTIFICATE=c", "starts with https://"),
         ] {
             let problems = resolve(variables, "").problems;
-            assert!(
-                problems.len() == 1 && problems[0].contains(expected),
-                "{variables}: {problems:?}"
-            );
+            assert!(problems.len() == 1 && problems[0].contains(expected), "{variables}: {problems:?}");
             assert!(!problems[0].contains("hunter2"));
         }
     }

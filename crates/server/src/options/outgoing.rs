@@ -129,9 +129,7 @@ mod tests {
             ("submission.srs_secret_file", named.as_str()),
         ]);
         assert!(problems(&settings).is_empty());
-        let client = smarthost(&settings, "mail.example.org")
-            .expect("valid")
-            .expect("a smarthost");
+        let client = smarthost(&settings, "mail.example.org").expect("valid").expect("a smarthost");
         assert_eq!((client.host.as_str(), client.port), ("::1", 25));
         let credentials = client.credentials.expect("a login");
         assert_eq!(credentials.password.expose(), "a secret");
@@ -149,10 +147,7 @@ mod tests {
             assert_eq!(problems.len(), 1, "{problems:?}");
             assert!(problems[0].contains(expected), "{problems:?}");
         };
-        check(
-            &[("submission.smarthost", "mail.example.org")],
-            "is not host:port",
-        );
+        check(&[("submission.smarthost", "mail.example.org")], "is not host:port");
         let open = [
             ("submission.smarthost", "mail.example.org:25"),
             ("submission.tls", "none"),

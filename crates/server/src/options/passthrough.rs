@@ -59,11 +59,7 @@ pub fn backends(settings: &Settings) -> Result<Option<BackendOptions>, Failure> 
             pop3: passthrough.pop3_port,
             managesieve: passthrough.managesieve_port,
         },
-        tls_mode: if passthrough.starttls {
-            BackendTlsMode::StartTls
-        } else {
-            BackendTlsMode::Implicit
-        },
+        tls_mode: if passthrough.starttls { BackendTlsMode::StartTls } else { BackendTlsMode::Implicit },
         tls: tls_client(settings)?,
         master: master.map(|(user, password)| BackendMasterUser {
             user,
@@ -110,15 +106,10 @@ fn tls_client(settings: &Settings) -> Result<MailClient, Failure> {
 /// Returns the problems that the `settings` crate cannot detect, one line each.
 pub fn problems(settings: &Settings) -> Vec<String> {
     let passthrough = &settings.passthrough;
-    let servers = passthrough
-        .servers
-        .iter()
-        .map(|name| ("passthrough.servers", name));
+    let servers = passthrough.servers.iter().map(|name| ("passthrough.servers", name));
     let backends = passthrough.default_backends.iter();
     let backends = backends.map(|home| ("passthrough.default_backends", &home.value));
-    let wrong = servers
-        .chain(backends)
-        .filter(|(_, name)| BackendServer::parse(name).is_none());
+    let wrong = servers.chain(backends).filter(|(_, name)| BackendServer::parse(name).is_none());
     let wrong = wrong.map(|(key, name)| {
         let key = settings.written_key(key);
         format!("settings: `{key}`: `{name}` is not a host name; ports have separate settings")
@@ -169,9 +160,7 @@ mod tests {
         assert_eq!((backends.servers.len(), backends.ports.imap), (2, 993));
         let master = backends.master.expect("a master user");
         assert_eq!(master.password.expose(), "a secret");
-        let mail = mail(&settings, "mx.example.org")
-            .expect("valid")
-            .expect("servers");
+        let mail = mail(&settings, "mx.example.org").expect("valid").expect("servers");
         assert_eq!((mail.protocol, mail.port), (Protocol::Smtp, 24));
         let anna = Address::parse("anna@example.net").expect("an address");
         assert!(default_backends(&settings).of(&anna).is_some());
@@ -188,9 +177,6 @@ mod tests {
     fn backend_name_with_port_is_rejected() {
         let settings = settings_of(&[("passthrough.default_backends", "*=imap.example.org:993")]);
         let problems = problems(&settings);
-        assert!(
-            problems.len() == 1 && problems[0].contains("default_backends"),
-            "{problems:?}"
-        );
+        assert!(problems.len() == 1 && problems[0].contains("default_backends"), "{problems:?}");
     }
 }

@@ -63,11 +63,7 @@ pub fn connections(settings: &Settings) -> ConnectionLimits {
 pub fn http_connections(settings: &Settings) -> ConnectionLimits {
     ConnectionLimits {
         networks: Networks {
-            shared: [
-                networks(settings).shared,
-                settings.listen.http_trusted_proxies.clone(),
-            ]
-            .concat(),
+            shared: [networks(settings).shared, settings.listen.http_trusted_proxies.clone()].concat(),
             balancers: settings.listen.http_proxy_protocol_from.clone(),
             reverse_proxies: settings.listen.http_trusted_proxies.clone(),
         },
@@ -78,10 +74,7 @@ pub fn http_connections(settings: &Settings) -> ConnectionLimits {
 /// Returns the networks with special treatment. A webmail server counts as shared, because its connections carry its
 /// own address until it reports the client's.
 pub fn networks(settings: &Settings) -> Networks {
-    let named = [
-        &settings.limits.trusted_networks,
-        &settings.imap.client_address_from,
-    ];
+    let named = [&settings.limits.trusted_networks, &settings.imap.client_address_from];
     Networks {
         shared: named.into_iter().flatten().copied().collect(),
         balancers: settings.listen.proxy_protocol_from.clone(),
@@ -94,11 +87,7 @@ pub fn networks(settings: &Settings) -> Networks {
 fn id_fields(settings: &Settings) -> Vec<(String, String)> {
     let field = |field: &NamedValue| {
         let own = field.name.eq_ignore_ascii_case("version") && field.value.is_empty();
-        let value = if own {
-            env!("CARGO_PKG_VERSION")
-        } else {
-            &field.value
-        };
+        let value = if own { env!("CARGO_PKG_VERSION") } else { &field.value };
         (field.name.clone(), value.to_owned())
     };
     settings.imap.id_fields.iter().map(field).collect()
@@ -115,9 +104,7 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     }
     if !imap.public_account.is_empty() && Address::prepared(&imap.public_account).is_none() {
         let address = &imap.public_account;
-        problems.push(format!(
-            "settings: `imap.public_account`: `{address}` is not a valid account address"
-        ));
+        problems.push(format!("settings: `imap.public_account`: `{address}` is not a valid account address"));
     }
     // RFC 2971 §3.3.
     if imap.id_fields.len() > 30 {
@@ -126,9 +113,7 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     for field in &imap.id_fields {
         if field.name.len() > 30 || field.value.len() > 1024 {
             let name = &field.name;
-            problems.push(format!(
-                "settings: `imap.id_fields`: `{name}` is too long (RFC 2971)"
-            ));
+            problems.push(format!("settings: `imap.id_fields`: `{name}` is too long (RFC 2971)"));
         }
     }
     problems
@@ -187,10 +172,7 @@ mod tests {
     fn id_fields_follow_the_settings() {
         let mut settings = Settings::default();
         let version = ("version".to_owned(), env!("CARGO_PKG_VERSION").to_owned());
-        assert_eq!(
-            proxy(&settings, "x").id_fields,
-            [("name".to_owned(), "Facteur".to_owned()), version]
-        );
+        assert_eq!(proxy(&settings, "x").id_fields, [("name".to_owned(), "Facteur".to_owned()), version]);
         settings.imap.id_fields.clear();
         assert!(proxy(&settings, "x").id_fields.is_empty());
     }

@@ -10,12 +10,7 @@ use settings::Settings;
 ///
 /// Fails if the URL is invalid.
 pub fn training_endpoints(settings: &Settings) -> Result<Option<TrainingEndpoints>, HttpError> {
-    settings
-        .rspamd
-        .url
-        .as_deref()
-        .map(TrainingEndpoints::of)
-        .transpose()
+    settings.rspamd.url.as_deref().map(TrainingEndpoints::of).transpose()
 }
 
 /// Returns the problem, if any, that the `settings` crate cannot detect.
@@ -36,10 +31,7 @@ mod tests {
         for url in ["http://rspamd:11334", "http://rspamd:11334/"] {
             let training_endpoints = training_endpoints(&settings_of(&[("rspamd.url", url)])).expect("valid");
             let training_endpoints = training_endpoints.expect("a URL");
-            assert_eq!(
-                training_endpoints.spam.to_string(),
-                "http://rspamd:11334/learnspam"
-            );
+            assert_eq!(training_endpoints.spam.to_string(), "http://rspamd:11334/learnspam");
             assert_eq!(training_endpoints.ham.to_string(), "http://rspamd:11334/learnham");
         }
         let problem = problem(&settings_of(&[("rspamd.url", "rspamd:11334")]));

@@ -11,10 +11,7 @@ use storage_node::{ScannerHeaders, SieveOptions, SiteScripts};
 pub fn language(settings: &Settings) -> Options {
     let disabled = settings.sieve.disabled_extensions.iter();
     let disabled = disabled.filter_map(|name| Extension::named(name));
-    Options {
-        extensions: disabled.fold(Extensions::all(), Extensions::without),
-        ..language_of_site()
-    }
+    Options { extensions: disabled.fold(Extensions::all(), Extensions::without), ..language_of_site() }
 }
 
 /// Returns the compiler options for site-wide scripts.
@@ -90,9 +87,8 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let mut problems: Vec<String> = unknown.collect();
     if time_zone(settings).is_none() {
         let name = &sieve.time_zone;
-        problems.push(format!(
-            "settings: `sieve.time_zone`: `{name}` is not a time zone such as Europe/Berlin"
-        ));
+        problems
+            .push(format!("settings: `sieve.time_zone`: `{name}` is not a time zone such as Europe/Berlin"));
     }
     if vacation_sender(settings).is_none() {
         let sender = &sieve.vacation_envelope_sender;
@@ -126,10 +122,7 @@ mod tests {
         let options = filter(&settings, "mail.example.org");
         assert!(!options.language.extensions.has(Extension::Regex));
         assert!(language_of_site().extensions.has(Extension::Regex));
-        assert_eq!(
-            (options.run.redirects_max, options.run.memory_seconds_max),
-            (0, 9)
-        );
+        assert_eq!((options.run.redirects_max, options.run.memory_seconds_max), (0, 9));
         assert_eq!(options.time_zone.iana_name(), Some("Asia/Tokyo"));
         assert_eq!(problems(&settings), [""; 0]);
     }

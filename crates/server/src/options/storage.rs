@@ -63,11 +63,7 @@ impl Reserve {
 
     /// Returns the thresholds that follow from the first.
     pub fn for_content(content: u64) -> Self {
-        Self {
-            content,
-            entries: content / 8,
-            log: content / 16,
-        }
+        Self { content, entries: content / 8, log: content / 16 }
     }
 }
 
@@ -121,11 +117,7 @@ pub fn sled(settings: &Settings, directory: PathBuf, boot_id: BootId) -> Result<
 /// Returns the options of the fjall engine in `directory`.
 pub fn fjall(settings: &Settings, directory: PathBuf) -> FjallOptions {
     let cache_bytes = MemoryBudget::of(settings).table_cache.bytes();
-    FjallOptions {
-        directory,
-        cache_bytes,
-        memtable_bytes: (cache_bytes / 16).min(MEMTABLE_BYTES_MAX),
-    }
+    FjallOptions { directory, cache_bytes, memtable_bytes: (cache_bytes / 16).min(MEMTABLE_BYTES_MAX) }
 }
 
 /// Returns the options of the Raft groups on a disk of this size.
@@ -147,11 +139,7 @@ pub fn groups(settings: &Settings, disk_bytes: u64) -> GroupOptions {
         },
         snapshot_log_bytes,
         snapshot_bytes_per_second: repair_rate(settings),
-        log_bytes_max: settings
-            .storage
-            .wal_bytes_max
-            .0
-            .map_or(log_bytes_max, ByteSize::bytes),
+        log_bytes_max: settings.storage.wal_bytes_max.0.map_or(log_bytes_max, ByteSize::bytes),
         ..GroupOptions::default()
     }
 }
@@ -210,9 +198,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
             ..SessionLimits::default()
         },
         hash: hash(settings),
-        exchange: sasl::Limits {
-            message_bytes_max: auth.sasl_bytes_max.as_usize(),
-        },
+        exchange: sasl::Limits { message_bytes_max: auth.sasl_bytes_max.as_usize() },
         limiter: limiter(settings),
         masters: super::logins::masters(settings),
         quota_masters: super::logins::quota_masters(settings),
@@ -227,9 +213,7 @@ pub fn node(settings: &Settings, name: &str, version: &str, outgoing: OutgoingOp
         outgoing,
         notifies_script_failures: settings.sieve.failure_notices,
         logs_message_ids: settings.log.mail_addresses,
-        detail_filing: super::accounts::name_style(settings)
-            .ok()
-            .filter(|_| settings.lmtp.file_by_detail),
+        detail_filing: super::accounts::name_style(settings).ok().filter(|_| settings.lmtp.file_by_detail),
         body_key_lifetime: body_key_lifetime(settings),
         quota: quota(settings),
         retention: Retention {
@@ -313,10 +297,7 @@ pub fn hash(settings: &Settings) -> HashParameters {
 }
 
 fn limiter(settings: &Settings) -> LimiterOptions {
-    let per_minute = |failures_max| RateLimit {
-        failures_max,
-        window: Duration::from_secs(60),
-    };
+    let per_minute = |failures_max| RateLimit { failures_max, window: Duration::from_secs(60) };
     LimiterOptions {
         per_user: per_minute(settings.auth.failures_per_user_and_minute_max),
         per_address: per_minute(settings.auth.failures_per_ip_and_minute_max),
@@ -360,9 +341,7 @@ fn indexers(memory: &MemoryBudget) -> usize {
     const INDEXERS_MAX: usize = 8;
     const BUDGET_BYTES_EACH: usize = 1 << 30;
     let cpus = thread::available_parallelism().map_or(1, NonZeroUsize::get);
-    (cpus / 2)
-        .min(memory.bytes.as_usize() / BUDGET_BYTES_EACH)
-        .clamp(1, INDEXERS_MAX)
+    (cpus / 2).min(memory.bytes.as_usize() / BUDGET_BYTES_EACH).clamp(1, INDEXERS_MAX)
 }
 
 /// Returns the number of concurrent content writes and the length of their queue.
@@ -393,11 +372,7 @@ mod tests {
         let reserve = |disk_bytes| Reserve::of(&settings, disk_bytes);
         assert_eq!(reserve(10 * gib).content, gib);
         assert!(reserve(100 * gib).content > 4 * gib);
-        let Reserve {
-            content,
-            entries,
-            log,
-        } = reserve(100 * gib);
+        let Reserve { content, entries, log } = reserve(100 * gib);
         assert!(content > entries && entries > log && log > 0);
     }
 
@@ -412,27 +387,18 @@ mod tests {
     #[test]
     fn log_bound_yields_to_a_larger_snapshot_threshold_unless_it_is_set() {
         let bound = |set: &[(&str, &str)]| groups(&testkit::settings_of(set), 0).log_bytes_max >> 20;
-        let (large, small) = (
-            ("storage.snapshot_log_bytes", "1GiB"),
-            ("storage.snapshot_log_bytes", "1MiB"),
-        );
+        let (large, small) = (("storage.snapshot_log_bytes", "1GiB"), ("storage.snapshot_log_bytes", "1MiB"));
         assert_eq!([bound(&[]), bound(&[small]), bound(&[large])], [128, 128, 2048]);
         assert_eq!(bound(&[large, ("storage.wal_bytes_max", "16MiB")]), 16);
     }
 
     #[test]
     fn log_bound_follows_the_disk_as_far_as_memory_allows() {
-        for (gigabytes, memory, mebibytes) in [
-            (50, "8GiB", 128),
-            (500, "8GiB", 476),
-            (8000, "8GiB", 1024),
-            (8000, "1GiB", 256),
-        ] {
+        for (gigabytes, memory, mebibytes) in
+            [(50, "8GiB", 128), (500, "8GiB", 476), (8000, "8GiB", 1024), (8000, "1GiB", 256)]
+        {
             let settings = testkit::settings_of(&[("server.memory_budget_bytes", memory)]);
-            assert_eq!(
-                groups(&settings, gigabytes * 1_000_000_000).log_bytes_max >> 20,
-                mebibytes
-            );
+            assert_eq!(groups(&settings, gigabytes * 1_000_000_000).log_bytes_max >> 20, mebibytes);
         }
     }
 

@@ -22,8 +22,7 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
         ("host.name", &host),
         ("facteur.node", name),
     ];
-    otlp.resource
-        .splice(..0, own.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    otlp.resource.splice(..0, own.map(|(name, value)| (name.to_owned(), value.to_owned())));
     Options {
         log: LogOptions {
             format: match log.format {
@@ -36,14 +35,8 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
             mail_addresses: log.mail_addresses,
             slow_command: log.slow_command,
         },
-        audit_log: SideLogOptions {
-            enabled: log.audit_log,
-            file: log.audit_log_file.clone(),
-        },
-        auth_log: SideLogOptions {
-            enabled: log.auth_log,
-            file: log.auth_log_file.clone(),
-        },
+        audit_log: SideLogOptions { enabled: log.audit_log, file: log.audit_log_file.clone() },
+        auth_log: SideLogOptions { enabled: log.auth_log, file: log.auth_log_file.clone() },
         metrics: settings.telemetry.metrics,
         otlp,
     }
@@ -52,17 +45,10 @@ pub fn telemetry(settings: &Settings, mut otlp: OtlpOptions, name: &str, version
 /// Returns an ID that no other process has, and that survives a restart. Every standalone server is `node-1`, and processes on one
 /// machine differ in their data directories.
 fn instance_id(name: &str, host: &str, data_dir: &Path) -> String {
-    let mut id = if name.eq_ignore_ascii_case(host) {
-        name.to_owned()
-    } else {
-        format!("{name}@{host}")
-    };
+    let mut id = if name.eq_ignore_ascii_case(host) { name.to_owned() } else { format!("{name}@{host}") };
     let data_dir = std::path::absolute(data_dir).unwrap_or_default();
     if data_dir != Path::new(USUAL_DATA_DIR) {
-        id += &format!(
-            "-{:.8}",
-            BlobId::of(data_dir.as_os_str().as_encoded_bytes()).to_string()
-        );
+        id += &format!("-{:.8}", BlobId::of(data_dir.as_os_str().as_encoded_bytes()).to_string());
     }
     id
 }
@@ -137,23 +123,14 @@ mod tests {
         let options = telemetry(&settings, OtlpOptions::default(), "node-3", "1.0.0");
         assert_eq!(options.log.level, Level::DEBUG);
         assert!(!options.auth_log.enabled);
-        assert!(
-            options.otlp.resource[0]
-                .1
-                .starts_with(&format!("node-3@{}", host::name()))
-        );
+        assert!(options.otlp.resource[0].1.starts_with(&format!("node-3@{}", host::name())));
     }
 
     #[test]
     fn processes_with_one_name_have_distinct_ids() {
         let id = |host, data_dir| instance_id("mail.example.org", host, Path::new(data_dir));
         assert_eq!(id("a", "/var/lib/facteur/"), "mail.example.org@a");
-        let ids = [
-            id("a", USUAL_DATA_DIR),
-            id("b", USUAL_DATA_DIR),
-            id("a", "/srv/1"),
-            id("a", "/srv/2"),
-        ];
+        let ids = [id("a", USUAL_DATA_DIR), id("b", USUAL_DATA_DIR), id("a", "/srv/1"), id("a", "/srv/2")];
         assert_eq!(std::collections::BTreeSet::from(ids).len(), 4);
     }
 }

@@ -65,10 +65,7 @@ fn ldap(settings: &Settings) -> Result<LdapOptions, Failure> {
         tls: tls.transpose().or_exit(Exit::Config, context)?,
         login: login.transpose()?,
         base: ldap.base.clone(),
-        filter: ldap
-            .filter
-            .parse::<Pattern>()
-            .or_exit(Exit::Config, "settings: `ldap.filter`")?,
+        filter: ldap.filter.parse::<Pattern>().or_exit(Exit::Config, "settings: `ldap.filter`")?,
         address: ldap.address_attribute.clone(),
         password: ldap.password_attribute.clone(),
         quota: ldap.quota_attribute.clone(),
@@ -91,20 +88,11 @@ pub fn files(settings: &Settings) -> [(&'static str, Option<&PathBuf>); 5] {
     let with_sql = is_enabled(UserSource::Sql);
     let users = identity.passwd_file.as_ref();
     [
-        (
-            "identity.passwd_file",
-            users.filter(|_| is_enabled(UserSource::PasswdFile)),
-        ),
+        ("identity.passwd_file", users.filter(|_| is_enabled(UserSource::PasswdFile))),
         ("ldap.ca_file", uses_tls(settings).then_some(&ldap.ca_file)),
-        (
-            "ldap.password_file",
-            ldap.password_file.as_ref().filter(|_| with_ldap),
-        ),
+        ("ldap.password_file", ldap.password_file.as_ref().filter(|_| with_ldap)),
         ("sql.ca_file", sql.ca_file.as_ref().filter(|_| with_sql)),
-        (
-            "sql.password_file",
-            sql.password_file.as_ref().filter(|_| with_sql),
-        ),
+        ("sql.password_file", sql.password_file.as_ref().filter(|_| with_sql)),
     ]
 }
 
@@ -124,10 +112,7 @@ fn sql(settings: &Settings) -> Result<SqlOptions, Failure> {
         password: password.transpose()?,
         tls: sql.tls,
         ca_file: sql.ca_file.clone(),
-        query: sql
-            .query
-            .parse::<Statement>()
-            .or_exit(Exit::Config, "settings: `sql.query`")?,
+        query: sql.query.parse::<Statement>().or_exit(Exit::Config, "settings: `sql.query`")?,
         connections_max: sql.connections_max,
         fallback_hosts: sql.fallback_hosts.clone(),
         timeout: settings.identity.timeout,
@@ -143,9 +128,7 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     if let Some(domain) = &identity.default_domain
         && default_domain(settings).is_none()
     {
-        problems.push(format!(
-            "settings: `identity.default_domain`: `{domain}` is not a valid domain"
-        ));
+        problems.push(format!("settings: `identity.default_domain`: `{domain}` is not a valid domain"));
     }
     if let Err(error) = ldap.filter.parse::<Pattern>() {
         problems.push(format!("settings: `ldap.filter`: {error}"));

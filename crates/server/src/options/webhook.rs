@@ -40,15 +40,9 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     if stores && webhook.url.is_some() && webhook.secret_file.is_none() {
         problems.push("settings: `webhook.url` needs `webhook.secret_file`; create a secret with `openssl rand -base64 32`".to_owned());
     }
-    for name in webhook
-        .events
-        .iter()
-        .filter(|name| EventKind::parse(name).is_none())
-    {
+    for name in webhook.events.iter().filter(|name| EventKind::parse(name).is_none()) {
         let known = EventKind::ALL.map(EventKind::as_str).join(", ");
-        problems.push(format!(
-            "settings: `webhook.events`: unknown type {name:?}; expected some of {known}"
-        ));
+        problems.push(format!("settings: `webhook.events`: unknown type {name:?}; expected some of {known}"));
     }
     problems
 }
@@ -62,11 +56,7 @@ mod tests {
     #[test]
     fn receiver_needs_https_beyond_loopback_and_a_secret() {
         let found = |url, secret| {
-            problems(&settings_of(&[
-                ("webhook.url", url),
-                ("webhook.secret_file", secret),
-            ]))
-            .join("\n")
+            problems(&settings_of(&[("webhook.url", url), ("webhook.secret_file", secret)])).join("\n")
         };
         assert_eq!(found("https://push.example.org/mail", "/secret"), "");
         assert_eq!(found("http://127.0.0.1:8080/", "/secret"), "");
@@ -82,10 +72,7 @@ mod tests {
             kinds(&of("https://a.example", "messagenew")),
             EventKinds::from_iter([EventKind::MessageNew])
         );
-        assert_eq!(
-            kinds(&of("https://a.example", "")),
-            EventKinds::from_iter(EventKind::ALL)
-        );
+        assert_eq!(kinds(&of("https://a.example", "")), EventKinds::from_iter(EventKind::ALL));
         assert!(problems(&of("", "NewMail")).concat().contains("\"NewMail\""));
     }
 }

@@ -20,10 +20,7 @@ impl Probes {
         };
         let line = |text: &dyn std::fmt::Display| format!("offload destination {location}: {text}");
         let cluster = known.as_ref().map_or(ClusterId([0; 16]), |known| known.cluster);
-        let claim = known
-            .as_ref()
-            .map(|known| known.bucket_claim.clone())
-            .unwrap_or_default();
+        let claim = known.as_ref().map(|known| known.bucket_claim.clone()).unwrap_or_default();
         let bucket = ObjectBucket::new(location.clone(), move || Some(cluster));
         let joins =
             known.is_none() && !(settings.cluster.nodes.is_empty() && settings.cluster.seeds.is_empty());

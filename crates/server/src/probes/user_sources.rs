@@ -26,11 +26,7 @@ pub(super) async fn probe(settings: &Settings, sources: Option<&IdentitySources>
         return Ok(Vec::new());
     };
     let query = IdentityQuery::for_mail(qualified(settings, NOBODY)?);
-    let login = IdentityQuery {
-        protocol: "imap",
-        secure: true,
-        ..query.clone()
-    };
+    let login = IdentityQuery { protocol: "imap", secure: true, ..query.clone() };
     let mut responses = sources.answers(&query).await;
     if failures(&responses).is_none() {
         // A query may use other columns for a login.
@@ -44,10 +40,7 @@ pub(super) async fn probe(settings: &Settings, sources: Option<&IdentitySources>
 /// Queries the LDAP servers one by one, because failover hides a broken one.
 async fn probe_each_directory(settings: &Settings, query: &IdentityQuery) -> Result<(), Failure> {
     let mut single = settings.clone();
-    single
-        .identity
-        .sources
-        .retain(|source| *source == UserSource::Ldap);
+    single.identity.sources.retain(|source| *source == UserSource::Ldap);
     if single.identity.sources.is_empty() || settings.ldap.urls.len() < 2 {
         return Ok(());
     }
@@ -72,18 +65,9 @@ fn lookup_problems(settings: &Settings) -> Vec<String> {
         words.any(|word| word == "user") || ["select *", ".*", ", *"].iter().any(|all| lower.contains(all));
     let hash = Verifiers::import(&format!("{{{}}}", settings.identity.default_scheme));
     let problems = [
-        (
-            uses(UserSource::Ldap) && !has_name(&settings.ldap.filter),
-            "`ldap.filter` has neither %u nor %n",
-        ),
-        (
-            uses(UserSource::Sql) && !has_name(query),
-            "`sql.query` has neither %u nor %n",
-        ),
-        (
-            uses(UserSource::Sql) && !has_user,
-            "`sql.query` returns no column `user`",
-        ),
+        (uses(UserSource::Ldap) && !has_name(&settings.ldap.filter), "`ldap.filter` has neither %u nor %n"),
+        (uses(UserSource::Sql) && !has_name(query), "`sql.query` has neither %u nor %n"),
+        (uses(UserSource::Sql) && !has_user, "`sql.query` returns no column `user`"),
         (
             matches!(hash, Err(AuthError::UnsupportedHash)),
             "`identity.default_scheme` is not a supported scheme",

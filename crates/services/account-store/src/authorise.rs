@@ -89,11 +89,7 @@ impl AccountStore {
     /// [`StoreError::Unauthorized`] for every failure.
     pub fn authorise_own_session(&self, caller: &Caller) -> Result<SessionClaims, StoreError> {
         let claims = self.any_session(caller)?;
-        if caller.owner == caller.actor {
-            Ok(claims)
-        } else {
-            Err(StoreError::Unauthorized)
-        }
+        if caller.owner == caller.actor { Ok(claims) } else { Err(StoreError::Unauthorized) }
     }
 
     /// Returns the claims of the caller's token if it is authentic, unexpired and the caller's own, and the session was

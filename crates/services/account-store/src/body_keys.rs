@@ -103,15 +103,10 @@ impl AccountStore {
         let newest = || self.read_account(account, |rows| Ok(read::body_keys(rows)?.pop()));
         let known = newest().await?;
         let now = self.steady_now();
-        if known
-            .as_ref()
-            .is_some_and(|key| key.created > now.before(lifetime))
-        {
+        if known.as_ref().is_some_and(|key| key.created > now.before(lifetime)) {
             return Ok(known);
         }
-        let found = self
-            .read_account(account, |rows| Ok(read::account(rows)?))
-            .await?;
+        let found = self.read_account(account, |rows| Ok(read::account(rows)?)).await?;
         if found.is_none_or(|found| matches!(found.state, AccountState::Removed { .. })) {
             return Ok(None);
         }

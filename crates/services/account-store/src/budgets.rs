@@ -126,11 +126,7 @@ pub(crate) struct Budgets {
 
 impl Default for Budgets {
     fn default() -> Self {
-        Self {
-            buckets: Mutex::default(),
-            reached: Default::default(),
-            logged: LogThrottle::new(LOGGED_MAX),
-        }
+        Self { buckets: Mutex::default(), reached: Default::default(), logged: LogThrottle::new(LOGGED_MAX) }
     }
 }
 
@@ -216,9 +212,8 @@ impl AccountStore {
     pub fn copies_pause(&self, team: AccountId) -> Duration {
         let key = (team, Bucket::Recipients);
         let now = self.environment().uptime();
-        self.recipients_cost(0).map_or(Duration::ZERO, |cost| {
-            self.budgets().buckets.lock().wait(key, cost, now)
-        })
+        self.recipients_cost(0)
+            .map_or(Duration::ZERO, |cost| self.budgets().buckets.lock().wait(key, cost, now))
     }
 
     /// Counts external copies of a team address that are about to be sent, and reports the limit if the next ones have to wait.
@@ -265,11 +260,7 @@ mod tests {
     #[test]
     fn bucket_holds_its_capacity_and_refills_evenly() {
         let (mut buckets, one) = (Buckets::default(), Cost::of(1, 7, HOUR));
-        let mut taken = |account, now| {
-            (0..99)
-                .filter(|_| buckets.try_take(key(account), one, now))
-                .count()
-        };
+        let mut taken = |account, now| (0..99).filter(|_| buckets.try_take(key(account), one, now)).count();
         assert_eq!(taken(1, HOUR), 7);
         assert_eq!(taken(2, HOUR), 7, "another account");
         assert_eq!(taken(1, HOUR + HOUR / 2), 3);
@@ -287,11 +278,7 @@ mod tests {
     fn full_buckets_take_no_memory() {
         let mut buckets = Buckets::default();
         for number in 0..100_000 {
-            buckets.take(
-                key(number.into()),
-                Cost::of(1, 3600, HOUR),
-                Duration::from_secs(number),
-            );
+            buckets.take(key(number.into()), Cost::of(1, 3600, HOUR), Duration::from_secs(number));
         }
         assert!(buckets.used.len() <= PRUNED_FROM);
     }

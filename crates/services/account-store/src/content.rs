@@ -140,8 +140,7 @@ impl AccountStore {
             let read = move || store.content_store().read(owner.0, blob, offset, length);
             match self.read_waits().watch(self.content_pool().run(read)).await? {
                 Err(StoreError::ContentUnavailable) => {
-                    self.with_content(owner, move |content| content.read(blob, offset, length))
-                        .await
+                    self.with_content(owner, move |content| content.read(blob, offset, length)).await
                 }
                 read => read,
             }
@@ -204,10 +203,7 @@ impl GroupContent {
     /// Creates a reader for which the bodies that these attempts have found lost are empty.
     pub(crate) fn after(store: &AccountStore, owner: (GroupId, AccountId), attempts: &Attempts) -> Self {
         let (group, account) = owner;
-        Self {
-            lost: Arc::clone(&attempts.lost),
-            ..Self::new(store, group, account)
-        }
+        Self { lost: Arc::clone(&attempts.lost), ..Self::new(store, group, account) }
     }
 
     /// Returns the blobs that reads have missed since the last call.
@@ -219,10 +215,7 @@ impl GroupContent {
     #[must_use]
     pub fn for_scan(store: &AccountStore, owner: (GroupId, AccountId)) -> Self {
         let (group, account) = owner;
-        Self {
-            is_interactive: false,
-            ..Self::new(store, group, account)
-        }
+        Self { is_interactive: false, ..Self::new(store, group, account) }
     }
 
     /// Returns the summary of a blob as FETCH needs it. Every field is current, unless the body is offloaded.
@@ -235,11 +228,7 @@ impl GroupContent {
 
     /// Returns the bytes that a blob's id is the hash of.
     pub fn read_as_stored(&self, blob: BlobId) -> Result<Bytes, StoreError> {
-        self.track_missing(
-            blob,
-            None,
-            self.store.content_store().read_as_stored(self.group, blob),
-        )
+        self.track_missing(blob, None, self.store.content_store().read_as_stored(self.group, blob))
     }
 
     /// Replaces a summary that is not stored with its body by that of its pack. Should that be unreadable, the body is parsed again.
@@ -248,9 +237,7 @@ impl GroupContent {
             return local;
         }
         // Fetching reports why the rows are unreadable.
-        let packs = self
-            .packs
-            .get_or_init(|| self.store.pack_map(self.group, self.account).ok());
+        let packs = self.packs.get_or_init(|| self.store.pack_map(self.group, self.account).ok());
         let place = packs.as_ref().and_then(|packs| packs.find(blob));
         let summaries = match place.map(|place| (place, self.packed_summary(place))) {
             Some((_, Ok(summary))) if SummaryRef::parse(&summary).is_ok() => return Ok(summary),
@@ -273,9 +260,7 @@ impl GroupContent {
         let (offset, length) = place.summary;
         let cut = |(blob, start, bytes): &(BlobId, u32, Bytes)| {
             let begin = offset.checked_sub(*start).filter(|_| *blob == summaries)? as usize;
-            bytes
-                .get(begin..begin + length as usize)
-                .map(Bytes::copy_from_slice)
+            bytes.get(begin..begin + length as usize).map(Bytes::copy_from_slice)
         };
         let mut window = self.window.lock();
         if let Some(summary) = window.as_ref().and_then(cut) {
@@ -284,10 +269,7 @@ impl GroupContent {
         let chunk = u32::try_from(CHUNK_BYTES).unwrap_or(u32::MAX);
         let start = offset - offset % chunk;
         let size = (offset % chunk).saturating_add(length).next_multiple_of(chunk);
-        let bytes = self
-            .store
-            .content_store()
-            .read(self.group, summaries, start, size)?;
+        let bytes = self.store.content_store().read(self.group, summaries, start, size)?;
         cut(window.insert((summaries, start, bytes))).ok_or(StoreError::ContentUnavailable)
     }
 

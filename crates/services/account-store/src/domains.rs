@@ -15,10 +15,7 @@ impl AccountStore {
     pub async fn local_domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
         let mut domains = Vec::new();
         for subject in self.replication().domains(group).await? {
-            match self
-                .query_local(CallCost::Short, group, subject, |rows| Ok(read::domain(rows)?))
-                .await
-            {
+            match self.query_local(CallCost::Short, group, subject, |rows| Ok(read::domain(rows)?)).await {
                 Ok(domain) => domains.extend(domain),
                 Err(error) if replicas::is_not_here(&error) => {}
                 Err(error) => return Err(error),

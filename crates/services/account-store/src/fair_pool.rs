@@ -165,9 +165,7 @@ mod tests {
             all_workers.wait();
             2 * item
         };
-        let doubled = pool
-            .run_each(AccountId([1; 16]), (0..3 * WORKERS).collect(), double)
-            .await;
+        let doubled = pool.run_each(AccountId([1; 16]), (0..3 * WORKERS).collect(), double).await;
         assert_eq!(doubled, Ok((0..3 * WORKERS).map(|item| 2 * item).collect()));
     }
 }

@@ -51,20 +51,12 @@ pub(crate) fn check(command: &Command, level: FeatureLevel) -> Result<(), StoreE
         return Ok(());
     }
     let (names, refusal) = names(command);
-    if names.iter().any(|name| name.has_wildcard()) {
-        Err(refusal)
-    } else {
-        Ok(())
-    }
+    if names.iter().any(|name| name.has_wildcard()) { Err(refusal) } else { Ok(()) }
 }
 
 /// Rejects a guard that some node would ignore at this level, with a retryable error.
 pub(crate) fn check_guard(guard: &Guard, level: FeatureLevel) -> Result<(), StoreError> {
-    if guard.conditions.is_empty() || level >= FeatureLevel::EMAIL_EDITS {
-        Ok(())
-    } else {
-        Err(TOO_EARLY)
-    }
+    if guard.conditions.is_empty() || level >= FeatureLevel::EMAIL_EDITS { Ok(()) } else { Err(TOO_EARLY) }
 }
 
 /// Returns the lowest level at which every node interprets a command correctly. An earlier version would fail to decode
@@ -306,9 +298,7 @@ fn level_for_imports(command: &ImportCommand) -> FeatureLevel {
 fn level_for_transfers(command: &TransferCommand) -> FeatureLevel {
     match command {
         TransferCommand::Receive { payload, .. } if payload.filing.is_some() => FeatureLevel::SHARED_FILING,
-        TransferCommand::Settle {
-            undelete: Some(_), ..
-        } => FeatureLevel::UNDELETE_AFTER_TRANSFER,
+        TransferCommand::Settle { undelete: Some(_), .. } => FeatureLevel::UNDELETE_AFTER_TRANSFER,
         // A transfer has a sender if a user caused it, and none if an administrator did.
         TransferCommand::Begin(new) if new.sender.is_some() => FeatureLevel::SHARING,
         TransferCommand::Receive { payload, .. } if payload.sender.is_some() => FeatureLevel::SHARING,
@@ -593,10 +583,7 @@ mod tests {
         });
         assert_eq!(check(&change, FeatureLevel::default()), Ok(()));
         let witnessed = ImapSieveCommand::Trigger(ImapSieveContext::default(), Box::new(change));
-        let import = Command::Import(ImportCommand::Messages {
-            mailbox: MailboxId(1),
-            messages: Vec::new(),
-        });
+        let import = Command::Import(ImportCommand::Messages { mailbox: MailboxId(1), messages: Vec::new() });
         let purge = Command::Undelete(UndeleteCommand::Purge);
         let rules = LoginChange::SetRules(LoginRules::default());
         let rules = Command::Account(AccountCommand::ChangeLogin(rules));
@@ -654,16 +641,8 @@ mod tests {
             mailbox: MailboxName::inbox(),
             uid_validity: mailstore::UidValidity::MIN,
         };
-        let import = TrackedImport::new(
-            origin,
-            ImportStep::Retire {
-                mailbox: MailboxId(1),
-            },
-        );
-        check_wait(
-            &[Command::Import(ImportCommand::Tracked(import))],
-            FeatureLevel::DELIVERY_FALLBACKS,
-        );
+        let import = TrackedImport::new(origin, ImportStep::Retire { mailbox: MailboxId(1) });
+        check_wait(&[Command::Import(ImportCommand::Tracked(import))], FeatureLevel::DELIVERY_FALLBACKS);
     }
 
     #[test]

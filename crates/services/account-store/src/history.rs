@@ -65,20 +65,15 @@ impl PendingTallies {
         {
             self.items -= evicted.tallies.items.len() as u64;
             let lost = evicted.tallies.items.iter().filter(|item| item.count > 0);
-            self.complete_since = lost
-                .map(|item| Timestamp(item.until))
-                .fold(self.complete_since, Timestamp::max);
+            self.complete_since =
+                lost.map(|item| Timestamp(item.until)).fold(self.complete_since, Timestamp::max);
         }
     }
 
     /// Takes the counts that are due.
     pub(crate) fn take(&mut self, account: AccountId, now: Timestamp) -> Vec<HistoryItem> {
         let mut taken = Vec::new();
-        if let Some(pending) = self
-            .accounts
-            .peek_mut(&account)
-            .filter(|pending| pending.due <= now)
-        {
+        if let Some(pending) = self.accounts.peek_mut(&account).filter(|pending| pending.due <= now) {
             for item in pending.tallies.items.iter_mut().filter(|item| item.count > 0) {
                 taken.push(item.clone());
                 item.count = 0;
@@ -101,9 +96,7 @@ impl AccountStore {
 
     /// Fails until every node knows the tools of a help desk.
     pub fn check_support(&self) -> Result<(), StoreError> {
-        (self.feature_level() >= FeatureLevel::SUPPORT_TOOLS)
-            .then_some(())
-            .ok_or(NOT_FINALIZED)
+        (self.feature_level() >= FeatureLevel::SUPPORT_TOOLS).then_some(()).ok_or(NOT_FINALIZED)
     }
 
     /// Returns the cause of a session's changes. The owner learns nothing about another user's device.
@@ -112,22 +105,11 @@ impl AccountStore {
         let is_owner = caller.owner == caller.actor;
         let actor = if is_owner {
             Actor {
-                party: claims
-                    .master
-                    .as_ref()
-                    .map_or(Party::Owner, |_| Party::Site)
-                    .into(),
-                name: claims
-                    .master
-                    .map(|master| clipped(master.as_str()))
-                    .unwrap_or_default(),
+                party: claims.master.as_ref().map_or(Party::Owner, |_| Party::Site).into(),
+                name: claims.master.map(|master| clipped(master.as_str())).unwrap_or_default(),
                 protocol: claims.protocol,
                 address: claims.peer,
-                program: caller
-                    .program
-                    .as_ref()
-                    .map(|program| clipped(program))
-                    .unwrap_or_default(),
+                program: caller.program.as_ref().map(|program| clipped(program)).unwrap_or_default(),
                 app_password: String::new(),
                 app_password_number: claims.app_password.map(|number| number.0),
             }
@@ -150,15 +132,7 @@ impl AccountStore {
     pub fn tally(&self, account: AccountId, item: HistoryItem) {
         if self.history_retention().is_some() {
             let Timestamp(now) = self.steady_now();
-            self.tallies().lock().add(
-                account,
-                &HistoryItem {
-                    time: now,
-                    until: now,
-                    ..item
-                },
-                false,
-            );
+            self.tallies().lock().add(account, &HistoryItem { time: now, until: now, ..item }, false);
         }
     }
 
@@ -175,25 +149,16 @@ impl AccountStore {
     /// Returns a page of an account's history.
     pub async fn history(&self, account: AccountId, query: HistoryQuery) -> Result<History, StoreError> {
         self.check_support()?;
-        let retention = self.history_retention().ok_or(StoreError::limit(
-            "the history is switched off (`history.retention`)",
-        ))?;
+        let retention = self
+            .history_retention()
+            .ok_or(StoreError::limit("the history is switched off (`history.retention`)"))?;
         let now = self.steady_now();
         let group = self.group_of(account);
         let counted = {
             let all = self.tallies().lock();
-            let own = all
-                .accounts
-                .peek(&account)
-                .map(|pending| pending.tallies.clone())
-                .unwrap_or_default();
-            let since = all
-                .complete_since
-                .max(all.led_since.get(&group).copied().unwrap_or(now));
-            Tallies {
-                dropped: own.dropped.max(since.0),
-                ..own
-            }
+            let own = all.accounts.peek(&account).map(|pending| pending.tallies.clone()).unwrap_or_default();
+            let since = all.complete_since.max(all.led_since.get(&group).copied().unwrap_or(now));
+            Tallies { dropped: own.dropped.max(since.0), ..own }
         };
         self.read_messages(account, u64::MAX, move |rows| {
             tables::account(rows)?;

@@ -31,9 +31,7 @@ impl AccountStore {
     #[must_use]
     pub fn take_used(&self) -> BTreeSet<AccountId> {
         let shards = self.noted_uses().0.iter();
-        shards
-            .flat_map(|shard| std::mem::take(&mut *shard.lock()))
-            .collect()
+        shards.flat_map(|shard| std::mem::take(&mut *shard.lock())).collect()
     }
 
     /// Counts the restore of a locally led account as a use, because nobody could use it while it was removed. Call this before the
@@ -42,9 +40,7 @@ impl AccountStore {
     /// # Errors
     /// If the account cannot be read or changed.
     pub async fn record_restore(&self, account: AccountId) -> Result<(), StoreError> {
-        let found = self
-            .read_account(account, |rows| Ok(read::account(rows)?))
-            .await?;
+        let found = self.read_account(account, |rows| Ok(read::account(rows)?)).await?;
         if found.is_some_and(|found| matches!(found.state, AccountState::Removed { .. }) && !found.is_team())
         {
             self.record_use(account).await?;

@@ -38,11 +38,7 @@ impl LeaderScan {
     /// Returns a scan of all accounts of a group, or of those in some slots.
     #[must_use]
     pub fn of_group(store: &AccountStore, group: GroupId, slots: Option<SlotSet>) -> Self {
-        Self {
-            slots,
-            has_more: true,
-            ..Self::of_accounts(store, group, Vec::new())
-        }
+        Self { slots, has_more: true, ..Self::of_accounts(store, group, Vec::new()) }
     }
 
     /// Returns a scan of these accounts of a group.
@@ -78,30 +74,19 @@ impl LeaderScan {
             if !self.has_more {
                 return Ok(None);
             }
-            let page = self
-                .store
-                .replication()
-                .accounts(self.group, self.after, PAGE_ACCOUNTS);
+            let page = self.store.replication().accounts(self.group, self.after, PAGE_ACCOUNTS);
             let page = pace.query(page).await?;
             self.has_more = page.len() == PAGE_ACCOUNTS;
             self.after = page.last().copied();
-            let is_wanted = |account: &AccountId| {
-                self.slots
-                    .as_ref()
-                    .is_none_or(|slots| slots.contains(account.slot()))
-            };
+            let is_wanted =
+                |account: &AccountId| self.slots.as_ref().is_none_or(|slots| slots.contains(account.slot()));
             self.listed = page.into_iter().filter(is_wanted).collect();
         }
         pace.ready().await;
         let store = self.store.clone();
         let group = self.group;
         let mut listed = std::mem::take(&mut self.listed);
-        let step = move || {
-            (
-                pace.step(|| read_some(&store, group, &mut listed, &query)),
-                listed,
-            )
-        };
+        let step = move || (pace.step(|| read_some(&store, group, &mut listed, &query)), listed);
         let scanned;
         (scanned, self.listed) = self.store.content_pool().run(step).await?;
         Ok(Some(scanned))
@@ -135,9 +120,7 @@ fn read_some<T>(
         let mut result = None;
         let read = store
             .replication()
-            .query_rows_blocking(group, &Subject::Account(account), &mut |rows| {
-                result = Some(query(rows))
-            });
+            .query_rows_blocking(group, &Subject::Account(account), &mut |rows| result = Some(query(rows)));
         match read {
             Ok(()) => scanned.extend(result.map(|result| (account, Ok(result)))),
             Err(error) if is_not_here(&error) => {}

@@ -77,10 +77,7 @@ impl Losses {
         let queued = &self.state.lock().queued;
         let (first @ (owner, _), _) = queued.iter().min_by_key(|(_, since)| **since)?;
         let own = queued.range(first..).take_while(|((other, _), _)| other == owner);
-        Some((
-            *owner,
-            own.take(BATCH_BODIES).map(|((_, blob), _)| *blob).collect(),
-        ))
+        Some((*owner, own.take(BATCH_BODIES).map(|((_, blob), _)| *blob).collect()))
     }
 
     /// Waits until a reader asks about a body.
@@ -96,11 +93,7 @@ impl Losses {
             state.findings.clear();
         }
         for (blob, finding) in findings {
-            let holds = if finding == Finding::Lost {
-                LOST_FOR
-            } else {
-                UNKNOWN_FOR
-            };
+            let holds = if finding == Finding::Lost { LOST_FOR } else { UNKNOWN_FOR };
             state.queued.remove(&(owner, blob));
             state.findings.insert((owner, blob), (finding, now + holds));
         }

@@ -32,11 +32,7 @@ impl MailEvent {
     /// Creates an event without optional fields.
     #[must_use]
     pub fn new(event: &'static str, protocol: &'static str) -> Self {
-        Self {
-            event,
-            protocol,
-            ..Self::default()
-        }
+        Self { event, protocol, ..Self::default() }
     }
 
     /// Returns an event of a delivery or a script as an item of the history.
@@ -51,18 +47,12 @@ impl MailEvent {
             "marked_deleted" => (HistoryKind::MarkedDeleted, ""),
             _ => (HistoryKind::Delivered, ""),
         };
-        let (script, line) = self
-            .script
-            .as_ref()
-            .map_or(("", 0), |(name, line)| (name.as_str(), *line));
+        let (script, line) = self.script.as_ref().map_or(("", 0), |(name, line)| (name.as_str(), *line));
         let target = self.to_mailbox.as_ref().filter(|_| self.to_account.is_none());
         let mut item = HistoryItem {
             mailbox: clipped(target.map_or("", MailboxName::as_str)),
             mailbox_id: self.mailbox_id.map_or(0, |id| id.0),
-            transaction: self
-                .transaction
-                .map(|id| hex::encode(&id[6..]))
-                .unwrap_or_default(),
+            transaction: self.transaction.map(|id| hex::encode(&id[6..])).unwrap_or_default(),
             recipient: clipped(self.recipient.as_deref().unwrap_or_default()),
             script: clipped(script),
             line,

@@ -19,11 +19,9 @@ impl AccountStore {
     /// If the account cannot be read or changed.
     pub async fn raise_modseqs(&self, account: AccountId) -> Result<(), StoreError> {
         loop {
-            let is_due =
-                self.read_account(account, |rows| {
-                    Ok(read::account(rows)?
-                        .is_some_and(|found| found.marks.has(AccountMarks::NEEDS_NEW_MODSEQS)))
-                });
+            let is_due = self.read_account(account, |rows| {
+                Ok(read::account(rows)?.is_some_and(|found| found.marks.has(AccountMarks::NEEDS_NEW_MODSEQS)))
+            });
             if !is_due.await? {
                 return Ok(());
             }
@@ -31,8 +29,7 @@ impl AccountStore {
             let command = AccountCommand::Numbering(NumberingCommand::RaiseModSeqs {
                 messages_max: MESSAGES_PER_ENTRY,
             });
-            self.propose_for(Subject::Account(account), None, Command::Account(command))
-                .await?;
+            self.propose_for(Subject::Account(account), None, Command::Account(command)).await?;
         }
     }
 }

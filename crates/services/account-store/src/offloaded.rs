@@ -68,10 +68,7 @@ impl AccountStore {
     ) -> BoxFuture<'_, Result<Fetched, StoreError>> {
         Box::pin(async move {
             if let Ok(Some(place)) = self.place_of(group, account, blob).await {
-                return self
-                    .recall(account, blob, &place)
-                    .await
-                    .map(|()| Fetched::FromBucket);
+                return self.recall(account, blob, &place).await.map(|()| Fetched::FromBucket);
             }
             match self.content_store().repair(group, blob).await {
                 // It may have been offloaded meanwhile.
@@ -154,9 +151,7 @@ impl AccountStore {
         if self.options().cold_tier.is_none() || self.feature_level() < FeatureLevel::PACK_REWRITES {
             return Ok(());
         }
-        let blobs = self
-            .offloaded_among(group, account, entry.command.new_blobs())
-            .await?;
+        let blobs = self.offloaded_among(group, account, entry.command.new_blobs()).await?;
         if blobs.is_empty() {
             return Ok(());
         }
@@ -168,9 +163,7 @@ impl AccountStore {
         // Earlier acknowledgements prove nothing for a body that the replicas were free to remove.
         self.ensure_replicated(group, &entry.subject, uploaded).await?;
         let command = Command::Account(AccountCommand::Pack(PackCommand::Return(blobs)));
-        self.propose(Proposal::with_content(account, command, inline_blobs))
-            .await
-            .map(drop)
+        self.propose(Proposal::with_content(account, command, inline_blobs)).await.map(drop)
     }
 
     /// Returns whether a body is in a live pack.
@@ -194,12 +187,7 @@ impl AccountStore {
                 drop(self.cache(bodies).await);
             }
         };
-        Box::pin(
-            self.recalls()
-                .ahead
-                .queued()
-                .for_each_concurrent(AHEAD_REQUESTS_MAX, read),
-        )
+        Box::pin(self.recalls().ahead.queued().for_each_concurrent(AHEAD_REQUESTS_MAX, read))
     }
 
     /// Returns how often a body was brought into the cache, and how often that has failed.
@@ -212,11 +200,7 @@ impl AccountStore {
     async fn recall(&self, account: AccountId, blob: BlobId, place: &Place) -> Result<(), StoreError> {
         let recalled = self.fill_cache(account, blob, place).await;
         let mut reads = self.recalls().reads.lock();
-        *(if recalled.is_ok() {
-            &mut reads.0
-        } else {
-            &mut reads.1
-        }) += 1;
+        *(if recalled.is_ok() { &mut reads.0 } else { &mut reads.1 }) += 1;
         recalled
     }
 
@@ -242,16 +226,13 @@ impl AccountStore {
             Some(()) = read_ahead => return Ok(()),
             body = self.read_body(account, blob, place) => body,
         };
-        self.cache(vec![body.map_err(|_| StoreError::OffloadUnavailable)?])
-            .await
+        self.cache(vec![body.map_err(|_| StoreError::OffloadUnavailable)?]).await
     }
 
     async fn cache(&self, bodies: Vec<Bytes>) -> Result<(), StoreError> {
         let store = self.clone();
         let cache_bytes = self.cold_tier()?.cache_bytes;
-        let cached = self
-            .content_pool()
-            .run(move || store.content_store().cache(&bodies, cache_bytes));
+        let cached = self.content_pool().run(move || store.content_store().cache(&bodies, cache_bytes));
         cached.await?.map_err(|error| {
             tracing::warn!(%error, "failed to cache offloaded mail");
             StoreError::OffloadUnavailable
@@ -259,9 +240,6 @@ impl AccountStore {
     }
 
     fn cold_tier(&self) -> Result<&ColdTier, StoreError> {
-        self.options()
-            .cold_tier
-            .as_ref()
-            .ok_or(StoreError::OffloadUnavailable)
+        self.options().cold_tier.as_ref().ok_or(StoreError::OffloadUnavailable)
     }
 }

@@ -111,8 +111,7 @@ impl AccountStore {
     pub(crate) fn pack_map(&self, group: GroupId, account: AccountId) -> Result<Arc<PackMap>, StoreError> {
         let mut map = Ok(Arc::default());
         let mut query = |rows: &dyn ReadRows| map = self.pack_maps().of(account, rows);
-        self.replication()
-            .query_rows_blocking(group, &Subject::Account(account), &mut query)?;
+        self.replication().query_rows_blocking(group, &Subject::Account(account), &mut query)?;
         map
     }
 
@@ -122,8 +121,7 @@ impl AccountStore {
     /// If the rows cannot be read.
     pub async fn has_packs(&self, group: GroupId, account: AccountId) -> Result<bool, StoreError> {
         let has_packs = |rows: &dyn ReadRows| Ok(read::pack_counters(rows)?.version > 0);
-        self.query_local(CallCost::Short, group, Subject::Account(account), has_packs)
-            .await
+        self.query_local(CallCost::Short, group, Subject::Account(account), has_packs).await
     }
 
     /// Returns those of some bodies that are offloaded.
@@ -142,8 +140,7 @@ impl AccountStore {
             blobs.retain(|blob| map.find(*blob).is_some());
             Ok(blobs)
         };
-        self.query_local(CallCost::Long, group, Subject::Account(account), find)
-            .await
+        self.query_local(CallCost::Long, group, Subject::Account(account), find).await
     }
 
     /// Returns where a body is, if it is offloaded.
@@ -155,7 +152,6 @@ impl AccountStore {
     ) -> Result<Option<Place>, StoreError> {
         let store = self.clone();
         let find = move |rows: &dyn ReadRows| Ok(store.pack_maps().of(account, rows)?.find(blob).cloned());
-        self.query_local(CallCost::Long, group, Subject::Account(account), find)
-            .await
+        self.query_local(CallCost::Long, group, Subject::Account(account), find).await
     }
 }

@@ -68,10 +68,7 @@ impl Proposal {
     /// Like [`new`](Self::new), for a command on an account that carries some of its content inline.
     #[must_use]
     pub fn with_content(account: AccountId, command: Command, inline_blobs: Vec<InlineBlob>) -> Self {
-        Self {
-            inline_blobs,
-            ..Self::new(Subject::Account(account), command)
-        }
+        Self { inline_blobs, ..Self::new(Subject::Account(account), command) }
     }
 }
 
@@ -86,10 +83,7 @@ impl AccountStore {
         request: Option<RequestId>,
         command: Command,
     ) -> BoxFuture<'_, Result<Reply, StoreError>> {
-        self.propose(Proposal {
-            request,
-            ..Proposal::new(subject, command)
-        })
+        self.propose(Proposal { request, ..Proposal::new(subject, command) })
     }
 
     /// Returns the proposal of a session's command.
@@ -115,15 +109,7 @@ impl AccountStore {
     /// # Errors
     /// Its rejection, or [`StoreError::NoSpace`] if it would add data and the disk is nearly full.
     pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Reply, StoreError>> {
-        let Proposal {
-            subject,
-            command,
-            request,
-            inline_blobs,
-            origin,
-            guard,
-            by,
-        } = proposal;
+        let Proposal { subject, command, request, inline_blobs, origin, guard, by } = proposal;
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
             feature_level::check_guard(&guard, self.feature_level())?;
@@ -149,11 +135,8 @@ impl AccountStore {
                 };
                 !is_inline && !is_safe()
             };
-            let unconfirmed: Vec<BlobId> = command
-                .stored_blobs()
-                .into_iter()
-                .filter(is_unconfirmed)
-                .collect();
+            let unconfirmed: Vec<BlobId> =
+                command.stored_blobs().into_iter().filter(is_unconfirmed).collect();
             if !unconfirmed.is_empty() {
                 self.ensure_replicated(group, &subject, unconfirmed).await?;
             }
@@ -162,9 +145,7 @@ impl AccountStore {
                 Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
             let mut entry = Entry {
-                policy: self
-                    .policy_for(&command, origin)
-                    .map(|policy| EntryPolicy { guard, ..policy }),
+                policy: self.policy_for(&command, origin).map(|policy| EntryPolicy { guard, ..policy }),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -219,17 +200,11 @@ impl AccountStore {
         policy.attribution = (by != Attribution::default()).then(|| Box::new(by));
         let reply = self.replication().propose(group, entry).await;
         match &reply {
-            Err(StoreError::Rejected(Rejection::OverQuota)) => self.tally(
-                account,
-                HistoryItem {
-                    actor,
-                    ..HistoryKind::OverQuota.into()
-                },
-            ),
+            Err(StoreError::Rejected(Rejection::OverQuota)) => {
+                self.tally(account, HistoryItem { actor, ..HistoryKind::OverQuota.into() })
+            }
             Ok(_) | Err(StoreError::Rejected(_)) => {}
-            Err(_) => tallies
-                .iter()
-                .for_each(|item| self.tallies().lock().add(account, item, true)),
+            Err(_) => tallies.iter().for_each(|item| self.tallies().lock().add(account, item, true)),
         }
         reply
     }
@@ -254,10 +229,7 @@ impl AccountStore {
     /// Returns the policy of the server's own changes to an account.
     #[must_use]
     pub fn system_policy(&self) -> Option<EntryPolicy> {
-        self.policy_for(
-            &Command::Account(AccountCommand::RenewUidValidity),
-            Origin::System,
-        )
+        self.policy_for(&Command::Account(AccountCommand::RenewUidValidity), Origin::System)
     }
 
     /// Returns the policy of an entry, as far as every node supports it.
@@ -282,11 +254,7 @@ impl AccountStore {
                     }
                 }),
                 history: policy.history.filter(|_| level >= FeatureLevel::SUPPORT_TOOLS),
-                events: if has_wide_limits {
-                    policy.events
-                } else {
-                    EventKinds::default()
-                },
+                events: if has_wide_limits { policy.events } else { EventKinds::default() },
                 ..policy
             }
         })
@@ -295,9 +263,7 @@ impl AccountStore {
     /// Adds the Trash allowance to a COPY and lets RENAME keep INBOX, once every node supports both.
     fn with_trash_and_inbox_rules(&self, command: Command) -> Command {
         if self.feature_level() >= FeatureLevel::TRASH_ALLOWANCE {
-            command
-                .keeping_inbox()
-                .with_trash_allowance(self.options().trash_allowance)
+            command.keeping_inbox().with_trash_allowance(self.options().trash_allowance)
         } else {
             command
         }

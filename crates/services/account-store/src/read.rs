@@ -31,14 +31,9 @@ impl AccountStore {
         T: Send + 'static,
         Q: FnOnce(&dyn ReadRows) -> Result<T, StoreError> + Send + 'static,
     {
-        let effort = if count <= FEW_MESSAGES {
-            CallCost::Short
-        } else {
-            CallCost::Long
-        };
+        let effort = if count <= FEW_MESSAGES { CallCost::Short } else { CallCost::Long };
         let subject = Subject::Account(account);
-        self.query_linearizable(effort, self.group_of_subject(&subject), subject, query)
-            .await
+        self.query_linearizable(effort, self.group_of_subject(&subject), subject, query).await
     }
 
     /// Runs a short linearizable query on the rows of a subject.
@@ -48,8 +43,7 @@ impl AccountStore {
         Q: FnOnce(&dyn ReadRows) -> Result<T, StoreError> + Send + 'static,
     {
         let group = self.group_of_subject(&subject);
-        self.query_linearizable(CallCost::Short, group, subject, query)
-            .await
+        self.query_linearizable(CallCost::Short, group, subject, query).await
     }
 
     /// Runs a linearizable query on a subject's rows in a given group.
@@ -58,8 +52,7 @@ impl AccountStore {
         T: Send + 'static,
         Q: FnOnce(&dyn ReadRows) -> Result<T, StoreError> + Send + 'static,
     {
-        self.query_linearizable(CallCost::Long, group, subject, query)
-            .await
+        self.query_linearizable(CallCost::Long, group, subject, query).await
     }
 
     /// Runs a cancel-safe lookup in other groups on behalf of an account. A node that is cut off reaches none of them, so
@@ -114,11 +107,7 @@ impl AccountStore {
             // The receiver is gone if the call was cancelled.
             let _ = sender.send(query(rows));
         });
-        self.replication()
-            .query_rows(group, &subject, effort, query)
-            .await?;
-        receiver
-            .await
-            .map_err(|_| StoreError::Internal("a query was dropped before it ran".into()))?
+        self.replication().query_rows(group, &subject, effort, query).await?;
+        receiver.await.map_err(|_| StoreError::Internal("a query was dropped before it ran".into()))?
     }
 }

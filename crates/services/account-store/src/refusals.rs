@@ -35,10 +35,7 @@ impl AccountStore {
 
     /// Counts a message that was refused for another reason than the quota or a script.
     pub fn tally_refusal(&self, account: AccountId, sender: &str, reason: &str) {
-        let item = HistoryItem {
-            sender: clipped(sender),
-            ..HistoryKind::Rejected.into()
-        };
+        let item = HistoryItem { sender: clipped(sender), ..HistoryKind::Rejected.into() };
         self.tally(account, item.with_detail(reason));
     }
 

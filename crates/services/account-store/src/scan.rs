@@ -49,11 +49,7 @@ impl Listed {
     /// Returns the message of a record.
     #[must_use]
     pub fn of(mailbox: MailboxId, record: &MessageRecord) -> Self {
-        Self {
-            mailbox,
-            uid: record.uid,
-            blob: record.blob,
-        }
+        Self { mailbox, uid: record.uid, blob: record.blob }
     }
 
     fn page(&self, account: AccountId, level: u8) -> PageId {
@@ -116,18 +112,14 @@ impl JointWait {
     #[must_use]
     pub fn new(concurrency: usize) -> Self {
         let long = WaitLog::LONG.saturating_mul(concurrency.try_into().unwrap_or(u32::MAX));
-        Self {
-            left: Arc::new(Mutex::new(Some(long))),
-        }
+        Self { left: Arc::new(Mutex::new(Some(long))) }
     }
 
     /// Adds a wait of a scan, and returns whether the request is to be counted now.
     fn add(&self, waited: Duration, is_scan_long: bool) -> bool {
         let mut left = self.left.lock();
         let was_uncounted = left.is_some();
-        *left = left
-            .and_then(|left| left.checked_sub(waited))
-            .filter(|_| !is_scan_long);
+        *left = left.and_then(|left| left.checked_sub(waited)).filter(|_| !is_scan_long);
         was_uncounted && left.is_none()
     }
 }
@@ -177,11 +169,7 @@ impl AccountStore {
         messages: Vec<Listed>,
         step: impl Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync + 'static,
     ) -> Scan<T> {
-        let purpose = if kind == ScanKind::Listing {
-            Purpose::Any
-        } else {
-            Purpose::Search
-        };
+        let purpose = if kind == ScanKind::Listing { Purpose::Any } else { Purpose::Search };
         let plan = Plan {
             store: self.clone(),
             owner,
@@ -205,10 +193,7 @@ impl<T: Send + 'static> Scan<T> {
     /// Makes this scan share the count of its waits with the other scans of its request.
     #[must_use]
     pub fn part_of(self, whole: &JointWait) -> Self {
-        Self {
-            whole: whole.clone(),
-            ..self
-        }
+        Self { whole: whole.clone(), ..self }
     }
 
     /// Returns the results of all steps.
@@ -263,11 +248,7 @@ impl<T: Send + 'static> Scan<T> {
         self.loaded = progress.loaded;
         if let Some((result, end, missing)) = progress.doubtful {
             let is_search = plan.kind != ScanKind::Listing;
-            if !plan
-                .store
-                .fetch_all(is_search, plan.owner, missing, &mut self.attempts)
-                .await?
-            {
+            if !plan.store.fetch_all(is_search, plan.owner, missing, &mut self.attempts).await? {
                 progress.results.push(result?);
                 self.loaded.drain(..end - self.next);
                 self.next = end;
@@ -322,11 +303,7 @@ impl Plan {
 
     /// Returns the account in whose turns the scan runs.
     fn payer(&self) -> AccountId {
-        if self.kind == ScanKind::Background {
-            AccountId([0; 16])
-        } else {
-            self.owner.1
-        }
+        if self.kind == ScanKind::Background { AccountId([0; 16]) } else { self.owner.1 }
     }
 
     /// Returns summaries from the message at `next` on, at least one, and the time that the scan has then waited.
@@ -340,9 +317,7 @@ impl Plan {
         independently(Box::pin(async move {
             let rest = plan.messages.get(next..).unwrap_or_default();
             if plan.is_direct() {
-                let cached = rest
-                    .iter()
-                    .map(|message| Some(plan.reader.cached(message.blob)?.bytes));
+                let cached = rest.iter().map(|message| Some(plan.reader.cached(message.blob)?.bytes));
                 return Ok((cached.collect(), waited));
             }
             if let Some(summary) = rest.first().and_then(|first| plan.reader.cached(first.blob)) {
@@ -370,12 +345,7 @@ impl Plan {
         loaded: Loaded,
     ) -> Progress<T> {
         let slice = TimeSlice::begin();
-        let mut progress = Progress {
-            results: Vec::new(),
-            next,
-            loaded,
-            doubtful: None,
-        };
+        let mut progress = Progress { results: Vec::new(), next, loaded, doubtful: None };
         loop {
             let count = self.hand_over(progress.next, &mut progress.loaded, &mut content.at_hand);
             if count == 0 {
@@ -400,17 +370,8 @@ impl Plan {
     /// Extends the loaded summaries from memory, and puts those of one step at hand. Returns the number of its messages.
     fn hand_over(&self, next: usize, loaded: &mut Loaded, at_hand: &mut AtHand) -> usize {
         // A body can take a whole time slice, and a summary takes less than looking at the clock.
-        let count_max = if self.kind == ScanKind::Bodies {
-            1
-        } else {
-            STEP_MESSAGES
-        };
-        let messages = self
-            .messages
-            .get(next..)
-            .unwrap_or_default()
-            .iter()
-            .take(count_max);
+        let count_max = if self.kind == ScanKind::Bodies { 1 } else { STEP_MESSAGES };
+        let messages = self.messages.get(next..).unwrap_or_default().iter().take(count_max);
         let others = messages.clone().skip(loaded.len());
         loaded.extend(others.map_while(|message| Some(Some(self.reader.cached(message.blob)?.bytes))));
         at_hand.summaries.clear();

@@ -40,10 +40,7 @@ impl AccountStore {
     /// Notes a login for sending.
     pub fn record_sender(&self, login: &Login, client: IpAddr) {
         if let Ok(claims) = self.any_session(&login.caller()) {
-            self.senders()
-                .0
-                .lock()
-                .put((login.account, client.to_canonical()), claims.proof());
+            self.senders().0.lock().put((login.account, client.to_canonical()), claims.proof());
         }
     }
 
@@ -57,17 +54,10 @@ impl AccountStore {
     ) -> BoxFuture<'_, Result<SendingVerdict, StoreError>> {
         Box::pin(async move {
             let (info, safeguards) = self
-                .read_account(account, |rows| {
-                    Ok((read::account_info(rows)?, read::safeguards(rows)?))
-                })
+                .read_account(account, |rows| Ok((read::account_info(rows)?, read::safeguards(rows)?)))
                 .await?;
             if let Some(info) = info {
-                let proof = self
-                    .senders()
-                    .0
-                    .lock()
-                    .get(&(account, client.to_canonical()))
-                    .copied();
+                let proof = self.senders().0.lock().get(&(account, client.to_canonical())).copied();
                 let is_recent = |changed: Timestamp| self.steady_now() < changed.after(DISTRUST_TIME);
                 let unknown = HeldLogin::UnknownSender {
                     may_be_outdated: safeguards.access_changed.is_some_and(is_recent),
@@ -80,9 +70,7 @@ impl AccountStore {
                     }
                 }
             }
-            let refusal = self
-                .admit_submission(account, recipients as usize, is_dry_run)
-                .await?;
+            let refusal = self.admit_submission(account, recipients as usize, is_dry_run).await?;
             Ok(match refusal {
                 None => SendingVerdict::Allowed,
                 Some(SendRefusal::TooManyRecipients) => SendingVerdict::TooManyRecipients,
@@ -94,10 +82,7 @@ impl AccountStore {
     /// Returns to how many recipients an account may send in an hour; 0 for no limit.
     pub async fn sending_limit(&self, account: AccountId) -> Result<u64, StoreError> {
         let own = self.read_account(account, |rows| Ok(read::safeguards(rows)?.recipients_per_hour));
-        Ok(own
-            .await?
-            .unwrap_or(self.options().budgets.sent_recipients)
-            .into())
+        Ok(own.await?.unwrap_or(self.options().budgets.sent_recipients).into())
     }
 
     /// Takes the recipients of a user's message from the account's budget, or returns why that is not possible. A dry run takes nothing.
@@ -140,11 +125,7 @@ impl AccountStore {
         }
         let key = (account, Bucket::SentRecipients);
         let now = self.environment().uptime();
-        Ok(self
-            .budgets()
-            .buckets
-            .lock()
-            .wait(key, Cost::of(recipients, capacity, HOUR), now))
+        Ok(self.budgets().buckets.lock().wait(key, Cost::of(recipients, capacity, HOUR), now))
     }
 
     /// Counts that the account has used up its budget, and records that in its history unless it was done recently.
@@ -159,9 +140,6 @@ impl AccountStore {
 
     /// Refills the sending budget of an account.
     pub fn refill_sending(&self, account: AccountId) {
-        self.budgets()
-            .buckets
-            .lock()
-            .refill((account, Bucket::SentRecipients));
+        self.budgets().buckets.lock().refill((account, Bucket::SentRecipients));
     }
 }

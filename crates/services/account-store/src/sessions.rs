@@ -52,11 +52,7 @@ pub struct SessionLimits {
 
 impl Default for SessionLimits {
     fn default() -> Self {
-        Self {
-            per_account_and_peer: 30,
-            per_account: 500,
-            total: 200_000,
-        }
+        Self { per_account_and_peer: 30, per_account: 500, total: 200_000 }
     }
 }
 
@@ -117,12 +113,7 @@ impl SessionRegistry {
     /// Creates an empty registry.
     #[must_use]
     pub fn new(limits: SessionLimits) -> Self {
-        Self {
-            state: Mutex::default(),
-            ended: RwLock::default(),
-            kicks: RwLock::default(),
-            limits,
-        }
+        Self { state: Mutex::default(), ended: RwLock::default(), kicks: RwLock::default(), limits }
     }
 
     /// Registers a new session. The per-address limit does not apply to a client address that many users share.
@@ -183,10 +174,7 @@ impl SessionRegistry {
     /// Returns whether the session's proxy has subscribed to its notices. The subscription compares the session with its account.
     pub(crate) fn is_subscribed(&self, session: SessionId) -> bool {
         let state = self.state.lock();
-        state
-            .sessions
-            .get(&session)
-            .is_some_and(|session| session.notices.is_some())
+        state.sessions.get(&session).is_some_and(|session| session.notices.is_some())
     }
 
     /// Returns the session's notices, or `None` when it is not registered. The session ends when the
@@ -199,11 +187,7 @@ impl SessionRegistry {
         state.sessions.get_mut(&session)?.notices = Some(Notices { stream, queue });
         state.streams += 1;
         drop(state);
-        let guard = StreamGuard {
-            registry: Arc::clone(self),
-            session,
-            stream,
-        };
+        let guard = StreamGuard { registry: Arc::clone(self), session, stream };
         let until_left = notices.map(move |notice| {
             let _held = &guard;
             notice
@@ -238,9 +222,7 @@ impl SessionRegistry {
     /// Ends one or all sessions of an account with a reason, and bars them from registering again. Returns their
     /// number.
     pub fn kick(&self, account: AccountId, only: Option<SessionId>, reason: &'static str) -> u64 {
-        self.kick_matching(account, reason, |session| {
-            only.is_none_or(|only| only == session.info.session)
-        })
+        self.kick_matching(account, reason, |session| only.is_none_or(|only| only == session.info.session))
     }
 
     /// Remembers a kick for the sessions that are in no registry now. It must precede [`kick`](Self::kick).
@@ -278,9 +260,7 @@ impl SessionRegistry {
         self.kick_matching(account, "the app password was removed", |session| {
             ending(session) == Some(Ending::AppPassword)
         });
-        self.kick_matching(account, "the account was changed", |session| {
-            ending(session).is_some()
-        });
+        self.kick_matching(account, "the account was changed", |session| ending(session).is_some());
     }
 
     fn kick_matching(
@@ -300,11 +280,7 @@ impl SessionRegistry {
             .collect();
         for session in &sessions {
             self.ended.write().insert(*session, TOKEN_LIFETIME);
-            if let Some(Registered {
-                notices: Some(mut notices),
-                ..
-            }) = state.remove(*session)
-            {
+            if let Some(Registered { notices: Some(mut notices), .. }) = state.remove(*session) {
                 // A full queue ends the session too, since its sender is dropped here.
                 let _ = notices.queue.try_send(SessionNotice::Ended(reason));
             }
@@ -326,14 +302,11 @@ impl SessionRegistry {
         let page: Vec<(SessionInfo, Entitlement)> = {
             let state = self.state.lock();
             let page = state.sessions.range(share.range_after(after)).take(PAGE);
-            page.map(|(_, registered)| (registered.info.clone(), registered.entitlement.clone()))
-                .collect()
+            page.map(|(_, registered)| (registered.info.clone(), registered.entitlement.clone())).collect()
         };
         let last = page.last()?.0.session;
-        let minted: Vec<(SessionId, u64, Bytes)> = page
-            .iter()
-            .map(|(info, by)| (info.session, by.credentials_version, mint(info, by)))
-            .collect();
+        let minted: Vec<(SessionId, u64, Bytes)> =
+            page.iter().map(|(info, by)| (info.session, by.credentials_version, mint(info, by))).collect();
         let mut state = self.state.lock();
         for (session, version, token) in minted {
             state.send_token(session, version, token);
@@ -371,13 +344,7 @@ impl State {
         if let Some(master) = entitlement.master.clone().filter(|_| is_new) {
             *self.masters.entry(master).or_default() += 1;
         }
-        let registered = Registered {
-            entitlement,
-            since,
-            notices: None,
-            reading: None,
-            info,
-        };
+        let registered = Registered { entitlement, since, notices: None, reading: None, info };
         self.sessions.insert(registered.info.session, registered);
     }
 
@@ -394,11 +361,7 @@ impl State {
         let Some(notices) = same.and_then(|registered| registered.notices.as_mut()) else {
             return;
         };
-        if notices
-            .queue
-            .try_send(SessionNotice::TokenRenewed(token))
-            .is_err()
-        {
+        if notices.queue.try_send(SessionNotice::TokenRenewed(token)).is_err() {
             self.remove(session);
         }
     }
@@ -407,11 +370,7 @@ impl State {
     fn expire(&mut self, account: AccountId, now: Instant) {
         let of_account = self.accounts.get(&account).into_iter().flatten().copied();
         let abandoned: Vec<SessionId> = of_account
-            .filter(|session| {
-                self.sessions
-                    .get(session)
-                    .is_some_and(|session| session.is_abandoned(now))
-            })
+            .filter(|session| self.sessions.get(session).is_some_and(|session| session.is_abandoned(now)))
             .collect();
         for session in abandoned {
             self.remove(session);

@@ -45,10 +45,7 @@ impl AccountStore {
         contents: Vec<Bytes>,
     ) -> BoxFuture<'_, Result<Vec<InlineBlob>, StoreError>> {
         Box::pin(async move {
-            let largest = contents
-                .iter()
-                .map(|content_bytes| content_bytes.len() as u64)
-                .max();
+            let largest = contents.iter().map(|content_bytes| content_bytes.len() as u64).max();
             self.check_capacity(group, largest.unwrap_or(0)).await?;
             if let Some(inline_blobs) = self.inline_blobs(&contents)? {
                 return Ok(inline_blobs);
@@ -64,10 +61,7 @@ impl AccountStore {
     async fn store_concurrently(&self, group: GroupId, contents: &[Bytes]) -> Result<(), StoreError> {
         let mut storing = JoinSet::new();
         for content_bytes in contents {
-            let upload = self
-                .content_store()
-                .begin(group, content_bytes.len() as u64)
-                .await?;
+            let upload = self.content_store().begin(group, content_bytes.len() as u64).await?;
             storing.spawn(store_content(upload, content_bytes.clone()).in_current_span());
         }
         while let Some(stored) = storing.join_next().await {
@@ -82,9 +76,8 @@ impl AccountStore {
         if bytes > self.options().inline_blob_bytes_max {
             return Ok(None);
         }
-        let inline_blobs = contents
-            .iter()
-            .map(|content_bytes| self.content_store().inline_blob(content_bytes));
+        let inline_blobs =
+            contents.iter().map(|content_bytes| self.content_store().inline_blob(content_bytes));
         inline_blobs.collect::<Result<_, _>>().map(Some)
     }
 

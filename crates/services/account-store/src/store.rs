@@ -111,11 +111,7 @@ impl AccountStore {
         .reporting_to(read_waits.clone());
         let tallies = PendingTallies::new(options.budgets.tallies_bytes, parts.environment.steady_now());
         let share = |eighths: usize, per_account| {
-            FairPool::new(
-                content_pool.clone(),
-                options.content_readers * eighths / 8,
-                per_account,
-            )
+            FairPool::new(content_pool.clone(), options.content_readers * eighths / 8, per_account)
         };
         let inner = Inner {
             search_pool: share(2, COMPUTING_THREADS),
@@ -145,9 +141,7 @@ impl AccountStore {
             growth_subscriber: OnceLock::new(),
             options,
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     /// Records that a user is logging in, or that a session has called.

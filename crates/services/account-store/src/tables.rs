@@ -62,9 +62,7 @@ pub fn annotations(
     user: AccountId,
     query: &AnnotationQuery,
 ) -> Result<Vec<Annotation>, StoreError> {
-    read::annotations(rows, user, query)
-        .map_err(StoreError::from)?
-        .map_err(StoreError::from)
+    read::annotations(rows, user, query).map_err(StoreError::from)?.map_err(StoreError::from)
 }
 
 /// Returns a user's rights in one mailbox, or in all that they can see.
@@ -73,9 +71,7 @@ pub fn access(
     user: &Visitor,
     mailbox: Option<&MailboxName>,
 ) -> Result<AccountAccess, StoreError> {
-    read::access(rows, user, mailbox)
-        .map_err(StoreError::from)?
-        .map_err(StoreError::from)
+    read::access(rows, user, mailbox).map_err(StoreError::from)?.map_err(StoreError::from)
 }
 
 /// Returns what has changed in a mailbox after a modification sequence.
@@ -98,9 +94,7 @@ pub fn is_virtual(rows: &dyn ReadRows, mailbox: Option<MailboxId>) -> Result<boo
 
 /// Checks that a mailbox accepts a message of this size.
 pub fn check_append(rows: &dyn ReadRows, mailbox: &MailboxName, size: u64) -> Result<(), StoreError> {
-    read::check_append(rows, mailbox, size)
-        .map_err(StoreError::from)?
-        .map_err(StoreError::from)
+    read::check_append(rows, mailbox, size).map_err(StoreError::from)?.map_err(StoreError::from)
 }
 
 /// Reads what decides which logins of an account may go on.
@@ -108,9 +102,5 @@ pub fn check_append(rows: &dyn ReadRows, mailbox: &MailboxName, size: u64) -> Re
 /// # Errors
 /// If the account does not exist, or cannot be read.
 pub fn standing(rows: &dyn ReadRows) -> Result<Standing, StoreError> {
-    Ok(Standing::new(
-        &account(rows)?,
-        &read::login_rules(rows)?,
-        &app_passwords(rows)?,
-    ))
+    Ok(Standing::new(&account(rows)?, &read::login_rules(rows)?, &app_passwords(rows)?))
 }

@@ -28,9 +28,8 @@ impl AccountStore {
         if arrivals.is_empty() || self.feature_level() < FeatureLevel::EMAIL_EDITS {
             return Ok(());
         }
-        let index = self.query_local(CallCost::Short, group, entry.subject.clone(), |rows| {
-            Ok(read::email_index(rows)?)
-        });
+        let index = self
+            .query_local(CallCost::Short, group, entry.subject.clone(), |rows| Ok(read::email_index(rows)?));
         // The proposal reports why the account cannot be read.
         if !index.await.is_ok_and(|index| index.version != State::default()) {
             return Ok(());
@@ -42,17 +41,13 @@ impl AccountStore {
             let summary = match entry.inline_blobs.iter().find(|inline| inline.blob == blob) {
                 Some(inline) => inline.summary.clone(),
                 None => {
-                    Box::pin(
-                        self.with_content((group, *account), move |content: &GroupContent| {
-                            content.current_summary(blob)
-                        }),
-                    )
+                    Box::pin(self.with_content((group, *account), move |content: &GroupContent| {
+                        content.current_summary(blob)
+                    }))
                     .await?
                 }
             };
-            policy
-                .lineages
-                .extend(lineage(message.email_id, &summary, self.feature_level()));
+            policy.lineages.extend(lineage(message.email_id, &summary, self.feature_level()));
         }
         Ok(())
     }
@@ -65,50 +60,31 @@ fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineag
     let topic = topic(summary.sort_keys().base_subject)
         .filter(|_| level >= FeatureLevel::SUBMISSIONS && keys.first().is_some());
     let mut ancestors: Vec<_> = keys.valid_ancestors().collect();
-    ancestors.extend(
-        keys.in_reply_to()
-            .filter(|id| id.contains(&b'@') && !ancestors.contains(id)),
-    );
+    ancestors.extend(keys.in_reply_to().filter(|id| id.contains(&b'@') && !ancestors.contains(id)));
     let named = |id| ThreadId::of(Some(id), email);
     (!ancestors.is_empty() || topic.is_some()).then(|| Lineage {
         topic,
         email,
         thread: ThreadId::of(keys.first(), email),
         own: keys.message_id().filter(|id| id.contains(&b'@')).map(named),
-        ancestors: ancestors
-            .into_iter()
-            .rev()
-            .take(ANCESTORS_MAX)
-            .map(named)
-            .collect(),
+        ancestors: ancestors.into_iter().rev().take(ANCESTORS_MAX).map(named).collect(),
     })
 }
 
 /// Hashes the letters and digits of a base subject (RFC 5256 §2.1), without what other languages and gateways add.
 fn topic(base_subject: &[u8]) -> Option<ThreadId> {
     let tagged = String::from_utf8_lossy(base_subject);
-    let subject: String = tagged
-        .split('[')
-        .map(|part| part.split_once(']').map_or(part, |(_, rest)| rest))
-        .collect();
+    let subject: String =
+        tagged.split('[').map(|part| part.split_once(']').map_or(part, |(_, rest)| rest)).collect();
     let rest = std::iter::successors(Some(&*subject), |text| without_prefix(text.trim_start())).last()?;
-    let letters: String = rest
-        .chars()
-        .filter(|character| character.is_alphanumeric())
-        .take(TOPIC_CHARS)
-        .collect();
+    let letters: String =
+        rest.chars().filter(|character| character.is_alphanumeric()).take(TOPIC_CHARS).collect();
     (!letters.is_empty()).then(|| ThreadId([0; 12]).about(letters.as_bytes()))
 }
 
 fn without_prefix(text: &str) -> Option<&str> {
     if let Some(marked) = text.strip_prefix("**") {
-        return Some(
-            marked
-                .trim_start_matches('*')
-                .split_once('*')?
-                .1
-                .trim_start_matches('*'),
-        );
+        return Some(marked.trim_start_matches('*').split_once('*')?.1.trim_start_matches('*'));
     }
     // The colon in a time of day ends no prefix.
     let (prefix, rest) = text.split_once(':')?;

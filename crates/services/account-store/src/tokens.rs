@@ -71,10 +71,10 @@ impl Tokens {
             master_version: entitlement.master.as_ref().and_then(|master| master.version),
             app_password: entitlement.app_password,
             submits,
-            passthrough: info.backend.clone().map(|server| PassthroughClaims {
-                address: info.address.clone(),
-                server,
-            }),
+            passthrough: info
+                .backend
+                .clone()
+                .map(|server| PassthroughClaims { address: info.address.clone(), server }),
             ..claims
         };
         let token = self.keys().1.mint(&claims);
@@ -180,11 +180,7 @@ mod tests {
             backend: None,
             master: None,
         };
-        let entitlement = Entitlement {
-            credentials_version: 1,
-            master: None,
-            app_password: None,
-        };
+        let entitlement = Entitlement { credentials_version: 1, master: None, app_password: None };
         Caller {
             actor: info.account,
             owner: info.account,
@@ -201,27 +197,9 @@ mod tests {
         let good = caller(&tokens);
         for _ in 0..2 {
             assert!(tokens.admits(&good, NOW));
-            assert!(!tokens.admits(
-                &Caller {
-                    actor: AccountId([3; 16]),
-                    ..good.clone()
-                },
-                NOW
-            ));
-            assert!(!tokens.admits(
-                &Caller {
-                    session: SessionId([3; 16]),
-                    ..good.clone()
-                },
-                NOW
-            ));
-            assert!(!tokens.admits(
-                &Caller {
-                    presenter: "proxy-2".into(),
-                    ..good.clone()
-                },
-                NOW
-            ));
+            assert!(!tokens.admits(&Caller { actor: AccountId([3; 16]), ..good.clone() }, NOW));
+            assert!(!tokens.admits(&Caller { session: SessionId([3; 16]), ..good.clone() }, NOW));
+            assert!(!tokens.admits(&Caller { presenter: "proxy-2".into(), ..good.clone() }, NOW));
         }
         tokio::time::advance(Duration::from_secs(600)).await;
         assert!(!tokens.admits(&good, Timestamp(NOW.0 + 600_000)));
@@ -233,9 +211,7 @@ mod tests {
         let signer = |byte| TokenSigner::from_seed(KeyId(1), &Secret::new([byte; 32])).expect("a key");
         let ring = |seeds: &[u8]| {
             let mut keys = KeyRing::default();
-            seeds
-                .iter()
-                .for_each(|byte| keys.insert(KeyId(1), signer(*byte).public_key()));
+            seeds.iter().for_each(|byte| keys.insert(KeyId(1), signer(*byte).public_key()));
             keys
         };
         let nodes = [tokens(), tokens()];

@@ -43,25 +43,15 @@ impl AccountStore {
             let budgets = self.options().budgets;
             let quota_bytes = match budgets.upload_factor {
                 0 => None,
-                _ => {
-                    self.read_account(owner, tables::quota)
-                        .await?
-                        .limits
-                        .storage_bytes
-                }
+                _ => self.read_account(owner, tables::quota).await?.limits.storage_bytes,
             };
-            let by_quota = quota_bytes.map_or(u64::MAX, |quota| {
-                quota.saturating_mul(budgets.upload_factor.into())
-            });
+            let by_quota =
+                quota_bytes.map_or(u64::MAX, |quota| quota.saturating_mul(budgets.upload_factor.into()));
             let share = self.content_store().space().spare_bytes() / FREE_SPACE_SHARES;
             // A disk at its reserve refuses the upload with a better reason.
             let is_limited = budgets.upload_factor > 0 && share > 0;
             let capacity_bytes = is_limited.then(|| by_quota.max(budgets.upload_bytes_min).min(share));
-            let bucket = if owner == user {
-                Bucket::Uploads
-            } else {
-                Bucket::GuestUploads
-            };
+            let bucket = if owner == user { Bucket::Uploads } else { Bucket::GuestUploads };
             Ok(UploadBudget {
                 store: self.clone(),
                 key: (owner, bucket),
@@ -119,11 +109,7 @@ impl UploadBudget {
     }
 
     fn cost(&self, bytes: u64) -> Option<Cost> {
-        Some(Cost::of(
-            bytes,
-            self.capacity_bytes?,
-            self.store.options().collection_time,
-        ))
+        Some(Cost::of(bytes, self.capacity_bytes?, self.store.options().collection_time))
     }
 
     fn verdict(&self, has_room: bool) -> Result<(), StoreError> {

@@ -72,11 +72,7 @@ impl Hints {
 impl Waiting {
     /// Adds a hint, replacing any queued hint about the same thing.
     fn add(&mut self, event: Event) {
-        if let Some(known) = self
-            .events
-            .iter_mut()
-            .find(|known| is_about_the_same(known, &event))
-        {
+        if let Some(known) = self.events.iter_mut().find(|known| is_about_the_same(known, &event)) {
             *known = event;
             return;
         }
@@ -122,15 +118,8 @@ impl WatchHub {
     /// Subscribes to the hints of one mailbox, or of all mailboxes of the account and their tree.
     pub fn watch(self: &Arc<Self>, account: AccountId, mailbox: Option<MailboxId>) -> BoxStream<Event> {
         let hints = Arc::<Hints>::default();
-        self.watchers.lock().entry(account).or_default().push(Watcher {
-            mailbox,
-            hints: Arc::clone(&hints),
-        });
-        let guard = WatchGuard {
-            hub: Arc::clone(self),
-            account,
-            hints,
-        };
+        self.watchers.lock().entry(account).or_default().push(Watcher { mailbox, hints: Arc::clone(&hints) });
+        let guard = WatchGuard { hub: Arc::clone(self), account, hints };
         let stream = futures::stream::unfold(guard, |guard| async move {
             let hint = guard.hints.next().await?;
             Some((hint, guard))
@@ -211,11 +200,7 @@ mod tests {
     const ACCOUNT: AccountId = AccountId([1; 16]);
 
     fn changed(mailbox: u32, modseq: u64) -> Event {
-        Event::MailboxChanged {
-            account: ACCOUNT,
-            mailbox: MailboxId(mailbox),
-            modseq: ModSeq(modseq),
-        }
+        Event::MailboxChanged { account: ACCOUNT, mailbox: MailboxId(mailbox), modseq: ModSeq(modseq) }
     }
 
     #[tokio::test]
@@ -262,10 +247,7 @@ mod tests {
         let mut all = hub.watch(ACCOUNT, None);
         let most = u32::try_from(HINTS_PER_WATCHER_MAX).expect("a small number");
         (0..=most).for_each(|mailbox| hub.publish(&[changed(mailbox, 5)]));
-        assert_eq!(
-            all.next().now_or_never(),
-            Some(Some(Event::TreeChanged { account: ACCOUNT }))
-        );
+        assert_eq!(all.next().now_or_never(), Some(Some(Event::TreeChanged { account: ACCOUNT })));
         assert_eq!(all.next().now_or_never(), None);
     }
 

@@ -49,11 +49,7 @@ impl AccountLists for AccountRouter {
         if !self.look_up_domain(name).await?.has_lists {
             return Ok(None);
         }
-        self.at_leader(
-            name.id().slot(),
-            |node| async move { node.domain_survey(name).await },
-        )
-        .await
+        self.at_leader(name.id().slot(), |node| async move { node.domain_survey(name).await }).await
     }
 
     async fn reachable_domains(&self) -> Result<DomainList, StoreError> {
@@ -66,10 +62,7 @@ impl AccountLists for AccountRouter {
         let (index, listed) = futures::join!(index, router.domains_of_groups().collect::<Vec<_>>());
         if index.is_some_and(|index| !index.is_complete) {
             let domains = self.domain_list().await?;
-            return Ok(DomainList {
-                domains,
-                is_partial: false,
-            });
+            return Ok(DomainList { domains, is_partial: false });
         }
         let mut list = DomainList::default();
         for domain in listed {
@@ -95,21 +88,14 @@ impl AccountRouter {
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
         // No account has this ID.
-        let start = NamedAccount {
-            name: prefix.to_owned(),
-            account: AccountId([0; 16]),
-        };
+        let start = NamedAccount { name: prefix.to_owned(), account: AccountId([0; 16]) };
         let cursor = query.after.as_deref().map(parse_cursor).transpose()?;
         let after = &cursor.filter(|cursor| *cursor > start).unwrap_or(start);
         self.domain_show(name).await?;
         if !self.look_up_domain(name).await?.has_lists {
             return Ok(None);
         }
-        let scanned = if parts.is_empty() {
-            query.limit
-        } else {
-            SCANNED_MAX
-        };
+        let scanned = if parts.is_empty() { query.limit } else { SCANNED_MAX };
         let page = self.at_leader(name.id().slot(), |node| async move {
             node.domain_addresses(name, after, u32::from(scanned) + 1).await
         });
@@ -127,8 +113,7 @@ impl AccountRouter {
         let ids: Vec<_> = entries.iter().map(|entry| entry.account).collect();
         let mut list = self.current_accounts(name, &ids, query).await?;
         // An interrupted rename leaves an account under its old name.
-        list.accounts
-            .retain(|info| is_wanted(info.account.address.local_part()));
+        list.accounts.retain(|info| is_wanted(info.account.address.local_part()));
         list.next = end;
         Ok(Some(list))
     }
@@ -146,9 +131,7 @@ impl AccountRouter {
         };
         let ranked = &survey.ranked(ranking).first;
         let page = ranked.iter().skip(start).take(query.limit.into());
-        let mut list = self
-            .current_accounts(name, &page.copied().collect::<Vec<_>>(), query)
-            .await?;
+        let mut list = self.current_accounts(name, &page.copied().collect::<Vec<_>>(), query).await?;
         list.accounts.retain(|info| ranking.includes(info, self.now()));
         let end = start.saturating_add(query.limit.into());
         list.next = (end < ranked.len()).then(|| end.to_string());
@@ -162,18 +145,12 @@ impl AccountRouter {
         ids: &[AccountId],
         query: &ListQuery,
     ) -> Result<AccountList, StoreError> {
-        let router = &if query.may_be_partial {
-            self.impatient()
-        } else {
-            self.clone()
-        };
+        let router = &if query.may_be_partial { self.impatient() } else { self.clone() };
         let mut list = AccountList::default();
         let mut unavailable = BTreeSet::new();
         for round in ids.chunks(CONCURRENT_CALLS_MAX) {
-            let round: Vec<_> = round
-                .iter()
-                .filter(|id| !unavailable.contains(&self.group_at(**id)))
-                .collect();
+            let round: Vec<_> =
+                round.iter().filter(|id| !unavailable.contains(&self.group_at(**id))).collect();
             let found = join_all(round.iter().map(|id| router.account_in(name, **id))).await;
             for (id, found) in round.into_iter().zip(found) {
                 match found {

@@ -46,18 +46,8 @@ impl AccountRouter {
     /// Returns one that acts for the site.
     #[must_use]
     pub fn new(router: Router, defaults: AccountDefaults) -> Self {
-        let rules = SiteRules {
-            defaults,
-            delimiters: Delimiters::default(),
-            master_separator: None,
-        };
-        Self {
-            router,
-            rules: Arc::new(rules),
-            agent: Agent::default(),
-            cause: None,
-            is_restoring: false,
-        }
+        let rules = SiteRules { defaults, delimiters: Delimiters::default(), master_separator: None };
+        Self { router, rules: Arc::new(rules), agent: Agent::default(), cause: None, is_restoring: false }
     }
 
     /// Sets the recipient delimiters.
@@ -77,10 +67,7 @@ impl AccountRouter {
     /// Configures the underlying router.
     #[must_use]
     pub fn map_router(self, configure: impl FnOnce(Router) -> Router) -> Self {
-        Self {
-            router: configure(self.router),
-            ..self
-        }
+        Self { router: configure(self.router), ..self }
     }
 
     /// Returns one for incoming mail, which an MTA keeps in its queue while no person waits.
@@ -91,19 +78,13 @@ impl AccountRouter {
     /// Returns one that makes administrative calls on behalf of this agent.
     #[must_use]
     pub fn acting_for(&self, agent: Agent) -> Self {
-        Self {
-            agent,
-            ..self.clone()
-        }
+        Self { agent, ..self.clone() }
     }
 
     /// Returns one that may assign the addresses which the cluster awaits from its backup.
     #[must_use]
     pub fn for_restores(self) -> Self {
-        Self {
-            is_restoring: true,
-            ..self
-        }
+        Self { is_restoring: true, ..self }
     }
 
     pub(crate) fn account_defaults(&self) -> &AccountDefaults {

@@ -60,10 +60,7 @@ pub(crate) fn passthrough_command(server: &BackendServer) -> AccountCommand {
 /// Returns an account's addresses with the state that each record should have.
 pub(crate) fn addresses_of(info: &AccountInfo) -> impl Iterator<Item = (&Address, AddressState)> {
     let aliases = info.aliases.iter().map(|alias| (alias, AddressState::Alias));
-    let key = info
-        .source_key
-        .iter()
-        .map(|key| (key.as_address(), AddressState::Reserved));
+    let key = info.source_key.iter().map(|key| (key.as_address(), AddressState::Reserved));
     let has_address = !info.account.marks.has(AccountMarks::FORMER);
     let own = has_address.then_some((&info.account.address, AddressState::Active));
     own.into_iter().chain(aliases).chain(key)
@@ -77,11 +74,7 @@ fn expected_state(address: &Address, info: &AccountInfo) -> Option<AddressState>
 
 /// Refuses an address at which no mail could arrive.
 pub(crate) fn check_new_address(address: &Address) -> Result<(), Rejection> {
-    if address.as_str().len() > NEW_ADDRESS_BYTES_MAX {
-        Err(Rejection::UnusableAddress)
-    } else {
-        Ok(())
-    }
+    if address.as_str().len() > NEW_ADDRESS_BYTES_MAX { Err(Rejection::UnusableAddress) } else { Ok(()) }
 }
 
 impl AccountRouter {
@@ -90,10 +83,7 @@ impl AccountRouter {
     /// # Errors
     /// [`Rejection::UnusableAddress`] if no mail could arrive at it, or a login would split it in two.
     pub fn check_new_login(&self, address: &Address) -> Result<(), Rejection> {
-        if self
-            .master_separator()
-            .is_some_and(|separator| address.as_str().contains(separator))
-        {
+        if self.master_separator().is_some_and(|separator| address.as_str().contains(separator)) {
             Err(Rejection::UnusableAddress)
         } else {
             check_new_address(address)
@@ -107,9 +97,7 @@ impl AccountRouter {
                 tokio::time::sleep(CATCH_UP_POLL_INTERVAL).await;
             }
         };
-        tokio::time::timeout(CATCH_UP_WAIT_MAX, released)
-            .await
-            .or(Err(MAY_RETURN))
+        tokio::time::timeout(CATCH_UP_WAIT_MAX, released).await.or(Err(MAY_RETURN))
     }
 
     pub(crate) async fn propose_address(
@@ -117,8 +105,7 @@ impl AccountRouter {
         address: &Address,
         command: AddressCommand,
     ) -> Result<Reply, StoreError> {
-        self.propose(Subject::Address(address.clone()), Command::Address(command))
-            .await
+        self.propose(Subject::Address(address.clone()), Command::Address(command)).await
     }
 
     /// Releases an address unless another account owns it. The caller retries until it succeeds.
@@ -127,9 +114,7 @@ impl AccountRouter {
         address: &Address,
         account: AccountId,
     ) -> Result<(), StoreError> {
-        self.propose_address(address, AddressCommand::Release { account })
-            .await
-            .map(|_| ())
+        self.propose_address(address, AddressCommand::Release { account }).await.map(|_| ())
     }
 
     /// Releases all addresses of an account. The caller retries until it succeeds.
@@ -151,8 +136,7 @@ impl AccountRouter {
         account: AccountId,
         state: AddressState,
     ) -> Result<(), StoreError> {
-        self.propose_address(address, AddressCommand::Reserve { account })
-            .await?;
+        self.propose_address(address, AddressCommand::Reserve { account }).await?;
         let activate = match state {
             AddressState::Reserved => return Ok(()),
             AddressState::Active => AddressCommand::Activate { account },
@@ -232,14 +216,9 @@ impl AccountRouter {
     ) -> Result<AccountId, StoreError> {
         let (AccountCreation::New(account) | AccountCreation::Resumed(account)) = prepare_creation;
         let address = new.address.clone();
-        self.propose_address(&address, AddressCommand::Reserve { account })
-            .await?;
-        self.create_unreachable(prepare_creation, new, login_rules, first)
-            .await?;
-        match self
-            .propose_address(&address, AddressCommand::Activate { account })
-            .await
-        {
+        self.propose_address(&address, AddressCommand::Reserve { account }).await?;
+        self.create_unreachable(prepare_creation, new, login_rules, first).await?;
+        match self.propose_address(&address, AddressCommand::Activate { account }).await {
             // The reservation has been released meanwhile.
             Err(StoreError::Rejected(_)) => {
                 self.take_address(&address, account, AddressState::Active).await?
@@ -277,8 +256,7 @@ impl AccountRouter {
             self.release_address(&address, account).await?;
         }
         admitted?;
-        self.propose_account(account, team.unwrap_or(AccountCommand::Create(new)))
-            .await?;
+        self.propose_account(account, team.unwrap_or(AccountCommand::Create(new))).await?;
         let mut known_rules = LoginRules::default();
         if let AccountCreation::Resumed(_) = prepare_creation {
             // The earlier attempt may have finished concurrently.
@@ -289,20 +267,14 @@ impl AccountRouter {
                 return Err(Rejection::AddressTaken.into());
             }
             // Creating an existing account is a no-op, so apply this attempt's parameters explicitly.
-            self.propose_account(account, AccountCommand::SetCredentials(credentials))
-                .await?;
-            self.propose_account(account, AccountCommand::SetLimits(limits))
-                .await?;
+            self.propose_account(account, AccountCommand::SetCredentials(credentials)).await?;
+            self.propose_account(account, AccountCommand::SetLimits(limits)).await?;
             let info = self.stored_account(&AccountSelector::Id(account)).await?;
             known_rules = info.login_rules;
             // The account may be for somebody else now, such as a user of an identity source.
             if !info.members.is_empty() {
-                let change = MembersCommand::Change {
-                    added: Members::new(),
-                    removed: info.members,
-                };
-                self.propose_account(account, AccountCommand::Members(change))
-                    .await?;
+                let change = MembersCommand::Change { added: Members::new(), removed: info.members };
+                self.propose_account(account, AccountCommand::Members(change)).await?;
             }
         }
         if login_rules != known_rules {
@@ -311,13 +283,11 @@ impl AccountRouter {
         for command in first {
             if matches!(command, AccountCommand::Members(_)) {
                 // The domain's sharing policy decides whether it may have members.
-                self.adopt_policy(&address, account, DomainPolicy::default())
-                    .await?;
+                self.adopt_policy(&address, account, DomainPolicy::default()).await?;
             }
             self.propose_account(account, command).await?;
         }
-        self.adopt_policy(&address, account, DomainPolicy::default())
-            .await
+        self.adopt_policy(&address, account, DomainPolicy::default()).await
     }
 
     /// Releases an address for reuse if its owner is past the retention period. Fails if another account owns it under

@@ -42,8 +42,7 @@ impl AccountRouter {
     /// [`Rejection::NoSuchAccount`], or a storage error.
     pub async fn stored_account(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.account(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.account(account).await }).await
     }
 }
 
@@ -66,16 +65,12 @@ impl Administration for AccountRouter {
             let router = router.clone();
             async move { Ok(router.with_current_targets(info).await) }
         };
-        let accounts = self
-            .accounts_and_teams()
-            .try_filter(|info| ready(!info.account.is_team()));
+        let accounts = self.accounts_and_teams().try_filter(|info| ready(!info.account.is_team()));
         Ok(accounts.and_then(listed).boxed())
     }
 
     async fn account_show(&self, account: &AccountSelector) -> Result<AccountInfo, StoreError> {
-        Ok(self
-            .with_current_targets(self.stored_account(account).await?)
-            .await)
+        Ok(self.with_current_targets(self.stored_account(account).await?).await)
     }
 
     async fn account_set_secret(
@@ -86,14 +81,12 @@ impl Administration for AccountRouter {
         let account = self.select(account).await?;
         let owner = SecretOwner::Account(account);
         let credentials = self.derive(account, owner, &secret).await?;
-        self.propose_as_agent(account, AccountCommand::SetCredentials(credentials))
-            .await
+        self.propose_as_agent(account, AccountCommand::SetCredentials(credentials)).await
     }
 
     async fn account_suspend(&self, account: &AccountSelector, suspended: bool) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        self.propose_as_agent(account, AccountCommand::SetSuspended(suspended))
-            .await
+        self.propose_as_agent(account, AccountCommand::SetSuspended(suspended)).await
     }
 
     async fn account_rename(
@@ -139,10 +132,7 @@ impl Administration for AccountRouter {
     }
 
     async fn address_owner(&self, address: &Address) -> Result<AccountInfo, StoreError> {
-        let owner = self
-            .address_holder(address)
-            .await?
-            .ok_or(Rejection::NoSuchAddress)?;
+        let owner = self.address_holder(address).await?.ok_or(Rejection::NoSuchAddress)?;
         self.account_show(&AccountSelector::Id(owner)).await
     }
 
@@ -164,8 +154,7 @@ impl Administration for AccountRouter {
         {
             self.link(&info.account.address, Link::Removed(account)).await?;
         }
-        self.propose_as_agent(account, AccountCommand::Remove { purge_after })
-            .await?;
+        self.propose_as_agent(account, AccountCommand::Remove { purge_after }).await?;
         // The group's leader may have purged it already.
         let Some(info) = self.existing_account(account).await? else {
             return Ok(purge_after);
@@ -193,8 +182,7 @@ impl Administration for AccountRouter {
         self.check_not_imposed(&info, false).await?;
         // After the retention period, a removed account's addresses are released before its data is purged.
         for (address, _) in addresses_of(&info) {
-            self.take_address(address, account, AddressState::Reserved)
-                .await?;
+            self.take_address(address, account, AddressState::Reserved).await?;
         }
         let address = &info.account.address;
         let member = Member::with_limits(&info.account, info.account.limits);
@@ -209,8 +197,7 @@ impl Administration for AccountRouter {
 
     async fn account_purge(&self, account: &AccountSelector) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        self.propose_account(account, AccountCommand::Border(BorderCommand::EndRetention))
-            .await?;
+        self.propose_account(account, AccountCommand::Border(BorderCommand::EndRetention)).await?;
         match self.existing_account(account).await? {
             Some(info) => self.purge(&info).await,
             None => Ok(()),
@@ -230,8 +217,7 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         change: QuotaChange,
     ) -> Result<(), StoreError> {
-        self.change_quota(&self.stored_account(account).await?, change)
-            .await
+        self.change_quota(&self.stored_account(account).await?, change).await
     }
 
     async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
@@ -251,23 +237,12 @@ impl Administration for AccountRouter {
         switch: ProtocolSwitch,
     ) -> Result<(), StoreError> {
         if self.agent == Agent::HelpDesk {
-            let command = SupportCommand::SwitchProtocols {
-                switch,
-                is_by_customer: !self.is_of_site(),
-            };
-            return self
-                .propose_support(self.select(account).await?, command)
-                .await
-                .map(drop);
+            let command = SupportCommand::SwitchProtocols { switch, is_by_customer: !self.is_of_site() };
+            return self.propose_support(self.select(account).await?, command).await.map(drop);
         }
         let is_by_customer = self.agent != Agent::Site;
-        let command = AccountCommand::Border(BorderCommand::SwitchProtocols {
-            switch,
-            is_by_customer,
-        });
-        self.propose_account(self.select(account).await?, command)
-            .await
-            .map(drop)
+        let command = AccountCommand::Border(BorderCommand::SwitchProtocols { switch, is_by_customer });
+        self.propose_account(self.select(account).await?, command).await.map(drop)
     }
 
     async fn app_password_add(
@@ -290,8 +265,7 @@ impl Administration for AccountRouter {
 
     async fn mailbox_list(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.account_tree(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.account_tree(account).await }).await
     }
 
     async fn mailbox_create(
@@ -301,28 +275,19 @@ impl Administration for AccountRouter {
         special_use: SpecialUse,
     ) -> Result<MailboxId, StoreError> {
         let subject = Subject::Account(self.select(account).await?);
-        let create = MailboxCommand::Create {
-            name: name.clone(),
-            special_use,
-        };
+        let create = MailboxCommand::Create { name: name.clone(), special_use };
         let reply = self.propose(subject.clone(), Command::Mailbox(create)).await?;
-        let subscribe = MailboxCommand::Subscribe {
-            name,
-            subscribed: true,
-        };
+        let subscribe = MailboxCommand::Subscribe { name, subscribed: true };
         self.propose(subject, Command::Mailbox(subscribe)).await?;
         match reply {
             Reply::Created { mailbox } => Ok(mailbox),
-            other => Err(StoreError::Internal(format!(
-                "unexpected reply to CREATE: {other:?}"
-            ))),
+            other => Err(StoreError::Internal(format!("unexpected reply to CREATE: {other:?}"))),
         }
     }
 
     async fn mailbox_delete(&self, account: &AccountSelector, name: MailboxName) -> Result<(), StoreError> {
         let subject = Subject::Account(self.select(account).await?);
-        self.propose(subject, Command::Mailbox(MailboxCommand::Delete { name }))
-            .await?;
+        self.propose(subject, Command::Mailbox(MailboxCommand::Delete { name })).await?;
         Ok(())
     }
 
@@ -336,12 +301,8 @@ impl Administration for AccountRouter {
         }
         let is_password_shared = self.is_password_shared(account).await?;
         let account = self.select(account).await?;
-        let mut found = self
-            .at_leader(
-                account,
-                |node| async move { node.deleted_mail(account, query).await },
-            )
-            .await?;
+        let mut found =
+            self.at_leader(account, |node| async move { node.deleted_mail(account, query).await }).await?;
         if is_password_shared {
             found.hide_headers();
         }

@@ -18,11 +18,7 @@ impl AccountRouter {
         self.take_address(&alias, account, AddressState::Reserved).await?;
         let add = AccountCommand::AddAlias(alias.clone());
         let added = self.propose_account(account, add).await;
-        let record = AddressRecord {
-            address: alias,
-            account,
-            state: AddressState::Reserved,
-        };
+        let record = AddressRecord { address: alias, account, state: AddressState::Reserved };
         // Activates the alias, or releases it if the account rejected it.
         let settled = self.reconcile(&record).await;
         added.and(settled)

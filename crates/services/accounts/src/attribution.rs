@@ -25,10 +25,7 @@ impl AccountRouter {
             Agent::Customer => 1,
             Agent::HelpDesk | Agent::Owner => 0,
         };
-        Attribution {
-            rank,
-            ..self.cause.as_deref().cloned().unwrap_or_default()
-        }
+        Attribution { rank, ..self.cause.as_deref().cloned().unwrap_or_default() }
     }
 
     /// Fails until every node has the port `NodeSupport`.
@@ -73,8 +70,7 @@ impl AccountRouter {
         account: AccountId,
         command: AccountCommand,
     ) -> Result<Reply, StoreError> {
-        self.propose(Subject::Account(account), Command::Account(command))
-            .await
+        self.propose(Subject::Account(account), Command::Account(command)).await
     }
 
     pub(crate) async fn propose_attributed(
@@ -85,9 +81,7 @@ impl AccountRouter {
         self.check_support()?;
         let id = self.new_request();
         let by = &self.attribution();
-        self.at_leader(account, |node| async move {
-            node.propose_as(account, id, command.clone(), by).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.propose_as(account, id, command.clone(), by).await })
+            .await
     }
 }

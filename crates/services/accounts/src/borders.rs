@@ -52,11 +52,7 @@ impl AccountRouter {
             _ => None,
         };
         let command = match recorded {
-            Some(recorded)
-                if self
-                    .keeps_borders(&self.shown(account).await?.account.address)
-                    .await? =>
-            {
+            Some(recorded) if self.keeps_borders(&self.shown(account).await?.account.address).await? => {
                 AccountCommand::Border(recorded)
             }
             Some(_) | None => command,
@@ -65,10 +61,7 @@ impl AccountRouter {
     }
 
     async fn shown(&self, account: AccountId) -> Result<AccountInfo, StoreError> {
-        Ok(self
-            .existing_account(account)
-            .await?
-            .ok_or(Rejection::NoSuchAccount)?)
+        Ok(self.existing_account(account).await?.ok_or(Rejection::NoSuchAccount)?)
     }
 
     /// Fails if the caller acts as the owner of an account whose password a help desk knows.
@@ -131,18 +124,13 @@ impl AccountRouter {
         let is_foreign = |alias: &Address| DomainName::of(alias) != domain && !chosen.contains(alias);
         let is_wide = |entry: &AclEntry| {
             entry.rights != Rights::NONE
-                && entry
-                    .to
-                    .as_ref()
-                    .is_none_or(|to| Grantee::for_wildcard(to).is_some())
+                && entry.to.as_ref().is_none_or(|to| Grantee::for_wildcard(to).is_some())
         };
         let grants = self.acl_list(&AccountSelector::Id(account.id)).await?;
         if info.aliases.iter().any(is_foreign) || grants.iter().any(is_wide) {
             return Err(BorderError::Crosses.into());
         }
-        let mut targets = self
-            .look_up_targets(account, &info.forwarding.forward.targets)
-            .await;
+        let mut targets = self.look_up_targets(account, &info.forwarding.forward.targets).await;
         targets.retain(|FoundTarget { target, .. }| {
             !target.binding.is_inactive() && DomainName::of(&target.address) != domain
         });
@@ -174,8 +162,7 @@ impl AccountRouter {
     pub(crate) async fn values_from_source(&self, info: &AccountInfo) -> Result<SourceValues, StoreError> {
         let account = info.account.id;
         if self.keeps_borders(&info.account.address).await? {
-            self.at_leader(account, |node| async move { node.source_values(account).await })
-                .await
+            self.at_leader(account, |node| async move { node.source_values(account).await }).await
         } else {
             Ok(SourceValues::default())
         }
@@ -185,9 +172,7 @@ impl AccountRouter {
     /// must exist until this has succeeded, so that an interrupted call can be repeated and no customer gets it before.
     pub(crate) async fn release_domain(&self, name: &DomainName) -> Result<(), StoreError> {
         if let Some(topology) = self.topology() {
-            let revoked = topology
-                .submit_and_learn(&topology::Command::RevokeDomain(name.clone()))
-                .await?;
+            let revoked = topology.submit_and_learn(&topology::Command::RevokeDomain(name.clone())).await?;
             revoked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
         }
         let domain = name.clone();
@@ -205,14 +190,8 @@ impl AccountRouter {
             }),
         });
         let named: Vec<AccountId> = named.try_collect().await?;
-        let releases: Vec<_> = named
-            .into_iter()
-            .map(|account| self.release_links(account, name))
-            .collect();
-        stream::iter(releases)
-            .buffer_unordered(CONCURRENT_CALLS_MAX)
-            .try_collect()
-            .await
+        let releases: Vec<_> = named.into_iter().map(|account| self.release_links(account, name)).collect();
+        stream::iter(releases).buffer_unordered(CONCURRENT_CALLS_MAX).try_collect().await
     }
 
     async fn release_links(&self, account: AccountId, name: &DomainName) -> Result<(), StoreError> {
@@ -224,13 +203,9 @@ impl AccountRouter {
             Box::pin(self.settle(account, address)).await?;
         }
         let is_removed = is_removed(&info.account);
-        let addresses = info
-            .aliases
-            .iter()
-            .chain(is_removed.then_some(&info.account.address));
-        let inside: Vec<_> = addresses
-            .filter(|address| DomainName::of(address).as_ref() == Some(name))
-            .collect();
+        let addresses = info.aliases.iter().chain(is_removed.then_some(&info.account.address));
+        let inside: Vec<_> =
+            addresses.filter(|address| DomainName::of(address).as_ref() == Some(name)).collect();
         let release = async || {
             for address in &inside {
                 self.release_address(address, account).await?;

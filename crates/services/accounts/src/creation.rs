@@ -35,13 +35,7 @@ pub(crate) enum Access {
 
 impl AccountRouter {
     pub(crate) async fn add_account(&self, creation: Creation) -> Result<AccountId, StoreError> {
-        let Creation {
-            address,
-            access,
-            limits,
-            login_rules,
-            idempotency_key,
-        } = creation;
+        let Creation { address, access, limits, login_rules, idempotency_key } = creation;
         self.check_not_reserved(&address).await?;
         let key = idempotency_key.as_deref();
         let addition = match key {
@@ -79,12 +73,8 @@ impl AccountRouter {
             .filter(|_| !is_for_members)
             .map(passthrough_command);
         first.extend(backend);
-        let new = NewAccount {
-            address,
-            credentials,
-            limits,
-            mailboxes: self.account_defaults().mailboxes.clone(),
-        };
+        let new =
+            NewAccount { address, credentials, limits, mailboxes: self.account_defaults().mailboxes.clone() };
         // A repetition of a request continues its creation.
         let is_repeated =
             |earlier: AccountId| key.is_some_and(|key| earlier.0.starts_with(&key_mark(&new.address, key)));
@@ -98,8 +88,7 @@ impl AccountRouter {
         };
         match accounts {
             Some((account, displaced)) => {
-                self.create_exclusively(account, displaced, new, login_rules, first)
-                    .await
+                self.create_exclusively(account, displaced, new, login_rules, first).await
             }
             None => self.complete_creation(addition, new, login_rules, first).await,
         }
@@ -118,10 +107,8 @@ impl AccountRouter {
         let created = async {
             self.take_over(&address, displaced, account).await?;
             self.win_other_spellings(&address, account).await?;
-            self.create_unreachable(AccountCreation::New(account), new, login_rules, first)
-                .await?;
-            self.propose_address(&address, AddressCommand::Activate { account })
-                .await
+            self.create_unreachable(AccountCreation::New(account), new, login_rules, first).await?;
+            self.propose_address(&address, AddressCommand::Activate { account }).await
         };
         let Err(error) = Box::pin(created).await else {
             return Ok(account);
@@ -146,13 +133,9 @@ impl AccountRouter {
         account: AccountId,
     ) -> Result<(), StoreError> {
         let Some(from) = from else {
-            return self
-                .propose_address(address, AddressCommand::Reserve { account })
-                .await
-                .map(drop);
+            return self.propose_address(address, AddressCommand::Reserve { account }).await.map(drop);
         };
-        self.propose_address(address, AddressCommand::TakeOver { from, account })
-            .await?;
+        self.propose_address(address, AddressCommand::TakeOver { from, account }).await?;
         tracing::info!(%account, %from, "took over the address of an unfinished creation");
         self.discard(address, from).await
     }
@@ -180,10 +163,7 @@ impl AccountRouter {
         self.release_address(address, account).await?;
         self.release(address, account).await?;
         let purge_after = Timestamp(0);
-        match self
-            .propose_account(account, AccountCommand::Remove { purge_after })
-            .await
-        {
+        match self.propose_account(account, AccountCommand::Remove { purge_after }).await {
             Ok(_) | Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
             Err(error) => return Err(error),
         }

@@ -17,8 +17,7 @@ impl Delivery for AccountRouter {
     async fn record_refusal(&self, account: AccountId, sender: &str, reason: &str) {
         let router = self.for_mta();
         let recorded = router.at_leader(account, |node| async move {
-            node.record_refusal(account, sender.to_owned(), reason.to_owned())
-                .await
+            node.record_refusal(account, sender.to_owned(), reason.to_owned()).await
         });
         if let Err(error) = recorded.await {
             tracing::info!(%account, %error, "failed to add a refused message to the history");

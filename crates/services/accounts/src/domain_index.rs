@@ -48,10 +48,7 @@ pub(crate) const OPERATION_TIME_MAX: Duration = Duration::from_mins(5);
 impl AccountRouter {
     /// Returns the quota of a new account with this address.
     pub(crate) async fn default_limits(&self, address: &Address) -> Result<QuotaLimits, StoreError> {
-        let of_domain = self
-            .domain_of(address)
-            .await?
-            .map(|domain| domain.settings.default_limits);
+        let of_domain = self.domain_of(address).await?.map(|domain| domain.settings.default_limits);
         Ok(of_domain.unwrap_or_default().or(self.account_defaults().limits))
     }
 
@@ -60,17 +57,18 @@ impl AccountRouter {
         name: &DomainName,
         command: DomainCommand,
     ) -> Result<(), StoreError> {
-        self.propose_idempotent(Subject::Domain(name.id()), Command::Domain(command))
-            .await
+        self.propose_idempotent(Subject::Domain(name.id()), Command::Domain(command)).await
     }
 
     async fn propose_idempotent(&self, subject: Subject, command: Command) -> Result<(), StoreError> {
         let slot = subject.slot().ok_or(StoreError::Unauthorized)?;
         let subject = &subject;
         let command = &command;
-        let proposed = self.at_leader(slot, |node| async move {
-            node.propose(subject.clone(), None, command.clone()).await
-        });
+        let proposed =
+            self.at_leader(
+                slot,
+                |node| async move { node.propose(subject.clone(), None, command.clone()).await },
+            );
         proposed.await.map(drop)
     }
 
@@ -84,8 +82,7 @@ impl AccountRouter {
         if !found.has_lists {
             change.admitted.iter_mut().for_each(|member| member.name = None);
         }
-        self.propose_domain(&name, DomainCommand::ChangeMembers(change))
-            .await
+        self.propose_domain(&name, DomainCommand::ChangeMembers(change)).await
     }
 
     /// Adds an account to the domain of an address, or updates it there.
@@ -106,8 +103,7 @@ impl AccountRouter {
         let Some(name) = DomainName::of(address) else {
             return Ok(());
         };
-        self.change_members(release(name, account, MemberCheck::Nothing))
-            .await
+        self.change_members(release(name, account, MemberCheck::Nothing)).await
     }
 
     /// Records the quota that an account is about to get in its domain.
@@ -121,10 +117,7 @@ impl AccountRouter {
         check: MemberCheck,
     ) -> Result<(), StoreError> {
         match Member::of(account) {
-            Some(_) => {
-                self.admit(&account.address, Member::with_limits(account, limits), check)
-                    .await
-            }
+            Some(_) => self.admit(&account.address, Member::with_limits(account, limits), check).await,
             None => Ok(()),
         }
     }
@@ -145,12 +138,10 @@ impl AccountRouter {
             }
             let domain = entry.as_ref().map(|(name, _)| name.clone());
             if let Some(left) = listed_in.filter(|name| Some(name) != domain.as_ref()) {
-                self.change_members(release(left, account, MemberCheck::Nothing))
-                    .await?;
+                self.change_members(release(left, account, MemberCheck::Nothing)).await?;
             }
             if let Some((name, member)) = entry.clone() {
-                self.change_members(admission(name, vec![member], MemberCheck::Nothing))
-                    .await?;
+                self.change_members(admission(name, vec![member], MemberCheck::Nothing)).await?;
             }
             listed_in = domain;
             written = Some(entry);
@@ -174,10 +165,7 @@ impl AccountRouter {
 
     async fn set_policy(&self, domain: &Domain, account: AccountId) -> Result<(), StoreError> {
         let set = AccountCommand::SetDomainPolicy(domain.name.id(), domain.policy());
-        match self
-            .propose_idempotent(Subject::Account(account), Command::Account(set))
-            .await
-        {
+        match self.propose_idempotent(Subject::Account(account), Command::Account(set)).await {
             // Its creation reads the policy afterwards, or was abandoned.
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(()),
             outcome => outcome,
@@ -190,10 +178,8 @@ impl AccountRouter {
         first: AccountId,
         limit: u32,
     ) -> Result<Vec<Member>, StoreError> {
-        self.at_leader(name.id().slot(), |node| async move {
-            node.domain_members(name, first, limit).await
-        })
-        .await
+        self.at_leader(name.id().slot(), |node| async move { node.domain_members(name, first, limit).await })
+            .await
     }
 
     /// Reads the index of a domain page by page.
@@ -203,18 +189,15 @@ impl AccountRouter {
         after: Option<AccountId>,
     ) -> BoxStream<Result<Vec<Member>, StoreError>> {
         let first = after.map_or(Some(AccountId([0; 16])), successor);
-        let pages = try_unfold(
-            (self.clone(), name.clone(), first),
-            |(router, name, first)| async move {
-                let Some(first) = first else {
-                    return Ok(None);
-                };
-                let page = router.members(&name, first, PAGE_MEMBERS).await?;
-                let last = page.last().filter(|_| page.len() == PAGE_MEMBERS as usize);
-                let next = last.and_then(|last| successor(last.account));
-                Ok(Some((page, (router, name, next))))
-            },
-        );
+        let pages = try_unfold((self.clone(), name.clone(), first), |(router, name, first)| async move {
+            let Some(first) = first else {
+                return Ok(None);
+            };
+            let page = router.members(&name, first, PAGE_MEMBERS).await?;
+            let last = page.last().filter(|_| page.len() == PAGE_MEMBERS as usize);
+            let next = last.and_then(|last| successor(last.account));
+            Ok(Some((page, (router, name, next))))
+        });
         pages.boxed()
     }
 
@@ -229,21 +212,14 @@ impl AccountRouter {
             (self.clone(), domain.name.clone(), pages),
             move |(router, name, mut pages)| async move {
                 let Some(page) = pages.try_next().await? else {
-                    router
-                        .propose_domain(&name, DomainCommand::MarkPolicyApplied(version))
-                        .await?;
+                    router.propose_domain(&name, DomainCommand::MarkPolicyApplied(version)).await?;
                     return Ok(None);
                 };
                 // An account that joined after a later change must not get this earlier one.
                 if let Some(domain) = router.look_up_domain(&name).await?.domain {
-                    let changes: Vec<_> = page
-                        .iter()
-                        .map(|member| router.set_policy(&domain, member.account))
-                        .collect();
-                    stream::iter(changes)
-                        .buffer_unordered(CONCURRENT_CALLS_MAX)
-                        .try_collect::<()>()
-                        .await?;
+                    let changes: Vec<_> =
+                        page.iter().map(|member| router.set_policy(&domain, member.account)).collect();
+                    stream::iter(changes).buffer_unordered(CONCURRENT_CALLS_MAX).try_collect::<()>().await?;
                 }
                 Ok(Some((page.len() as u64, (router, name, pages))))
             },
@@ -275,10 +251,7 @@ impl AccountRouter {
                 .into_iter()
                 .map(|(name, members)| self.change_members(admission(name, members, check)));
             let changes: Vec<_> = changes.collect();
-            stream::iter(changes)
-                .buffer_unordered(CONCURRENT_CALLS_MAX)
-                .try_collect::<()>()
-                .await?;
+            stream::iter(changes).buffer_unordered(CONCURRENT_CALLS_MAX).try_collect::<()>().await?;
         }
         Ok(count)
     }
@@ -295,10 +268,8 @@ impl AccountRouter {
         if listed.iter().any(|listed| listed.account == account.id) {
             return Ok(());
         }
-        self.change_members(admission(name, vec![member], self.unless_in_progress()))
-            .await?;
-        self.adopt_policy(&account.address, account.id, DomainPolicy::default())
-            .await
+        self.change_members(admission(name, vec![member], self.unless_in_progress())).await?;
+        self.adopt_policy(&account.address, account.id, DomainPolicy::default()).await
     }
 
     /// Adds these accounts, and with `has_links` their aliases, to the indexes of their domains wherever they are missing.
@@ -408,8 +379,7 @@ impl AccountRouter {
         if let Some((info, _)) = &found
             && !domain.policy().has_same_effect(info.domain_policy)
         {
-            self.adopt_policy(&info.account.address, account, info.domain_policy)
-                .await?;
+            self.adopt_policy(&info.account.address, account, info.domain_policy).await?;
         }
         Ok(found)
     }
@@ -429,27 +399,15 @@ impl AccountRouter {
 
 fn admission(name: DomainName, admitted: Vec<Member>, check: MemberCheck) -> MemberChange {
     let released = Vec::new();
-    MemberChange {
-        name,
-        admitted,
-        released,
-        check,
-    }
+    MemberChange { name, admitted, released, check }
 }
 
 fn release(name: DomainName, account: AccountId, check: MemberCheck) -> MemberChange {
     let admitted = Vec::new();
     let released = vec![account];
-    MemberChange {
-        name,
-        admitted,
-        released,
-        check,
-    }
+    MemberChange { name, admitted, released, check }
 }
 
 fn successor(account: AccountId) -> Option<AccountId> {
-    Some(AccountId(
-        u128::from_be_bytes(account.0).checked_add(1)?.to_be_bytes(),
-    ))
+    Some(AccountId(u128::from_be_bytes(account.0).checked_add(1)?.to_be_bytes()))
 }

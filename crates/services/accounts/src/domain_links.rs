@@ -44,11 +44,7 @@ impl AccountRouter {
             return Ok(());
         }
         let unchanged_since = self.now().before(OPERATION_TIME_MAX);
-        let change = LinkChange {
-            added,
-            dropped,
-            unchanged_since,
-        };
+        let change = LinkChange { added, dropped, unchanged_since };
         Box::pin(self.propose_domain(name, DomainCommand::ChangeLinks(change))).await
     }
 
@@ -83,9 +79,7 @@ impl AccountRouter {
     /// If a group is unavailable.
     pub async fn link_all_accounts(&self) -> Result<(), StoreError> {
         let link = |info| async move { self.reconcile_links_of(&info).await };
-        self.accounts_and_teams()
-            .try_for_each_concurrent(CONCURRENT_CALLS_MAX, link)
-            .await
+        self.accounts_and_teams().try_for_each_concurrent(CONCURRENT_CALLS_MAX, link).await
     }
 
     /// Drops the links of a domain that no account needs any more.
@@ -120,9 +114,7 @@ impl AccountRouter {
         });
         found.await?.ok_or(DomainError::Missing)?;
         let links = self.checked_links(name, kind, after);
-        Ok(links
-            .try_filter_map(|(link, holder)| future::ok(holder.map(|info| (link, info))))
-            .boxed())
+        Ok(links.try_filter_map(|(link, holder)| future::ok(holder.map(|info| (link, info)))).boxed())
     }
 
     /// Reads the links of one kind, each with its account unless it is stale.
@@ -168,10 +160,9 @@ impl AccountRouter {
     /// Returns the account that keeps others from taking an address.
     pub(crate) async fn holder_of(&self, address: &Address) -> Result<Option<AccountInfo>, StoreError> {
         match self.address_record(address).await? {
-            Some(record) if record.state != AddressState::Reserved => Ok(self
-                .record_owner(&record)
-                .await?
-                .filter(|info| !self.is_past_retention(&info.account))),
+            Some(record) if record.state != AddressState::Reserved => {
+                Ok(self.record_owner(&record).await?.filter(|info| !self.is_past_retention(&info.account)))
+            }
             _ => Ok(None),
         }
     }

@@ -17,16 +17,13 @@ impl Export for AccountRouter {
     ) -> Result<Vec<ExportedMessage>, StoreError> {
         let account = self.select(account).await?;
         let query = &query;
-        self.at_leader(account, |node| async move {
-            node.exported_messages(account, query.clone()).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.exported_messages(account, query.clone()).await })
+            .await
     }
 
     async fn export_items(&self, account: &AccountSelector) -> Result<Vec<ExportItem>, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.exported_items(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.exported_items(account).await }).await
     }
 
     async fn export_queued(
@@ -36,9 +33,7 @@ impl Export for AccountRouter {
         offset: u32,
     ) -> Result<Bytes, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move {
-            node.exported_queued(account, number, offset).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.exported_queued(account, number, offset).await })
+            .await
     }
 }

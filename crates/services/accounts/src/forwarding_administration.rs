@@ -28,8 +28,7 @@ impl ForwardingAdministration for AccountRouter {
         if targets.is_empty() {
             return Err(ForwardingError::NoTargets.into());
         }
-        self.check_targets(None, &address, &targets, TEAM_TARGETS_MAX)
-            .await?;
+        self.check_targets(None, &address, &targets, TEAM_TARGETS_MAX).await?;
         self.claim_domain(&address).await?;
         let targets = Box::pin(self.bind_targets(&address, &targets)).await?;
         self.create_team(address, targets, false).await
@@ -38,8 +37,7 @@ impl ForwardingAdministration for AccountRouter {
     async fn team_change(&self, team: &AccountSelector, change: TargetChange) -> Result<(), StoreError> {
         let info = self.team(team).await?;
         let change = self.bind_change(&info, &change, TEAM_TARGETS_MAX).await?;
-        self.change_forwarding(info.account.id, ForwardingCommand::ChangeTargets(change))
-            .await
+        self.change_forwarding(info.account.id, ForwardingCommand::ChangeTargets(change)).await
     }
 
     async fn team_remove(&self, team: &AccountSelector) -> Result<(), StoreError> {
@@ -47,9 +45,7 @@ impl ForwardingAdministration for AccountRouter {
         // Its INBOX has the messages that could neither be passed on nor returned, and a suspension holds its queue.
         let holds_mail = team.usage.messages > 0 || team.state == AccountState::Suspended;
         let retention = (!holds_mail).then_some(Duration::ZERO);
-        self.account_remove(&AccountSelector::Id(team.id), retention)
-            .await
-            .map(drop)
+        self.account_remove(&AccountSelector::Id(team.id), retention).await.map(drop)
     }
 
     async fn team_convert(&self, team: &AccountSelector) -> Result<(), StoreError> {
@@ -73,14 +69,9 @@ impl ForwardingAdministration for AccountRouter {
             self.check_owner_may_send(&info)?;
         }
         Box::pin(self.check_owner_reaches(&info, &targets)).await?;
-        self.check_targets(Some(own.id), &own.address, &targets, FORWARD_TARGETS_MAX)
-            .await?;
+        self.check_targets(Some(own.id), &own.address, &targets, FORWARD_TARGETS_MAX).await?;
         let targets = Box::pin(self.bind_targets(&own.address, &targets)).await?;
-        self.change_forwarding(
-            own.id,
-            ForwardingCommand::SetForward(Forward { targets, keeps_copy }),
-        )
-        .await
+        self.change_forwarding(own.id, ForwardingCommand::SetForward(Forward { targets, keeps_copy })).await
     }
 
     async fn forward_change(
@@ -116,8 +107,7 @@ impl ForwardingAdministration for AccountRouter {
         if vacation.is_some() {
             self.check_owner_may_send(&info)?;
         }
-        self.change_forwarding(info.account.id, ForwardingCommand::SetVacation(vacation))
-            .await
+        self.change_forwarding(info.account.id, ForwardingCommand::SetVacation(vacation)).await
     }
 }
 
@@ -129,19 +119,14 @@ impl AccountRouter {
         targets_max: usize,
     ) -> Result<TargetChange<Target>, StoreError> {
         let owner = &info.account;
-        self.check_targets(Some(owner.id), &owner.address, &change.added, targets_max)
-            .await?;
+        self.check_targets(Some(owner.id), &owner.address, &change.added, targets_max).await?;
         let added = Box::pin(self.bind_targets(&owner.address, &change.added)).await?;
         let removed = if change.replaces {
             BoundTargets::new()
         } else {
             Box::pin(self.removed_by(info, change)).await?
         };
-        Ok(TargetChange {
-            replaces: change.replaces,
-            added,
-            removed,
-        })
+        Ok(TargetChange { replaces: change.replaces, added, removed })
     }
 
     /// Returns the stored targets that a change removes: those that are listed under the removed addresses or are their accounts, and
@@ -154,19 +139,14 @@ impl AccountRouter {
         if !self.has_identities(&team.account.address).await? {
             return Ok(change.removed.iter().cloned().map(Target::from).collect());
         }
-        let found = self
-            .look_up_targets(&team.account, &team.forwarding.forward.targets)
-            .await;
+        let found = self.look_up_targets(&team.account, &team.forwarding.forward.targets).await;
         let is_removed = |found: &FoundTarget| {
             let address = &found.target.address;
             change.removed.contains(address)
                 || (found.reach == Reach::Nobody && change.added.contains(address))
         };
-        let mut removed: BoundTargets = found
-            .into_iter()
-            .filter(is_removed)
-            .map(|found| found.target)
-            .collect();
+        let mut removed: BoundTargets =
+            found.into_iter().filter(is_removed).map(|found| found.target).collect();
         for address in &change.removed {
             if !removed.iter().any(|target| target.address == *address) {
                 removed.insert(self.identity_of(address).await?);
@@ -198,9 +178,7 @@ impl AccountRouter {
 
     async fn team(&self, team: &AccountSelector) -> Result<AccountInfo, StoreError> {
         let info = self.stored_account(team).await?;
-        Ok(Some(info)
-            .filter(|info| info.account.is_team())
-            .ok_or(ForwardingError::NotTeam)?)
+        Ok(Some(info).filter(|info| info.account.is_team()).ok_or(ForwardingError::NotTeam)?)
     }
 
     async fn change_forwarding(
@@ -208,8 +186,6 @@ impl AccountRouter {
         account: AccountId,
         command: ForwardingCommand,
     ) -> Result<(), StoreError> {
-        self.propose_account(account, AccountCommand::Forwarding(command))
-            .await
-            .map(drop)
+        self.propose_account(account, AccountCommand::Forwarding(command)).await.map(drop)
     }
 }

@@ -65,10 +65,7 @@ impl AccountRouter {
 fn hosting_change(name: &DomainName, hosting: Hosting) -> DomainChange {
     DomainChange {
         name: name.clone(),
-        settings: DomainSettings {
-            hosting,
-            ..DomainSettings::default()
-        },
+        settings: DomainSettings { hosting, ..DomainSettings::default() },
         fields: vec![DomainField::Hosting],
     }
 }

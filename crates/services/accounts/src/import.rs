@@ -53,8 +53,7 @@ impl Import for AccountRouter {
         messages: Vec<MessageWithContent>,
     ) -> Result<ImportReply, StoreError> {
         let account = self.select(account).await?;
-        self.import_batches(account, mailbox, None, messages, Vec::new())
-            .await
+        self.import_batches(account, mailbox, None, messages, Vec::new()).await
     }
 
     async fn import_changes(
@@ -65,22 +64,15 @@ impl Import for AccountRouter {
         gone: UidSet,
     ) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        let of_flags = flags
-            .chunks(IMPORT_MESSAGES_MAX)
-            .map(|flags| ImportCommand::Changes {
-                mailbox,
-                flags: flags.to_vec(),
-                gone: UidSet::new(),
-            });
-        let removal = (!gone.is_empty()).then(|| ImportCommand::Changes {
+        let of_flags = flags.chunks(IMPORT_MESSAGES_MAX).map(|flags| ImportCommand::Changes {
             mailbox,
-            flags: Vec::new(),
-            gone,
+            flags: flags.to_vec(),
+            gone: UidSet::new(),
         });
+        let removal = (!gone.is_empty()).then(|| ImportCommand::Changes { mailbox, flags: Vec::new(), gone });
         let commands: Vec<ImportCommand> = of_flags.chain(removal).collect();
         for command in commands {
-            self.propose(Subject::Account(account), Command::Import(command))
-                .await?;
+            self.propose(Subject::Account(account), Command::Import(command)).await?;
         }
         Ok(())
     }
@@ -98,20 +90,9 @@ impl Import for AccountRouter {
             ));
         }
         let account = self.select(account).await?;
-        let AccountExtras {
-            subscriptions,
-            scripts,
-            active_script,
-            annotations,
-            rights,
-        } = extras;
+        let AccountExtras { subscriptions, scripts, active_script, annotations, rights } = extras;
         let sets_active = active_script.is_some() || !scripts.is_empty();
-        let subscribe = |name| {
-            Command::Mailbox(MailboxCommand::Subscribe {
-                name,
-                subscribed: true,
-            })
-        };
+        let subscribe = |name| Command::Mailbox(MailboxCommand::Subscribe { name, subscribed: true });
         let put = |(name, content)| Command::Import(ImportCommand::Script(Script { name, content }));
         let activate = sets_active.then(|| Command::Script(ScriptCommand::Activate(active_script)));
         let commands = subscriptions.into_iter().map(subscribe);
@@ -136,9 +117,8 @@ impl Import for AccountRouter {
         mailbox: Option<MailboxId>,
     ) -> Result<ImportStatus, StoreError> {
         let account = self.select(account).await?;
-        let status = self.at_leader(account, |node| async move {
-            node.status_of_imports(account, mailbox).await
-        });
+        let status =
+            self.at_leader(account, |node| async move { node.status_of_imports(account, mailbox).await });
         status.await
     }
 
@@ -154,8 +134,7 @@ impl Import for AccountRouter {
                 imported(self.propose(Subject::Account(account), command).await?)
             }
             Err((origin, mailbox, messages)) => {
-                self.import_batches(account, mailbox, Some(&origin), messages, Vec::new())
-                    .await
+                self.import_batches(account, mailbox, Some(&origin), messages, Vec::new()).await
             }
         }
     }
@@ -172,8 +151,7 @@ impl AccountRouter {
         Box::pin(async move {
             let account = self.select(account).await?;
             let (messages, identities) = messages.into_iter().unzip();
-            self.import_batches(account, mailbox, None, messages, identities)
-                .await
+            self.import_batches(account, mailbox, None, messages, identities).await
         })
     }
 
@@ -196,15 +174,10 @@ impl AccountRouter {
         };
         let mut identities = identities.into_iter();
         let identified = |batch: Vec<MessageWithContent>| {
-            batch
-                .into_iter()
-                .map(|message| (message, identities.next().flatten()))
-                .collect::<Vec<_>>()
+            batch.into_iter().map(|message| (message, identities.next().flatten())).collect::<Vec<_>>()
         };
         let batches = in_batches(messages).into_iter().map(identified);
-        let added: Vec<_> = batches
-            .map(|batch| self.import_batch(account, mailbox, origin, batch))
-            .collect();
+        let added: Vec<_> = batches.map(|batch| self.import_batch(account, mailbox, origin, batch)).collect();
         let replies = stream::iter(added).buffered(concurrency);
         let replies: Vec<ImportReply> = replies.try_collect().await?;
         let whole = replies.into_iter().reduce(|whole, reply| whole.and(&reply));
@@ -238,10 +211,9 @@ impl AccountRouter {
             contents.push(message.content);
         }
         let command = match origin.cloned() {
-            Some(origin) => ImportCommand::Tracked(TrackedImport::new(
-                origin,
-                ImportStep::Messages { mailbox, messages },
-            )),
+            Some(origin) => {
+                ImportCommand::Tracked(TrackedImport::new(origin, ImportStep::Messages { mailbox, messages }))
+            }
             None => ImportCommand::Messages { mailbox, messages },
         };
         if let [content] = contents.as_slice()
@@ -261,8 +233,7 @@ impl AccountRouter {
         let added = self.at_leader(account, |node| async move {
             let subject = subject.clone();
             let command = command.clone();
-            node.propose_with_content(subject, request, command, contents.clone())
-                .await
+            node.propose_with_content(subject, request, command, contents.clone()).await
         });
         imported(added.await?)
     }
@@ -279,10 +250,7 @@ impl AccountRouter {
 
     /// Sets a grantee's rights to exactly the imported ones.
     async fn grant(&self, account: AccountId, grant: ImportedGrant) -> Result<(), StoreError> {
-        let to = self
-            .grantee(grant.to.as_ref())
-            .await?
-            .ok_or(Rejection::NoSuchAccount)?;
+        let to = self.grantee(grant.to.as_ref()).await?.ok_or(Rejection::NoSuchAccount)?;
         if to.account() == Some(account) {
             // The owner has all rights and is not listed.
             return Ok(());
@@ -298,10 +266,7 @@ impl AccountRouter {
 }
 
 fn annotate(account: AccountId, annotation: ImportedAnnotation) -> Command {
-    let change = AnnotationChange {
-        entry: annotation.entry,
-        value: Some(annotation.value),
-    };
+    let change = AnnotationChange { entry: annotation.entry, value: Some(annotation.value) };
     Command::Mailbox(MailboxCommand::Annotate(Annotate {
         mailbox: annotation.mailbox,
         user: account,
@@ -314,8 +279,6 @@ fn annotate(account: AccountId, annotation: ImportedAnnotation) -> Command {
 fn imported(reply: Reply) -> Result<ImportReply, StoreError> {
     match reply {
         Reply::Imported(reply) => Ok(reply),
-        other => Err(StoreError::Internal(format!(
-            "unexpected reply to an import: {other:?}"
-        ))),
+        other => Err(StoreError::Internal(format!("unexpected reply to an import: {other:?}"))),
     }
 }

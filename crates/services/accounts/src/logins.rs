@@ -19,10 +19,8 @@ impl AccountRouter {
         owner: SecretOwner,
         secret: &SecretChange,
     ) -> Result<Credentials, StoreError> {
-        self.at_leader(account, |node| async move {
-            node.derive_credentials(owner, secret.clone()).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.derive_credentials(owner, secret.clone()).await })
+            .await
     }
 
     pub(crate) async fn set_login_rules(
@@ -43,13 +41,9 @@ impl AccountRouter {
         let password = app_password(self.random());
         let secret = SecretChange::Password(password.clone());
         let owner = SecretOwner::AppPassword(account);
-        let new = NewAppPassword {
-            name,
-            protocols,
-            credentials: self.derive(account, owner, &secret).await?,
-        };
-        self.change_login(account, LoginChange::AddAppPassword(new))
-            .await?;
+        let new =
+            NewAppPassword { name, protocols, credentials: self.derive(account, owner, &secret).await? };
+        self.change_login(account, LoginChange::AddAppPassword(new)).await?;
         Ok(password)
     }
 
@@ -61,8 +55,7 @@ impl AccountRouter {
         let info = self.stored_account(account).await?;
         let known = info.app_passwords.iter().find(|password| password.name == *name);
         let number = known.ok_or(Rejection::from(AppPasswordError::Missing))?.number;
-        self.change_login(info.account.id, LoginChange::RemoveAppPassword(number))
-            .await
+        self.change_login(info.account.id, LoginChange::RemoveAppPassword(number)).await
     }
 
     pub(crate) async fn change_login(
@@ -70,8 +63,6 @@ impl AccountRouter {
         account: AccountId,
         change: LoginChange,
     ) -> Result<(), StoreError> {
-        self.propose_account(account, AccountCommand::ChangeLogin(change))
-            .await
-            .map(drop)
+        self.propose_account(account, AccountCommand::ChangeLogin(change)).await.map(drop)
     }
 }

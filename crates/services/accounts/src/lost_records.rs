@@ -59,9 +59,7 @@ impl AccountRouter {
         state: AddressState,
         lost: &BTreeSet<GroupId>,
     ) -> Result<Option<(Address, AccountId)>, StoreError> {
-        let stored = self.at_leader(address.slot(), |node| async move {
-            node.address_record(address).await
-        });
+        let stored = self.at_leader(address.slot(), |node| async move { node.address_record(address).await });
         match stored.await? {
             Some(record) if record.account == account && record.state == state => return Ok(None),
             Some(record) if record.account != account => {
@@ -85,10 +83,7 @@ impl AccountRouter {
             AddressState::Active => Some(AddressCommand::Activate { account }),
             AddressState::Alias => Some(AddressCommand::ActivateAlias { account }),
         };
-        for command in [AddressCommand::Reserve { account }]
-            .into_iter()
-            .chain(activation)
-        {
+        for command in [AddressCommand::Reserve { account }].into_iter().chain(activation) {
             self.propose_address(address, command).await?;
         }
         tracing::debug!(%account, "restored an address record after the takeover");

@@ -34,8 +34,7 @@ impl AccountRouter {
         if self.check_finalized(FeatureLevel::MEMBERS) == Err(NOT_FINALIZED) {
             return Ok(Vec::new());
         }
-        self.at_leader(account, |node| async move { node.member_entries(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.member_entries(account).await }).await
     }
 
     pub(crate) async fn change_account_members(
@@ -60,9 +59,7 @@ impl AccountRouter {
             removed.insert(entry.account, entry.address);
         }
         let change = MembersCommand::Change { added, removed };
-        self.propose_account(owner.id, AccountCommand::Members(change))
-            .await
-            .map(drop)
+        self.propose_account(owner.id, AccountCommand::Members(change)).await.map(drop)
     }
 
     /// Returns the accounts that have these addresses. An address without one is refused, because its first holder would get all
@@ -86,11 +83,8 @@ impl AccountRouter {
     ) -> Result<(AccountId, Address), StoreError> {
         let domain = DomainName::of(owner);
         // The refusal is the same whatever exists in another domain.
-        let holder = if DomainName::of(address) == domain {
-            self.address_holder(address).await?
-        } else {
-            None
-        };
+        let holder =
+            if DomainName::of(address) == domain { self.address_holder(address).await? } else { None };
         let info = match holder {
             Some(holder) => self.existing_account(holder).await?,
             None => None,
@@ -123,20 +117,14 @@ impl AccountRouter {
         let mut leaving = Members::new();
         for address in addresses {
             let spellings = Address::candidates(address.as_str());
-            let mut named: Vec<_> = entries
-                .iter()
-                .filter(|entry| spellings.contains(&entry.address))
-                .collect();
+            let mut named: Vec<_> =
+                entries.iter().filter(|entry| spellings.contains(&entry.address)).collect();
             if named.is_empty() {
                 let holder = self.address_holder(address).await?;
                 let entry = entries.iter().find(|entry| Some(entry.account) == holder);
                 named.push(entry.ok_or_else(|| refusal(format!("{address} is not a member")))?);
             }
-            leaving.extend(
-                named
-                    .into_iter()
-                    .map(|entry| (entry.account, entry.address.clone())),
-            );
+            leaving.extend(named.into_iter().map(|entry| (entry.account, entry.address.clone())));
         }
         Ok(leaving)
     }
@@ -153,16 +141,15 @@ impl AccountRouter {
         let conversion = self.plan_conversion(team).await?;
         let storage_bytes = conversion.limits.covering(&account.usage).storage_bytes;
         let entry = Member::new(account.id, &account.address, storage_bytes, false);
-        self.admit(&account.address, entry, MemberCheck::Conversion)
-            .await?;
+        self.admit(&account.address, entry, MemberCheck::Conversion).await?;
         let convert = AccountCommand::Members(MembersCommand::Convert(Box::new(conversion)));
         let converted = self.propose_account(account.id, convert).await;
         // After a refusal, the domain counts it as a team address again.
         self.settle_member(account.id, &account.address).await?;
         match converted {
-            Err(StoreError::Rejected(Rejection::DecisionConflict)) => Err(StoreError::unavailable(
-                "the targets have changed meanwhile; try again",
-            )),
+            Err(StoreError::Rejected(Rejection::DecisionConflict)) => {
+                Err(StoreError::unavailable("the targets have changed meanwhile; try again"))
+            }
             converted => converted.map(drop),
         }
     }
@@ -177,10 +164,7 @@ impl AccountRouter {
             mailboxes: self.account_defaults().mailboxes.clone(),
         };
         // This also stores the bindings that it finds, so they are what the command must expect.
-        for found in self
-            .look_up_targets(owner, &team.forwarding.forward.targets)
-            .await
-        {
+        for found in self.look_up_targets(owner, &team.forwarding.forward.targets).await {
             match self.successor(owner, &found).await? {
                 Successor::Member(account, login) => conversion.members.extend([(account, login)]),
                 Successor::Forward => conversion.forward.extend([found.target.clone()]),

@@ -43,8 +43,7 @@ impl AccountRouter {
         }
         let account = self.select(selector).await?;
         let is_freeze = matches!(change, BackendChange::Freeze(_));
-        self.propose_account(account, AccountCommand::ChangeBackend(change))
-            .await?;
+        self.propose_account(account, AccountCommand::ChangeBackend(change)).await?;
         if is_freeze {
             let info = self.stored_account(&AccountSelector::Id(account)).await?;
             // The user may have logged in before the account existed. Nodes that do not respond are already logged.

@@ -36,12 +36,8 @@ impl MtaDirectory for AccountRouter {
         recipients: u32,
         is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError> {
-        let at_backend = || {
-            self.backends()
-                .default_backends
-                .of(login)
-                .map(|_| passthrough_account_id(login.as_str()))
-        };
+        let at_backend =
+            || self.backends().default_backends.of(login).map(|_| passthrough_account_id(login.as_str()));
         match self.account_of_address(login).await?.or_else(at_backend) {
             Some(account) => {
                 self.at_leader(account, |node| async move {
@@ -58,15 +54,10 @@ impl MtaDirectory for AccountRouter {
         let owner = Box::pin(self.resolve_recipient(address, Purpose::Sending)).await?;
         if owner.backend.is_some() {
             // The user has no account here yet.
-            return Ok(Address::prepared(owner.address.as_str())
-                .into_iter()
-                .collect::<Vec<_>>());
+            return Ok(Address::prepared(owner.address.as_str()).into_iter().collect::<Vec<_>>());
         }
         let account = owner.account;
-        match self
-            .at_leader(account, |node| async move { node.sender_logins(account).await })
-            .await
-        {
+        match self.at_leader(account, |node| async move { node.sender_logins(account).await }).await {
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Err(RecipientRefusal::Unknown),
             logins => logins.map_err(temporary),
         }

@@ -81,24 +81,12 @@ impl AccountRouter {
         let new = NewAccount {
             address: user.address.clone(),
             credentials: user.credentials.clone(),
-            limits: QuotaLimits {
-                storage_bytes,
-                ..defaults
-            },
+            limits: QuotaLimits { storage_bytes, ..defaults },
             mailboxes: self.account_defaults().mailboxes.clone(),
         };
-        let backend = self
-            .backends()
-            .default_backends
-            .of(&user.address)
-            .map(passthrough_command);
+        let backend = self.backends().default_backends.of(&user.address).map(passthrough_command);
         let account = self
-            .complete_creation(
-                addition,
-                new,
-                LoginRules::default(),
-                backend.into_iter().collect(),
-            )
+            .complete_creation(addition, new, LoginRules::default(), backend.into_iter().collect())
             .await?;
         for alias in &user.aliases {
             let added = self.add_alias(&AccountSelector::Id(account), alias.clone()).await;
@@ -106,10 +94,6 @@ impl AccountRouter {
                 tracing::info!(%account, %alias, %error, "failed to add an alias from the identity source; skipping it");
             }
         }
-        Ok(AddressRecord {
-            address: user.address.clone(),
-            account,
-            state: AddressState::Active,
-        })
+        Ok(AddressRecord { address: user.address.clone(), account, state: AddressState::Active })
     }
 }

@@ -54,16 +54,11 @@ impl AccountRouter {
             }
             // Only the storage limit can be refused, so it comes first.
             if !change.keeps_storage {
-                self.set_storage_limit(account, change.limits.storage_bytes)
-                    .await?;
+                self.set_storage_limit(account, change.limits.storage_bytes).await?;
             }
             if !change.keeps_messages || !change.keeps_mailboxes {
-                let rest = QuotaChange {
-                    keeps_storage: true,
-                    ..change
-                };
-                self.propose_account(id, AccountCommand::ChangeLimits(rest))
-                    .await?;
+                let rest = QuotaChange { keeps_storage: true, ..change };
+                self.propose_account(id, AccountCommand::ChangeLimits(rest)).await?;
             }
             Ok(())
         })
@@ -85,24 +80,14 @@ impl AccountRouter {
         let swap = |expected, new| AccountCommand::SwapStorageLimit { expected, new };
         for _ in 0..ATTEMPTS_MAX {
             let old = account.limits.storage_bytes;
-            let limits = QuotaLimits {
-                storage_bytes: new,
-                ..account.limits
-            };
-            let result = self
-                .commit_within_domain(&account, limits, swap(old, new), swap(new, old))
-                .await;
+            let limits = QuotaLimits { storage_bytes: new, ..account.limits };
+            let result = self.commit_within_domain(&account, limits, swap(old, new), swap(new, old)).await;
             if result != Err(CONFLICT) {
                 return result;
             }
-            account = self
-                .stored_account(&AccountSelector::Id(account.id))
-                .await?
-                .account;
+            account = self.stored_account(&AccountSelector::Id(account.id)).await?.account;
         }
-        Err(StoreError::unavailable(
-            "other changes of the quota keep overtaking this one",
-        ))
+        Err(StoreError::unavailable("other changes of the quota keep overtaking this one"))
     }
 
     /// Reserves the space for new limits, commits them, and checks the domain again: an overlapping change may have settled the account
@@ -114,23 +99,13 @@ impl AccountRouter {
         set: AccountCommand,
         undo: AccountCommand,
     ) -> Result<(), StoreError> {
-        let counted = |limits| {
-            Member::with_limits(account, limits)
-                .storage_bytes
-                .unwrap_or(u64::MAX)
-        };
+        let counted = |limits| Member::with_limits(account, limits).storage_bytes.unwrap_or(u64::MAX);
         let grows = Member::of(account).is_some() && counted(limits) > counted(account.limits);
         if grows {
             self.assign_quota(account, limits, MemberCheck::Limits).await?;
         }
         self.commit_and_settle(account, set).await?;
-        if !grows
-            || !self
-                .domain_of(&account.address)
-                .await?
-                .as_ref()
-                .is_some_and(is_overassigned)
-        {
+        if !grows || !self.domain_of(&account.address).await?.as_ref().is_some_and(is_overassigned) {
             return Ok(());
         }
         tracing::info!(account = %account.id, "undoing a change of a quota, because its domain no longer has the space");

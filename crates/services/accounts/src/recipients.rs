@@ -27,9 +27,7 @@ struct Candidate<'a> {
 
 impl Candidate<'_> {
     fn spellings(self) -> impl Iterator<Item = Address> {
-        [self.sent, self.target]
-            .into_iter()
-            .flat_map(|reading| reading.spellings())
+        [self.sent, self.target].into_iter().flat_map(|reading| reading.spellings())
     }
 }
 
@@ -96,19 +94,14 @@ impl AccountRouter {
     ) -> Result<Recipient, RecipientRefusal> {
         let whole = sent.whole();
         if let Some(account) = self.local_account(whole).await? {
-            let by = Candidate {
-                sent: whole,
-                target: whole,
-            };
+            let by = Candidate { sent: whole, target: whole };
             check_holder(deferral, purpose, by.spellings())?;
             return self.accept_recipient(Found { account, by }, purpose).await;
         }
         let target = self.in_target_domain(sent).await?;
         let readings = sent.readings(self.delimiters()).into_iter();
         let readings = readings.zip(target.readings(self.delimiters()));
-        let candidates: Vec<_> = readings
-            .map(|(sent, target)| Candidate { sent, target })
-            .collect();
+        let candidates: Vec<_> = readings.map(|(sent, target)| Candidate { sent, target }).collect();
         let local = self.find_local(&candidates).await?;
         let is_longer =
             |candidate: &&Candidate<'_>| local.is_none_or(|found| found.by.sent != candidate.sent);
@@ -120,9 +113,7 @@ impl AccountRouter {
                 .into_iter()
                 .filter(|_| local.is_none())
                 .filter_map(EnvelopeAddress::catch_all);
-            deferral
-                .check_addresses(spellings.chain(wildcards))
-                .map_err(temporary)?;
+            deferral.check_addresses(spellings.chain(wildcards)).map_err(temporary)?;
         }
         let found = match self.default_backend(&target) {
             // The backend knows its own users, and asking an identity source would auto-provision an account here.
@@ -143,16 +134,9 @@ impl AccountRouter {
         let by = *candidates.last().ok_or(RecipientRefusal::Unknown)?;
         let account = self.find_catch_all([sent, &target]).await?;
         let wildcards = [sent, &target].into_iter().filter_map(EnvelopeAddress::catch_all);
-        check_holder(
-            deferral,
-            purpose,
-            wildcards.flat_map(|any| Address::candidates(any.as_str())),
-        )?;
+        check_holder(deferral, purpose, wildcards.flat_map(|any| Address::candidates(any.as_str())))?;
         let recipient = self.accept_recipient(Found { account, by }, purpose).await?;
-        Ok(Recipient {
-            detail: None,
-            ..recipient
-        })
+        Ok(Recipient { detail: None, ..recipient })
     }
 
     /// Returns whom `sent` would reach if `address` existed. It asks no identity source or backend, and so creates nothing.
@@ -162,10 +146,7 @@ impl AccountRouter {
         address: Option<&Address>,
     ) -> Result<Reached, RecipientRefusal> {
         let target = self.in_target_domain(sent).await?;
-        let readings = sent
-            .readings(self.delimiters())
-            .into_iter()
-            .zip(target.readings(self.delimiters()));
+        let readings = sent.readings(self.delimiters()).into_iter().zip(target.readings(self.delimiters()));
         let mut readings: Vec<_> = readings.flat_map(<[Reading<'_>; 2]>::from).collect();
         readings.dedup();
         for reading in readings {
@@ -185,11 +166,7 @@ impl AccountRouter {
     /// Returns the account that has a user as its address or alias. An identity source may share an alias among several users.
     async fn local_account(&self, reading: Reading<'_>) -> Result<Option<AccountId>, RecipientRefusal> {
         match self.local_record(reading).await? {
-            Some(AddressRecord {
-                address,
-                account,
-                state: AddressState::Alias,
-            }) => {
+            Some(AddressRecord { address, account, state: AddressState::Alias }) => {
                 let alias = &address;
                 let shared =
                     self.at_leader(alias.slot(), |node| async move { node.shared_alias(alias).await });
@@ -308,10 +285,7 @@ impl AccountRouter {
             Err(other) => return Err(other),
         }
         // If the account is still on that backend, the mail goes there anyway.
-        let home = self
-            .backend_for_delivery(local.account)
-            .await
-            .map_err(temporary)?;
+        let home = self.backend_for_delivery(local.account).await.map_err(temporary)?;
         if home.as_ref() == Some(backend) || reading.has_plus() {
             return Ok(false);
         }
@@ -375,10 +349,7 @@ impl AccountRouter {
         if let Some(backend) = self.backend_for_delivery(account).await? {
             return Ok((Some(backend), false));
         }
-        let checked = self.at_leader(
-            account,
-            |node| async move { node.check_delivery(account, size).await },
-        );
+        let checked = self.at_leader(account, |node| async move { node.check_delivery(account, size).await });
         Ok((None, checked.await?.passes_on))
     }
 }

@@ -35,9 +35,7 @@ impl AccountRouter {
         scope: &AccountScope,
         mut request: RemovalRequest,
     ) -> Result<Steps, StoreError> {
-        request
-            .check(!matches!(scope, AccountScope::Account(_)))
-            .map_err(StoreError::limit)?;
+        request.check(!matches!(scope, AccountScope::Account(_))).map_err(StoreError::limit)?;
         let selection = request.selection.get_or_insert_default();
         if selection.has_exact_conditions() {
             self.check_finalized(FeatureLevel::EXACT_REMOVALS)?;
@@ -68,17 +66,9 @@ impl AccountRouter {
             allowed: AtomicU64::new(expected.unwrap_or(0)),
         });
         let counting = Arc::clone(&removal);
-        let counts = self
-            .walk(
-                scope,
-                Arc::new(move |account| Box::pin(Arc::clone(&counting).count(account))),
-            )
-            .await?;
-        let counts = counts.map_ok(move |step| RemovalStep {
-            is_count: true,
-            before,
-            ..step
-        });
+        let counts =
+            self.walk(scope, Arc::new(move |account| Box::pin(Arc::clone(&counting).count(account)))).await?;
+        let counts = counts.map_ok(move |step| RemovalStep { is_count: true, before, ..step });
         let Some(expected) = expected else {
             return Ok(counts.boxed());
         };
@@ -93,12 +83,7 @@ impl AccountRouter {
                 );
                 return Err(StoreError::Limit(ReachedLimit::Described(refusal.into())));
             }
-            router
-                .walk(
-                    &scope,
-                    Arc::new(move |account| Box::pin(Arc::clone(&removal).remove(account))),
-                )
-                .await
+            router.walk(&scope, Arc::new(move |account| Box::pin(Arc::clone(&removal).remove(account)))).await
         };
         Ok(counts.chain(stream::once(removals).try_flatten()).boxed())
     }
@@ -110,20 +95,17 @@ impl AccountRouter {
     ) -> Result<Steps, StoreError> {
         check_removal_id(&id).map_err(StoreError::limit)?;
         let router = self.clone();
-        self.walk(
-            scope,
-            Arc::new(move |account| Box::pin(router.clone().undo(account, id.clone()))),
-        )
-        .await
+        self.walk(scope, Arc::new(move |account| Box::pin(router.clone().undo(account, id.clone())))).await
     }
 
     async fn undo(self, account: AccountId, removal: String) -> Result<RemovalStep, StoreError> {
         let id = self.new_request();
         let removal = &removal;
         let by = &self.attribution();
-        self.at_leader(account, |node| async move {
-            node.undo_removal(account, id, removal.clone(), by).await
-        })
+        self.at_leader(
+            account,
+            |node| async move { node.undo_removal(account, id, removal.clone(), by).await },
+        )
         .await
     }
 
@@ -133,10 +115,9 @@ impl AccountRouter {
         let accounts = match scope {
             AccountScope::Account(account) => stream::iter([Ok(self.stored_account(account).await?)]).boxed(),
             AccountScope::Domain(name, page) => self.domain_accounts(name, *page).await?,
-            AccountScope::Site => self
-                .accounts_and_teams()
-                .try_filter(|info| ready(!info.account.is_team()))
-                .boxed(),
+            AccountScope::Site => {
+                self.accounts_and_teams().try_filter(|info| ready(!info.account.is_team())).boxed()
+            }
             AccountScope::SitePage(page) => stream::iter(Box::pin(self.site_page(*page)).await).boxed(),
         };
         Ok(accounts
@@ -147,10 +128,8 @@ impl AccountRouter {
 }
 
 async fn step_of(listed: Result<AccountInfo, StoreError>, visit: Visit) -> Result<RemovalStep, StoreError> {
-    let failed = |error: StoreError| RemovalStep {
-        failure: Some(error.to_string()),
-        ..RemovalStep::default()
-    };
+    let failed =
+        |error: StoreError| RemovalStep { failure: Some(error.to_string()), ..RemovalStep::default() };
     let account = match listed {
         Ok(info) => info.account,
         Err(error) => return Ok(failed(error)),
@@ -161,24 +140,15 @@ async fn step_of(listed: Result<AccountInfo, StoreError>, visit: Visit) -> Resul
         Err(StoreError::Rejected(Rejection::NoSuchAccount)) => RemovalStep::default(),
         visited => visited.unwrap_or_else(failed),
     };
-    Ok(RemovalStep {
-        account: account.id.to_string(),
-        address: account.address.to_string(),
-        ..step
-    })
+    Ok(RemovalStep { account: account.id.to_string(), address: account.address.to_string(), ..step })
 }
 
 impl Removal {
     async fn call(&self, account: AccountId, expected: Option<u64>) -> Result<RemovalStep, StoreError> {
-        let request = &RemovalRequest {
-            expected,
-            ..self.request.clone()
-        };
+        let request = &RemovalRequest { expected, ..self.request.clone() };
         let by = &self.router.attribution();
         self.router
-            .at_leader(account, |node| async move {
-                node.remove_selected(account, request, by).await
-            })
+            .at_leader(account, |node| async move { node.remove_selected(account, request, by).await })
             .await
     }
 
@@ -199,19 +169,12 @@ impl Removal {
     async fn remove(self: Arc<Self>, account: AccountId) -> Result<RemovalStep, StoreError> {
         let found = self.call(account, None).await?;
         if found.messages == 0 && found.withheld == 0 {
-            return Ok(RemovalStep {
-                is_count: false,
-                ..found
-            });
+            return Ok(RemovalStep { is_count: false, ..found });
         }
         let reserved = self
             .allowed
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| {
-                left.checked_sub(found.messages)
-            });
-        let step = self
-            .call(account, Some(reserved.map_or(0, |_| found.messages)))
-            .await?;
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(found.messages));
+        let step = self.call(account, Some(reserved.map_or(0, |_| found.messages))).await?;
         Ok(RemovalStep {
             messages: step.messages.min(found.messages),
             withheld: step.withheld.min(found.withheld),

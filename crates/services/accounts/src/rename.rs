@@ -56,19 +56,10 @@ impl AccountRouter {
         if let Some(earlier) = before.unsettled_address.as_ref().filter(|earlier| *earlier != to) {
             self.settle(account, earlier).await?;
         }
-        let begin = BorderCommand::BeginRename {
-            from: before.account.address.clone(),
-            to: to.clone(),
-        };
-        self.propose_account(account, AccountCommand::Border(begin))
-            .await?;
-        let finish = BorderCommand::FinishRename {
-            to: to.clone(),
-            aliases: before.aliases.clone(),
-        };
-        let changed = self
-            .change_address(before, to, AccountCommand::Border(finish))
-            .await;
+        let begin = BorderCommand::BeginRename { from: before.account.address.clone(), to: to.clone() };
+        self.propose_account(account, AccountCommand::Border(begin)).await?;
+        let finish = BorderCommand::FinishRename { to: to.clone(), aliases: before.aliases.clone() };
+        let changed = self.change_address(before, to, AccountCommand::Border(finish)).await;
         if let Err(StoreError::Rejected(_)) = changed {
             self.settle(account, to).await?;
         }
@@ -116,8 +107,7 @@ impl AccountRouter {
             return Ok(());
         }
         let settle = BorderCommand::Settle(address.clone());
-        self.propose_account(account, AccountCommand::Border(settle))
-            .await?;
+        self.propose_account(account, AccountCommand::Border(settle)).await?;
         // A rename to this address may have been running until now.
         self.reconcile_address(address, account).await?;
         match self.existing_account(account).await? {
@@ -129,11 +119,7 @@ impl AccountRouter {
     }
 
     async fn reconcile_address(&self, address: &Address, account: AccountId) -> Result<(), StoreError> {
-        let record = AddressRecord {
-            address: address.clone(),
-            account,
-            state: AddressState::Active,
-        };
+        let record = AddressRecord { address: address.clone(), account, state: AddressState::Active };
         self.reconcile(&record).await
     }
 }

@@ -40,13 +40,8 @@ impl AccountRouter {
             // This is a copy, and the user keeps their own account.
             new.credentials = Credentials::at_source(None);
         }
-        let begun = AccountCommand::SetRestoration(Restoration {
-            of,
-            is_complete: false,
-            partial_at: None,
-        });
-        self.complete_creation(addition, new, login_rules, vec![begun])
-            .await
+        let begun = AccountCommand::SetRestoration(Restoration { of, is_complete: false, partial_at: None });
+        self.complete_creation(addition, new, login_rules, vec![begun]).await
     }
 
     /// Removes an account that is being restored, with the purge time that it had in the backup. It can be repeated.
@@ -55,8 +50,7 @@ impl AccountRouter {
     /// A rejection or a storage error.
     pub async fn restore_removal(&self, account: &Account, purge_after: Timestamp) -> Result<(), StoreError> {
         self.link(&account.address, Link::Removed(account.id)).await?;
-        self.propose_account(account.id, AccountCommand::Remove { purge_after })
-            .await?;
+        self.propose_account(account.id, AccountCommand::Remove { purge_after }).await?;
         self.release(&account.address, account.id).await
     }
 
@@ -82,8 +76,7 @@ impl AccountRouter {
         if let Command::Account(AccountCommand::SetLimits(limits)) = command
             && let Some(info) = self.existing_account(account).await?
         {
-            self.assign_quota(&info.account, limits, MemberCheck::Nothing)
-                .await?;
+            self.assign_quota(&info.account, limits, MemberCheck::Nothing).await?;
         }
         let is_team = matches!(
             command,
@@ -92,8 +85,7 @@ impl AccountRouter {
         self.propose(Subject::Account(account), command).await?;
         if is_team && let Some(info) = self.existing_account(account).await? {
             // It was admitted as an account.
-            self.assign_quota(&info.account, info.account.limits, MemberCheck::Nothing)
-                .await?;
+            self.assign_quota(&info.account, info.account.limits, MemberCheck::Nothing).await?;
         }
         Ok(())
     }

@@ -28,14 +28,12 @@ impl AccountRouter {
 impl ScriptAdministration for AccountRouter {
     async fn script_list(&self, account: &AccountSelector) -> Result<ScriptList, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.scripts_of(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.scripts_of(account).await }).await
     }
 
     async fn script_get(&self, account: &AccountSelector, name: &ScriptName) -> Result<Bytes, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.script_of(account, name).await })
-            .await
+        self.at_leader(account, |node| async move { node.script_of(account, name).await }).await
     }
 
     async fn script_put(
@@ -48,16 +46,10 @@ impl ScriptAdministration for AccountRouter {
         let source = &content;
         // Validate on the node that will run the script, since it knows what scripts may do.
         let diagnostics = self
-            .at_leader(account, |node| async move {
-                node.script_diagnostics(source.clone()).await
-            })
+            .at_leader(account, |node| async move { node.script_diagnostics(source.clone()).await })
             .await?;
         if diagnostics.is_empty() {
-            let put = ScriptCommand::Put {
-                name,
-                content,
-                replace: true,
-            };
+            let put = ScriptCommand::Put { name, content, replace: true };
             self.change_scripts_of(&AccountSelector::Id(account), put).await?;
         }
         Ok(diagnostics)
@@ -68,13 +60,11 @@ impl ScriptAdministration for AccountRouter {
         account: &AccountSelector,
         name: Option<ScriptName>,
     ) -> Result<(), StoreError> {
-        self.change_scripts_of(account, ScriptCommand::Activate(name))
-            .await
+        self.change_scripts_of(account, ScriptCommand::Activate(name)).await
     }
 
     async fn script_delete(&self, account: &AccountSelector, name: ScriptName) -> Result<(), StoreError> {
-        self.change_scripts_of(account, ScriptCommand::Delete { name })
-            .await
+        self.change_scripts_of(account, ScriptCommand::Delete { name }).await
     }
 
     async fn queue_list(
@@ -87,9 +77,7 @@ impl ScriptAdministration for AccountRouter {
             let filter = &filter;
             let scope = QueueScope::Account(account);
             return self
-                .at_leader(account, |node| async move {
-                    node.queued_mail(scope, filter.clone()).await
-                })
+                .at_leader(account, |node| async move { node.queued_mail(scope, filter.clone()).await })
                 .await;
         }
         Ok(self.list_groups(Listing {
@@ -105,8 +93,7 @@ impl ScriptAdministration for AccountRouter {
 
     async fn queue_retry(&self, account: &AccountSelector, number: OutgoingNumber) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        self.record_outgoing(account, OutgoingCommand::Retry(number))
-            .await
+        self.record_outgoing(account, OutgoingCommand::Retry(number)).await
     }
 
     async fn queue_remove(
@@ -116,9 +103,6 @@ impl ScriptAdministration for AccountRouter {
         removal: QueueRemoval,
     ) -> Result<(), StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move {
-            node.remove_mail(account, number, removal).await
-        })
-        .await
+        self.at_leader(account, |node| async move { node.remove_mail(account, number, removal).await }).await
     }
 }

@@ -33,11 +33,7 @@ impl AccountRouter {
     pub async fn reserve_key(&self, key: &SourceKey, account: AccountId) -> Result<bool, StoreError> {
         let address = key.as_address();
         self.reclaim_address(address, Some(account)).await?;
-        if let Some(other) = self
-            .address_record(address)
-            .await?
-            .filter(|record| record.account != account)
-        {
+        if let Some(other) = self.address_record(address).await?.filter(|record| record.account != account) {
             // Releases the key if that account has been untied.
             self.reconcile(&other).await?;
         }
@@ -104,15 +100,9 @@ fn ended_targets(former: &Address, crossing: Vec<FoundTarget>) -> Vec<(Target, T
         target.binding == Binding::Elsewhere && DomainName::of(&target.address) != DomainName::of(former)
     };
     let with_ended = |target: Target| {
-        let ended = Target {
-            address: target.address.clone(),
-            binding: Binding::Orphaned,
-        };
+        let ended = Target { address: target.address.clone(), binding: Binding::Orphaned };
         (target, ended)
     };
     let targets = crossing.into_iter().map(|found| found.target);
-    targets
-        .filter(|target| !is_private(target))
-        .map(with_ended)
-        .collect()
+    targets.filter(|target| !is_private(target)).map(with_ended).collect()
 }

@@ -49,20 +49,11 @@ impl SupportAdministration for AccountRouter {
             }
         };
         let is_temporary = self.agent == Agent::HelpDesk && secret.is_some();
-        match self
-            .propose_support(
-                account,
-                SupportCommand::Secure {
-                    credentials,
-                    is_temporary,
-                },
-            )
-            .await
-        {
+        match self.propose_support(account, SupportCommand::Secure { credentials, is_temporary }).await {
             Ok(Reply::Secured(ended)) => Ok(self.visible_inventory(ended)),
-            Ok(other) => Err(StoreError::Internal(format!(
-                "unexpected reply to securing an account: {other:?}"
-            ))),
+            Ok(other) => {
+                Err(StoreError::Internal(format!("unexpected reply to securing an account: {other:?}")))
+            }
             Err(StoreError::Rejected(Rejection::Secret)) => {
                 Err(StoreError::limit("securing this account needs a new password"))
             }
@@ -95,9 +86,8 @@ impl SupportAdministration for AccountRouter {
         }
         let sees_senders = !is_password_shared && matches!(self.agent, Agent::Site | Agent::Owner);
         let account = self.select(selector).await?;
-        let mut history = self
-            .at_leader(account, |node| async move { node.history(account, query).await })
-            .await?;
+        let mut history =
+            self.at_leader(account, |node| async move { node.history(account, query).await }).await?;
         let mut users = BTreeMap::new();
         for item in &mut history.items {
             if !sees_senders {
@@ -134,9 +124,10 @@ impl SourceLogins for AccountRouter {
             checked => checked?,
         }
         let login_name = &login_name;
-        self.at_leader(account, |node| async move {
-            node.source_login(account, client, login_name.clone()).await
-        })
+        self.at_leader(
+            account,
+            |node| async move { node.source_login(account, client, login_name.clone()).await },
+        )
         .await
     }
 }
@@ -147,16 +138,10 @@ impl AccountRouter {
     /// # Errors
     /// While its domain is suspended.
     pub async fn release_team_queue(&self, team: &Account) -> Result<(), StoreError> {
-        if self
-            .domain_of(&team.address)
-            .await?
-            .is_some_and(|domain| domain.settings.is_suspended)
-        {
+        if self.domain_of(&team.address).await?.is_some_and(|domain| domain.settings.is_suspended) {
             return Err(Rejection::from(DomainError::Suspended).into());
         }
-        self.propose_support(team.id, SupportCommand::ReleaseQueue)
-            .await
-            .map(drop)
+        self.propose_support(team.id, SupportCommand::ReleaseQueue).await.map(drop)
     }
 
     pub(crate) async fn propose_support(
@@ -164,17 +149,13 @@ impl AccountRouter {
         account: AccountId,
         command: SupportCommand,
     ) -> Result<Reply, StoreError> {
-        self.propose_attributed(account, &Command::Account(AccountCommand::Support(command)))
-            .await
+        self.propose_attributed(account, &Command::Account(AccountCommand::Support(command))).await
     }
 
     /// Returns whether the caller belongs to the site's staff.
     pub(crate) fn is_of_site(&self) -> bool {
         self.agent == Agent::Site
-            || self
-                .attribution()
-                .actor
-                .is_some_and(|actor| actor.party() == Party::Site)
+            || self.attribution().actor.is_some_and(|actor| actor.party() == Party::Site)
     }
 
     /// The recipients of queued mail are part of that mail.
@@ -191,10 +172,7 @@ impl AccountRouter {
     async fn show_actor(&self, actor: &mut Actor, users: &mut BTreeMap<AccountId, String>) {
         match (actor.party(), AccountId::from_hex(&actor.name)) {
             (Party::Site, _) if !self.is_of_site() => {
-                *actor = Actor {
-                    party: actor.party,
-                    ..Actor::default()
-                }
+                *actor = Actor { party: actor.party, ..Actor::default() }
             }
             (Party::Customer, _) if self.agent == Agent::Owner => actor.address.clear(),
             (Party::OtherUser, Some(user)) => {

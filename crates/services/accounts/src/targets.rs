@@ -89,15 +89,12 @@ impl AccountRouter {
                 .iter()
                 .map(|target| async move { (target, self.look_up_until(deadline, owner, 0, target).await) })
                 .collect();
-            let mut found: Vec<_> = stream::iter(lookups)
-                .buffer_unordered(CONCURRENT_CALLS_MAX)
-                .collect()
-                .await;
+            let mut found: Vec<_> =
+                stream::iter(lookups).buffer_unordered(CONCURRENT_CALLS_MAX).collect().await;
             found.sort_by(|(_, one), (_, other)| one.target.cmp(&other.target));
             let changed = found.iter().filter(|(before, now)| **before != now.target);
-            let changed: Vec<_> = changed
-                .map(|(before, now)| ((*before).clone(), now.target.clone()))
-                .collect();
+            let changed: Vec<_> =
+                changed.map(|(before, now)| ((*before).clone(), now.target.clone())).collect();
             if !owner.marks.has(AccountMarks::TEAM_FROM_SOURCE) {
                 let stored = tokio::time::timeout(LOOKUP_TIME_MAX, self.rebind(owner, changed)).await;
                 if let Err(error) = stored.unwrap_or(Err(StoreError::OutcomeUnknown)) {
@@ -110,8 +107,7 @@ impl AccountRouter {
 
     /// Returns whether the mail of a team address would go anywhere.
     pub async fn has_live_target(&self, team: &Account, targets: &BoundTargets) -> bool {
-        self.any_live(Instant::now() + LOOKUP_TIME_MAX, team, 0, targets)
-            .await
+        self.any_live(Instant::now() + LOOKUP_TIME_MAX, team, 0, targets).await
     }
 
     /// Returns an account as it is listed: its targets have their current addresses, and skipped accounts are orphaned.
@@ -129,12 +125,7 @@ impl AccountRouter {
             };
             target
         };
-        *targets = self
-            .look_up_targets(&info.account, targets)
-            .await
-            .into_iter()
-            .map(listed)
-            .collect();
+        *targets = self.look_up_targets(&info.account, targets).await.into_iter().map(listed).collect();
         info
     }
 
@@ -151,10 +142,7 @@ impl AccountRouter {
             let binding = match self.holder_of_target(address).await? {
                 Holder::Account(info, detail) => {
                     self.mark_as_target(&info.account).await;
-                    Binding::Account {
-                        id: info.account.id,
-                        detail,
-                    }
+                    Binding::Account { id: info.account.id, detail }
                 }
                 // In the owner's domain, the catch-all only stands in until the address exists.
                 Holder::CatchAll(id) if !self.is_in_domain_of(owner, address).await? => {
@@ -167,10 +155,7 @@ impl AccountRouter {
             Ok(Target { address, binding })
         };
         let lookups: Vec<_> = addresses.iter().map(|address| Box::pin(bind(address))).collect();
-        stream::iter(lookups)
-            .buffer_unordered(CONCURRENT_CALLS_MAX)
-            .try_collect()
-            .await
+        stream::iter(lookups).buffer_unordered(CONCURRENT_CALLS_MAX).try_collect().await
     }
 
     /// Returns whether an address is in a hosted domain, and mail for it would be refused.
@@ -185,10 +170,7 @@ impl AccountRouter {
     /// Returns the account and detail that an address stands for, without binding anything.
     pub(crate) async fn identity_of(&self, address: &Address) -> Result<Target, StoreError> {
         let binding = match self.holder_of_target(address).await? {
-            Holder::Account(info, detail) => Binding::Account {
-                id: info.account.id,
-                detail,
-            },
+            Holder::Account(info, detail) => Binding::Account { id: info.account.id, detail },
             Holder::CatchAll(_) | Holder::Elsewhere | Holder::Nobody => Binding::Unbound,
         };
         let address = address.clone();
@@ -202,11 +184,8 @@ impl AccountRouter {
     ) -> Result<(), StoreError> {
         if !changed.is_empty() && self.has_identities(&owner.address).await? {
             let count = changed.len();
-            self.propose_account(
-                owner.id,
-                AccountCommand::Forwarding(ForwardingCommand::Rebind(changed)),
-            )
-            .await?;
+            self.propose_account(owner.id, AccountCommand::Forwarding(ForwardingCommand::Rebind(changed)))
+                .await?;
             tracing::info!(account = %owner.id, count, "stored new addresses or bindings of targets");
         }
         Ok(())
@@ -250,9 +229,7 @@ impl AccountRouter {
             };
             Ok(FoundTarget { target, reach })
         };
-        let found = timeout_at(deadline, Box::pin(lookup))
-            .await
-            .unwrap_or(Err(NO_LOOKUP));
+        let found = timeout_at(deadline, Box::pin(lookup)).await.unwrap_or(Err(NO_LOOKUP));
         found.unwrap_or_else(|error| {
             tracing::debug!(account = %owner.id, %error, "failed to look up a target");
             let is_foreign = DomainName::of(&target.address) != DomainName::of(&owner.address);
@@ -290,14 +267,8 @@ impl AccountRouter {
             return Ok(Holder::Nobody);
         }
         target.binding = match &holder {
-            Holder::Account(info, detail) => Binding::Account {
-                id: info.account.id,
-                detail: detail.clone(),
-            },
-            Holder::CatchAll(id) if is_unbound => Binding::Account {
-                id: *id,
-                detail: None,
-            },
+            Holder::Account(info, detail) => Binding::Account { id: info.account.id, detail: detail.clone() },
+            Holder::CatchAll(id) if is_unbound => Binding::Account { id: *id, detail: None },
             Holder::Nobody if is_unbound => Binding::Orphaned,
             Holder::CatchAll(_) | Holder::Nobody => target.binding.clone(),
             Holder::Elsewhere => Binding::Elsewhere,
@@ -328,10 +299,7 @@ impl AccountRouter {
             let renamed = own().find_map(|own| with_detail(own, &target.address, detail.as_deref()));
             target.address = renamed.unwrap_or_else(|| target.address.clone());
         }
-        let hosting = self
-            .domain_of(&target.address)
-            .await?
-            .map(|domain| domain.settings.hosting);
+        let hosting = self.domain_of(&target.address).await?.map(|domain| domain.settings.hosting);
         Ok(match hosting {
             Some(Hosting::Off) => Holder::Elsewhere,
             Some(Hosting::On | Hosting::Unclaimed) | None => Holder::Account(Box::new(info), detail.clone()),
@@ -345,9 +313,7 @@ impl AccountRouter {
         account: AccountId,
     ) -> Result<Option<AccountInfo>, StoreError> {
         let is_restored = |info: &AccountInfo| {
-            info.account
-                .restoration
-                .is_some_and(|restoration| restoration.of == Some(saved))
+            info.account.restoration.is_some_and(|restoration| restoration.of == Some(saved))
         };
         Ok(self.existing_account(account).await?.filter(is_restored))
     }
@@ -361,11 +327,7 @@ impl AccountRouter {
         if account.is_team() {
             let targets = &info.forwarding.forward.targets;
             let is_live = depth >= NESTING_MAX || self.any_live(deadline, account, depth + 1, targets).await;
-            return Ok(if is_live {
-                Reach::Account(account.id)
-            } else {
-                Reach::Nobody
-            });
+            return Ok(if is_live { Reach::Account(account.id) } else { Reach::Nobody });
         }
         // The account outlives a user whom the identity source has lost.
         if info.is_from_source && self.check_account(account.id).await == Err(RecipientRefusal::Unknown) {
@@ -378,11 +340,8 @@ impl AccountRouter {
     async fn mark_as_target(&self, account: &Account) {
         let marked = async {
             if !account.marks.has(AccountMarks::TARGET) && self.has_identities(&account.address).await? {
-                self.propose_account(
-                    account.id,
-                    AccountCommand::Forwarding(ForwardingCommand::MarkAsTarget),
-                )
-                .await?;
+                self.propose_account(account.id, AccountCommand::Forwarding(ForwardingCommand::MarkAsTarget))
+                    .await?;
             }
             Ok::<_, StoreError>(())
         };
@@ -427,10 +386,7 @@ impl AccountRouter {
         if DomainName::of(address) == own {
             return Ok(true);
         }
-        let alias_of = self
-            .domain_of(address)
-            .await?
-            .and_then(|domain| domain.settings.alias_of);
+        let alias_of = self.domain_of(address).await?.and_then(|domain| domain.settings.alias_of);
         Ok(own.is_some() && alias_of == own)
     }
 }
@@ -441,10 +397,5 @@ fn with_detail(own: &Address, former: &Address, detail: Option<&str>) -> Option<
         let delimiter = former.local_part().strip_suffix(detail)?.chars().next_back()?;
         Some(format!("{delimiter}{detail}"))
     });
-    parse_target(&format!(
-        "{}{}@{}",
-        own.local_part(),
-        suffix.unwrap_or_default(),
-        own.domain()?
-    ))
+    parse_target(&format!("{}{}@{}", own.local_part(), suffix.unwrap_or_default(), own.domain()?))
 }

@@ -21,36 +21,20 @@ impl AccountRouter {
         bound: Option<AccountId>,
     ) -> Result<Option<Recipient>, RecipientRefusal> {
         let address = EnvelopeAddress::parse(address).ok_or(RecipientRefusal::Unknown)?;
-        match (
-            Box::pin(self.resolve_target_for(&address, Purpose::Routing)).await,
-            bound,
-        ) {
+        match (Box::pin(self.resolve_target_for(&address, Purpose::Routing)).await, bound) {
             (Ok(Some(found)), bound) if bound.is_none_or(|account| account == found.account) => {
                 Ok(Some(found))
             }
             (Ok(Some(found)), Some(account))
-                if self
-                    .restored_from(account, found.account)
-                    .await
-                    .map_err(temporary)?
-                    .is_some() =>
+                if self.restored_from(account, found.account).await.map_err(temporary)?.is_some() =>
             {
                 Ok(Some(found))
             }
             // The account has been renamed or removed since the copy was queued.
             (Ok(_) | Err(RecipientRefusal::Unknown), Some(account)) => {
                 let readings = address.readings(self.delimiters());
-                let detail = readings
-                    .last()
-                    .and_then(|reading| reading.detail())
-                    .map(str::to_owned);
-                Ok(Some(Recipient {
-                    address,
-                    account,
-                    detail,
-                    backend: None,
-                    passes_on: false,
-                }))
+                let detail = readings.last().and_then(|reading| reading.detail()).map(str::to_owned);
+                Ok(Some(Recipient { address, account, detail, backend: None, passes_on: false }))
             }
             (other, _) => other,
         }
@@ -65,18 +49,12 @@ impl AccountRouter {
         let Some(any) = target.catch_all() else {
             return Err(RecipientRefusal::Unknown);
         };
-        let hosting = self
-            .domain_of(&any)
-            .await
-            .map_err(temporary)?
-            .map(|domain| domain.settings.hosting);
+        let hosting = self.domain_of(&any).await.map_err(temporary)?.map(|domain| domain.settings.hosting);
         let has_others = match hosting {
             None | Some(Hosting::Off) => return Ok(None),
             Some(Hosting::Unclaimed) => true,
             // A storage node cannot ask a backend for its users, who come before the catch-all.
-            Some(Hosting::On) => self
-                .default_backend(&self.in_target_domain(target).await?)
-                .is_some(),
+            Some(Hosting::On) => self.default_backend(&self.in_target_domain(target).await?).is_some(),
         };
         let purpose = if has_others { Purpose::Sending } else { purpose };
         match Box::pin(self.resolve_recipient(target, purpose)).await {

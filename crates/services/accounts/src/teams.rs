@@ -33,9 +33,7 @@ impl AccountRouter {
         is_from_source: bool,
     ) -> Result<AccountId, StoreError> {
         if !self.keeps_borders(&address).await? {
-            return Err(StoreError::unavailable(
-                "team addresses need `facteur cluster finalize-upgrade`",
-            ));
+            return Err(StoreError::unavailable("team addresses need `facteur cluster finalize-upgrade`"));
         }
         if is_from_source {
             self.deferral().check_address(&address)?;
@@ -45,11 +43,8 @@ impl AccountRouter {
             AccountCreation::Resumed(earlier) => (self.new_account_id(&address, None), Some(earlier)),
         };
         let creates = Some(address.clone());
-        let team = AccountCommand::Forwarding(ForwardingCommand::MakeTeam {
-            creates,
-            targets,
-            is_from_source,
-        });
+        let team =
+            AccountCommand::Forwarding(ForwardingCommand::MakeTeam { creates, targets, is_from_source });
         self.create_exclusively(
             account,
             displaced,
@@ -111,9 +106,7 @@ impl AccountRouter {
             return Ok(false);
         }
         tracing::info!(%account, "removing a team address that the identity source has given to a user");
-        self.team_remove(&AccountSelector::Id(account))
-            .await
-            .map(|()| true)
+        self.team_remove(&AccountSelector::Id(account)).await.map(|()| true)
     }
 
     /// Fails if there are more than `targets_max` targets, or if one leads back to this account or address. Concurrent changes can
@@ -155,10 +148,8 @@ impl AccountRouter {
             if seen.len() > FOLLOWED_TARGETS_MAX {
                 return Err(ForwardingError::TooManyTargets.into());
             }
-            let steps: Vec<_> = open
-                .into_iter()
-                .map(|target| self.follow_target(target, own, address))
-                .collect();
+            let steps: Vec<_> =
+                open.into_iter().map(|target| self.follow_target(target, own, address)).collect();
             let mut steps = stream::iter(steps).buffer_unordered(CONCURRENT_CALLS_MAX);
             open = BoundTargets::new();
             while let Some(next) = steps.try_next().await? {
@@ -188,9 +179,7 @@ impl AccountRouter {
             Reached::Account(account) if Some(account) == own => Err(ForwardingError::Circular.into()),
             Reached::Account(account) => {
                 let info = self.existing_account(account).await?;
-                Ok(info
-                    .map(|info| info.forwarding.forward.targets)
-                    .unwrap_or_default())
+                Ok(info.map(|info| info.forwarding.forward.targets).unwrap_or_default())
             }
             Reached::Nobody => Ok(BoundTargets::new()),
         }

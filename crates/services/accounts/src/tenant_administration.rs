@@ -37,10 +37,7 @@ const NOT_INDEXED: StoreError =
 impl TenantAdministration for AccountRouter {
     async fn domain_add(&self, name: &DomainName, settings: DomainSettings) -> Result<(), StoreError> {
         let known = self.indexed_domain(name).await?;
-        if known
-            .as_ref()
-            .is_some_and(|known| known.settings.hosting != Hosting::Unclaimed)
-        {
+        if known.as_ref().is_some_and(|known| known.settings.hosting != Hosting::Unclaimed) {
             return Err(DomainError::Exists.into());
         }
         if let Some(target) = &settings.alias_of {
@@ -52,22 +49,13 @@ impl TenantAdministration for AccountRouter {
             change.fields = DomainField::ALL.to_vec();
             let claim = DomainCommand::Create(change, u64::from_le_bytes(self.random()));
             self.propose_domain(name, claim).await?;
-            return self
-                .apply_current_policy(name)
-                .await?
-                .try_for_each(|_| future::ok(()))
-                .await;
+            return self.apply_current_policy(name).await?.try_for_each(|_| future::ok(())).await;
         }
         if self.look_up_domain(name).await?.keeps_borders {
             let attempt = u64::from_le_bytes(self.random());
-            return self
-                .propose_domain(name, DomainCommand::Create(change, attempt))
-                .await;
+            return self.propose_domain(name, DomainCommand::Create(change, attempt)).await;
         }
-        self.configure(change)
-            .await?
-            .try_for_each(|_| future::ok(()))
-            .await
+        self.configure(change).await?.try_for_each(|_| future::ok(())).await
     }
 
     async fn domain_list(&self) -> Result<Vec<Domain>, StoreError> {
@@ -94,11 +82,8 @@ impl TenantAdministration for AccountRouter {
         if suspends && settings.alias_of.is_some() {
             return Err(DomainError::IsAlias.into());
         }
-        if let Some(target) = change
-            .settings
-            .alias_of
-            .as_ref()
-            .filter(|_| change.fields.contains(&DomainField::AliasOf))
+        if let Some(target) =
+            change.settings.alias_of.as_ref().filter(|_| change.fields.contains(&DomainField::AliasOf))
         {
             if *target == domain.name {
                 return Err(DomainError::IsAlias.into());
@@ -130,9 +115,7 @@ impl TenantAdministration for AccountRouter {
         name: &DomainName,
         page: AccountPage,
     ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
-        let linked = self
-            .list_links(name, LinkKind::Removed, page.after.map(Link::Removed))
-            .await?;
+        let linked = self.list_links(name, LinkKind::Removed, page.after.map(Link::Removed)).await?;
         Ok(one_page(linked.map_ok(|(_, info)| info), page.limit))
     }
 
@@ -140,10 +123,7 @@ impl TenantAdministration for AccountRouter {
         self.check_finalized(FeatureLevel::LAST_USE)?;
         let known = self.topology().and_then(|access| access.known().get());
         let since = known.and_then(|known| known.use_watched_since());
-        Ok(UseWatch {
-            since: since.ok_or(NOT_WATCHED)?,
-            now: self.now(),
-        })
+        Ok(UseWatch { since: since.ok_or(NOT_WATCHED)?, now: self.now() })
     }
 
     async fn domain_aliases(
@@ -152,9 +132,7 @@ impl TenantAdministration for AccountRouter {
         after: Option<Address>,
         limit: Option<u64>,
     ) -> Result<BoxStream<Result<HeldAddress, StoreError>>, StoreError> {
-        let linked = self
-            .list_links(name, LinkKind::Alias, after.map(Link::Alias))
-            .await?;
+        let linked = self.list_links(name, LinkKind::Alias, after.map(Link::Alias)).await?;
         let agent = self.agent;
         let aliases = linked.try_filter_map(move |(link, info)| {
             future::ok(match link {
@@ -176,8 +154,7 @@ impl TenantAdministration for AccountRouter {
 
     async fn acl_list(&self, account: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
         let account = self.select(account).await?;
-        self.at_leader(account, |node| async move { node.acl_entries(account).await })
-            .await
+        self.at_leader(account, |node| async move { node.acl_entries(account).await }).await
     }
 
     async fn acl_set(&self, account: &AccountSelector, change: AclChange) -> Result<(), StoreError> {
@@ -187,10 +164,9 @@ impl TenantAdministration for AccountRouter {
             (Some(to), _) if to.account() == Some(account) => return Err(Rejection::NotPermitted.into()),
             (Some(to), _) => to,
             // The grantee may have been renamed. A change for another account drops the entry under its old address.
-            (None, Some(address)) if is_deletion => Grantee::Account {
-                account: AccountId(self.random()),
-                address: address.clone(),
-            },
+            (None, Some(address)) if is_deletion => {
+                Grantee::Account { account: AccountId(self.random()), address: address.clone() }
+            }
             (None, _) => return Err(Rejection::NoSuchAddress.into()),
         };
         self.replace_rights(account, to, change).await
@@ -199,9 +175,7 @@ impl TenantAdministration for AccountRouter {
     async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
         self.check_finalized(FeatureLevel::MEMBERS)?;
         if add.members.is_empty() {
-            return Err(StoreError::limit(
-                "an account without a password needs at least one member",
-            ));
+            return Err(StoreError::limit("an account without a password needs at least one member"));
         }
         let creation = Creation {
             address: add.address,
@@ -251,11 +225,7 @@ impl AccountRouter {
         let members = self
             .member_pages(name, page.after)
             .map_ok(move |page| {
-                stream::iter(
-                    page.into_iter()
-                        .filter(move |member| member.is_team == lists_teams),
-                )
-                .map(Ok)
+                stream::iter(page.into_iter().filter(move |member| member.is_team == lists_teams)).map(Ok)
             })
             .try_flatten();
         let router = self.clone();
@@ -271,10 +241,7 @@ impl AccountRouter {
                 })
             }
         });
-        Ok(one_page(
-            in_rounds(lookups).try_filter_map(future::ok),
-            page.limit,
-        ))
+        Ok(one_page(in_rounds(lookups).try_filter_map(future::ok), page.limit))
     }
 
     /// Returns the domains of all groups, ordered by name.
@@ -308,9 +275,7 @@ impl AccountRouter {
         let name = &domain.name;
         let is_alias = |other: &Domain| other.settings.alias_of.as_ref() == Some(name);
         for lists_teams in [false, true] {
-            let mut members = self
-                .list_members(name, lists_teams, AccountPage::default())
-                .await?;
+            let mut members = self.list_members(name, lists_teams, AccountPage::default()).await?;
             if members.try_next().await?.is_some() {
                 return Err(DomainError::InUse.into());
             }
@@ -334,8 +299,7 @@ impl AccountRouter {
         change: DomainChange,
     ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
         let name = change.name.clone();
-        self.propose_domain(&name, DomainCommand::Configure(change))
-            .await?;
+        self.propose_domain(&name, DomainCommand::Configure(change)).await?;
         self.apply_current_policy(&name).await
     }
 
@@ -343,11 +307,7 @@ impl AccountRouter {
         &self,
         name: &DomainName,
     ) -> Result<BoxStream<Result<u64, StoreError>>, StoreError> {
-        let domain = self
-            .look_up_domain(name)
-            .await?
-            .domain
-            .ok_or(DomainError::Missing)?;
+        let domain = self.look_up_domain(name).await?.domain.ok_or(DomainError::Missing)?;
         Ok(self.apply_domain_policy(&domain))
     }
 
@@ -367,10 +327,7 @@ impl AccountRouter {
             Some(_) if change.settings.hosting == Hosting::Unclaimed => change.settings.hosting = Hosting::On,
             Some(_) | None => {}
         }
-        self.configure(change)
-            .await?
-            .try_for_each(|_| future::ok(()))
-            .await
+        self.configure(change).await?.try_for_each(|_| future::ok(())).await
     }
 
     /// Resolves an ACL identifier; `None` if nobody has the address.
@@ -379,10 +336,7 @@ impl AccountRouter {
             return Ok(Some(Grantee::Anyone));
         };
         Ok(match self.record_named(address.as_str()).await? {
-            Some(record) => Some(Grantee::Account {
-                account: record.account,
-                address: address.clone(),
-            }),
+            Some(record) => Some(Grantee::Account { account: record.account, address: address.clone() }),
             None => Grantee::for_wildcard(address),
         })
     }
@@ -403,8 +357,7 @@ impl AccountRouter {
                 removed: Rights::ALL,
                 added,
             });
-            self.propose(Subject::Account(account), Command::Mailbox(grant))
-                .await?;
+            self.propose(Subject::Account(account), Command::Mailbox(grant)).await?;
         }
         Ok(())
     }

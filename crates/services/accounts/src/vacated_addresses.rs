@@ -49,8 +49,7 @@ impl AccountRouter {
             self.release_address(&by_address, earlier.account).await?;
         }
         for key in [by_address, key(BY_ACCOUNT, &account.id.0)?] {
-            self.take_address(&key, account.id, AddressState::Reserved)
-                .await?;
+            self.take_address(&key, account.id, AddressState::Reserved).await?;
         }
         Ok(())
     }
@@ -84,9 +83,8 @@ impl AccountRouter {
         let Some(other) = vacated_by.filter(|other| *other != account) else {
             return Ok(());
         };
-        let keeps = self.at_leader(other, |node| async move {
-            node.source_keeps_address(other, address).await
-        });
+        let keeps =
+            self.at_leader(other, |node| async move { node.source_keeps_address(other, address).await });
         if keeps.await? {
             tracing::info!(%account, %other, "refusing a rename to an address that the identity source still has for the owner of another account");
             return Err(BorderError::SetBySource.into());
@@ -113,12 +111,7 @@ impl AccountRouter {
     /// Returns when a record was written, unless it has expired. Call it only for a record that exists, because a node of an earlier
     /// version does not know the call.
     async fn vacated_at(&self, key: &Address) -> Result<Option<Timestamp>, StoreError> {
-        let changed = self.at_leader(
-            key.slot(),
-            |node| async move { node.address_changed_at(key).await },
-        );
-        Ok(changed
-            .await?
-            .filter(|changed| self.now() < changed.after(VACANCY_DURATION)))
+        let changed = self.at_leader(key.slot(), |node| async move { node.address_changed_at(key).await });
+        Ok(changed.await?.filter(|changed| self.now() < changed.after(VACANCY_DURATION)))
     }
 }

@@ -150,9 +150,7 @@ impl Guard {
     /// # Errors
     /// Those of `mailbox_list`.
     pub async fn mailbox_sizes(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError> {
-        let permit = self
-            .admit("mailbox_sizes", logged(Support, Account(account)).or_owner())
-            .await?;
+        let permit = self.admit("mailbox_sizes", logged(Support, Account(account)).or_owner()).await?;
         permit.finish(self.administration.mailbox_list(account).await)
     }
 
@@ -231,10 +229,7 @@ pub(crate) fn quiet(need: Need, target: Target<'_>) -> Call<'_> {
 
 /// A call that changes something or reads mail.
 pub(crate) fn logged(need: Need, target: Target<'_>) -> Call<'_> {
-    Call {
-        is_audited: true,
-        ..quiet(need, target)
-    }
+    Call { is_audited: true, ..quiet(need, target) }
 }
 
 impl<'a> Call<'a> {
@@ -260,16 +255,10 @@ impl<'a> Call<'a> {
 
 /// Only a caller who controls all of its aliases may take them into another domain.
 fn renaming<'a>(account: &'a AccountSelector, address: &'a Address, keeps_links: bool) -> Call<'a> {
-    let suffix = if keeps_links {
-        ", keeping its aliases and grants"
-    } else {
-        ""
-    };
+    let suffix = if keeps_links { ", keeping its aliases and grants" } else { "" };
     Call {
         needs_aliases: keeps_links,
-        ..logged(Provision, Account(account))
-            .and(New(address))
-            .with(format!("{address}{suffix}"))
+        ..logged(Provision, Account(account)).and(New(address)).with(format!("{address}{suffix}"))
     }
 }
 
@@ -290,11 +279,7 @@ fn undeleting<'a>(need: Need, account: &'a AccountSelector, query: &DeletedQuery
 /// A help desk may stop a POP3 client that takes the mail away, and an account that sends spam.
 fn for_switch(switch: ProtocolSwitch) -> Need {
     let of_support = Protocols::named(["pop3", Protocols::SUBMISSION]).unwrap_or(Protocols::NONE);
-    if (switch.on.bits() | switch.off.bits()) & !of_support.bits() == 0 {
-        Support
-    } else {
-        Provision
-    }
+    if (switch.on.bits() | switch.off.bits()) & !of_support.bits() == 0 { Support } else { Provision }
 }
 
 /// Counts by sender or subject reveal mail. A help desk may clear out one account, and a domain's administrator may also name a message.
@@ -304,17 +289,14 @@ fn removing<'a>(scope: &'a AccountScope, removal: &RemovalRequest) -> Call<'a> {
     let need = match &selection {
         MailSelection { sender: Some(_), .. } | MailSelection { subject: Some(_), .. } => Site,
         MailSelection { exact_senders, .. } if !exact_senders.is_empty() => Site,
-        MailSelection {
-            message_id: Some(_), ..
-        } => Provision,
+        MailSelection { message_id: Some(_), .. } => Provision,
         other if other.is_clutter() => for_scope(scope),
         _ => Site,
     };
     let eviction = if removal.may_evict { ", may evict" } else { "" };
-    let action = removal.expected.map_or_else(
-        || "count".to_owned(),
-        |most| format!("{}: at most {most}{eviction}", removal.id),
-    );
+    let action = removal
+        .expected
+        .map_or_else(|| "count".to_owned(), |most| format!("{}: at most {most}{eviction}", removal.id));
     let call = logged(need, target_of(scope)).with(format!("{action}, {}", describe_selection(&selection)));
     if need == Support { call.or_owner() } else { call }
 }
@@ -338,10 +320,7 @@ fn target_of(scope: &AccountScope) -> Target<'_> {
 /// A domain's own administrators set its default quota, but not the limits that the site sets for it.
 fn for_fields(fields: &[DomainField]) -> Need {
     use DomainField::{DefaultMailboxes, DefaultMessages, DefaultStorage};
-    if fields
-        .iter()
-        .all(|field| matches!(field, DefaultStorage | DefaultMessages | DefaultMailboxes))
-    {
+    if fields.iter().all(|field| matches!(field, DefaultStorage | DefaultMessages | DefaultMailboxes)) {
         Provision
     } else {
         Site
@@ -391,8 +370,6 @@ impl Progress for RestoreProgress {
 
 impl Progress for RemovalStep {
     fn failure(&self) -> Option<String> {
-        self.failure
-            .as_ref()
-            .map(|failure| format!("{}: {failure}", self.address))
+        self.failure.as_ref().map(|failure| format!("{}: {failure}", self.address))
     }
 }

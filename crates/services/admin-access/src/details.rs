@@ -66,11 +66,7 @@ pub(crate) fn describe_switch(switch: ProtocolSwitch) -> String {
 }
 
 pub(crate) fn describe_members(added: &[Address], removed: &[Address]) -> String {
-    format!(
-        "remove {}, add {}",
-        describe_targets(removed),
-        describe_targets(added)
-    )
+    format!("remove {}, add {}", describe_targets(removed), describe_targets(added))
 }
 
 pub(crate) fn describe_shared_account(add: &SharedAccountAdd) -> String {
@@ -82,22 +78,11 @@ pub(crate) fn describe_shared_account(add: &SharedAccountAdd) -> String {
 }
 
 pub(crate) fn describe_targets<'a>(targets: impl IntoIterator<Item = &'a Address>) -> String {
-    format!(
-        "[{}]",
-        targets
-            .into_iter()
-            .map(Address::as_str)
-            .collect::<Vec<_>>()
-            .join(", ")
-    )
+    format!("[{}]", targets.into_iter().map(Address::as_str).collect::<Vec<_>>().join(", "))
 }
 
 pub(crate) fn describe_change(change: &TargetChange) -> String {
-    let removed = if change.replaces {
-        "all".to_owned()
-    } else {
-        describe_targets(&change.removed)
-    };
+    let removed = if change.replaces { "all".to_owned() } else { describe_targets(&change.removed) };
     format!("remove {removed}, add {}", describe_targets(&change.added))
 }
 
@@ -105,11 +90,7 @@ pub(crate) fn describe_forward(forward: &Forward) -> String {
     format!(
         "{}{}",
         describe_targets(&forward.targets),
-        if forward.keeps_copy {
-            ", keeping a copy"
-        } else {
-            ""
-        }
+        if forward.keeps_copy { ", keeping a copy" } else { "" }
     )
 }
 
@@ -122,15 +103,9 @@ pub(crate) fn describe_selection(selection: &MailSelection) -> String {
         (!selection.exact_senders.is_empty()).then(|| "by exact sender".to_owned()),
         selection.mailbox.as_ref().map(|name| format!("mailbox {name}")),
         selection.is_in_trash.then(|| "in Trash".to_owned()),
-        selection
-            .skips_drafts_and_sent
-            .then(|| "without Drafts and Sent".to_owned()),
-        selection
-            .is_marked_deleted
-            .then(|| "marked as deleted".to_owned()),
-        selection
-            .includes_subfolders
-            .then(|| "with subfolders".to_owned()),
+        selection.skips_drafts_and_sent.then(|| "without Drafts and Sent".to_owned()),
+        selection.is_marked_deleted.then(|| "marked as deleted".to_owned()),
+        selection.includes_subfolders.then(|| "with subfolders".to_owned()),
         selection.is_duplicate.then(|| "duplicates".to_owned()),
     ];
     conditions.into_iter().flatten().collect::<Vec<_>>().join(", ")

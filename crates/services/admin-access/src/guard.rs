@@ -46,10 +46,7 @@ impl Ports {
     ) -> Self {
         let site = Arc::new(store(Agent::Site, Attribution::default()));
         Self {
-            policy: Policy {
-                directory: Box::new(Arc::clone(&site) as Arc<dyn Administration>),
-                privileged,
-            },
+            policy: Policy { directory: Box::new(Arc::clone(&site) as Arc<dyn Administration>), privileged },
             administration: Box::new(move |agent, by| Arc::new(store(agent, by))),
             import: Arc::clone(&site) as _,
             lists: Arc::clone(&site) as _,
@@ -77,26 +74,15 @@ impl Ports {
             Authority::Admin(..) if authority.covers(None) => (Party::Site, actor.name.as_str()),
             Authority::Admin(..) => (Party::Customer, actor.name.as_str()),
         };
-        let protocol = if matches!(actor.via, Via::Token | Via::Login) {
-            "api"
-        } else {
-            "command"
-        };
+        let protocol = if matches!(actor.via, Via::Token | Via::Login) { "api" } else { "command" };
         let cause = support::Actor {
             party: party.into(),
             name: clipped(name),
             protocol: protocol.to_owned(),
-            address: actor
-                .address
-                .map(|address| address.to_string())
-                .unwrap_or_default(),
+            address: actor.address.map(|address| address.to_string()).unwrap_or_default(),
             ..support::Actor::default()
         };
-        let by = Attribution {
-            actor: Some(cause),
-            credentials_version,
-            ..Attribution::default()
-        };
+        let by = Attribution { actor: Some(cause), credentials_version, ..Attribution::default() };
         Guard {
             ports: Arc::clone(self),
             administration: (self.administration)(authority.agent(), by.clone()),
@@ -142,16 +128,9 @@ impl Guard {
     pub(crate) async fn admit(&self, action: &'static str, call: Call<'_>) -> Result<Permit<'_>, StoreError> {
         let decision = self.ports.policy.check(&self.authority, &call).await;
         let is_denied = decision == Err(StoreError::Unauthorized);
-        let entry = if call.is_audited || is_denied {
-            Some(self.entry(action, call).await)
-        } else {
-            None
-        };
+        let entry = if call.is_audited || is_denied { Some(self.entry(action, call).await) } else { None };
         let Err(error) = decision else {
-            return Ok(Permit {
-                authority: &self.authority,
-                entry,
-            });
+            return Ok(Permit { authority: &self.authority, entry });
         };
         match entry {
             Some(entry) if is_denied => entry.finish(Outcome::Denied, None),
@@ -245,10 +224,7 @@ impl Permit<'_> {
         mut self,
         result: Result<Vec<ScriptDiagnostic>, StoreError>,
     ) -> Result<Vec<ScriptDiagnostic>, StoreError> {
-        if let Some(entry) = self
-            .entry
-            .take_if(|_| result.as_ref().is_ok_and(|errors| !errors.is_empty()))
-        {
+        if let Some(entry) = self.entry.take_if(|_| result.as_ref().is_ok_and(|errors| !errors.is_empty())) {
             entry.finish(Outcome::Failed, Some(&"the script has errors"));
         }
         self.finish(result)
@@ -295,10 +271,7 @@ impl Permit<'_> {
 
     pub(crate) fn hide_foreign_holders(self, result: Outcomes<HeldAddress>) -> Outcomes<HeldAddress> {
         let authority = self.authority.clone();
-        self.finish(result.map(|all| {
-            all.map(move |held| held.map(|held| authority.view_of(held)))
-                .boxed()
-        }))
+        self.finish(result.map(|all| all.map(move |held| held.map(|held| authority.view_of(held))).boxed()))
     }
 
     /// Adds what securing has disabled to the audit log.

@@ -54,11 +54,7 @@ impl Guard {
             self.administration.domain_show(name).await?;
         }
         let permit = self.admit("token_add", call(Target::OwnDomains)).await?;
-        permit.finish_token(
-            store
-                .submit(Command::IssueApiToken(caller.hash, token.clone()))
-                .await,
-        )
+        permit.finish_token(store.submit(Command::IssueApiToken(caller.hash, token.clone())).await)
     }
 
     /// Revokes a token that the caller [sees](visible_tokens), and all that descend from it.
@@ -72,9 +68,7 @@ impl Guard {
         name: &str,
     ) -> Result<(), TokenError> {
         // Any token may revoke itself.
-        let permit = self
-            .admit("token_revoke", logged(Need::View, Target::OwnDomains).with(name))
-            .await?;
+        let permit = self.admit("token_revoke", logged(Need::View, Target::OwnDomains).with(name)).await?;
         let is_own = name == caller.name || name.starts_with(&caller.name_for_issued(""));
         permit.finish_token(if is_own || caller.role == AdminRole::SiteAdmin {
             store.submit(Command::RevokeApiToken(name.to_owned())).await

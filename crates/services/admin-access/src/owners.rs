@@ -58,9 +58,9 @@ impl Ports {
         login_name: Option<Address>,
     ) -> Result<SourceLogin, StoreError> {
         match self.sources.source_login(account, client, login_name).await {
-            Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => Err(
-                StoreError::unavailable("the identity source cannot confirm the login"),
-            ),
+            Err(StoreError::Limit(ReachedLimit::SourceTimeout | ReachedLimit::SharedAddress)) => {
+                Err(StoreError::unavailable("the identity source cannot confirm the login"))
+            }
             answer => answer,
         }
     }
@@ -73,14 +73,7 @@ impl Ports {
         self: &Arc<Self>,
         ticket: TicketUse,
     ) -> Result<Result<Guard, TicketRefusal>, StoreError> {
-        let TicketUse {
-            account,
-            credentials_version,
-            hash_digest,
-            login_name,
-            client,
-            is_change,
-        } = ticket;
+        let TicketUse { account, credentials_version, hash_digest, login_name, client, is_change } = ticket;
         let site = (self.administration)(Agent::Site, Attribution::default());
         let info = match site.account_show(&AccountSelector::Id(account)).await {
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => return Ok(Err(TicketRefusal::Ended)),
@@ -111,12 +104,7 @@ impl Ports {
                 return Ok(Err(TicketRefusal::Unconfirmed));
             }
         }
-        Ok(Ok(self.guard_for_owner(
-            account,
-            &info.account.address,
-            credentials_version,
-            client,
-        )))
+        Ok(Ok(self.guard_for_owner(account, &info.account.address, credentials_version, client)))
     }
 
     fn guard_for_owner(
@@ -126,11 +114,7 @@ impl Ports {
         credentials_version: u64,
         client: IpAddr,
     ) -> Guard {
-        let actor = Actor {
-            name: address.to_string(),
-            via: Via::Login,
-            address: Some(client),
-        };
+        let actor = Actor { name: address.to_string(), via: Via::Login, address: Some(client) };
         self.guard_until_secured(actor, Authority::Owner(account), Some(credentials_version))
     }
 }

@@ -136,8 +136,7 @@ impl Authority {
 
     /// Removes a holder in another domain, which is another customer's business.
     pub(crate) fn view_of(&self, mut held: HeldAddress) -> HeldAddress {
-        held.holder
-            .take_if(|holder| !self.covers(DomainName::of(&holder.address).as_ref()));
+        held.holder.take_if(|holder| !self.covers(DomainName::of(&holder.address).as_ref()));
         held
     }
 

@@ -190,10 +190,7 @@ impl Removal {
         }
         self.failed += u64::from(step.failure.is_some());
         if let Some(reason) = step.failure.filter(|_| self.failures.len() < FAILURES_MAX) {
-            self.failures.push(RemovalFailure {
-                account: given(step.address),
-                reason,
-            });
+            self.failures.push(RemovalFailure { account: given(step.address), reason });
         }
     }
 
@@ -220,9 +217,7 @@ fn given<T: Default + PartialEq>(value: T) -> Option<T> {
 
 fn time(millis: u64) -> String {
     let seconds = i64::try_from(millis / 1000).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_second(seconds)
-        .unwrap_or(jiff::Timestamp::MAX)
-        .to_string()
+    jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX).to_string()
 }
 
 impl From<support::Inventory> for Inventory {

@@ -135,19 +135,12 @@ impl SourceLogins for Storage {
 fn guard(authority: Authority) -> Guard {
     let mut ports = Ports::new(|_, _| Storage, Arc::new(Storage), [Address::sample(STAFF)].into());
     ports.policy.directory = Box::new(Storage);
-    let actor = Actor {
-        name: "portal".to_owned(),
-        via: Via::Token,
-        address: None,
-    };
+    let actor = Actor { name: "portal".to_owned(), via: Via::Token, address: None };
     Arc::new(ports).guard(actor, authority)
 }
 
 fn admin(role: AdminRole, domains: &[&str]) -> Guard {
-    guard(Authority::Admin(
-        role,
-        domains.iter().copied().map(DomainName::sample).collect(),
-    ))
+    guard(Authority::Admin(role, domains.iter().copied().map(DomainName::sample).collect()))
 }
 
 fn address(text: &str) -> Address {
@@ -158,10 +151,7 @@ fn address(text: &str) -> Address {
 async fn allowed(guard: &Guard, domain: &str) -> BTreeSet<&'static str> {
     let mut calls = call_each(guard, domain).await;
     calls.retain(|(_, error)| *error != Some(DENIED));
-    assert!(
-        calls.iter().all(|(_, error)| *error == Some(REACHED)),
-        "{calls:?}"
-    );
+    assert!(calls.iter().all(|(_, error)| *error == Some(REACHED)), "{calls:?}");
     calls.into_iter().map(|(name, _)| name).collect()
 }
 
@@ -208,10 +198,7 @@ async fn role_without_domains_covers_the_site() {
 async fn only_site_admin_changes_or_creates_a_master_user() {
     let expected = names(&[READ_ONLY, "domain_set"]);
     assert_eq!(allowed(&admin(DomainAdmin, &[STAFF]), STAFF).await, expected);
-    assert_eq!(
-        allowed(&admin(HelpDesk, &[]), STAFF).await,
-        names(&[READ_ONLY, "account_list"])
-    );
+    assert_eq!(allowed(&admin(HelpDesk, &[]), STAFF).await, names(&[READ_ONLY, "account_list"]));
 }
 
 #[tokio::test]
@@ -232,58 +219,29 @@ async fn owner_manages_only_own_credentials_and_forwarding() {
 async fn id_or_alias_does_not_cross_the_border() {
     let admin = admin(DomainAdmin, &[OWN]);
     let (own, foreign) = (AccountSelector::sample(OWN), address("foreign@own.example"));
-    assert_eq!(
-        admin
-            .account_suspend(&AccountSelector::Id(AccountId([1; 16])), true)
-            .await,
-        Err(DENIED)
-    );
+    assert_eq!(admin.account_suspend(&AccountSelector::Id(AccountId([1; 16])), true).await, Err(DENIED));
     assert_eq!(admin.alias_remove(&foreign).await, Err(DENIED));
-    assert_eq!(
-        admin
-            .account_suspend(&AccountSelector::Address(foreign), true)
-            .await,
-        Err(DENIED)
-    );
+    assert_eq!(admin.account_suspend(&AccountSelector::Address(foreign), true).await, Err(DENIED));
     assert_eq!(admin.alias_add(&own, Address::sample(OTHER)).await, Err(DENIED));
-    assert_eq!(
-        admin.account_rename(&own, Address::sample(OTHER), false).await,
-        Err(DENIED)
-    );
-    assert_eq!(
-        admin.account_rename(&own, address("without-domain"), false).await,
-        Err(DENIED)
-    );
+    assert_eq!(admin.account_rename(&own, Address::sample(OTHER), false).await, Err(DENIED));
+    assert_eq!(admin.account_rename(&own, address("without-domain"), false).await, Err(DENIED));
     assert_eq!(admin.session_list(None).await, Err(DENIED));
 }
 
 #[tokio::test]
 async fn denial_does_not_tell_what_exists() {
     let admin = admin(DomainAdmin, &[OWN]);
-    let resume = async |text| {
-        admin
-            .account_suspend(&AccountSelector::Address(address(text)), false)
-            .await
-    };
+    let resume = async |text| admin.account_suspend(&AccountSelector::Address(address(text)), false).await;
     assert_eq!(resume("nobody@other.example").await, Err(DENIED));
-    assert_eq!(
-        resume("nobody@own.example").await,
-        Err(Rejection::NoSuchAccount.into())
-    );
+    assert_eq!(resume("nobody@own.example").await, Err(Rejection::NoSuchAccount.into()));
 }
 
 #[tokio::test]
 async fn arguments_that_exceed_the_role_are_denied() {
     let admin = admin(DomainAdmin, &[OWN, REMOVED]);
     let account = AccountSelector::sample(OWN);
-    assert_eq!(
-        admin.account_remove(&account, Some(Default::default())).await,
-        Err(DENIED)
-    );
-    let query = DeletedQuery {
-        subject: Some("salary".to_owned()),
-        ..DeletedQuery::default()
-    };
+    assert_eq!(admin.account_remove(&account, Some(Default::default())).await, Err(DENIED));
+    let query = DeletedQuery { subject: Some("salary".to_owned()), ..DeletedQuery::default() };
     assert_eq!(admin.deleted_list(&account, &query).await, Err(DENIED));
     assert_eq!(admin.deleted_restore(&account, &query).await, Err(DENIED));
     for field in &DomainField::ALL[3..] {
@@ -297,19 +255,15 @@ async fn arguments_that_exceed_the_role_are_denied() {
 
 #[tokio::test]
 async fn help_desk_ends_a_forward() {
-    let ended = admin(HelpDesk, &[OWN])
-        .forward_set(&AccountSelector::sample(OWN), Forward::default())
-        .await;
+    let ended = admin(HelpDesk, &[OWN]).forward_set(&AccountSelector::sample(OWN), Forward::default()).await;
     assert_eq!(ended, Err(REACHED));
 }
 
 #[tokio::test]
 async fn only_the_site_selects_by_sender_or_subject() {
     let text = || Some("salary".to_owned());
-    let (one, all) = (
-        AccountScope::sample(OWN),
-        AccountScope::Domain(DomainName::sample(OWN), Default::default()),
-    );
+    let (one, all) =
+        (AccountScope::sample(OWN), AccountScope::Domain(DomainName::sample(OWN), Default::default()));
     for (scope, fields, roles) in [
         (&one, "duplicate", &[HelpDesk, DomainAdmin][..]),
         (&all, "duplicate", &[DomainAdmin]),
@@ -336,10 +290,7 @@ async fn only_the_site_selects_by_sender_or_subject() {
             ..MailSelection::default()
         };
         for (role, _) in ROLES {
-            let request = RemovalRequest {
-                selection: Some(selection.clone()),
-                ..RemovalRequest::default()
-            };
+            let request = RemovalRequest { selection: Some(selection.clone()), ..RemovalRequest::default() };
             let error = admin(role, &[OWN]).mail_remove(scope, request).await.err();
             assert_eq!(
                 error,
@@ -348,14 +299,9 @@ async fn only_the_site_selects_by_sender_or_subject() {
             );
         }
     }
-    let query = HistoryQuery {
-        sender: text(),
-        ..HistoryQuery::default()
-    };
+    let query = HistoryQuery { sender: text(), ..HistoryQuery::default() };
     assert_eq!(
-        admin(DomainAdmin, &[OWN])
-            .account_history(&AccountSelector::sample(OWN), &query)
-            .await,
+        admin(DomainAdmin, &[OWN]).account_history(&AccountSelector::sample(OWN), &query).await,
         Err(DENIED)
     );
 }

@@ -33,10 +33,7 @@ pub fn hash(secret: &str) -> ApiTokenHash {
 #[must_use]
 pub fn subject_hash(issuer: &str, subject: &str) -> ApiTokenHash {
     let person = [issuer.trim_end_matches('/'), subject].join("\0");
-    ApiTokenHash(blake3::derive_key(
-        "facteur 2027-01-01 subject of an API token",
-        person.as_bytes(),
-    ))
+    ApiTokenHash(blake3::derive_key("facteur 2027-01-01 subject of an API token", person.as_bytes()))
 }
 
 /// Returns the token that has this secret. The lookup is by hash, so its timing tells nothing about any secret.

@@ -76,16 +76,9 @@ impl Authenticator {
         let environment = store.environment();
         Self {
             guard: Arc::new(LoginGuard::new(&options.limiter, options.cache, environment)),
-            hashers: Pool::new(
-                environment.blocking_work(),
-                options.hashers,
-                options.hashers_waiting,
-            ),
+            hashers: Pool::new(environment.blocking_work(), options.hashers, options.hashers_waiting),
             logins: AdmissionQueue::fixed(options.hashers, options.hashers_waiting),
-            provisioner: Provisioner {
-                store: store.clone(),
-                identities,
-            },
+            provisioner: Provisioner { store: store.clone(), identities },
             decoy: RwLock::new(decoy),
             missing_scram: Notify::new(),
             master_admitted: Notify::new(),
@@ -197,10 +190,7 @@ impl Authenticator {
             let derived = self.derive(secret, other);
             let verifiers = derived.await?;
             if self.store.feature_level() < FeatureLevel::OPTIONAL_SCRAM
-                && verifiers
-                    .password
-                    .as_ref()
-                    .is_some_and(PasswordHash::is_ldap_pbkdf2)
+                && verifiers.password.as_ref().is_some_and(PasswordHash::is_ldap_pbkdf2)
             {
                 return Err(mailstore::Rejection::Secret.into());
             }
@@ -208,11 +198,7 @@ impl Authenticator {
             Ok(match owner {
                 SecretOwner::NewAccount | SecretOwner::Account(_) => verifiers.encode(),
                 // The SCRAM verifier is sufficient for a long random password.
-                SecretOwner::AppPassword(_) => Verifiers {
-                    password: None,
-                    ..verifiers
-                }
-                .encode(),
+                SecretOwner::AppPassword(_) => Verifiers { password: None, ..verifiers }.encode(),
             })
         })
     }
@@ -226,16 +212,11 @@ impl Authenticator {
     ) -> Result<Verifiers, StoreError> {
         let environment = self.store.environment();
         let parameters = *self.decoy.read().parameters();
-        let salts = Salts {
-            password: random(environment),
-            scram: random(environment),
-        };
+        let salts = Salts { password: random(environment), scram: random(environment) };
         let verifiers = match secret {
             SecretChange::Hash(hash) => match Verifiers::import(&hash) {
                 Ok(imported) if imported.is_plaintext() => {
-                    self.hashers
-                        .run(move || imported.hashed(&parameters, &salts, other.as_ref()))
-                        .await?
+                    self.hashers.run(move || imported.hashed(&parameters, &salts, other.as_ref())).await?
                 }
                 imported => imported,
             },

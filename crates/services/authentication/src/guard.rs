@@ -39,10 +39,7 @@ pub(crate) enum CheckOutcome {
 
 impl Claimant {
     pub(crate) fn new(user: Address, request: &LoginRequest) -> Self {
-        let origin = Origin {
-            address: request.peer,
-            is_shared: request.peer_is_shared,
-        };
+        let origin = Origin { address: request.peer, is_shared: request.peer_is_shared };
         Self { user, origin }
     }
 }

@@ -36,11 +36,7 @@ impl Authenticator {
         Box::pin(async move {
             let attempt = Attempt::new(account, &request);
             let exchange = self.new_exchange(account, request, &attempt).await?;
-            Ok(Box::new(last_login::Recorded {
-                store: self.store.clone(),
-                exchange,
-                attempt,
-            }) as _)
+            Ok(Box::new(last_login::Recorded { store: self.store.clone(), exchange, attempt }) as _)
         })
     }
 
@@ -71,19 +67,13 @@ impl Authenticator {
         attempt: &Attempt,
     ) -> Result<Box<dyn SaslExchange>, StoreError> {
         if let Some(account) = account {
-            self.store
-                .replication()
-                .read_barrier(self.store.group_of(account))
-                .await?;
+            self.store.replication().read_barrier(self.store.group_of(account)).await?;
         }
         self.store.mark_user();
         // A proxy admits logins at the pace of this response, so it must wait for the disk as reads do.
         self.store.content_pool().wait_for_turn().await;
         if let Some(pass) = &request.handoff_token {
-            let claims = self
-                .store
-                .tokens()
-                .pass(pass, &request.proxy, self.store.steady_now());
+            let claims = self.store.tokens().pass(pass, &request.proxy, self.store.steady_now());
             let Some(claims) = claims else {
                 return Ok(Box::new(Refused(LoginFailure::Credentials)));
             };

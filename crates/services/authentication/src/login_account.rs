@@ -36,10 +36,7 @@ impl LoginAccount {
         app: Option<AppPasswordNumber>,
     ) -> Result<(), LoginRule> {
         self.rules.check(request.protocol, request.peer)?;
-        let app = self
-            .app_passwords
-            .iter()
-            .find(|password| Some(password.number) == app);
+        let app = self.app_passwords.iter().find(|password| Some(password.number) == app);
         let is_for_mail = !Protocols::manages_credentials(request.protocol);
         if app.is_none_or(|app| is_for_mail && app.protocols.contains(request.protocol)) {
             Ok(())

@@ -73,10 +73,8 @@ impl Provisioner {
         // Their address in the source may be an alias of the account, whose own address then finds them too.
         let by_address = self.ask_for_profile(&query, Some(account)).await?;
         let address = by_address.map(|profile| profile.address);
-        let is_same = known
-            .profile
-            .as_ref()
-            .is_some_and(|profile| Some(&profile.address) == address.as_ref());
+        let is_same =
+            known.profile.as_ref().is_some_and(|profile| Some(&profile.address) == address.as_ref());
         Ok(is_same.then_some(known))
     }
 
@@ -249,39 +247,27 @@ impl Provisioner {
         if account.credentials == Credentials::default() || sasl::are_at_source(&account.credentials) {
             return Ok(false);
         }
-        let secured = self
-            .store
-            .read_account(account.id, |rows| Ok(read::safeguards(rows)?.secured));
+        let secured = self.store.read_account(account.id, |rows| Ok(read::safeguards(rows)?.secured));
         if secured.await?.is_none() {
             return Ok(false);
         }
-        let known = self
-            .ask_by_name(&self_service_query(account), Some(account))
-            .await?;
+        let known = self.ask_by_name(&self_service_query(account), Some(account)).await?;
         Ok(known.is_some_and(|known| known.profile.is_none()))
     }
 
     async fn link(&self, account: &Account, name: &Address) -> Result<(), StoreError> {
-        let by_address = self
-            .ask_by_name(&self_service_query(account), Some(account))
-            .await?;
+        let by_address = self.ask_by_name(&self_service_query(account), Some(account)).await?;
         if by_address.is_some_and(|known| is_owner(&known, account)) {
             return Ok(());
         }
-        let linked = Account {
-            credentials: self.credentials_with_name(account, name).await?,
-            ..account.clone()
-        };
+        let linked =
+            Account { credentials: self.credentials_with_name(account, name).await?, ..account.clone() };
         // There is no room for another name.
         if linked.credentials == account.credentials {
             return Ok(());
         }
         // All mail of a linked account would be rejected.
-        if self
-            .find_recipient(&account.address, Some(&linked))
-            .await?
-            .is_none()
-        {
+        if self.find_recipient(&account.address, Some(&linked)).await?.is_none() {
             tracing::warn!(
                 account = %account.id, login_name = %name,
                 "an account does not follow its identity source, whose query for mail finds the user neither by address nor by login name"
@@ -373,10 +359,7 @@ pub(crate) fn self_service_query(account: &Account) -> IdentityQuery {
 }
 
 fn under_name(query: &IdentityQuery, name: Address) -> IdentityQuery {
-    IdentityQuery {
-        name,
-        ..query.clone()
-    }
+    IdentityQuery { name, ..query.clone() }
 }
 
 /// Returns whether a user has the account's address, or its stable ID.

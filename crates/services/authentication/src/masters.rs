@@ -35,9 +35,7 @@ impl Authenticator {
             loop {
                 let masters = self.store.sessions().masters();
                 watch.assumed.retain(|master, _| masters.contains(master));
-                watch
-                    .failing
-                    .retain(|address, _| masters.iter().any(|master| master.address == *address));
+                watch.failing.retain(|address, _| masters.iter().any(|master| master.address == *address));
                 if masters.is_empty() {
                     self.master_admitted.notified().await;
                     continue;
@@ -69,10 +67,7 @@ impl Authenticator {
             Err(_) => None,
         };
         for master in logins {
-            if !standing
-                .as_ref()
-                .is_some_and(|standing| watch.admits(master, standing))
-            {
+            if !standing.as_ref().is_some_and(|standing| watch.admits(master, standing)) {
                 let sessions = self.store.sessions().kick_master(master);
                 tracing::info!(master = %address, sessions, "ended the sessions of a master user whose account has changed or cannot be read");
                 watch.assumed.remove(master);
@@ -83,12 +78,7 @@ impl Authenticator {
 
 impl Watch {
     fn admits(&mut self, master: &Master, standing: &Standing) -> bool {
-        let assume = || {
-            *self
-                .assumed
-                .entry(master.clone())
-                .or_insert(standing.credentials_version())
-        };
+        let assume = || *self.assumed.entry(master.clone()).or_insert(standing.credentials_version());
         let credentials_version = Some(master.version.unwrap_or_else(assume));
         standing.check(HeldLogin::Master { credentials_version }).is_ok()
     }
@@ -111,15 +101,11 @@ mod tests {
     /// A short outage of the lookup must not disconnect the sessions of a master user.
     #[tokio::test(start_paused = true)]
     async fn failed_lookups_are_tolerated_as_long_as_a_token_lasts() {
-        let (mut watch, master) = (
-            Watch::default(),
-            Address::parse("admin@example.org").expect("an address"),
-        );
-        for (wait, is_tolerated) in [
-            (Duration::ZERO, true),
-            (TOKEN_LIFETIME - POLL_INTERVAL, true),
-            (POLL_INTERVAL, false),
-        ] {
+        let (mut watch, master) =
+            (Watch::default(), Address::parse("admin@example.org").expect("an address"));
+        for (wait, is_tolerated) in
+            [(Duration::ZERO, true), (TOKEN_LIFETIME - POLL_INTERVAL, true), (POLL_INTERVAL, false)]
+        {
             tokio::time::advance(wait).await;
             assert_eq!(watch.tolerates(&master, &StoreError::Overloaded), is_tolerated);
         }

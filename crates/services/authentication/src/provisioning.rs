@@ -45,10 +45,9 @@ impl Provisioner {
         account: Option<&Account>,
     ) -> Result<Option<KnownUser>, StoreError> {
         match self.ask_sources(query, account).await? {
-            Some(KnownUser {
-                profile: Some(shared),
-                ..
-            }) if !shared.members.is_empty() => Err(ReachedLimit::SharedAddress.into()),
+            Some(KnownUser { profile: Some(shared), .. }) if !shared.members.is_empty() => {
+                Err(ReachedLimit::SharedAddress.into())
+            }
             user => Ok(user),
         }
     }
@@ -134,18 +133,10 @@ impl Provisioner {
         if profile.key.is_none() && record.address == profile.address {
             return Ok(());
         }
-        let holder = self
-            .store
-            .router()?
-            .stored_account(&AccountSelector::Id(record.account))
-            .await?;
+        let holder = self.store.router()?.stored_account(&AccountSelector::Id(record.account)).await?;
         let has_other_id = SourceKey::conflict(profile.key.as_ref(), holder.source_key.as_ref());
         if has_address(&holder.account, &profile.address) {
-            return if has_other_id {
-                Err(report_other_owner(&holder.account))
-            } else {
-                Ok(())
-            };
+            return if has_other_id { Err(report_other_owner(&holder.account)) } else { Ok(()) };
         }
         let owner = self.find_recipient(&holder.account.address, None).await?;
         if has_other_id || owner.is_none_or(|owner| owner.address != profile.address) {
@@ -183,8 +174,7 @@ impl Provisioner {
         if self.store.router()?.record_in_use(&address).await?.is_none() {
             Box::pin(self.check_not_vacated(&address, Evidence::MayBeStale)).await?;
         }
-        self.account_for(UserProfile::new(address), Credentials::default())
-            .await
+        self.account_for(UserProfile::new(address), Credentials::default()).await
     }
 
     async fn account_for(
@@ -197,11 +187,7 @@ impl Provisioner {
             address: profile.address,
             credentials,
             quota_bytes: profile.quota_bytes,
-            aliases: if may_have_aliases {
-                profile.aliases
-            } else {
-                Vec::new()
-            },
+            aliases: if may_have_aliases { profile.aliases } else { Vec::new() },
         };
         let router = self.store.router()?;
         let record = Box::pin(router.find_or_provision(&account)).await?;
@@ -222,16 +208,9 @@ impl Provisioner {
         if account.limits.storage_bytes == storage_bytes {
             return;
         }
-        let limits = QuotaLimits {
-            storage_bytes,
-            ..account.limits
-        };
-        let change = QuotaChange {
-            limits,
-            keeps_storage: false,
-            keeps_messages: true,
-            keeps_mailboxes: true,
-        };
+        let limits = QuotaLimits { storage_bytes, ..account.limits };
+        let change =
+            QuotaChange { limits, keeps_storage: false, keeps_messages: true, keeps_mailboxes: true };
         let adapted = async { self.store.router()?.apply_quota(account.clone(), change).await };
         match Box::pin(adapted).await {
             Ok(()) => {}
@@ -250,13 +229,10 @@ impl Provisioner {
             return Ok(account.address.clone());
         }
         let router = self.store.router()?;
-        let address = router
-            .follow_address(account.id, &account.address, &profile.address, &profile.aliases)
-            .await?;
+        let address =
+            router.follow_address(account.id, &account.address, &profile.address, &profile.aliases).await?;
         if address != account.address && profile.aliases.contains(&account.address) {
-            router
-                .alias_add(&AccountSelector::Id(account.id), account.address.clone())
-                .await?;
+            router.alias_add(&AccountSelector::Id(account.id), account.address.clone()).await?;
         }
         Ok(address)
     }
@@ -312,10 +288,7 @@ impl Provisioner {
             credentials,
             version: account.credentials_version,
         });
-        self.store
-            .propose_for(Subject::Account(account.id), None, command)
-            .await
-            .map(drop)
+        self.store.propose_for(Subject::Account(account.id), None, command).await.map(drop)
     }
 
     /// Returns the user of an external source who receives the mail for an address.
@@ -346,9 +319,8 @@ impl Provisioner {
         let Some(anywhere) = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address)) else {
             return Ok(None);
         };
-        let ignores_domain = find(&anywhere, None)
-            .await?
-            .is_some_and(|found| found.address == profile.address);
+        let ignores_domain =
+            find(&anywhere, None).await?.is_some_and(|found| found.address == profile.address);
         if ignores_domain {
             tracing::debug!(%address, "ignoring a user of another domain whom the identity source finds by the local part");
         }
@@ -375,10 +347,7 @@ impl Provisioner {
             could_refill_address,
             quota_bytes: profile.quota_bytes,
             // Only the key leads back to a renamed account.
-            address: profile
-                .key
-                .and(account.credentials.source_key())
-                .map(|_| profile.address),
+            address: profile.key.and(account.credentials.source_key()).map(|_| profile.address),
         }))
     }
 
@@ -432,10 +401,7 @@ impl Provisioner {
         let info = self.store.read_account(account.id, tables::account_info).await?;
         for alias in info.aliases.iter().take(ALIAS_LOOKUPS_MAX) {
             let found = self.find_recipient(alias, None).await?;
-            if found
-                .as_ref()
-                .is_some_and(|profile| profile.key == info.source_key)
-            {
+            if found.as_ref().is_some_and(|profile| profile.key == info.source_key) {
                 return Ok(found);
             }
         }
@@ -458,10 +424,7 @@ impl Provisioner {
                     None => return Ok(None),
                 },
                 Err(error) => {
-                    return Box::pin(self.provision_shared(address))
-                        .await?
-                        .map(Some)
-                        .ok_or(error);
+                    return Box::pin(self.provision_shared(address)).await?.map(Some).ok_or(error);
                 }
             };
             let wanted = Address::candidates(profile.address.as_str());

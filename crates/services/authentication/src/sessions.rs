@@ -41,17 +41,12 @@ impl Authenticator {
             let newest = found.as_ref().map(|found| found.account.credentials_version);
             let newest = newest.unwrap_or(claims.credentials_version);
             if let Some(found) = &found {
-                self.store
-                    .sessions()
-                    .follow_standing(caller.actor, &found.standing());
+                self.store.sessions().follow_standing(caller.actor, &found.standing());
             }
             // Each of the previous leaders may have been about to renew the token. It must not expire during a series of
             // leader changes.
             let renewed = registered.map(|(info, entitlement)| {
-                let entitlement = Entitlement {
-                    credentials_version: newest,
-                    ..entitlement
-                };
+                let entitlement = Entitlement { credentials_version: newest, ..entitlement };
                 SessionNotice::TokenRenewed(self.mint_token(&info, &entitlement))
             });
             Ok(futures::stream::iter(renewed).chain(notices).boxed())
@@ -115,9 +110,7 @@ impl Authenticator {
             app_password: entitlement.app_password,
         };
         let submits = has_extended_claims && self.options.submission_users.contains(&info.address);
-        self.store
-            .tokens()
-            .mint(info, &entitlement, submits, self.store.steady_now())
+        self.store.tokens().mint(info, &entitlement, submits, self.store.steady_now())
     }
 
     /// Returns the account of a session. A passthrough user may have none.
@@ -161,10 +154,7 @@ impl Authenticator {
         };
         let entitlement = Entitlement {
             credentials_version,
-            master: claims.master.map(|address| Master {
-                address,
-                version: claims.master_version,
-            }),
+            master: claims.master.map(|address| Master { address, version: claims.master_version }),
             app_password: claims.app_password,
         };
         self.store
@@ -172,11 +162,7 @@ impl Authenticator {
             .register_again(info.clone(), entitlement.clone())
             .map_err(|_| StoreError::Overloaded)?;
         // This follows the registration, so that a concurrent kick is either remembered by now or finds the session.
-        if self
-            .store
-            .sessions()
-            .was_kicked(caller.actor, caller.session, claims.issued)
-        {
+        if self.store.sessions().was_kicked(caller.actor, caller.session, claims.issued) {
             tracing::info!(account = %caller.actor, "ending a session that was kicked while it was between two leaders");
             self.store.sessions().end(caller.session);
             return Err(StoreError::Unauthorized);

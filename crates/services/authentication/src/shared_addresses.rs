@@ -37,10 +37,7 @@ impl Provisioner {
         let targets: Targets = match self.members(&team.address).await? {
             Some(members) => members,
             None => {
-                let user = self
-                    .find_recipient(&team.address, None)
-                    .await?
-                    .ok_or(Rejection::NoSuchAddress)?;
+                let user = self.find_recipient(&team.address, None).await?.ok_or(Rejection::NoSuchAddress)?;
                 if has_address(team, &user.address) {
                     self.store.router()?.dissolve_source_team(team.id).await?;
                     // The sender's next attempt creates the user's account.
@@ -50,15 +47,9 @@ impl Provisioner {
             }
         };
         let targets: BoundTargets = targets.into_iter().map(Target::from).collect();
-        let known = self
-            .store
-            .read_account(team.id, |rows| Ok(read::team_targets(rows)?));
+        let known = self.store.read_account(team.id, |rows| Ok(read::team_targets(rows)?));
         if known.await?.as_ref() != Some(&targets) {
-            let command = ForwardingCommand::MakeTeam {
-                creates: None,
-                targets,
-                is_from_source: true,
-            };
+            let command = ForwardingCommand::MakeTeam { creates: None, targets, is_from_source: true };
             self.store
                 .propose_for(
                     Subject::Account(team.id),
@@ -72,20 +63,13 @@ impl Provisioner {
 
     /// Returns the users who share an address, if there are several.
     async fn members(&self, address: &Address) -> Result<Option<Targets>, StoreError> {
-        let Some(shared) = self
-            .profile_for(address.clone())
-            .await?
-            .filter(|found| !found.members.is_empty())
+        let Some(shared) = self.profile_for(address.clone()).await?.filter(|found| !found.members.is_empty())
         else {
             return Ok(None);
         };
         // A filter that ignores the domain, such as `(uid=%n)`, finds the namesakes of other customers.
         let anywhere = DomainName::parse(NO_DOMAIN).and_then(|name| name.address_for(address));
-        if self
-            .profile_for(anywhere.ok_or(Rejection::NoSuchAddress)?)
-            .await?
-            .is_some()
-        {
+        if self.profile_for(anywhere.ok_or(Rejection::NoSuchAddress)?).await?.is_some() {
             tracing::warn!(%address, "the identity source finds several users by the local part alone; they do not share the address");
             return Err(ReachedLimit::OtherOwner.into());
         }

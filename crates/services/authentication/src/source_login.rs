@@ -36,11 +36,7 @@ impl Authenticator {
             let query = self_service_query(&account);
             let known = match name {
                 Some(name) => self.provisioner.ask_for_ticket(name, &account).await?,
-                None => {
-                    self.provisioner
-                        .look_up_in_sources(&query, Some(&account))
-                        .await?
-                }
+                None => self.provisioner.look_up_in_sources(&query, Some(&account)).await?,
             };
             let (profile, password_at) = match known {
                 Some(known) if known.profile.is_none() => return Ok(SourceLogin::default()),
@@ -56,9 +52,7 @@ impl Authenticator {
             let restrictions = profile
                 .filter(|profile| !profile.conflicts_with(&account))
                 .map(|profile| profile.restrictions);
-            let is_locked = restrictions
-                .as_ref()
-                .is_some_and(|known| known.locked_by.is_some());
+            let is_locked = restrictions.as_ref().is_some_and(|known| known.locked_by.is_some());
             let is_allowed =
                 restrictions.is_some_and(|known| known.rules.check(Protocols::SELF_SERVICE, client).is_ok());
             let hash_digest = match password_at {

@@ -38,9 +38,7 @@ impl Provisioner {
             return true;
         }
         // An outage of the source does not stop a rename.
-        self.has_user_now(&account.address, Some(account))
-            .await
-            .unwrap_or(true)
+        self.has_user_now(&account.address, Some(account)).await.unwrap_or(true)
     }
 
     /// Checks that the user at an address is not the owner of an account that has vacated it.
@@ -84,10 +82,7 @@ impl Provisioner {
         Box::pin(async move {
             let account = self.store.read_account(account, tables::account).await?;
             // Under its former address, the account's login names find an owner who still has that.
-            let before = Account {
-                address: former.clone(),
-                ..account.clone()
-            };
+            let before = Account { address: former.clone(), ..account.clone() };
             Ok(self.has_user_now(former, Some(&before)).await?
                 && !self.has_user_now(&account.address, Some(&account)).await?)
         })
@@ -112,10 +107,7 @@ impl Provisioner {
 
     /// Returns whether an address is a user's own in the source, and not only an alias. `account` supplies its login names.
     async fn has_user_now(&self, address: &Address, account: Option<&Account>) -> Result<bool, StoreError> {
-        let query = IdentityQuery {
-            bypasses_cache: true,
-            ..IdentityQuery::for_mail(address.clone())
-        };
+        let query = IdentityQuery { bypasses_cache: true, ..IdentityQuery::for_mail(address.clone()) };
         // With a password of its own, the account would be found instead of the source's user.
         let linked = account.filter(|account| sasl::are_at_source(&account.credentials));
         let known = Box::pin(self.look_up_in_sources(&query, linked)).await?;

@@ -171,12 +171,7 @@ impl GroupBackup {
             requests: Mutex::default(),
             failures: Mutex::default(),
             has_first_run: Mutex::default(),
-            times: Mutex::new(Times {
-                saved: now,
-                run: now,
-                pruned: Timestamp(0),
-                bytes: 0,
-            }),
+            times: Mutex::new(Times { saved: now, run: now, pruned: Timestamp(0), bytes: 0 }),
         }
     }
 }
@@ -215,11 +210,7 @@ impl BackupAgent {
     /// Returns the highest group of this cluster that its backup must have, once the node knows its cluster.
     pub(crate) fn last_group(&self) -> Option<GroupId> {
         let known = self.replicas.topology_cache().get()?;
-        known
-            .groups
-            .keys()
-            .copied()
-            .rfind(|id| !known.awaits_first_batch(*id))
+        known.groups.keys().copied().rfind(|id| !known.awaits_first_batch(*id))
     }
 
     pub(crate) fn group(&self, group: GroupId, now: Timestamp) -> Arc<GroupBackup> {
@@ -236,12 +227,7 @@ impl BackupAgent {
 
     pub(crate) fn stats(&self, now: Timestamp) -> BackupStats {
         let counters = *self.counters.lock();
-        let groups: Vec<Times> = self
-            .groups
-            .lock()
-            .values()
-            .map(|group| *group.times.lock())
-            .collect();
+        let groups: Vec<Times> = self.groups.lock().values().map(|group| *group.times.lock()).collect();
         let age = |time: fn(&Times) -> Timestamp, interval| {
             let oldest = groups.iter().map(time).min().unwrap_or(now);
             let age = Duration::from_millis(now.0.saturating_sub(oldest.0));
@@ -261,15 +247,10 @@ impl BackupAgent {
 
     fn groups_by_first_run(&self, has_run: bool) -> Vec<GroupId> {
         let known = self.replicas.topology_cache().get();
-        let is_new = |id| {
-            known
-                .as_ref()
-                .is_some_and(|known| known.layout.splits.contains_key(id))
-        };
+        let is_new = |id| known.as_ref().is_some_and(|known| known.layout.splits.contains_key(id));
         let groups = self.groups.lock();
-        let found = groups
-            .iter()
-            .filter(|(id, group)| *group.has_first_run.lock() == Some(has_run) && !is_new(*id));
+        let found =
+            groups.iter().filter(|(id, group)| *group.has_first_run.lock() == Some(has_run) && !is_new(*id));
         found.map(|(id, _)| *id).collect()
     }
 }

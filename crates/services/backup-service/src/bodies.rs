@@ -49,9 +49,7 @@ impl NodeBackups {
             let found = found.await.map_err(store_error)?;
             let found: BTreeMap<_, _> = lacking.iter().zip(found).collect();
             let merged = blobs.iter().zip(bodies);
-            Ok(merged
-                .map(|(blob, body)| body.or_else(|| found.get(blob)?.clone()))
-                .collect())
+            Ok(merged.map(|(blob, body)| body.or_else(|| found.get(blob)?.clone())).collect())
         })
     }
 
@@ -75,11 +73,7 @@ impl NodeBackups {
 
     /// Frees the memory of an index that is no longer used.
     pub fn forget_old_index(&self) {
-        if let Some(mut recent) = self
-            .agent()
-            .ok()
-            .and_then(|agent| agent.recent_bodies.try_lock().ok())
-        {
+        if let Some(mut recent) = self.agent().ok().and_then(|agent| agent.recent_bodies.try_lock().ok()) {
             recent.take_if(|(_, opened, _)| opened.elapsed() >= INDEX_AGE_MAX);
         }
     }
@@ -88,16 +82,11 @@ impl NodeBackups {
 impl BackupAgent {
     async fn group_bodies(&self, group: GroupId) -> backup::Result<MappedMutexGuard<'_, GroupBodies>> {
         let mut recent = self.recent_bodies.lock().await;
-        let current = recent
-            .take()
-            .filter(|(own, opened, _)| *own == group && opened.elapsed() < INDEX_AGE_MAX);
+        let current =
+            recent.take().filter(|(own, opened, _)| *own == group && opened.elapsed() < INDEX_AGE_MAX);
         let current = match current {
             Some(current) => current,
-            None => (
-                group,
-                Instant::now(),
-                GroupBodies::new(self.repository().await?.group(group)),
-            ),
+            None => (group, Instant::now(), GroupBodies::new(self.repository().await?.group(group))),
         };
         Ok(MutexGuard::map(recent, |recent| &mut recent.insert(current).2))
     }

@@ -40,9 +40,7 @@ impl BackupAgent {
         let flushing = async {
             self.flush_groups(&mut unsaved).await;
             let reconcile = |id| self.reconcile_after_handover(id);
-            stream::iter(groups)
-                .for_each_concurrent(CONCURRENT_GROUPS_MAX, reconcile)
-                .await;
+            stream::iter(groups).for_each_concurrent(CONCURRENT_GROUPS_MAX, reconcile).await;
         };
         if tokio::time::timeout(timeout, flushing).await.is_err() {
             tracing::warn!(?timeout, "timed out flushing backups");
@@ -102,14 +100,8 @@ impl BackupAgent {
             }
             backup::Result::Ok(flushed)
         };
-        let flushed = self
-            .catch_ups
-            .run_blocking(move || runtime.block_on(flushing))
-            .await;
-        match flushed
-            .map_err(|error| failed(&error))?
-            .map_err(|error| failed(&error))?
-        {
+        let flushed = self.catch_ups.run_blocking(move || runtime.block_on(flushing)).await;
+        match flushed.map_err(|error| failed(&error))?.map_err(|error| failed(&error))? {
             Flushed::Complete => self.outage().map_or(Ok(()), Err),
             Flushed::NeedsRun => Err("the first backup is unfinished; run `facteur backup`".to_owned()),
         }
@@ -131,9 +123,7 @@ impl BackupAgent {
     async fn reconcile_after_handover(&self, id: GroupId) {
         let reconciling = async {
             let files = self.writable_repository().await?.group(id);
-            files
-                .reconcile_manifest(&self.options.retention, self.store.steady_now())
-                .await
+            files.reconcile_manifest(&self.options.retention, self.store.steady_now()).await
         };
         if let Err(error) = reconciling.await {
             tracing::info!(group = id.0, %error, "failed to reconcile the backup manifest; the group's next run does so");
@@ -158,9 +148,7 @@ impl BackupAgent {
             let written = archive.write(&source).await?;
             self.counters.lock().written_bytes += written;
             if !is_full {
-                return Ok(archive
-                    .last_run()
-                    .map_or(Flushed::NeedsRun, |_| Flushed::Complete));
+                return Ok(archive.last_run().map_or(Flushed::NeedsRun, |_| Flushed::Complete));
             }
         }
     }

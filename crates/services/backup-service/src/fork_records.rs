@@ -40,8 +40,7 @@ impl NodeBackups {
                 "creating a group that only an abandoned history had, to supersede its backup"
             );
             let on = agent.replicas.placement().this;
-            self.submit_to_topology(Command::CreateGroup { group, on })
-                .await?;
+            self.submit_to_topology(Command::CreateGroup { group, on }).await?;
         }
         Ok(true)
     }
@@ -54,8 +53,7 @@ impl BackupAgent {
         if history == Takeover::default() || !self.state(|state| state.job.is_enabled()) {
             return Ok(());
         }
-        self.await_comparison(COMPARISON_WAIT_MAX, |other| other == group)
-            .await?;
+        self.await_comparison(COMPARISON_WAIT_MAX, |other| other == group).await?;
         for (takeover, forks) in self.state(|state| state.forks.clone()) {
             if let Some(&fork) = forks.get(&group) {
                 repository.record_fork(takeover, group, position(fork)).await?;
@@ -86,11 +84,7 @@ impl BackupAgent {
         is_selected: impl Fn(GroupId) -> bool + Send + Sync,
     ) -> Result<(), StoreError> {
         let is_compared = |state: &BackupState| {
-            state
-                .forks
-                .values()
-                .flatten()
-                .all(|(group, fork)| fork.point().is_some() || !is_selected(*group))
+            state.forks.values().flatten().all(|(group, fork)| fork.point().is_some() || !is_selected(*group))
         };
         let mut known = self.replicas.topology_cache().follow();
         let compared = known.wait_for(|known| known.as_ref().is_some_and(|known| is_compared(&known.backup)));

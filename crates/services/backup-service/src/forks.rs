@@ -48,10 +48,7 @@ impl NodeBackups {
 
     /// Returns whether the cluster has yet to catch up with an abandoned history.
     pub(crate) fn is_catching_up(&self) -> bool {
-        self.store
-            .replication()
-            .known_topology()
-            .is_some_and(|known| !known.backup.forks.is_empty())
+        self.store.replication().known_topology().is_some_and(|known| !known.backup.forks.is_empty())
     }
 
     /// Returns whether the cluster can record its relation to the backup.
@@ -62,9 +59,7 @@ impl NodeBackups {
 
     pub(crate) fn check_can_record(&self) -> Result<&TopologyAccess, StoreError> {
         let access = self.access.get().filter(|_| self.can_record());
-        access.ok_or(StoreError::unavailable(
-            "this command needs `facteur cluster finalize-upgrade`",
-        ))
+        access.ok_or(StoreError::unavailable("this command needs `facteur cluster finalize-upgrade`"))
     }
 
     pub(crate) async fn record(&self, step: BackupStep) -> Result<(), StoreError> {
@@ -98,16 +93,10 @@ impl NodeBackups {
         if let Ok(agent) = self.agent() {
             agent.confirm("an operator");
         }
-        let state = self
-            .store
-            .replication()
-            .known_topology()
-            .map(|known| known.backup.clone())
-            .unwrap_or_default();
+        let state =
+            self.store.replication().known_topology().map(|known| known.backup.clone()).unwrap_or_default();
         let is_at_hand = self.is_writer()
-            && self
-                .agent()
-                .is_ok_and(|agent| agent.destination_state.lock().outage().is_none());
+            && self.agent().is_ok_and(|agent| agent.destination_state.lock().outage().is_none());
         if !state.job.is_enabled() || (is_at_hand && state.is_compared() && !state.forks.is_empty()) {
             self.record(BackupStep::GiveUp).await?;
             return self.settle_histories().await.map(drop);
@@ -117,8 +106,7 @@ impl NodeBackups {
                 takeover = takeover.0,
                 "serving without an abandoned history; it is merged if the backup returns"
             );
-            self.record(BackupStep::Close(takeover, forks.into_keys().collect()))
-                .await?;
+            self.record(BackupStep::Close(takeover, forks.into_keys().collect())).await?;
         }
         for cluster in state.restores {
             self.record(BackupStep::FinishRestore(cluster)).await?;
@@ -130,9 +118,7 @@ impl NodeBackups {
     pub fn spawn_comparison(&self, runner: &mut Runner, replicas: &Replicas) {
         let backups = self.clone();
         let replicas = replicas.clone();
-        runner.spawn(COMPARISON, move || {
-            backups.clone().record_findings(replicas.clone())
-        });
+        runner.spawn(COMPARISON, move || backups.clone().record_findings(replicas.clone()));
     }
 
     async fn record_findings(self, replicas: Replicas) -> Round {
@@ -160,10 +146,8 @@ impl NodeBackups {
             self.record(step).await?;
         }
         // An operator may give a backup up during its outage.
-        if let Some(agent) = self
-            .agent()
-            .ok()
-            .filter(|agent| agent.destination_state.lock().outage().is_some())
+        if let Some(agent) =
+            self.agent().ok().filter(|agent| agent.destination_state.lock().outage().is_some())
         {
             *agent.compared_marker.lock() = None;
         } else if let Ok(agent) = self.agent()
@@ -193,10 +177,7 @@ impl NodeBackups {
         let state = agent.state(Clone::clone);
         let mut reopened = BTreeMap::<Takeover, Forks>::new();
         for ((takeover, group), tail) in log_tails(&agent.replicas).await? {
-            let is_open = state
-                .forks
-                .get(&takeover)
-                .is_some_and(|forks| forks.contains_key(&group));
+            let is_open = state.forks.get(&takeover).is_some_and(|forks| forks.contains_key(&group));
             if takeover > state.settled
                 && !is_open
                 && let Some(behind) = self.compare(takeover, group, Some(&tail)).await?
@@ -225,21 +206,12 @@ impl NodeBackups {
                 let tails = &log_tails(replicas).await?;
                 let compared = stream::iter(groups.clone())
                     .map(|group| self.compare(takeover, group, tails.get(&(takeover, group))));
-                let compared: Vec<_> = compared
-                    .buffer_unordered(CONCURRENT_GROUPS_MAX)
-                    .boxed()
-                    .try_collect()
-                    .await?;
+                let compared: Vec<_> =
+                    compared.buffer_unordered(CONCURRENT_GROUPS_MAX).boxed().try_collect().await?;
                 let behind: Forks = compared.into_iter().flatten().collect();
-                let complete = groups
-                    .into_iter()
-                    .filter(|group| !behind.contains_key(group))
-                    .collect();
+                let complete = groups.into_iter().filter(|group| !behind.contains_key(group)).collect();
                 steps.extend(self.await_changes(takeover, &behind).await?);
-                steps.extend([
-                    BackupStep::Advance(takeover, behind),
-                    BackupStep::Close(takeover, complete),
-                ]);
+                steps.extend([BackupStep::Advance(takeover, behind), BackupStep::Close(takeover, complete)]);
             }
             Ok(steps)
         })
@@ -259,10 +231,7 @@ impl NodeBackups {
             return Ok(None);
         };
         let repository = agent.repository().await.map_err(store_error)?;
-        let forks = forks
-            .iter()
-            .map(|(group, fork)| (*group, position(*fork)))
-            .collect();
+        let forks = forks.iter().map(|(group, fork)| (*group, position(*fork))).collect();
         let released = released_addresses(&repository, takeover, &forks).await?;
         let domains = new_domains(&repository, takeover, forks).await?;
         tracing::info!(
@@ -270,9 +239,7 @@ impl NodeBackups {
             released_addresses = released.len(),
             "deferring the mail of the abandoned history's new domains, and of the addresses that it has taken from their holders"
         );
-        Ok(Some(BackupStep::CatchUp(CatchUpStep::Await(Awaited::bounded(
-            domains, released,
-        )))))
+        Ok(Some(BackupStep::CatchUp(CatchUpStep::Await(Awaited::bounded(domains, released)))))
     }
 
     async fn compare(
@@ -306,20 +273,12 @@ impl BackupAgent {
 }
 
 async fn log_tails(replicas: &Replicas) -> Result<BTreeMap<(Takeover, GroupId), LogTail>, StoreError> {
-    replicas
-        .log_tails()
-        .await
-        .map_err(|error| StoreError::Internal(error.to_string()))
+    replicas.log_tails().await.map_err(|error| StoreError::Internal(error.to_string()))
 }
 
 /// Returns the groups that a node has to compare: its own, and those of nodes that are gone.
 fn uncompared(forks: &Forks, topology: &Topology, this: NodeId) -> BTreeSet<GroupId> {
-    let is_gone = |node| {
-        topology
-            .nodes
-            .get(node)
-            .is_none_or(|node| node.state == NodeState::Lost)
-    };
+    let is_gone = |node| topology.nodes.get(node).is_none_or(|node| node.state == NodeState::Lost);
     let due = forks
         .iter()
         .filter(|(_, fork)| matches!(fork, Fork::Uncompared(node) if *node == this || is_gone(node)));

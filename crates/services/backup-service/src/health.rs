@@ -50,9 +50,7 @@ impl DestinationState {
     /// Returns the problem, if it keeps mail from being saved.
     pub(crate) fn outage(&self) -> Option<String> {
         match self {
-            Self::Split {
-                has_voters: false, ..
-            } => None,
+            Self::Split { has_voters: false, .. } => None,
             _ => self.problem(),
         }
     }
@@ -90,11 +88,7 @@ pub(crate) struct Failures {
 impl Failures {
     pub(crate) fn end_run(&mut self, lacking_bodies: u64) {
         self.bodies = crate::requests::lacking_bodies(lacking_bodies);
-        self.incomplete_runs = if lacking_bodies > 0 {
-            self.incomplete_runs + 1
-        } else {
-            0
-        };
+        self.incomplete_runs = if lacking_bodies > 0 { self.incomplete_runs + 1 } else { 0 };
     }
 }
 
@@ -102,9 +96,7 @@ impl BackupAgent {
     pub(crate) fn cluster(&self) -> Result<ClusterId, StoreError> {
         let known = self.replicas.topology_cache().get();
         let cluster = known.map(|known| known.cluster);
-        cluster.ok_or(StoreError::unavailable(
-            "the cluster has not been bootstrapped yet",
-        ))
+        cluster.ok_or(StoreError::unavailable("the cluster has not been bootstrapped yet"))
     }
 
     /// Returns the repository for reading. The destination may be read-only.
@@ -125,10 +117,7 @@ impl BackupAgent {
         if let Some(repository) = attached {
             return Ok(repository);
         }
-        let repository = self
-            .attach(writer)
-            .await
-            .inspect_err(|error| self.heed(error, writer))?;
+        let repository = self.attach(writer).await.inspect_err(|error| self.heed(error, writer))?;
         *self.attached.lock() = Some(repository.clone());
         self.owes_yield.store(true, Ordering::Relaxed);
         self.publish_health();
@@ -148,9 +137,7 @@ impl BackupAgent {
             return Err(StoreError::unavailable("the cluster has yet to claim it").into());
         }
         self.check_is_original(&repository, writer).await?;
-        destination
-            .attach(self.cluster()?, self.replicas.placement().this, writer)
-            .await
+        destination.attach(self.cluster()?, self.replicas.placement().this, writer).await
     }
 
     /// Checks the destination periodically.
@@ -167,9 +154,7 @@ impl BackupAgent {
             let state = match checked {
                 Ok(state) => state,
                 Err(_) => {
-                    self.set_state(DestinationState::Failed(format!(
-                        "no response within {CHECK_TIMEOUT:?}"
-                    )));
+                    self.set_state(DestinationState::Failed(format!("no response within {CHECK_TIMEOUT:?}")));
                     // Starting another check would leave one more thread blocked on a share that hangs.
                     check.await
                 }
@@ -238,10 +223,7 @@ impl BackupAgent {
             repository.renew_takeover().await?;
             return Ok(markers);
         }
-        let detached = self
-            .attached
-            .lock()
-            .take_if(|attached| attached.node_marker() == own);
+        let detached = self.attached.lock().take_if(|attached| attached.node_marker() == own);
         if detached.is_some() {
             tracing::warn!("the backup destination was unmounted, emptied or replaced; opening it again");
             // Each group must find out what the destination holds now.
@@ -281,11 +263,7 @@ impl BackupAgent {
             return Some(backup::Error::Rival.to_string());
         }
         let state = self.destination_state.lock().clone();
-        let of_destination = if counts_all {
-            state.problem()
-        } else {
-            state.outage()
-        };
+        let of_destination = if counts_all { state.problem() } else { state.outage() };
         of_destination.or_else(|| {
             self.groups.lock().iter().find_map(|(id, group)| {
                 let failures = group.failures.lock();
@@ -311,10 +289,7 @@ impl BackupAgent {
         let problems = of_backups.into_iter().chain(of_restores);
         self.replicas.publish_backup_health(BackupHealth {
             is_configured: true,
-            marker: attached
-                .as_ref()
-                .and_then(Repository::node_marker)
-                .map(str::to_owned),
+            marker: attached.as_ref().and_then(Repository::node_marker).map(str::to_owned),
             problem: problems.reduce(|first, second| format!("{first}; {second}")),
             is_split,
             is_restoring,

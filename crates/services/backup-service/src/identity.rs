@@ -28,10 +28,7 @@ impl BackupService {
     ) -> Result<Resolution, StoreError> {
         let address = match account {
             AccountSelector::Id(id) => {
-                return Ok(Resolution {
-                    id: *id,
-                    former: None,
-                });
+                return Ok(Resolution { id: *id, former: None });
             }
             AccountSelector::Address(address) => address,
         };
@@ -48,11 +45,7 @@ impl BackupService {
                 // A restored account may have an address that the backup does not know.
                 let source = holder.as_ref().and_then(|holder| holder.restoration?.of);
                 if let Some(id) = source.filter(|_| listed.is_none())
-                    && repository
-                        .address_at(id, at)
-                        .await
-                        .map_err(store_error)?
-                        .is_some()
+                    && repository.address_at(id, at).await.map_err(store_error)?.is_some()
                 {
                     return Ok(Resolution { id, former: None });
                 }
@@ -86,11 +79,7 @@ impl BackupService {
             Err(backup::Error::NoSuchAccount) => Vec::new(),
             owners => owners.map_err(store_error)?,
         };
-        let former: Vec<_> = owners
-            .iter()
-            .filter(|owner| **owner != id)
-            .map(ToString::to_string)
-            .collect();
+        let former: Vec<_> = owners.iter().filter(|owner| **owner != id).map(ToString::to_string).collect();
         Ok((!former.is_empty()).then(|| {
             format!(
                 "{address} is account {id} now, which this backup does not contain; it has belonged to {}, whose mail you \
@@ -116,10 +105,7 @@ impl BackupService {
         };
         let is_login = |account: &Account| {
             account.address == *address
-                || address
-                    .other_spellings()
-                    .into_iter()
-                    .any(|other| other == account.address)
+                || address.other_spellings().into_iter().any(|other| other == account.address)
         };
         Ok(self.existing_account(id).await?.filter(is_login))
     }
@@ -127,10 +113,7 @@ impl BackupService {
 
 /// Returns whether an account is a saved one, or was restored from it.
 pub(crate) fn continues(account: &Account, saved: AccountId) -> bool {
-    account.id == saved
-        || account
-            .restoration
-            .is_some_and(|restoration| restoration.of == Some(saved))
+    account.id == saved || account.restoration.is_some_and(|restoration| restoration.of == Some(saved))
 }
 
 /// Returns whether an account merely has the ID of a saved one: a restore reserved the address under that ID, and was interrupted
@@ -151,9 +134,7 @@ pub(crate) fn ambiguous(detail: &str) -> StoreError {
 /// Returns whether an address in this cluster's backup means its current holder, given the account in the last run.
 fn is_meant(holder: &Account, listed: Option<AccountId>, at: Option<Timestamp>) -> bool {
     // The restore of a single mailbox does not record its source, which may be the listed account.
-    let may_be_excerpt = holder
-        .restoration
-        .is_some_and(|restoration| restoration.of.is_none())
+    let may_be_excerpt = holder.restoration.is_some_and(|restoration| restoration.of.is_none())
         && listed.is_some_and(|listed| listed != holder.id);
     at.is_none_or(|at| holder.created <= at) && !holder.is_being_restored() && !may_be_excerpt
 }

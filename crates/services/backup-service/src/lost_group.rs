@@ -87,11 +87,7 @@ impl NodeBackups {
         };
         let slots = self.agent()?.check_slots(group, &saved).await?;
         let mut addresses = BTreeSet::new();
-        for id in saved
-            .accounts()
-            .into_iter()
-            .filter(|id| slots.contains(&id.slot()))
-        {
+        for id in saved.accounts().into_iter().filter(|id| slots.contains(&id.slot())) {
             match saved.address_of(id) {
                 Some(address) => addresses.extend([address.clone()]),
                 // It was created after the last run.
@@ -102,10 +98,7 @@ impl NodeBackups {
                 }
             }
         }
-        Ok(SavedAccounts {
-            addresses: addresses.into_iter().collect(),
-            as_of: Some(saved.as_of()),
-        })
+        Ok(SavedAccounts { addresses: addresses.into_iter().collect(), as_of: Some(saved.as_of()) })
     }
 
     async fn saved_group(&self, group: GroupId) -> Result<Option<GroupState>, StoreError> {
@@ -125,14 +118,8 @@ impl BackupAgent {
     fn slots_of(&self, group: GroupId) -> Result<(BTreeSet<Slot>, Vec<GroupId>), StoreError> {
         let known = self.replicas.topology_cache().get();
         let known = known.ok_or(StoreError::unavailable("the topology is not known yet"))?;
-        let slots = (0..SLOT_COUNT)
-            .map(Slot)
-            .filter(|slot| known.slots.group_of(*slot) == group);
-        let others = known
-            .groups
-            .keys()
-            .copied()
-            .filter(|other| ![GroupId(0), group].contains(other));
+        let slots = (0..SLOT_COUNT).map(Slot).filter(|slot| known.slots.group_of(*slot) == group);
+        let others = known.groups.keys().copied().filter(|other| ![GroupId(0), group].contains(other));
         let mut others: Vec<_> = others.into_iter().collect();
         if u32::try_from(others.len() + 1).is_ok_and(|count| known.slots == SlotMap::even(count)) {
             others.clear();
@@ -156,12 +143,7 @@ impl BackupAgent {
         }
         let repository = self.repository().await.map_err(store_error)?;
         for source in sources {
-            let Some(other) = repository
-                .group(source)
-                .state_at(None)
-                .await
-                .map_err(store_error)?
-            else {
+            let Some(other) = repository.group(source).state_at(None).await.map_err(store_error)? else {
                 continue;
             };
             if other.accounts().iter().any(|id| unmoved.contains(&id.slot())) {
@@ -180,15 +162,8 @@ impl BackupAgent {
     async fn refill_from(&self, group: GroupId, saved: &GroupState) -> Result<bool, StoreError> {
         let repository = self.repository().await.map_err(store_error)?;
         let (slots, _) = self.slots_of(group)?;
-        let domains = repository
-            .group(group)
-            .domains_at(None)
-            .await
-            .map_err(store_error)?;
-        for domain in domains
-            .into_iter()
-            .filter(|domain| slots.contains(&domain.name.id().slot()))
-        {
+        let domains = repository.group(group).domains_at(None).await.map_err(store_error)?;
+        for domain in domains.into_iter().filter(|domain| slots.contains(&domain.name.id().slot())) {
             let subject = Subject::Domain(domain.name.id());
             let mut rows = MemoryRows::new();
             let configure = DomainCommand::Configure(DomainChange::of_all(domain.name, domain.settings));
@@ -247,11 +222,7 @@ impl BackupAgent {
             is_complete: false,
             partial_at: None,
         });
-        let create = saved
-            .address_of(id)
-            .cloned()
-            .map(NewAccount::bare)
-            .map(AccountCommand::Create);
+        let create = saved.address_of(id).cloned().map(NewAccount::bare).map(AccountCommand::Create);
         for command in create.into_iter().chain([unfinished]) {
             self.apply_to(&mut rows, &Subject::Account(id), Command::Account(command))?;
         }
@@ -268,10 +239,7 @@ impl BackupAgent {
         let content = self.store.content_store();
         let mut lacking = 0;
         // An interrupted run has stored these. Adopting them keeps the sweep from removing them.
-        for blob in blobs
-            .extract_if(.., |blob| content.has(group, *blob))
-            .collect::<Vec<_>>()
-        {
+        for blob in blobs.extract_if(.., |blob| content.has(group, *blob)).collect::<Vec<_>>() {
             content.adopt(group, blob, group).await?;
         }
         for names in blobs.into_iter().collect::<Vec<_>>().chunks(CONCURRENT_BODIES) {

@@ -51,9 +51,8 @@ impl BackupService {
         message: Bytes,
     ) -> Result<bool, StoreError> {
         let known = self.backups.store.replication().known_topology();
-        let Some((known, kept)) = known
-            .as_ref()
-            .and_then(|known| Some((known, known.sites.reconciliation.kept.as_ref()?)))
+        let Some((known, kept)) =
+            known.as_ref().and_then(|known| Some((known, known.sites.reconciliation.kept.as_ref()?)))
         else {
             return Err(StoreError::unavailable(
                 "only a takeover or recovery at feature level 13 records which mail the cluster has had; send the files by hand",
@@ -90,10 +89,7 @@ impl BackupService {
         mail.fallback = None;
         match self
             .router
-            .propose(
-                Subject::Account(account),
-                Command::Outgoing(OutgoingCommand::Salvage { origin, mail }),
-            )
+            .propose(Subject::Account(account), Command::Outgoing(OutgoingCommand::Salvage { origin, mail }))
             .await
         {
             Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(false),

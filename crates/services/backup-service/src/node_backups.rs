@@ -26,11 +26,7 @@ impl NodeBackups {
     /// Creates the handle, with backups disabled.
     #[must_use]
     pub fn new(store: AccountStore) -> Self {
-        Self {
-            store,
-            agent: Arc::default(),
-            access: Arc::default(),
-        }
+        Self { store, agent: Arc::default(), access: Arc::default() }
     }
 
     /// Enables backups. Call it before [`run`](Self::run); only the first call has an effect.
@@ -103,10 +99,7 @@ impl NodeBackups {
     /// # Errors
     /// Why the group has no working backup, as a clause.
     pub async fn catch_up(&self, group: GroupId) -> Result<(), String> {
-        let agent = self
-            .agent
-            .get()
-            .ok_or("there is no backup; set `backup.destination`")?;
+        let agent = self.agent.get().ok_or("there is no backup; set `backup.destination`")?;
         let is_unchecked = matches!(*agent.destination_state.lock(), DestinationState::Unchecked);
         if is_unchecked {
             Box::pin(agent.check_destination()).await;

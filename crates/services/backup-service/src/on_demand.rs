@@ -56,17 +56,10 @@ impl OnDemand {
         let mut earlier_bytes = 0;
         loop {
             let router = &self.service.router;
-            let saving = self
-                .requests
-                .iter()
-                .map(|(group, request)| router.save_group(*group, *request));
+            let saving = self.requests.iter().map(|(group, request)| router.save_group(*group, *request));
             let saved = try_join_all(saving).await?;
-            let bytes: BTreeMap<_, _> = self
-                .requests
-                .keys()
-                .copied()
-                .zip(saved.iter().map(|group| group.bytes))
-                .collect();
+            let bytes: BTreeMap<_, _> =
+                self.requests.keys().copied().zip(saved.iter().map(|group| group.bytes)).collect();
             let mut progress = sum(saved);
             progress.bytes += earlier_bytes;
             if progress.is_done {
@@ -89,8 +82,7 @@ impl OnDemand {
                 let since = self.service.backups.store.steady_now();
                 for group in groups {
                     earlier_bytes += bytes.get(&group).copied().unwrap_or_default();
-                    self.requests
-                        .insert(group, BackupRequest { since, account: None });
+                    self.requests.insert(group, BackupRequest { since, account: None });
                 }
             }
             let is_over = progress.is_done || progress.failure.is_some();
@@ -107,10 +99,7 @@ impl OnDemand {
         let mut missed = self.slot_views().await?;
         missed.retain(|slot, views| {
             let owner = Some(self.owners.group_of(*slot)).filter(|owner| self.requests.contains_key(owner));
-            self.doubtful
-                .as_ref()
-                .is_none_or(|doubtful| doubtful.contains(slot))
-                && !is_saved(views, owner)
+            self.doubtful.as_ref().is_none_or(|doubtful| doubtful.contains(slot)) && !is_saved(views, owner)
         });
         let owners = self.service.slot_owners()?;
         let mut groups = BTreeSet::new();
@@ -169,9 +158,7 @@ impl BackupService {
 /// Returns whether a run has the accounts of a slot, and the logs after the runs can follow them from there. `owner` had the slot
 /// before the runs began, so it has always had it if its header says nothing.
 fn is_saved(views: &SlotViews, owner: Option<GroupId>) -> bool {
-    let unmoved = owner
-        .filter(|owner| !views.contains_key(owner))
-        .map(|owner| (MoveId::default(), owner));
+    let unmoved = owner.filter(|owner| !views.contains_key(owner)).map(|owner| (MoveId::default(), owner));
     let holders = views.iter().filter_map(|(group, state)| match *state {
         SlotState::Owned { ended: move_id, .. } | SlotState::Frozen { move_id, .. } => {
             Some((move_id, *group))
@@ -183,9 +170,7 @@ fn is_saved(views: &SlotViews, owner: Option<GroupId>) -> bool {
     };
     // A group that has passed the slot on later may have no run from before, to which its log could be applied.
     views.values().all(|state| match *state {
-        SlotState::Released {
-            move_id, to: Some(_), ..
-        } => move_id <= held_after,
+        SlotState::Released { move_id, to: Some(_), .. } => move_id <= held_after,
         SlotState::Arriving { move_id, from } => move_id <= held_after || from == holder,
         SlotState::Owned { .. } | SlotState::Frozen { .. } | SlotState::Released { to: None, .. } => true,
     })

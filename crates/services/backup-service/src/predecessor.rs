@@ -43,10 +43,7 @@ impl NodeBackups {
         if !self.is_writer() {
             return Ok(());
         }
-        match find_predecessor(&agent.options.destination, known.cluster)
-            .await
-            .map_err(store_error)?
-        {
+        match find_predecessor(&agent.options.destination, known.cluster).await.map_err(store_error)? {
             Some(cluster) => self.record(BackupStep::FindPredecessor(cluster)).await,
             None => self.forget_predecessor(NO_OTHER_CLUSTER).await,
         }
@@ -102,10 +99,7 @@ impl NodeBackups {
         let known = self.store.replication().known_topology();
         if known.is_some_and(|known| known.backup.predecessor.is_some()) {
             self.record(BackupStep::ForgetPredecessor).await?;
-            tracing::info!(
-                reason,
-                "this cluster no longer waits for the accounts of a lost one"
-            );
+            tracing::info!(reason, "this cluster no longer waits for the accounts of a lost one");
         }
         Ok(())
     }

@@ -120,21 +120,13 @@ impl BackupRequests {
             return;
         };
         self.failure = None;
-        self.waiting
-            .retain(|request| began < request.since || !requested.includes(request.account));
-        let progress = BackupProgress {
-            is_done: true,
-            failure: shortfall(&running),
-            ..snapshot_progress(&running)
-        };
+        self.waiting.retain(|request| began < request.since || !requested.includes(request.account));
+        let progress =
+            BackupProgress { is_done: true, failure: shortfall(&running), ..snapshot_progress(&running) };
         if self.saved.len() >= REMEMBERED_MAX {
             self.saved.remove(0);
         }
-        self.saved.push(FinishedRun {
-            began,
-            requested,
-            progress,
-        });
+        self.saved.push(FinishedRun { began, requested, progress });
     }
 }
 

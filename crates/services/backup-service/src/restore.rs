@@ -154,9 +154,7 @@ impl Restorer {
             self.check_not_restored(&account).await?;
             self.check_same_customer(address, state.as_of).await?;
         }
-        let is_in_use = existing
-            .as_ref()
-            .is_some_and(|existing| !existing.is_being_restored());
+        let is_in_use = existing.as_ref().is_some_and(|existing| !existing.is_being_restored());
         let mut latest = None;
         if !is_in_use {
             latest = self.latest_after(id, &state, &mut target).await?;
@@ -180,19 +178,13 @@ impl Restorer {
             account: &account,
             state: &state,
             group: &group,
-            known: if is_known {
-                self.known(&state, latest.as_ref())
-            } else {
-                ClientKnowledge::Nothing
-            },
+            known: if is_known { self.known(&state, latest.as_ref()) } else { ClientKnowledge::Nothing },
             purge_after: None,
         };
         let wanted = match self.wanted(&state.rows, &mut target) {
             // The mailbox or message may be in the part that cannot be read.
             Err(_) if state.is_truncated => {
-                return Err(store_error(backup::Error::Unrestorable(
-                    state.damage.iter().cloned().collect(),
-                )));
+                return Err(store_error(backup::Error::Unrestorable(state.damage.iter().cloned().collect())));
             }
             wanted => wanted?,
         };
@@ -253,12 +245,7 @@ impl Restorer {
 
     async fn current_rows(&self, id: AccountId) -> Result<MemoryRows, StoreError> {
         let group = self.service.router.group_at(id);
-        self.service
-            .backups
-            .store
-            .replication()
-            .rows_at_leader(group, id)
-            .await
+        self.service.backups.store.replication().rows_at_leader(group, id).await
     }
 
     /// Returns the saved account's ID if the whole account is being restored.
@@ -292,15 +279,10 @@ impl Restorer {
         let keeps_id = self.keeps_id(saved, address);
         // If a concurrent restore reserves the address first, the second attempt joins in creating its account.
         for _ in 0..2 {
-            match router
-                .begin_restoration(self.whole(saved.id), keeps_id, new.clone(), rules.clone())
-                .await
-            {
+            match router.begin_restoration(self.whole(saved.id), keeps_id, new.clone(), rules.clone()).await {
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => {}
                 created => {
-                    return Ok(Some(
-                        router.account_show(&AccountSelector::Id(created?)).await?.account,
-                    ));
+                    return Ok(Some(router.account_show(&AccountSelector::Id(created?)).await?.account));
                 }
             }
         }
@@ -341,11 +323,7 @@ impl Restorer {
                 ));
             }
             target.step.waiting += messages.len() as u64;
-            wanted.push(WantedMailbox {
-                mailbox,
-                is_subscribed,
-                messages,
-            });
+            wanted.push(WantedMailbox { mailbox, is_subscribed, messages });
         }
         if target.step.waiting == 0 && !uids.is_empty() {
             Err(Rejection::NoSuchMessage.into())
@@ -384,10 +362,7 @@ impl Restorer {
         if let Some(existing) = existing.filter(|existing| !is_served(existing)) {
             return self.finish_removed(target, saved, existing).await;
         }
-        let Some(id) = existing
-            .filter(|_| !self.request.is_dry_run)
-            .map(|existing| existing.id)
-        else {
+        let Some(id) = existing.filter(|_| !self.request.is_dry_run).map(|existing| existing.id) else {
             return self.restore_content(target, saved, existing, wanted).await;
         };
         // Another restore may finish the account meanwhile, and remove it again.
@@ -400,8 +375,7 @@ impl Restorer {
         };
         let work = Box::pin(async {
             let existing = self.current_account(id).await?;
-            self.restore_content(target, saved, Some(&existing), wanted)
-                .await?;
+            self.restore_content(target, saved, Some(&existing), wanted).await?;
             Ok(target.has_ended_lease)
         });
         lease.hold(work).await
@@ -432,11 +406,7 @@ impl Restorer {
         if let Mode::Complete(restored) = mode {
             target.is_partial |= index < restored;
             target.is_outdated = index > restored;
-            target.base = saved
-                .group
-                .rows_at_index(saved.id, restored)
-                .await
-                .map_err(store_error)?;
+            target.base = saved.group.rows_at_index(saved.id, restored).await.map_err(store_error)?;
             follow_only_local_renames(target, &saved.state.rows)?;
         }
         if mode == Mode::Create {
@@ -485,12 +455,7 @@ impl Restorer {
             self.add_extras(target, saved).await?;
         }
         self.end_earlier_logins(target, saved).await?;
-        if let Some(address) = target
-            .step
-            .address
-            .as_ref()
-            .filter(|_| target.withholds_passwords)
-        {
+        if let Some(address) = target.step.address.as_ref().filter(|_| target.withholds_passwords) {
             target.note(&format!(
                 "the saved account still exists, so the copy has no password or app password; set one with `facteur account passwd {address}`"
             ));
@@ -502,9 +467,7 @@ impl Restorer {
         }
         let restoration = self.outcome(target, saved, index);
         if let Some(purge_after) = saved.purge_after {
-            return self
-                .remove_again(target, existing, restoration, purge_after)
-                .await;
+            return self.remove_again(target, existing, restoration, purge_after).await;
         }
         if !is_served(saved.account) {
             target.note("the saved account had been removed; the restored one is not");
@@ -568,11 +531,7 @@ impl Restorer {
     }
 
     async fn set_restoration(&self, target: &Target, restoration: Restoration) -> Result<(), StoreError> {
-        self.change(
-            target,
-            Command::Account(AccountCommand::SetRestoration(restoration)),
-        )
-        .await
+        self.change(target, Command::Account(AccountCommand::SetRestoration(restoration))).await
     }
 
     /// Changes the target account, except in a dry run.

@@ -34,17 +34,10 @@ pub(crate) async fn of_account(
     let mut until = Timestamp(u64::MAX);
     loop {
         let times = of_group(repository, found.group, created..=until).await?;
-        let starts = times
-            .pitr_windows
-            .iter()
-            .map(|(since, _)| since)
-            .chain(&times.states);
+        let starts = times.pitr_windows.iter().map(|(since, _)| since).chain(&times.states);
         let first = starts.min().copied().filter(|first| *first > created);
         saved.push(times);
-        let has_moved = matches!(
-            state.slot_state(id.slot())?,
-            Some(SlotState::Owned { from: Some(_), .. })
-        );
+        let has_moved = matches!(state.slot_state(id.slot())?, Some(SlotState::Owned { from: Some(_), .. }));
         let Some(first) = first.filter(|_| has_moved) else {
             return Ok(saved);
         };
@@ -67,11 +60,7 @@ async fn of_group(
     Ok(GroupBackups {
         group,
         pitr_windows: clipped.filter(|(since, until)| since <= until).collect(),
-        states: overview
-            .states
-            .into_iter()
-            .filter(|state| period.contains(state))
-            .collect(),
+        states: overview.states.into_iter().filter(|state| period.contains(state)).collect(),
         accounts: overview.accounts,
         messages: overview.messages,
         bytes: overview.bytes,

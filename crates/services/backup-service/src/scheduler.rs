@@ -80,9 +80,7 @@ impl Job for LogBackup<'_> {
             self.busy.remove(&id);
         }
         sleep_until(end).await;
-        agent
-            .standing_failures(|failures| &failures.entries)
-            .into_round(Duration::ZERO)
+        agent.standing_failures(|failures| &failures.entries).into_round(Duration::ZERO)
     }
 }
 
@@ -103,9 +101,7 @@ impl Job for BackupRuns<'_> {
                 group.failures.lock().accounts = failure;
             }
         }
-        agent
-            .standing_failures(|failures| &failures.accounts)
-            .into_round(RUN_INTERVAL)
+        agent.standing_failures(|failures| &failures.accounts).into_round(RUN_INTERVAL)
     }
 
     async fn woken(&mut self) {
@@ -175,16 +171,9 @@ impl BackupAgent {
         self.store.replication().read_barrier(group).await?;
         if self.has_yielded() {
             let failure = Some(backup::Error::Rival.to_string());
-            return Ok(BackupProgress {
-                failure,
-                ..BackupProgress::default()
-            });
+            return Ok(BackupProgress { failure, ..BackupProgress::default() });
         }
-        let progress = self
-            .group(group, self.store.steady_now())
-            .requests
-            .lock()
-            .submit(request);
+        let progress = self.group(group, self.store.steady_now()).requests.lock().submit(request);
         if !progress.is_done {
             self.requested.notify_one();
         }
@@ -240,13 +229,8 @@ impl BackupAgent {
         archive.take(&source).await?;
         self.replicas.publish_saved_index(id, archive.covered_index());
         // A file that keeps its wrong time must not hold up new mail.
-        let start_index = self
-            .boot_indexes
-            .get()
-            .unwrap_or(&self.start_indexes)
-            .get(&id)
-            .copied()
-            .unwrap_or_default();
+        let start_index =
+            self.boot_indexes.get().unwrap_or(&self.start_indexes).get(&id).copied().unwrap_or_default();
         let corrected = archive.correct_times(
             self.store.steady_now(),
             self.store.environment().clock_step(),
@@ -288,12 +272,8 @@ impl BackupAgent {
     pub(crate) async fn save_accounts_of(&self, id: GroupId, group: &GroupBackup) -> backup::Result<()> {
         let began = self.store.steady_now();
         // There is no timeline until the log archive is open.
-        let timeline = group
-            .archive
-            .lock()
-            .await
-            .as_ref()
-            .map(|archive| (archive.line(), archive.last_run()));
+        let timeline =
+            group.archive.lock().await.as_ref().map(|archive| (archive.line(), archive.last_run()));
         let Some((line, last_run)) = timeline else {
             return Ok(());
         };
@@ -316,10 +296,7 @@ impl BackupAgent {
             Due::Time => RequestedScope::All,
             Due::Request(requested) => requested,
         };
-        group
-            .requests
-            .lock()
-            .end(began, saved.is_ok().then_some(requested));
+        group.requests.lock().end(began, saved.is_ok().then_some(requested));
         let (run, written) = saved?;
         group.failures.lock().accounts = None;
         self.counters.lock().written_bytes += written;
@@ -327,17 +304,11 @@ impl BackupAgent {
             archive.record_run(line, &run);
         }
         // Another node may have become the leader during the run.
-        files
-            .reconcile_manifest(&self.options.retention, self.store.steady_now())
-            .await?;
+        files.reconcile_manifest(&self.options.retention, self.store.steady_now()).await?;
         if !run.is_complete {
             return Ok(());
         }
-        tracing::info!(
-            group = id.0,
-            written,
-            "completed a backup run of all accounts of a group"
-        );
+        tracing::info!(group = id.0, written, "completed a backup run of all accounts of a group");
         group.times.lock().run = run.ended;
         *group.has_first_run.lock() = Some(true);
         // The lock keeps out a log file that lacks bodies which this run was too early to see.

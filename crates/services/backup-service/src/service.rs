@@ -67,10 +67,7 @@ impl BackupService {
     #[must_use]
     pub fn new(node: impl AsRef<NodeBackups>, router: AccountRouter) -> Self {
         let backups = node.as_ref().clone();
-        Self {
-            backups,
-            router: router.for_restores(),
-        }
+        Self { backups, router: router.for_restores() }
     }
 
     /// Includes the groups without slots: until one is saved, a restore finds the accounts that it had in an abandoned history.
@@ -85,18 +82,11 @@ impl BackupService {
     /// Asks for a run of every group that begins after a time, and returns whether all have ended.
     pub(crate) async fn has_saved_all(&self, since: Timestamp) -> Result<bool, StoreError> {
         let request = BackupRequest { since, account: None };
-        let saving = self
-            .mail_groups()
-            .into_iter()
-            .map(|group| self.router.save_group(group, request));
+        let saving = self.mail_groups().into_iter().map(|group| self.router.save_group(group, request));
         match sum(try_join_all(saving).await?) {
-            BackupProgress {
-                is_done: false,
-                failure: Some(cause),
-                ..
-            } => Err(StoreError::Unavailable(
-                format!("failed to back up the merged state: {cause}").into(),
-            )),
+            BackupProgress { is_done: false, failure: Some(cause), .. } => {
+                Err(StoreError::Unavailable(format!("failed to back up the merged state: {cause}").into()))
+            }
             progress => Ok(progress.is_done),
         }
     }
@@ -140,10 +130,7 @@ impl BackupService {
     ) -> Result<(Resolution, AccountState, GroupState), StoreError> {
         let found = async {
             let resolved = self.resolve_account(repository, account, at).await?;
-            let (found, group) = repository
-                .account_at(resolved.id, at)
-                .await
-                .map_err(store_error)?;
+            let (found, group) = repository.account_at(resolved.id, at).await.map_err(store_error)?;
             Ok((resolved, found, group))
         };
         match (found.await, account) {
@@ -215,9 +202,7 @@ impl Backups for BackupService {
 
     async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError> {
         let repository = self.repository(query.from).await?;
-        let (_, found, group) = self
-            .find(&repository, &query.account, self.as_of(query.at))
-            .await?;
+        let (_, found, group) = self.find(&repository, &query.account, self.as_of(query.at)).await?;
         show::show_account(&found, &group, query.mailbox.as_ref()).await
     }
 
@@ -259,11 +244,7 @@ impl Backups for BackupService {
         });
         let reported = move |mut step: RestoreProgress| {
             // A restore that merges an open history has conflicts, and its clients show only failures.
-            step.failures.extend(
-                step.conflicts
-                    .drain(..)
-                    .map(|conflict| format!("conflict: {conflict}")),
-            );
+            step.failures.extend(step.conflicts.drain(..).map(|conflict| format!("conflict: {conflict}")));
             outlook.add_to(step)
         };
         Ok(steps.map_ok(reported).boxed())
@@ -276,9 +257,7 @@ impl Backups for BackupService {
         let repository = self.repository(None).await?;
         self.backups.check_can_record()?;
         let service = self.clone();
-        Ok(progress_stream(move |sender| {
-            service.catch_up(repository, is_dry_run, sender)
-        }))
+        Ok(progress_stream(move |sender| service.catch_up(repository, is_dry_run, sender)))
     }
 
     async fn backup_give_up(&self) -> Result<(), StoreError> {
@@ -301,12 +280,7 @@ async fn others(repository: &Repository) -> backup::Result<Vec<ClusterBackups>> 
     for other in repository.clusters().await? {
         let cluster = other.cluster();
         if cluster != repository.cluster() {
-            others.extend(
-                other
-                    .last_saved()
-                    .await?
-                    .map(|saved| ClusterBackups { cluster, saved }),
-            );
+            others.extend(other.last_saved().await?.map(|saved| ClusterBackups { cluster, saved }));
         }
     }
     others.sort_by_key(|other| std::cmp::Reverse(other.saved));
@@ -316,15 +290,9 @@ async fn others(repository: &Repository) -> backup::Result<Vec<ClusterBackups>> 
 /// Aggregates the progress of several groups. What a finished group lacks is reported once all have finished.
 pub(crate) fn sum(mut groups: Vec<BackupProgress>) -> BackupProgress {
     if groups.iter().any(|group| !group.is_done) {
-        groups
-            .iter_mut()
-            .filter(|group| group.is_done)
-            .for_each(|group| group.failure = None);
+        groups.iter_mut().filter(|group| group.is_done).for_each(|group| group.failure = None);
     }
-    let whole = BackupProgress {
-        is_done: true,
-        ..BackupProgress::default()
-    };
+    let whole = BackupProgress { is_done: true, ..BackupProgress::default() };
     groups.into_iter().fold(whole, |whole, group| BackupProgress {
         is_done: whole.is_done && group.is_done,
         accounts: whole.accounts + group.accounts,
@@ -336,19 +304,9 @@ pub(crate) fn sum(mut groups: Vec<BackupProgress>) -> BackupProgress {
 fn reported(fault: Fault) -> BackupFault {
     let is_harmless = matches!(fault, Fault::Harmless(_));
     match fault {
-        Fault::File(damage) | Fault::Harmless(damage) => BackupFault::File {
-            name: damage.file,
-            detail: damage.detail,
-            is_harmless,
-        },
-        Fault::Account {
-            address,
-            messages,
-            at,
-        } => BackupFault::Account {
-            address,
-            messages,
-            at,
-        },
+        Fault::File(damage) | Fault::Harmless(damage) => {
+            BackupFault::File { name: damage.file, detail: damage.detail, is_harmless }
+        }
+        Fault::Account { address, messages, at } => BackupFault::Account { address, messages, at },
     }
 }

@@ -44,11 +44,7 @@ impl BackupAgent {
     }
 
     fn source_as(&self, group: GroupId, job: Option<DiskJob>) -> GroupSource<'_> {
-        GroupSource {
-            agent: self,
-            group,
-            pace: self.store.content_store().pacer().pace(job),
-        }
+        GroupSource { agent: self, group, pace: self.store.content_store().pacer().pace(job) }
     }
 }
 
@@ -61,9 +57,7 @@ impl GroupSource<'_> {
         // Backups have their own thread, and most bodies are read faster than another thread can be woken.
         self.agent
             .pool
-            .run_as(CallCost::Short, move || {
-                pace.step(|| store.content_store().read_as_stored(group, blob))
-            })
+            .run_as(CallCost::Short, move || pace.step(|| store.content_store().read_as_stored(group, blob)))
             .await?
     }
 
@@ -86,10 +80,7 @@ impl GroupSource<'_> {
         subject: &Subject,
         read_rows: fn(&dyn ReadRows) -> Result<T, StoreError>,
     ) -> Result<Option<T>, StoreError> {
-        let query = self
-            .agent
-            .store
-            .query_local(effort, self.group, subject.clone(), read_rows);
+        let query = self.agent.store.query_local(effort, self.group, subject.clone(), read_rows);
         match self.pace.query(query).await {
             Err(error) if is_not_here(&error) => Ok(None),
             result => result.map(Some),
@@ -114,13 +105,9 @@ impl Source for GroupSource<'_> {
         let Position { term, index } = after;
         let replication = self.agent.store.replication();
         let read = replication.applied_after(self.group, LogPosition { term, index }, bytes_max);
-        let committed = |(LogPosition { term, index }, entry)| Committed {
-            at: Position { term, index },
-            entry,
-        };
-        Ok(read
-            .await?
-            .map(|entries| entries.into_iter().map(committed).collect()))
+        let committed =
+            |(LogPosition { term, index }, entry)| Committed { at: Position { term, index }, entry };
+        Ok(read.await?.map(|entries| entries.into_iter().map(committed).collect()))
     }
 
     async fn logged(&self, index: u64) -> Logged {
@@ -156,12 +143,7 @@ impl Source for GroupSource<'_> {
             }
         }
         let copied = self.query(CallCost::Long, &subject, copied).await?.flatten();
-        Ok(
-            copied.map_or(SubjectState::Gone, |(index, rows)| SubjectState::Rows {
-                index,
-                rows,
-            }),
-        )
+        Ok(copied.map_or(SubjectState::Gone, |(index, rows)| SubjectState::Rows { index, rows }))
     }
 
     async fn body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {

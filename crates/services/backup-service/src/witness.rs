@@ -35,9 +35,7 @@ impl NodeBackups {
 
 impl BackupAgent {
     pub(crate) fn is_unconfirmed(&self) -> bool {
-        self.unconfirmed_until
-            .lock()
-            .is_some_and(|until| Instant::now() < until)
+        self.unconfirmed_until.lock().is_some_and(|until| Instant::now() < until)
     }
 
     pub(crate) fn confirm(&self, by: &'static str) {
@@ -50,12 +48,7 @@ impl BackupAgent {
     /// A cluster that was running when this node started has not been reverted.
     pub(crate) async fn seek_confirmation(&self) {
         if self.is_unconfirmed()
-            && self
-                .replicas
-                .backup_health_of_peers()
-                .await
-                .values()
-                .any(|peer| !peer.is_unconfirmed)
+            && self.replicas.backup_health_of_peers().await.values().any(|peer| !peer.is_unconfirmed)
         {
             self.confirm("a peer");
         }
@@ -87,11 +80,8 @@ impl BackupAgent {
         {
             return Ok(());
         }
-        let heads = &self
-            .replicas
-            .log_heads()
-            .await
-            .map_err(|error| StoreError::Internal(error.to_string()))?;
+        let heads =
+            &self.replicas.log_heads().await.map_err(|error| StoreError::Internal(error.to_string()))?;
         let groups: Vec<_> = self.replicas.placement().here().map(|(group, _)| group).collect();
         let groups = stream::iter(groups.into_iter().filter(|group| *group != replicas::TOPOLOGY)).map(Ok);
         groups
@@ -100,10 +90,7 @@ impl BackupAgent {
                     self.replicas.expect_history(group, LogPosition { term, index });
                 }
                 // Until the destination knows of this node's takeover, it has the abandoned history, which is expected to differ.
-                match heads
-                    .get(&group)
-                    .filter(|_| writer.takeover <= takeovers.highest())
-                {
+                match heads.get(&group).filter(|_| writer.takeover <= takeovers.highest()) {
                     Some(head) => repository.group(group).check_log_head(head, takeovers).await,
                     None => Ok(()),
                 }

@@ -18,13 +18,8 @@ impl NodeBackups {
     /// Returns whether a copy of this cluster uses the backup, or that is still being found out.
     #[must_use]
     pub fn may_be_copy(&self) -> bool {
-        self.store
-            .replication()
-            .known_topology()
-            .is_some_and(|known| known.backup.has_yielded)
-            || self
-                .agent()
-                .is_ok_and(|agent| agent.has_yielded() || agent.is_finding_out())
+        self.store.replication().known_topology().is_some_and(|known| known.backup.has_yielded)
+            || self.agent().is_ok_and(|agent| agent.has_yielded() || agent.is_finding_out())
     }
 
     /// Waits until this node has found out whether a copy of the cluster uses the backup.
@@ -74,18 +69,11 @@ impl NodeBackups {
 impl BackupAgent {
     /// Reads from the cluster's relation to its backup.
     pub(crate) fn state<T: Default>(&self, read: impl FnOnce(&BackupState) -> T) -> T {
-        self.replicas
-            .topology_cache()
-            .get()
-            .map(|known| read(&known.backup))
-            .unwrap_or_default()
+        self.replicas.topology_cache().get().map(|known| read(&known.backup)).unwrap_or_default()
     }
 
     pub(crate) fn writer(&self) -> Writer {
-        Writer {
-            takeover: self.replicas.takeover(),
-            claim: self.state(|state| state.claim),
-        }
+        Writer { takeover: self.replicas.takeover(), claim: self.state(|state| state.claim) }
     }
 
     pub(crate) fn has_yielded(&self) -> bool {
@@ -103,11 +91,7 @@ impl BackupAgent {
     /// Tells the readers of the backup not to follow what this node has written beside the copy.
     pub(crate) async fn publish_yield(&self) -> Result<(), StoreError> {
         if self.yielded_at().is_some() && self.owes_yield.load(Ordering::Relaxed) {
-            self.options
-                .destination
-                .record_yield(self.cluster()?)
-                .await
-                .map_err(store_error)?;
+            self.options.destination.record_yield(self.cluster()?).await.map_err(store_error)?;
             self.owes_yield.store(false, Ordering::Relaxed);
         }
         Ok(())
@@ -148,10 +132,8 @@ impl BackupAgent {
     pub(crate) fn follow_rank(&self) -> Writer {
         let writer = self.writer();
         let has_yielded = self.has_yielded();
-        let detached = self
-            .attached
-            .lock()
-            .take_if(|attached| has_yielded || attached.writer() != Some(writer));
+        let detached =
+            self.attached.lock().take_if(|attached| has_yielded || attached.writer() != Some(writer));
         if detached.is_some() {
             self.groups.lock().clear();
         }

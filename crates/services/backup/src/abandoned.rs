@@ -21,10 +21,7 @@ use crate::state::{Accounts, GroupState, StateQuery};
 /// The index of the fork of a group that had no command yet. Every log begins with a membership and its first leader's blank entry.
 pub const EMPTY_GROUP_INDEX: u64 = 1;
 
-const EVERYTHING: StateQuery = StateQuery {
-    at: None,
-    accounts: Accounts::All,
-};
+const EVERYTHING: StateQuery = StateQuery { at: None, accounts: Accounts::All };
 
 impl GroupFiles {
     /// Returns where a takeover has left the backup behind: the last term before it, and the last index up to which both logs agree. Returns
@@ -50,9 +47,7 @@ impl GroupFiles {
                 .into_iter()
                 .map(|(_, run)| run.from.index)
                 .find(|from| (index + 1..=tail.end).contains(from))
-            && !self
-                .has_changes_after(&self.history(tail.term, run).await?, index, tail.end)
-                .await?
+            && !self.has_changes_after(&self.history(tail.term, run).await?, index, tail.end).await?
         {
             index = run;
         }
@@ -60,10 +55,7 @@ impl GroupFiles {
         let is_ahead = tail.has_discards
             || newest.0 > tail.term
             || self.has_changes_after(&own, index, tail.end).await?;
-        Ok(is_ahead.then_some(Position {
-            term: tail.term,
-            index,
-        }))
+        Ok(is_ahead.then_some(Position { term: tail.term, index }))
     }
 
     /// Returns the histories that a takeover from this term has abandoned, the newest first.
@@ -88,10 +80,8 @@ impl GroupFiles {
     pub async fn last_state_of(&self, history: Takeover) -> Result<GroupState> {
         let catalog = self.history(history.0, u64::MAX).await?;
         let newest = catalog.lines.keys().next_back().copied();
-        let without_run = self.damage(
-            "lines",
-            "the newest changes cannot be read, because no run precedes them",
-        );
+        let without_run =
+            self.damage("lines", "the newest changes cannot be read, because no run precedes them");
         let state = GroupReader::of(catalog, self.clone()).state(EVERYTHING).await?;
         let mut state = state.ok_or_else(|| Error::Unrestorable(vec![without_run.clone()]))?;
         if Some(state.line) != newest {
@@ -144,10 +134,7 @@ impl GroupFiles {
     /// Returns the last term of each timeline before a takeover.
     async fn last_terms(&self, takeover: Takeover) -> Result<BTreeSet<u64>> {
         let lines = self.all_files().await?.lines.into_values();
-        Ok(lines
-            .filter_map(|files| Some(files.end()?.term))
-            .filter(|term| *term < takeover.0)
-            .collect())
+        Ok(lines.filter_map(|files| Some(files.end()?.term)).filter(|term| *term < takeover.0).collect())
     }
 
     /// Returns the files of the history that a term belongs to, up to an index.
@@ -157,9 +144,7 @@ impl GroupFiles {
         catalog.lines.retain(|_, files| {
             files.runs.retain(|run| run.from.index <= last_index);
             files.segments.retain(|segment| segment.first <= last_index);
-            files
-                .end()
-                .is_some_and(|end| takeovers.of_term(end.term) == takeovers.of_term(term))
+            files.end().is_some_and(|end| takeovers.of_term(end.term) == takeovers.of_term(term))
         });
         catalog.last_index = Some(last_index);
         catalog.normalize();
@@ -239,10 +224,7 @@ impl GroupState {
     pub fn reaches_fork(&self) -> bool {
         let catalog = &self.reader.catalog;
         let log = catalog.log_after(self.line, &self.name);
-        let end = log
-            .iter()
-            .map(|segment| segment.last.index)
-            .fold(self.name.from.index, u64::max);
+        let end = log.iter().map(|segment| segment.last.index).fold(self.name.from.index, u64::max);
         !self.is_truncated && Some(end) >= catalog.last_index
     }
 

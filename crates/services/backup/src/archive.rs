@@ -80,10 +80,8 @@ impl LogArchive {
     pub async fn open(files: GroupFiles, source: &dyn Source) -> Result<Self> {
         let takeovers = files.check_writer().await?;
         if let Some(line) = files.timelines().await?.pop() {
-            let mut listed = TimelineFiles {
-                runs: files.runs(line).await?,
-                segments: files.segments(line).await?,
-            };
+            let mut listed =
+                TimelineFiles { runs: files.runs(line).await?, segments: files.segments(line).await? };
             if !files.keep_one_branch(line, &mut listed).await?.is_empty() {
                 files.check_log_end(line, None, source).await?;
                 return Self::begin(files, source).await;
@@ -119,15 +117,9 @@ impl LogArchive {
         let [a, b, c, d, ..] = new_id();
         let now = source.now();
         // Timelines are ordered by this time, whatever the clock said when the last one began.
-        let after_last = files
-            .timelines()
-            .await?
-            .pop()
-            .map(|last| Timestamp(last.began.0.saturating_add(1)));
+        let after_last = files.timelines().await?.pop().map(|last| Timestamp(last.began.0.saturating_add(1)));
         let line = Timeline {
-            began: now
-                .max(after_last.unwrap_or(now))
-                .max(files.check_writer().await?.claim()),
+            began: now.max(after_last.unwrap_or(now)).max(files.check_writer().await?.claim()),
             id: u32::from_be_bytes([a, b, c, d]),
         };
         let at = source.position().await?;
@@ -220,9 +212,7 @@ impl LogArchive {
                 return Ok(());
             }
             self.buffered_since.get_or_insert(source.now());
-            entries
-                .into_iter()
-                .for_each(|committed| self.keep(committed, source.now()));
+            entries.into_iter().for_each(|committed| self.keep(committed, source.now()));
         }
         Ok(())
     }
@@ -239,8 +229,7 @@ impl LogArchive {
         // Bodies are stored in packs, deduplicated.
         entry.inline_blobs.clear();
         if let Subject::Account(account) = entry.subject {
-            self.bodies
-                .extend(entry.command.new_blobs().into_iter().map(|blob| (account, blob)));
+            self.bodies.extend(entry.command.new_blobs().into_iter().map(|blob| (account, blob)));
         }
         // Slot moves carry no time. That of the previous entry will not do: an idle source would seem to have released its
         // accounts long before the target took them.
@@ -263,9 +252,7 @@ impl LogArchive {
     /// Returns whether the buffer is old or large enough to be written, or precedes a slot move.
     #[must_use]
     pub fn is_due(&self, now: Timestamp, after: Duration) -> bool {
-        let has_waited = self
-            .buffered_since
-            .is_some_and(|since| since <= now.before(after));
+        let has_waited = self.buffered_since.is_some_and(|since| since <= now.before(after));
         has_waited || self.has_departure || self.bytes >= BUFFER_BYTES_MAX / 2
     }
 
@@ -279,28 +266,14 @@ impl LogArchive {
             return Ok(0);
         }
         let mut packs = PackWriter::new(&self.files);
-        let bodies = self
-            .bodies
-            .iter()
-            .filter(|(_, name)| !self.saved.contains(&short(name)));
-        let lacking = save_bodies(
-            source,
-            &mut packs,
-            bodies.copied().collect(),
-            &Progress::default(),
-        )
-        .await?;
+        let bodies = self.bodies.iter().filter(|(_, name)| !self.saved.contains(&short(name)));
+        let lacking =
+            save_bodies(source, &mut packs, bodies.copied().collect(), &Progress::default()).await?;
         let written = packs.finish().await?;
-        let name = SegmentName {
-            first: self.written.index + 1,
-            last: self.taken,
-            time: self.time,
-        };
+        let name = SegmentName { first: self.written.index + 1, last: self.taken, time: self.time };
         let line = self.line;
         let packs: Vec<_> = written.packs.iter().map(|pack| pack.id).collect();
-        let bytes = self
-            .extend_timeline(name, &packs, lacking.len() as u64, source)
-            .await?;
+        let bytes = self.extend_timeline(name, &packs, lacking.len() as u64, source).await?;
         // A previous leader may still be saving or pruning. This also holds for the first write, which follows a handover.
         let runs = self.files.runs(line).await?;
         self.is_contended |= runs != self.listed_runs;
@@ -308,21 +281,14 @@ impl LogArchive {
         // Entries are useless without a run before them, and the next scheduled one may be a day away.
         if self.last_run.is_some() && self.listed_runs.is_empty() {
             let group = self.files.group().0;
-            tracing::warn!(
-                group,
-                "the group's runs were deleted from the backup; saving all accounts again"
-            );
+            tracing::warn!(group, "the group's runs were deleted from the backup; saving all accounts again");
             self.last_run = None;
             self.saved.clear();
         }
         if self.saved.len() > SAVED_BODIES_MAX {
             self.saved.clear();
         }
-        let saved = self
-            .bodies
-            .drain(..)
-            .map(|(_, name)| name)
-            .filter(|name| !lacking.contains(name));
+        let saved = self.bodies.drain(..).map(|(_, name)| name).filter(|name| !lacking.contains(name));
         self.saved.extend(saved.map(|name| short(&name)));
         self.lacking_bodies += lacking.len() as u64;
         self.buffer.clear();
@@ -351,17 +317,12 @@ impl LogArchive {
                 })
                 .await?;
         }
-        let link = Link {
-            writer: files.writer_id(),
-            previous_writer: self.previous_writer,
-        };
+        let link = Link { writer: files.writer_id(), previous_writer: self.previous_writer };
         let bytes = files.put_segment(*line, &name, &self.buffer, packs, link).await?;
         loop {
             let mut newer = None;
             let updated = files.update_manifest(Some(source), |manifest| {
-                newer = manifest
-                    .log_end(*line)
-                    .filter(|last| *last != name && Some(*last) != checked);
+                newer = manifest.log_end(*line).filter(|last| *last != name && Some(*last) != checked);
                 if newer.is_none() {
                     manifest.add_segment(*line, name);
                 }
@@ -370,12 +331,7 @@ impl LogArchive {
             let Some(newer) = newer else { break };
             let outcome = files.check_segment(*line, &newer, source).await;
             if matches!(outcome, Err(Error::Rival)) {
-                files
-                    .delete(
-                        &crate::log::path(*line, &name),
-                        "a copy of the cluster wrote first",
-                    )
-                    .await?;
+                files.delete(&crate::log::path(*line, &name), "a copy of the cluster wrote first").await?;
             }
             outcome?;
             checked = Some(newer);
@@ -400,11 +356,7 @@ impl LogArchive {
             self.followed_step = Some(step);
             let is_slow = |index, time| index > start_index && time <= step.from.after(CLOCK_ERROR_MAX);
             let corrected = |index, time: Timestamp| {
-                if is_slow(index, time) {
-                    time.after(step.size()).min(step.to)
-                } else {
-                    time
-                }
+                if is_slow(index, time) { time.after(step.size()).min(step.to) } else { time }
             };
             return self.redate(corrected).await;
         }
@@ -414,11 +366,8 @@ impl LogArchive {
             return Ok(());
         }
         let setback = step.filter(|step| !step.is_forward()).map(ClockStep::size);
-        let error = setback
-            .unwrap_or_default()
-            .max(Duration::from_millis(latest.0 - now.0));
-        self.redate(|_, time| if time > horizon { time.before(error) } else { time })
-            .await
+        let error = setback.unwrap_or_default().max(Duration::from_millis(latest.0 - now.0));
+        self.redate(|_, time| if time > horizon { time.before(error) } else { time }).await
     }
 
     async fn redate(&mut self, corrected: impl Fn(u64, Timestamp) -> Timestamp) -> Result<()> {
@@ -426,19 +375,15 @@ impl LogArchive {
             group = self.files.group().0,
             "correcting the times that a wrong clock has left in the backup"
         );
-        self.buffer
-            .iter_mut()
-            .for_each(|entry| entry.time = corrected(entry.index, entry.time));
+        self.buffer.iter_mut().for_each(|entry| entry.time = corrected(entry.index, entry.time));
         self.time = self
             .buffer
             .iter()
             .map(|entry| entry.time)
             .fold(corrected(self.taken.index, self.time), Timestamp::max);
         self.buffered_since = self.buffered_since.map(|time| corrected(self.taken.index, time));
-        self.last_run = self.last_run.map(|run| RunName {
-            ended: corrected(run.from.index, run.ended),
-            ..run
-        });
+        self.last_run =
+            self.last_run.map(|run| RunName { ended: corrected(run.from.index, run.ended), ..run });
         self.files.redate(self.line, corrected).await
     }
 

@@ -26,11 +26,7 @@ impl GroupBodies {
     /// Creates a reader, which makes no request yet.
     #[must_use]
     pub fn new(files: GroupFiles) -> Self {
-        Self {
-            files,
-            index: Arc::default(),
-            indexed: BTreeSet::new(),
-        }
+        Self { files, index: Arc::default(), indexed: BTreeSet::new() }
     }
 
     /// Returns verified bodies in the order of `names`, with `None` for those that the packs lack.
@@ -41,9 +37,7 @@ impl GroupBodies {
         if !names.iter().all(|name| self.index.contains(name)) {
             self.add_new_packs().await?;
         }
-        ItemReader::new(self.files.clone(), Arc::clone(&self.index))
-            .read(names)
-            .await
+        ItemReader::new(self.files.clone(), Arc::clone(&self.index)).read(names).await
     }
 
     /// Reads bodies back, and saves those again that are missing or damaged. Returns the ones that could not be saved.
@@ -71,10 +65,7 @@ impl GroupBodies {
 
     async fn lacking(&mut self, names: &[BlobId]) -> Result<Vec<BlobId>> {
         let found = names.iter().zip(self.read(names).await?);
-        Ok(found
-            .filter(|(_, body)| body.is_none())
-            .map(|(name, _)| *name)
-            .collect())
+        Ok(found.filter(|(_, body)| body.is_none()).map(|(name, _)| *name).collect())
     }
 
     async fn add_new_packs(&mut self) -> Result<()> {
@@ -82,9 +73,7 @@ impl GroupBodies {
         let mut packs = self.files.packs().await?;
         packs.retain(|pack| !condemned.contains_key(&pack.id) && !self.indexed.contains(&pack.id));
         let ids: Vec<_> = packs.iter().map(|pack| pack.id).collect();
-        self.files
-            .add_indexes(Arc::make_mut(&mut self.index), packs)
-            .await?;
+        self.files.add_indexes(Arc::make_mut(&mut self.index), packs).await?;
         self.indexed.extend(ids);
         Ok(())
     }

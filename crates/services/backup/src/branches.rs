@@ -40,9 +40,7 @@ impl Branch {
     }
 
     fn has_yielded(&self, takeovers: &Takeovers) -> bool {
-        self.files
-            .iter()
-            .any(|(_, writer)| takeovers.has_yielded(*writer))
+        self.files.iter().any(|(_, writer)| takeovers.has_yielded(*writer))
     }
 }
 
@@ -65,12 +63,7 @@ impl GroupFiles {
     ) -> Result<Vec<Damage>> {
         files.segments.sort_unstable();
         files.segments.dedup();
-        let mut search = Search {
-            group: self,
-            line,
-            files,
-            outlines: BTreeMap::new(),
-        };
+        let mut search = Search { group: self, line, files, outlines: BTreeMap::new() };
         let mut undecided = Vec::new();
         while let Some((index, roots)) = search.next_fork().await? {
             if !search.decide(index, roots).await? {
@@ -96,10 +89,7 @@ impl Search<'_> {
                         let entry = saved.entry()?;
                         Ok((saved.index, (Fingerprint::of(&entry), entry.command.new_blobs())))
                     });
-                    Some(Outline {
-                        link: segment.link,
-                        entries: entries.collect::<Result<_>>()?,
-                    })
+                    Some(Outline { link: segment.link, entries: entries.collect::<Result<_>>()? })
                 }
             };
             self.outlines.insert(name, outline);
@@ -154,10 +144,7 @@ impl Search<'_> {
 
     async fn branch_from(&mut self, root: SegmentName) -> Result<Branch> {
         let writer = self.outline(root).await?.and_then(|outline| outline.link.writer);
-        Ok(Branch {
-            files: vec![(root, writer)],
-            is_whole: false,
-        })
+        Ok(Branch { files: vec![(root, writer)], is_whole: false })
     }
 
     /// Removes a fork, and returns whether one of its branches remains.
@@ -213,13 +200,10 @@ impl Search<'_> {
         let files = short.files.iter().chain(&long.files).map(|(name, _)| *name);
         let names: BTreeSet<_> = files.filter(|name| name.first <= short.last_index()).collect();
         let last = names.iter().max_by_key(|name| name.last.index);
-        let gap = names.first().zip(last).map(|(first, last)| {
-            SegmentName {
-                first: first.first,
-                ..*last
-            }
-            .into_gap()
-        });
+        let gap = names
+            .first()
+            .zip(last)
+            .map(|(first, last)| SegmentName { first: first.first, ..*last }.into_gap());
         self.files.segments.retain(|name| !names.contains(name));
         self.files.segments.extend(gap);
         self.files.segments.sort_unstable();

@@ -70,19 +70,14 @@ impl GroupFiles {
             files.segments.extend(recorded.log_ends);
         }
         for (line, files) in &mut catalog.lines {
-            catalog
-                .undecided
-                .extend(self.keep_one_branch(*line, files).await?);
+            catalog.undecided.extend(self.keep_one_branch(*line, files).await?);
         }
         Ok(catalog)
     }
 
     /// Describes what is wrong with a file of the group.
     pub(crate) fn damage(&self, name: &str, detail: impl ToString) -> Damage {
-        Damage {
-            file: self.full_name(name),
-            detail: detail.to_string(),
-        }
+        Damage { file: self.full_name(name), detail: detail.to_string() }
     }
 
     /// Describes a failure to read a file as damage. Returns the error itself if it says nothing about the file.
@@ -107,9 +102,7 @@ impl Catalog {
         let succession = takeovers.succession(&self.runs());
         self.lines.retain(|_, files| {
             let count = files.runs.len();
-            files
-                .runs
-                .retain(|run| !succession.supersedes(run.from.term, run.ended));
+            files.runs.retain(|run| !succession.supersedes(run.from.term, run.ended));
             let mut segments = files.segments.iter();
             let is_superseded = files.runs.len() < count
                 || segments.any(|segment| succession.supersedes(segment.last.term, segment.time));
@@ -163,25 +156,16 @@ impl Catalog {
     /// Returns whether the entries that the group saves next can be applied to a run.
     pub(crate) fn has_growing_log(&self, line: Timeline, run: &RunName) -> bool {
         self.lines.last_key_value().is_some_and(|(newest, files)| {
-            let is_unsaved = files
-                .segments
-                .iter()
-                .all(|segment| segment.last.index <= run.from.index);
+            let is_unsaved = files.segments.iter().all(|segment| segment.last.index <= run.from.index);
             *newest == line && (is_unsaved || !self.log_after(line, run).is_empty())
         })
     }
 
     /// Returns the log files that follow a run; none if they have been pruned.
     pub(crate) fn log_after(&self, line: Timeline, run: &RunName) -> Vec<SegmentName> {
-        let segments = self
-            .lines
-            .get(&line)
-            .into_iter()
-            .flat_map(|files| &files.segments);
-        let mut later: Vec<_> = segments
-            .filter(|segment| segment.last.index > run.from.index)
-            .copied()
-            .collect();
+        let segments = self.lines.get(&line).into_iter().flat_map(|files| &files.segments);
+        let mut later: Vec<_> =
+            segments.filter(|segment| segment.last.index > run.from.index).copied().collect();
         if later.first().is_some_and(|next| next.first > run.from.index + 1) {
             later.clear();
         }
@@ -192,11 +176,7 @@ impl Catalog {
 impl TimelineFiles {
     /// Returns the last position that one of its files names.
     pub(crate) fn end(&self) -> Option<Position> {
-        let logged = self
-            .segments
-            .iter()
-            .filter(|segment| !segment.is_gap())
-            .map(|segment| segment.last);
+        let logged = self.segments.iter().filter(|segment| !segment.is_gap()).map(|segment| segment.last);
         self.runs.iter().map(|run| run.from).chain(logged).max()
     }
 

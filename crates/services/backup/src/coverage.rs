@@ -121,10 +121,7 @@ impl Repository {
         let is_expected = |group: &GroupId| {
             !retired.contains(&group.0) && (group.0 <= known || recorded == 0 || found.contains(group))
         };
-        Ok((1..=last.min(GROUPS_MAX))
-            .map(GroupId)
-            .filter(is_expected)
-            .collect())
+        Ok((1..=last.min(GROUPS_MAX)).map(GroupId).filter(is_expected).collect())
     }
 
     /// Reads the state of every group at a point in time, without its accounts, and checks that no slot is left out.
@@ -145,20 +142,14 @@ impl Repository {
             match reader.state(StateQuery { at, accounts }).await {
                 Ok(Some(state)) if state.name.is_complete => {
                     coverage.add(*group, &state).await?;
-                    coverage
-                        .intact
-                        .extend((has_manifest && !state.is_truncated).then_some(*group));
+                    coverage.intact.extend((has_manifest && !state.is_truncated).then_some(*group));
                 }
                 Ok(Some(state)) => {
                     coverage.add(*group, &state).await?;
-                    coverage
-                        .damage
-                        .insert(unsaved(&reader.files, "has no run of all accounts"));
+                    coverage.damage.insert(unsaved(&reader.files, "has no run of all accounts"));
                 }
                 Ok(None) if reader.catalog.runs().is_empty() => {
-                    coverage
-                        .damage
-                        .insert(unsaved(&reader.files, "is missing or has not been saved yet"));
+                    coverage.damage.insert(unsaved(&reader.files, "is missing or has not been saved yet"));
                 }
                 Ok(None) if had_unmoved_accounts(&reader).await? => {
                     too_late.push(unsaved(&reader.files, "has no run from that time or before"));
@@ -181,9 +172,7 @@ impl Repository {
                 GroupCount::Complete => {}
                 GroupCount::AtLeast(count) => {
                     let missing = (last + 1..=count).map(|group| self.group(GroupId(group)));
-                    coverage
-                        .damage
-                        .extend(missing.map(|files| unsaved(&files, "is missing")));
+                    coverage.damage.extend(missing.map(|files| unsaved(&files, "is missing")));
                 }
                 GroupCount::Ambiguous(_) if self.stated_groups == Some(last) => {}
                 GroupCount::Ambiguous(count) => {
@@ -208,24 +197,15 @@ impl Repository {
                 .retain(|slot| !coverage.owners.contains_key(slot) && !coverage.passed_on.contains_key(slot));
             let is_newest = slots.iter().all(|slot| !searches.contains_key(slot));
             slots.retain(|slot| {
-                let search = searches.entry(*slot).or_insert(SlotSearch {
-                    target: release.to,
-                    outcome: None,
-                });
+                let search =
+                    searches.entry(*slot).or_insert(SlotSearch { target: release.to, outcome: None });
                 coverage.intact.contains(&search.target)
             });
             let Some(&slot) = slots.first() else { continue };
-            let cut = Cut {
-                slot,
-                epoch: release.epoch,
-            };
-            let wanted = StateQuery {
-                at,
-                accounts: Accounts::None,
-            };
-            let Departure { state, shortfall } = sources
-                .departure(self.group(release.from), cut, &slots, wanted)
-                .await?;
+            let cut = Cut { slot, epoch: release.epoch };
+            let wanted = StateQuery { at, accounts: Accounts::None };
+            let Departure { state, shortfall } =
+                sources.departure(self.group(release.from), cut, &slots, wanted).await?;
             for slot in slots.clone() {
                 let known = state.as_ref().map(|state| state.slot_state(slot)).transpose()?;
                 let outcome = match known {
@@ -243,9 +223,7 @@ impl Repository {
                     slots.remove(&slot);
                 }
                 // The oldest release decides, unless an even older one may be hidden: a header has only the last one of a slot.
-                let search = searches
-                    .get_mut(&slot)
-                    .expect("invariant: each slot has been entered");
+                let search = searches.get_mut(&slot).expect("invariant: each slot has been entered");
                 if (search.outcome, outcome) != (Some(SearchOutcome::Pending), SearchOutcome::FirstOwner) {
                     search.outcome = Some(outcome);
                 }
@@ -317,24 +295,14 @@ impl Coverage {
             let (moving, has_ended) = match slot_state {
                 SlotState::Owned { ended, .. } => (ended, true),
                 SlotState::Frozen { move_id: moving, .. } => (moving, false),
-                SlotState::Released {
-                    epoch, to: Some(to), ..
-                } => {
-                    let release = Release {
-                        epoch,
-                        from: group,
-                        to,
-                    };
+                SlotState::Released { epoch, to: Some(to), .. } => {
+                    let release = Release { epoch, from: group, to };
                     self.released.entry(release).or_default().insert(slot);
                     continue;
                 }
                 SlotState::Released { to: None, .. } | SlotState::Arriving { .. } => continue,
             };
-            let claim = Claim {
-                moving,
-                has_ended,
-                group,
-            };
+            let claim = Claim { moving, has_ended, group };
             let newest = self.owners.entry(slot).or_insert(claim);
             *newest = claim.max(*newest);
         }
@@ -351,20 +319,12 @@ impl Coverage {
 /// Describes a group whose accounts are unknown.
 pub(crate) fn unsaved(files: &GroupFiles, reason: &str) -> Damage {
     let group = files.group().0;
-    files.damage(
-        "",
-        format!("group {group} {reason}, so its accounts cannot be listed or restored"),
-    )
+    files.damage("", format!("group {group} {reason}, so its accounts cannot be listed or restored"))
 }
 
 /// Returns the slots of a run's accounts that have never moved.
 fn unmoved_slots(state: &GroupState) -> Result<BTreeSet<Slot>> {
-    let mut slots: BTreeSet<Slot> = state
-        .run
-        .accounts
-        .iter()
-        .map(|account| account.id.slot())
-        .collect();
+    let mut slots: BTreeSet<Slot> = state.run.accounts.iter().map(|account| account.id.slot()).collect();
     for (slot, _) in state.slot_states()? {
         slots.remove(&slot);
     }
@@ -374,11 +334,7 @@ fn unmoved_slots(state: &GroupState) -> Result<BTreeSet<Slot>> {
 /// Returns whether a group's oldest run has accounts that did not come from another group. If not, nothing is lost by the
 /// group having no earlier state: it may not even have existed.
 async fn had_unmoved_accounts(reader: &Arc<GroupReader>) -> Result<bool> {
-    let oldest = reader
-        .catalog
-        .runs()
-        .into_iter()
-        .rfind(|(_, run)| run.is_complete);
+    let oldest = reader.catalog.runs().into_iter().rfind(|(_, run)| run.is_complete);
     let at = oldest.map(|(_, run)| run.ended);
     let accounts = Accounts::None;
     match reader.state(StateQuery { at, accounts }).await {

@@ -153,10 +153,7 @@ impl Error {
     /// Returns whether data in the repository is lost, as opposed to unreachable.
     #[must_use]
     pub fn is_loss(&self) -> bool {
-        matches!(
-            self,
-            Self::Missing { .. } | Self::Damaged { .. } | Self::Unrestorable(_) | Self::Rows(_)
-        )
+        matches!(self, Self::Missing { .. } | Self::Damaged { .. } | Self::Unrestorable(_) | Self::Rows(_))
     }
 }
 

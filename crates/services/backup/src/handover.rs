@@ -100,13 +100,8 @@ impl Repository {
     pub async fn handed_over(&self, handover: &Handover, at: Option<Timestamp>) -> Result<GroupState> {
         let Handover { sources, slots, .. } = handover;
         let files = self.group(handover.from);
-        let wanted = StateQuery {
-            at,
-            accounts: Accounts::All,
-        };
-        let departure = sources
-            .departure(files.clone(), handover.cut, slots, wanted)
-            .await?;
+        let wanted = StateQuery { at, accounts: Accounts::All };
+        let departure = sources.departure(files.clone(), handover.cut, slots, wanted).await?;
         let lost = || files.damage("lines", "the state before a slot move is missing");
         let mut state = departure.state.ok_or_else(|| Error::Unrestorable(vec![lost()]))?;
         state.load_move_sources(sources, slots.clone(), wanted).await?;
@@ -124,16 +119,12 @@ impl MoveSource {
 
     /// Describes the accounts that are unknown because no run precedes the release.
     pub(crate) fn missing_accounts(&self) -> Damage {
-        self.files.damage(
-            "lines",
-            "the accounts that have moved to another group are missing",
-        )
+        self.files.damage("lines", "the accounts that have moved to another group are missing")
     }
 
     /// Describes the changes that an account lacks because the log does not reach the release.
     pub(crate) fn missing_log(&self) -> Damage {
-        self.files
-            .damage("lines", "the log before a slot move is missing")
+        self.files.damage("lines", "the log before a slot move is missing")
     }
 }
 
@@ -149,18 +140,14 @@ impl GroupState {
     }
 
     pub(crate) fn may_overlap_release(&self) -> bool {
-        self.released
-            .is_some_and(|released| released.0 <= self.name.ended.0.saturating_add(CLOCK_SKEW_MAX))
+        self.released.is_some_and(|released| released.0 <= self.name.ended.0.saturating_add(CLOCK_SKEW_MAX))
     }
 
     /// Returns whether the state has all that one from a newer run has in these slots, even if earlier moves cannot be read.
     pub(crate) fn can_replace(&self, newer: &Self, slots: &BTreeSet<Slot>) -> bool {
         let arrival_of = |slot: Slot| self.arrival_of(slot).filter(|_| slots.contains(&slot));
         let mut domains = newer.run.domains.iter();
-        slots
-            .iter()
-            .filter_map(|slot| arrival_of(*slot))
-            .all(|arrival| !arrival.spans_run)
+        slots.iter().filter_map(|slot| arrival_of(*slot)).all(|arrival| !arrival.spans_run)
             && domains.all(|domain| arrival_of(domain.name.id().slot()).is_none())
     }
 
@@ -203,23 +190,14 @@ impl GroupState {
                 let Some(&slot) = needs.slots.first() else {
                     continue;
                 };
-                let cut = Cut {
-                    slot,
-                    epoch: move_id.0,
-                };
+                let cut = Cut { slot, epoch: move_id.0 };
                 let files = self.reader.files.sibling(from);
-                let Departure { state, shortfall } = sources
-                    .departure(files.clone(), cut, &needs.slots, wanted)
-                    .await?;
+                let Departure { state, shortfall } =
+                    sources.departure(files.clone(), cut, &needs.slots, wanted).await?;
                 if let Some(state) = &state {
                     state.add_needs(&needs, &mut open)?;
                 }
-                let move_source = MoveSource {
-                    files,
-                    needs,
-                    state,
-                    shortfall,
-                };
+                let move_source = MoveSource { files, needs, state, shortfall };
                 if move_source.state.is_none()
                     && !move_source.needs.inherited.is_empty()
                     && shortfall != Some(Shortfall::Pending)
@@ -262,9 +240,7 @@ impl GroupState {
             let arrival = state.arrival_of(slot)?;
             Some((arrival, self.move_sources.get(&(arrival.move_id, arrival.from))?))
         };
-        std::iter::successors(source_of(self), move |(_, later)| {
-            source_of(later.state.as_ref()?)
-        })
+        std::iter::successors(source_of(self), move |(_, later)| source_of(later.state.as_ref()?))
     }
 
     /// Describes the moves whose accounts may be unknown until their source saves its log.
@@ -282,11 +258,7 @@ impl GroupState {
         let mut domains = BTreeMap::<Slot, Vec<Domain>>::new();
         for MoveSource { needs, state, .. } in self.move_sources.values() {
             let Some(state) = state else { continue };
-            let earlier = needs
-                .slots
-                .iter()
-                .filter_map(|slot| domains.remove(slot))
-                .flatten();
+            let earlier = needs.slots.iter().filter_map(|slot| domains.remove(slot)).flatten();
             for domain in state.domains_after(earlier.collect())? {
                 let slot = domain.name.id().slot();
                 if needs.slots.contains(&slot) {
@@ -306,11 +278,7 @@ impl GroupState {
             }
         }
         // Such a source cannot say where it had the slots from.
-        if self
-            .move_sources
-            .values()
-            .any(|move_source| move_source.shortfall.is_some())
-        {
+        if self.move_sources.values().any(|move_source| move_source.shortfall.is_some()) {
             groups.extend(self.reader.files.all_groups().await?);
         }
         let mut seen = BTreeSet::new();
@@ -358,10 +326,7 @@ impl GroupState {
 
     /// Installs an account as it has arrived, so that its rows refer to this log, and applies the later entries.
     fn continue_account(&self, id: AccountId, arrival: Arrival, found: &mut AccountState) -> Result<()> {
-        let copied = found
-            .rows
-            .iter()
-            .map(|(key, value)| (key.to_vec().into(), value.clone()));
+        let copied = found.rows.iter().map(|(key, value)| (key.to_vec().into(), value.clone()));
         let piece = InstallRows {
             move_id: arrival.move_id,
             copy: 0,
@@ -388,8 +353,7 @@ impl GroupState {
     }
 
     fn has_changes(&self, id: AccountId, since: Arrival) -> bool {
-        self.entries_of(&Subject::Account(id))
-            .any(|saved| saved.index > since.index)
+        self.entries_of(&Subject::Account(id)).any(|saved| saved.index > since.index)
     }
 
     fn has_whole_copy(&self, id: AccountId) -> Result<bool> {
@@ -417,11 +381,7 @@ impl GroupState {
                     None if state.run.has_slot(slot) => 1,
                     None | Some(SlotState::Arriving { .. } | SlotState::Released { .. }) => break,
                 };
-                return Ok(Some(SlotState::Released {
-                    move_id: MoveId(epoch),
-                    epoch,
-                    to: Some(holder),
-                }));
+                return Ok(Some(SlotState::Released { move_id: MoveId(epoch), epoch, to: Some(holder) }));
             }
             match state.header.after_last_release(slot)? {
                 Some(SlotState::Arriving { .. }) => current = state.fallback().await?,

@@ -66,13 +66,8 @@ impl HeaderLog {
     pub(crate) fn of(header: &WireRows) -> Self {
         let mut rows = MemoryRows::new();
         header.clone().add_to(&mut rows);
-        let versions = rows
-            .iter()
-            .map(|(key, value)| (key.to_vec(), vec![(0, Some(value.clone()))]));
-        Self {
-            versions: versions.collect(),
-            ..Self::default()
-        }
+        let versions = rows.iter().map(|(key, value)| (key.to_vec(), vec![(0, Some(value.clone()))]));
+        Self { versions: versions.collect(), ..Self::default() }
     }
 
     /// Applies the next entry of the header.
@@ -80,9 +75,7 @@ impl HeaderLog {
         let index = saved.index;
         let entry = saved.entry()?;
         let versions = &mut self.versions;
-        let is_accepted = apply(&mut Recorder { versions, index }, index, &entry)?
-            .reply
-            .is_ok();
+        let is_accepted = apply(&mut Recorder { versions, index }, index, &entry)?.reply.is_ok();
         let frozen = std::mem::replace(&mut self.time, saved.time);
         let Command::Slots(command) = entry.command else {
             return Ok(());
@@ -101,12 +94,7 @@ impl HeaderLog {
                 // Otherwise the step is a repetition.
                 if let Some(SlotState::Arriving { move_id, from }) = before {
                     let spans_run = read::slot_state(&self.at_start(), slot)? == before;
-                    self.arrivals.entry(slot).or_default().push(Arrival {
-                        move_id,
-                        from,
-                        index,
-                        spans_run,
-                    });
+                    self.arrivals.entry(slot).or_default().push(Arrival { move_id, from, index, spans_run });
                 }
             }
         }
@@ -118,10 +106,7 @@ impl HeaderLog {
     }
 
     pub(crate) fn before(&self, index: u64) -> HeaderBefore<'_> {
-        HeaderBefore {
-            versions: &self.versions,
-            index,
-        }
+        HeaderBefore { versions: &self.versions, index }
     }
 
     /// Returns the slots that have arrived, ascending.
@@ -153,11 +138,7 @@ impl HeaderBefore<'_> {
 
 impl ReadRows for HeaderBefore<'_> {
     fn get(&self, key: &[u8]) -> std::result::Result<Option<Bytes>, RowsError> {
-        Ok(self
-            .versions
-            .get(key)
-            .and_then(|versions| self.value_of(versions))
-            .cloned())
+        Ok(self.versions.get(key).and_then(|versions| self.value_of(versions)).cloned())
     }
 
     fn scan(
@@ -166,9 +147,7 @@ impl ReadRows for HeaderBefore<'_> {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &Bytes) -> bool,
     ) -> std::result::Result<(), RowsError> {
-        let rows = self
-            .versions
-            .range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
+        let rows = self.versions.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
         for (key, versions) in rows.take_while(|(key, _)| key.as_slice() < end) {
             if self.value_of(versions).is_some_and(|value| !visit(key, value)) {
                 break;
@@ -180,10 +159,7 @@ impl ReadRows for HeaderBefore<'_> {
 
 impl Recorder<'_> {
     fn newest(&self) -> HeaderBefore<'_> {
-        HeaderBefore {
-            versions: self.versions,
-            index: u64::MAX,
-        }
+        HeaderBefore { versions: self.versions, index: u64::MAX }
     }
 }
 
@@ -204,10 +180,7 @@ impl ReadRows for Recorder<'_> {
 
 impl Rows for Recorder<'_> {
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
-        self.versions
-            .entry(key)
-            .or_default()
-            .push((self.index, Some(value)));
+        self.versions.entry(key).or_default().push((self.index, Some(value)));
     }
 
     fn delete(&mut self, key: Vec<u8>) {

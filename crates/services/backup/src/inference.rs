@@ -174,11 +174,7 @@ fn lost_log_start(files: &TimelineFiles) -> Option<SegmentName> {
     let complete = files.runs.iter().filter(|run| run.is_complete);
     let (run, _) = complete.clone().zip(complete.skip(1)).find(|(run, next)| {
         let is_expired_with_gap = files.segments.len() > 1 && first.last.index <= next.from.index;
-        let resumed = if is_expired_with_gap {
-            first.time.min(next.ended)
-        } else {
-            next.ended
-        };
+        let resumed = if is_expired_with_gap { first.time.min(next.ended) } else { next.ended };
         first.first > run.from.index.saturating_add(1) && day(resumed) <= day(run.ended)
     })?;
     Some(SegmentName::gap(run.from.index, first))
@@ -213,13 +209,9 @@ impl GroupFiles {
     pub async fn unrecorded_mail(&self, at: Option<Timestamp>) -> Result<Vec<Damage>> {
         let reader = GroupReader::open(self.clone()).await?;
         let lines = &reader.catalog.lines;
-        let segments = lines
-            .iter()
-            .flat_map(|(line, files)| files.segments.iter().map(|segment| (*line, *segment)));
-        let records = Records {
-            runs: reader.catalog.runs(),
-            segments: segments.collect(),
-        };
+        let segments =
+            lines.iter().flat_map(|(line, files)| files.segments.iter().map(|segment| (*line, *segment)));
+        let records = Records { runs: reader.catalog.runs(), segments: segments.collect() };
         let run_ends = records.runs.iter().map(|(_, run)| run.ended);
         let end = run_ends.chain(records.segments.iter().map(|(_, segment)| segment.time));
         if reader.catalog.last_group.is_some() || at.is_some_and(|at| Some(at) <= end.max()) {

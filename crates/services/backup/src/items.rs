@@ -132,9 +132,7 @@ impl ItemReader {
             if by_pack.is_empty() {
                 break;
             }
-            let reads = by_pack
-                .into_iter()
-                .map(|(pack, locations)| self.read_pack(pack, locations, names));
+            let reads = by_pack.into_iter().map(|(pack, locations)| self.read_pack(pack, locations, names));
             for (at, item) in futures::future::try_join_all(reads).await?.into_iter().flatten() {
                 if let Some(location) = items.get_mut(at) {
                     *location = item;
@@ -146,10 +144,7 @@ impl ItemReader {
 
     /// Returns the packs whose index lists an item.
     pub(crate) fn packs_with(&self, name: &BlobId) -> Vec<FileId> {
-        let packs = self
-            .index
-            .find(name)
-            .filter_map(|location| self.index.packs.get(location.pack as usize));
+        let packs = self.index.find(name).filter_map(|location| self.index.packs.get(location.pack as usize));
         packs.copied().collect()
     }
 

@@ -147,14 +147,12 @@ impl GroupFiles {
                 writer: frame.writer.map(WriterId),
                 previous_writer: frame.previous_writer.map(WriterId),
             };
-            segment
-                .entries
-                .extend(frame.entries.into_iter().map(|entry| SavedEntry {
-                    index: entry.index,
-                    time: Timestamp(entry.time),
-                    subject: entry.subject,
-                    entry: entry.entry,
-                }));
+            segment.entries.extend(frame.entries.into_iter().map(|entry| SavedEntry {
+                index: entry.index,
+                time: Timestamp(entry.time),
+                subject: entry.subject,
+                entry: entry.entry,
+            }));
         }
         Ok(segment)
     }
@@ -195,10 +193,7 @@ mod tests {
         let check = |segments: &[(u64, u64)], from, expected: &[(u64, u64)]| {
             let segments: Vec<_> = segments.iter().map(|(a, b)| segment(*a, *b)).collect();
             let found = contiguous(&segments, Position { term: 1, index: from });
-            let found: Vec<_> = found
-                .iter()
-                .map(|found| (found.first, found.last.index))
-                .collect();
+            let found: Vec<_> = found.iter().map(|found| (found.first, found.last.index)).collect();
             assert_eq!(found, expected);
         };
         check(&[], 5, &[]);
@@ -206,10 +201,6 @@ mod tests {
         check(&[(1, 4), (5, 9), (10, 12)], 6, &[(5, 9), (10, 12)]);
         check(&[(1, 4), (6, 9)], 0, &[(1, 4)]);
         check(&[(1, 4), (6, 9)], 5, &[(6, 9)]);
-        check(
-            &[(1, 4), (5, 6), (5, 9), (7, 8), (10, 10)],
-            2,
-            &[(1, 4), (5, 6), (5, 9), (10, 10)],
-        );
+        check(&[(1, 4), (5, 6), (5, 9), (7, 8), (10, 10)], 2, &[(1, 4), (5, 6), (5, 9), (10, 10)]);
     }
 }

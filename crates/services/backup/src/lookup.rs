@@ -35,10 +35,7 @@ impl GroupFiles {
     /// [`Error::Unrestorable`] when no run can be read, or when the destination does not respond.
     pub async fn state_at(&self, at: Option<Timestamp>) -> Result<Option<GroupState>> {
         let accounts = Accounts::All;
-        GroupReader::open(self.clone())
-            .await?
-            .state(StateQuery { at, accounts })
-            .await
+        GroupReader::open(self.clone()).await?.state(StateQuery { at, accounts }).await
     }
 
     /// Returns the group's domains that had settings at a point in time. One whose slot has moved can also be in another group.
@@ -47,10 +44,7 @@ impl GroupFiles {
     /// As [`state_at`](Self::state_at).
     pub async fn domains_at(&self, at: Option<Timestamp>) -> Result<Vec<Domain>> {
         let accounts = Accounts::None;
-        let state = GroupReader::open(self.clone())
-            .await?
-            .state(StateQuery { at, accounts })
-            .await?;
+        let state = GroupReader::open(self.clone()).await?.state(StateQuery { at, accounts }).await?;
         state.map_or(Ok(Vec::new()), |state| state.domains())
     }
 
@@ -150,11 +144,7 @@ impl Repository {
         at: Option<Timestamp>,
     ) -> Result<Option<(AccountState, GroupState)>> {
         let coverage = self.coverage(at, None).await?;
-        for handover in coverage
-            .handovers
-            .iter()
-            .filter(|handover| handover.slots.contains(&id.slot()))
-        {
+        for handover in coverage.handovers.iter().filter(|handover| handover.slots.contains(&id.slot())) {
             let state = self.handed_over(handover, at).await?;
             if let Some(found) = state.account(id).await? {
                 return Ok(Some((found, state)));
@@ -170,11 +160,7 @@ impl Repository {
         at: Option<Timestamp>,
     ) -> Result<(AccountState, GroupState)> {
         let damage = self.coverage(at, None).await?.damage;
-        let runs = if at.is_none() {
-            runs_before(readers, None)
-        } else {
-            Vec::new()
-        };
+        let runs = if at.is_none() { runs_before(readers, None) } else { Vec::new() };
         for run in runs {
             if readable(&run).await?.is_some_and(|run| run.account(id).is_some())
                 && let Some(state) = state_with(&run.reader, id, Some(run.name.ended)).await?
@@ -238,11 +224,7 @@ impl Repository {
                 owners.push(id);
             }
         }
-        if owners.is_empty() {
-            Err(not_found(coverage.damage))
-        } else {
-            Ok(owners)
-        }
+        if owners.is_empty() { Err(not_found(coverage.damage)) } else { Ok(owners) }
     }
 
     async fn readers(&self) -> Result<Vec<Arc<GroupReader>>> {
@@ -258,14 +240,9 @@ impl Repository {
 fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, AccountId)>> {
     let mut found = Vec::new();
     for id in state.accounts() {
-        let earlier = state
-            .lineage(id.slot())
-            .filter_map(|(_, source)| source.state.as_ref());
+        let earlier = state.lineage(id.slot()).filter_map(|(_, source)| source.state.as_ref());
         let subject = Subject::Account(id);
-        for saved in earlier
-            .chain([state])
-            .flat_map(|state| state.entries_of(&subject))
-        {
+        for saved in earlier.chain([state]).flat_map(|state| state.entries_of(&subject)) {
             let assigned = match saved.entry()?.command {
                 Command::Account(AccountCommand::Create(new)) => new.address,
                 Command::Account(AccountCommand::SetAddress(new)) => new,
@@ -281,16 +258,8 @@ fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, 
 fn runs_before(readers: &[Arc<GroupReader>], at: Option<Timestamp>) -> Vec<GroupRun> {
     let mut runs = Vec::new();
     for reader in readers {
-        let ended = reader
-            .catalog
-            .runs()
-            .into_iter()
-            .filter(|(_, run)| at.is_none_or(|at| run.ended <= at));
-        runs.extend(ended.map(|(line, name)| GroupRun {
-            reader: Arc::clone(reader),
-            line,
-            name,
-        }));
+        let ended = reader.catalog.runs().into_iter().filter(|(_, run)| at.is_none_or(|at| run.ended <= at));
+        runs.extend(ended.map(|(line, name)| GroupRun { reader: Arc::clone(reader), line, name }));
     }
     runs.sort_by_key(|run| std::cmp::Reverse(run.name.ended));
     runs
@@ -318,9 +287,5 @@ async fn state_with(
 }
 
 fn not_found(damage: BTreeSet<crate::Damage>) -> Error {
-    if damage.is_empty() {
-        Error::NoSuchAccount
-    } else {
-        Error::Unrestorable(damage.into_iter().collect())
-    }
+    if damage.is_empty() { Error::NoSuchAccount } else { Error::Unrestorable(damage.into_iter().collect()) }
 }

@@ -114,8 +114,7 @@ impl Manifest {
         for (line, segment) in kept {
             self.add_segment(*line, *segment);
         }
-        self.lines
-            .retain(|_, line| !line.runs.is_empty() || !line.log_ends.is_empty());
+        self.lines.retain(|_, line| !line.runs.is_empty() || !line.log_ends.is_empty());
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -193,9 +192,7 @@ impl GroupFiles {
         };
         manifest.last_group = manifest.last_group.max(last_group.map_or(0, |group| group.0));
         let retired = source.map(Source::retired_groups).unwrap_or_default();
-        manifest
-            .retired_groups
-            .extend(retired.iter().map(|group| group.0));
+        manifest.retired_groups.extend(retired.iter().map(|group| group.0));
         change(&mut manifest);
         if stored.as_ref() == Some(&manifest) {
             return Ok(false);

@@ -58,10 +58,7 @@ impl fmt::Display for Timeline {
 impl Timeline {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let [began, id] = numbers(name)?;
-        Some(Self {
-            began: Timestamp(began),
-            id: u32::try_from(id).ok()?,
-        })
+        Some(Self { began: Timestamp(began), id: u32::try_from(id).ok()? })
     }
 }
 
@@ -70,11 +67,7 @@ impl fmt::Display for RunName {
         let Position { term, index } = self.from;
         let ended = self.ended.0;
         let is_complete = u8::from(self.is_complete);
-        write!(
-            formatter,
-            "{ended:012x}-{index:x}-{term:x}-{is_complete}-{:08x}",
-            self.id
-        )
+        write!(formatter, "{ended:012x}-{index:x}-{term:x}-{is_complete}-{:08x}", self.id)
     }
 }
 
@@ -110,23 +103,14 @@ impl SegmentName {
     pub(crate) fn gap(after: u64, next: &Self) -> Self {
         Self {
             first: after + 1,
-            last: Position {
-                term: Self::GAP_TERM,
-                index: next.first - 1,
-            },
+            last: Position { term: Self::GAP_TERM, index: next.first - 1 },
             time: next.time,
         }
     }
 
     /// Returns a placeholder for the entries of files that cannot be used.
     pub(crate) fn into_gap(self) -> Self {
-        Self {
-            last: Position {
-                term: Self::GAP_TERM,
-                ..self.last
-            },
-            ..self
-        }
+        Self { last: Position { term: Self::GAP_TERM, ..self.last }, ..self }
     }
 
     pub(crate) fn is_gap(&self) -> bool {
@@ -135,11 +119,7 @@ impl SegmentName {
 
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let [first, index, term, time] = numbers(name)?;
-        Some(Self {
-            first,
-            last: Position { term, index },
-            time: Timestamp(time),
-        })
+        Some(Self { first, last: Position { term, index }, time: Timestamp(time) })
     }
 }
 
@@ -162,10 +142,8 @@ pub(crate) fn pack_ids(bytes: &[u8]) -> impl Iterator<Item = FileId> {
 
 /// Parses `N` hyphen-separated hexadecimal numbers.
 fn numbers<const N: usize>(name: &str) -> Option<[u64; N]> {
-    let numbers: Option<Vec<u64>> = name
-        .split('-')
-        .map(|number| u64::from_str_radix(number, 16).ok())
-        .collect();
+    let numbers: Option<Vec<u64>> =
+        name.split('-').map(|number| u64::from_str_radix(number, 16).ok()).collect();
     numbers?.try_into().ok()
 }
 
@@ -175,24 +153,12 @@ mod tests {
 
     #[test]
     fn names_round_trip() {
-        let line = Timeline {
-            began: Timestamp(1_700_000_000_000),
-            id: 0xdead_beef,
-        };
+        let line = Timeline { began: Timestamp(1_700_000_000_000), id: 0xdead_beef };
         assert_eq!(Timeline::parse(&line.to_string()), Some(line));
         let from = Position { term: 3, index: 99 };
-        let run = RunName {
-            ended: Timestamp(5),
-            from,
-            is_complete: true,
-            id: 7,
-        };
+        let run = RunName { ended: Timestamp(5), from, is_complete: true, id: 7 };
         assert_eq!(RunName::parse(&run.to_string()), Some(run));
-        let segment = SegmentName {
-            first: 90,
-            last: from,
-            time: Timestamp(u64::from(u32::MAX)),
-        };
+        let segment = SegmentName { first: 90, last: from, time: Timestamp(u64::from(u32::MAX)) };
         assert_eq!(SegmentName::parse(&segment.to_string()), Some(segment));
         let id = [0x0a; 16];
         let name = pack(id);

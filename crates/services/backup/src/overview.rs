@@ -60,12 +60,7 @@ impl Repository {
                 continue;
             };
             let runs = files.runs(line).await?;
-            times.extend(
-                [runs.first(), runs.last()]
-                    .into_iter()
-                    .flatten()
-                    .map(|run| run.ended),
-            );
+            times.extend([runs.first(), runs.last()].into_iter().flatten().map(|run| run.ended));
             times.extend(files.segments(line).await?.last().map(|segment| segment.time));
         }
         Ok(times.iter().copied().min().zip(times.iter().copied().max()))
@@ -154,10 +149,7 @@ mod tests {
     fn drill_that_outlives_production_is_not_taken_for_it() {
         for (others, expected) in [
             (vec![((900, 1010), "drill")], "production"),
-            (
-                vec![((500, 600), "drill"), ((1100, 1101), "replacement")],
-                "replacement",
-            ),
+            (vec![((500, 600), "drill"), ((1100, 1101), "replacement")], "replacement"),
             (vec![((900, 5000), "migrated")], "migrated"),
         ] {
             let all = others.into_iter().chain([((0, 1000), "production")]);
@@ -187,18 +179,10 @@ mod tests {
         check(&[], &[segment(1, 5, 50)], &[]);
         check(&[run(10, 0)], &[], &[(10, 10)]);
         check(&[run(10, 0), run(90, 0)], &[], &[(10, 90)]);
-        check(
-            &[run(10, 0)],
-            &[segment(1, 5, 50), segment(6, 7, 70)],
-            &[(10, 70)],
-        );
+        check(&[run(10, 0)], &[segment(1, 5, 50), segment(6, 7, 70)], &[(10, 70)]);
         let two = [run(10, 0), run(60, 5)];
         check(&two, &[segment(1, 5, 50), segment(6, 7, 70)], &[(10, 70)]);
-        check(
-            &two,
-            &[segment(1, 3, 30), segment(6, 7, 70)],
-            &[(10, 30), (60, 70)],
-        );
+        check(&two, &[segment(1, 3, 30), segment(6, 7, 70)], &[(10, 30), (60, 70)]);
         check(&two, &[segment(6, 7, 70)], &[(10, 10), (60, 70)]);
     }
 }

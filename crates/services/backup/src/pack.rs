@@ -68,11 +68,7 @@ impl PackBuilder {
     pub(crate) fn new(key: Option<&BackupKey>) -> Self {
         let id = new_id();
         let items = Vec::new();
-        Self {
-            file: FileWriter::new(key, Kind::Pack, id),
-            index: PackIndex { id, items },
-            stored_bytes: 0,
-        }
+        Self { file: FileWriter::new(key, Kind::Pack, id), index: PackIndex { id, items }, stored_bytes: 0 }
     }
 
     pub(crate) fn add(&mut self, name: BlobId, data: &[u8]) {
@@ -104,10 +100,7 @@ impl PackIndex {
             return None;
         }
         let names = names.iter().copied().map(BlobId);
-        Some(Self {
-            id,
-            items: names.zip(wire.lengths).collect(),
-        })
+        Some(Self { id, items: names.zip(wire.lengths).collect() })
     }
 
     /// Rebuilds the index of a pack that has lost it from the frames that remain: an item's name is its hash.
@@ -116,9 +109,7 @@ impl PackIndex {
         let mut items = Vec::new();
         let mut offset = HEADER_BYTES;
         for number in 0.. {
-            let prefix = pack
-                .get(offset..)
-                .and_then(|rest| rest.first_chunk::<LENGTH_BYTES>());
+            let prefix = pack.get(offset..).and_then(|rest| rest.first_chunk::<LENGTH_BYTES>());
             let length = prefix.and_then(|prefix| u32::from_be_bytes(*prefix).checked_add(u32::BITS / 8));
             let fits =
                 |length: &u32| *length as usize > LENGTH_BYTES && offset + *length as usize <= pack.len();
@@ -141,10 +132,7 @@ impl PackIndex {
             let item = frame.and_then(|frame| reader.open(frame, location.number, false));
             item.is_some_and(|item| BlobId::of(&item) == *name)
         };
-        self.locations(0)
-            .filter(is_intact)
-            .map(|(name, _)| name)
-            .collect()
+        self.locations(0).filter(is_intact).map(|(name, _)| name).collect()
     }
 
     pub(crate) fn names(&self) -> impl Iterator<Item = BlobId> {
@@ -166,12 +154,7 @@ impl PackIndex {
     pub(crate) fn locations(&self, pack: u32) -> impl Iterator<Item = (BlobId, ItemLocation)> {
         let mut offset = u32::try_from(HEADER_BYTES).expect("invariant: the header size fits in u32");
         self.items.iter().zip(0..).map(move |((name, length), number)| {
-            let location = ItemLocation {
-                pack,
-                number,
-                offset,
-                length: *length,
-            };
+            let location = ItemLocation { pack, number, offset, length: *length };
             offset = offset.saturating_add(*length);
             (*name, location)
         })
@@ -183,9 +166,7 @@ pub(crate) type HashPrefix = u128;
 
 pub(crate) fn short(name: &BlobId) -> HashPrefix {
     let (beginning, _) = name.0.split_at(16);
-    beginning
-        .iter()
-        .fold(0, |short, byte| short << 8 | u128::from(*byte))
+    beginning.iter().fold(0, |short, byte| short << 8 | u128::from(*byte))
 }
 
 /// Maps items to their locations in a group's packs.
@@ -238,10 +219,7 @@ mod tests {
         let reader = file::FrameReader::new(None, Kind::Pack, id);
         for (name, content) in &items {
             let location = index.find(name).next().expect("exists");
-            let (start, end) = (
-                location.offset as usize,
-                (location.offset + location.length) as usize,
-            );
+            let (start, end) = (location.offset as usize, (location.offset + location.length) as usize);
             let read = reader.open(data.slice(start..end), location.number, false);
             assert_eq!(read.as_ref(), Some(content));
         }

@@ -103,11 +103,7 @@ impl Plan {
         let mut kept: BTreeSet<RunName> = records.runs.iter().map(|(_, run)| *run).collect();
         for (line, recorded) in &manifest.lines {
             let runs: Vec<_> = recorded.runs.iter().copied().collect();
-            kept.extend(
-                retention
-                    .base(&runs, now)
-                    .filter(|_| self.windows.contains_key(line)),
-            );
+            kept.extend(retention.base(&runs, now).filter(|_| self.windows.contains_key(line)));
         }
         manifest.retain_runs(retention, &kept);
         manifest.retain_segments(&records.segments, |line, segment| self.is_needed(line, segment));
@@ -133,9 +129,7 @@ impl GroupFiles {
             Err(error) => return Err(error),
         };
         let read = file::read(self.key(), Kind::Condemned, CONDEMNED, data);
-        let list = read
-            .ok()
-            .and_then(|(_, frames)| WireCondemned::decode(frames.into_iter().next()?).ok());
+        let list = read.ok().and_then(|(_, frames)| WireCondemned::decode(frames.into_iter().next()?).ok());
         // An unreadable list is rebuilt, which restarts the grace period of all packs.
         let packs = list.unwrap_or_default().packs.into_iter();
         let packs = packs.filter_map(|pack| Some((pack.id.as_ref().try_into().ok()?, Timestamp(pack.since))));
@@ -143,13 +137,9 @@ impl GroupFiles {
     }
 
     async fn put_condemned(&self, condemned: &Condemned) -> Result<()> {
-        let packs = condemned.iter().map(|(id, since)| WirePack {
-            id: Bytes::copy_from_slice(id),
-            since: since.0,
-        });
-        let list = WireCondemned {
-            packs: packs.collect(),
-        };
+        let packs =
+            condemned.iter().map(|(id, since)| WirePack { id: Bytes::copy_from_slice(id), since: since.0 });
+        let list = WireCondemned { packs: packs.collect() };
         let file = FileWriter::new(self.key(), Kind::Condemned, new_id());
         self.put(CONDEMNED, file.finish(&list.encode_to_vec())).await
     }
@@ -186,10 +176,7 @@ impl GroupFiles {
         self.reconcile_manifest(retention, now).await?;
         if let Some(file) = self.missing_record(retention, now).await? {
             let file = self.full_name(&file);
-            tracing::warn!(
-                file,
-                "a backup file is missing; pruning nothing until it returns or expires"
-            );
+            tracing::warn!(file, "a backup file is missing; pruning nothing until it returns or expires");
             pruned.is_suspended = true;
             return Ok(pruned);
         }
@@ -239,10 +226,7 @@ impl GroupFiles {
         let segments: BTreeSet<_> = plan.kept.segments.iter().collect();
         Ok(catalog.lines.iter().find_map(|(line, files)| {
             let run = files.runs.iter().find(|run| !runs.contains(&(*line, **run)));
-            let mut needed = files
-                .segments
-                .iter()
-                .filter(|segment| plan.is_needed(*line, segment));
+            let mut needed = files.segments.iter().filter(|segment| plan.is_needed(*line, segment));
             let segment = needed.find(|segment| !segments.contains(&(*line, **segment)));
             let run = run.map(|name| run::path(*line, name));
             run.or(segment.map(|name| log::path(*line, name)))
@@ -257,8 +241,7 @@ impl GroupFiles {
     ) -> Result<Records> {
         let plan = self.plan(retention, now).await?;
         // First, so that the manifest never lists a file that was removed on purpose.
-        self.update_manifest(None, |manifest| plan.list(&plan.kept, manifest, retention, now))
-            .await?;
+        self.update_manifest(None, |manifest| plan.list(&plan.kept, manifest, retention, now)).await?;
         for (line, segment) in &plan.expired.segments {
             self.delete_segment(*line, segment).await?;
             pruned.segments += 1;
@@ -280,10 +263,7 @@ impl GroupFiles {
         let mut all: Vec<RunName> = runs.iter().map(|(_, run)| *run).collect();
         all.sort_unstable();
         let mut kept = retention.kept(&all);
-        let mut plan = Plan {
-            since: now.before(retention.pitr_window),
-            ..Plan::default()
-        };
+        let mut plan = Plan { since: now.before(retention.pitr_window), ..Plan::default() };
         // Superseded runs must not displace those of the current history.
         let succession = self.takeovers().await?.succession(&runs);
         all.retain(|run| !succession.supersedes(run.from.term, run.ended));
@@ -291,9 +271,7 @@ impl GroupFiles {
         let is_superseded = |(of, run): &(Timeline, RunName), line: &Timeline| {
             of == line && succession.supersedes(run.from.term, run.ended)
         };
-        let newest = lines
-            .iter()
-            .rfind(|line| !runs.iter().any(|run| is_superseded(run, line)));
+        let newest = lines.iter().rfind(|line| !runs.iter().any(|run| is_superseded(run, line)));
         for line in &lines {
             let of_line = runs.iter().filter(|(of, _)| of == line).map(|(_, run)| *run);
             let segments = self.segments(*line).await?;
@@ -326,18 +304,16 @@ impl GroupFiles {
         let live = self.referenced(records, log, &packs).await?;
         let mut condemned = self.condemned().await?;
         condemned.retain(|id, _| existing.contains(id));
-        let (mut due, usable): (Vec<_>, Vec<_>) = packs
-            .into_iter()
-            .partition(|pack| condemned.contains_key(&pack.file.id));
+        let (mut due, usable): (Vec<_>, Vec<_>) =
+            packs.into_iter().partition(|pack| condemned.contains_key(&pack.file.id));
         due.retain(|pack| condemned[&pack.file.id] < now.before(GRACE_PERIOD));
         // This usually copies nothing. But a copy can be lost, an item can be referenced again, and earlier versions condemn
         // packs without repacking them.
         let repacked = self.repack(&due, &usable, &live).await?;
         let deleted = self.delete_packs(&due, &repacked).await?;
 
-        let (damaged, usable): (Vec<_>, Vec<_>) = usable
-            .into_iter()
-            .partition(|pack| repacked.damaged.contains(&pack.file.id));
+        let (damaged, usable): (Vec<_>, Vec<_>) =
+            usable.into_iter().partition(|pack| repacked.damaged.contains(&pack.file.id));
         for pack in &damaged {
             let file = self.full_name(&names::pack(pack.file.id));
             tracing::warn!(file, "a backup pack has a damaged item; replacing the pack");
@@ -395,9 +371,7 @@ fn select_for_repacking(
     let mut unused = Vec::new();
     let mut found = HashSet::new();
     for pack in packs {
-        let share = pack
-            .index
-            .share_of(|name| live.contains(&short(name)) && !found.contains(&short(name)));
+        let share = pack.index.share_of(|name| live.contains(&short(name)) && !found.contains(&short(name)));
         let is_sparse = share < LIVE_FRACTION_MIN;
         if is_sparse && pack.file.written < now.before(GRACE_PERIOD) {
             if share > 0.0 {

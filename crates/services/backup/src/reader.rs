@@ -86,20 +86,11 @@ impl GroupReader {
         for name in lost {
             let holders = packs.items.packs_with(name);
             has_unlisted |= holders.is_empty();
-            blamed.extend(
-                holders
-                    .into_iter()
-                    .map(|id| self.files.damage(&names::pack(id), "damaged")),
-            );
+            blamed.extend(holders.into_iter().map(|id| self.files.damage(&names::pack(id), "damaged")));
         }
         if has_unlisted {
-            let suspects: Vec<_> = self
-                .missing_packs()
-                .await?
-                .iter()
-                .chain(&packs.damaged)
-                .cloned()
-                .collect();
+            let suspects: Vec<_> =
+                self.missing_packs().await?.iter().chain(&packs.damaged).cloned().collect();
             if suspects.is_empty() {
                 let detail = "a pack is missing, or a body was on no replica when it was saved";
                 blamed.insert(self.files.damage("packs", detail));
@@ -117,9 +108,7 @@ impl GroupReader {
             for pack in self.files.packs().await? {
                 recorded.remove(&pack.id);
             }
-            let missing = recorded
-                .into_iter()
-                .map(|id| self.files.damage(&names::pack(id), "missing"));
+            let missing = recorded.into_iter().map(|id| self.files.damage(&names::pack(id), "missing"));
             Result::Ok(missing.collect::<Vec<_>>())
         };
         Ok(self.missing_packs.get_or_try_init(find).await?)

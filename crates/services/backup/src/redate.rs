@@ -17,10 +17,7 @@ impl GroupFiles {
         corrected: impl Fn(u64, Timestamp) -> Timestamp,
     ) -> Result<()> {
         for old in self.runs(line).await? {
-            let new = RunName {
-                ended: corrected(old.from.index, old.ended),
-                ..old
-            };
+            let new = RunName { ended: corrected(old.from.index, old.ended), ..old };
             if new == old {
                 continue;
             }
@@ -39,14 +36,8 @@ impl GroupFiles {
             if corrected(old.last.index, old.time) == old.time {
                 continue;
             }
-            let log::Segment {
-                mut entries,
-                packs,
-                link,
-            } = self.whole_segment(line, &old).await?;
-            entries
-                .iter_mut()
-                .for_each(|entry| entry.time = corrected(entry.index, entry.time));
+            let log::Segment { mut entries, packs, link } = self.whole_segment(line, &old).await?;
+            entries.iter_mut().for_each(|entry| entry.time = corrected(entry.index, entry.time));
             let time = entries
                 .iter()
                 .map(|entry| entry.time)
@@ -54,12 +45,7 @@ impl GroupFiles {
             let new = SegmentName { time, ..old };
             self.put_segment(line, &new, &entries, &packs, link).await?;
             let listed = self.update_manifest(None, |manifest| {
-                manifest
-                    .lines
-                    .entry(line)
-                    .or_default()
-                    .log_ends
-                    .retain(|end| *end != old);
+                manifest.lines.entry(line).or_default().log_ends.retain(|end| *end != old);
                 manifest.add_segment(line, new);
             });
             listed.await?;

@@ -107,12 +107,7 @@ struct Frame {
 
 impl<'a> ItemScan<'a> {
     pub(crate) fn new(files: &'a GroupFiles, packs: &'a [Pack], unread: HashSet<HashPrefix>) -> Self {
-        Self {
-            files,
-            packs: packs.iter(),
-            frames: VecDeque::new(),
-            unread,
-        }
+        Self { files, packs: packs.iter(), frames: VecDeque::new(), unread }
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<(BlobId, Bytes)>> {
@@ -150,8 +145,7 @@ impl<'a> ItemScan<'a> {
                 reads.push(read_frames(self.files, pack, items));
             }
         }
-        self.frames
-            .extend(try_join_all(reads).await?.into_iter().flatten());
+        self.frames.extend(try_join_all(reads).await?.into_iter().flatten());
         Ok(())
     }
 }
@@ -167,14 +161,11 @@ async fn read_frames(
         frames => frames?,
     };
     let reader = Arc::new(FrameReader::new(files.key(), Kind::Pack, pack.file.id));
-    let frames = items
-        .into_iter()
-        .zip(frames)
-        .map(|((name, location), data)| Frame {
-            reader: Arc::clone(&reader),
-            name,
-            number: location.number,
-            data,
-        });
+    let frames = items.into_iter().zip(frames).map(|((name, location), data)| Frame {
+        reader: Arc::clone(&reader),
+        name,
+        number: location.number,
+        data,
+    });
     Ok(frames.collect())
 }

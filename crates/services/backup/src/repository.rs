@@ -95,9 +95,7 @@ impl Repository {
         key: Option<BackupKey>,
         cluster: ClusterId,
     ) -> Result<Self> {
-        Self::of(location.open()?, key, cluster)
-            .existing_or_created()
-            .await
+        Self::of(location.open()?, key, cluster).existing_or_created().await
     }
 
     pub(crate) fn of(files: Arc<dyn ObjectStore>, key: Option<BackupKey>, cluster: ClusterId) -> Self {
@@ -126,12 +124,7 @@ impl Repository {
     pub async fn clusters(&self) -> Result<Vec<Self>> {
         let names = self.directories(&Path::from(CLUSTERS)).await?;
         let clusters = names.iter().filter_map(|name| ClusterId::from_hex(name));
-        Ok(clusters
-            .map(|cluster| Self {
-                cluster,
-                ..self.clone()
-            })
-            .collect())
+        Ok(clusters.map(|cluster| Self { cluster, ..self.clone() }).collect())
     }
 
     /// Returns the path of the cluster's groups, relative to the destination.
@@ -141,10 +134,7 @@ impl Repository {
 
     /// Reads the marker file again, as a node that starts would, and returns what is wrong with it.
     pub(crate) async fn verify_marker(&self) -> Result<Option<Fault>> {
-        let damage = |detail: String| Damage {
-            file: MARKER.to_owned(),
-            detail,
-        };
+        let damage = |detail: String| Damage { file: MARKER.to_owned(), detail };
         match self.inspect().await {
             Ok(Found::Ours) => Ok(None),
             Ok(Found::Unmarked | Found::Others | Found::Nothing) => Ok(Some(Fault::Harmless(damage(
@@ -212,10 +202,7 @@ impl Repository {
             .try_filter(|file| std::future::ready(file.size > 0 || file.location != Path::default()));
         let first = names.try_next().await.map_err(|source| unreachable("", source))?;
         let mut saved = self.files.list(Some(&Path::from(CLUSTERS)));
-        let saved = saved
-            .try_next()
-            .await
-            .map_err(|source| unreachable(CLUSTERS, source))?;
+        let saved = saved.try_next().await.map_err(|source| unreachable(CLUSTERS, source))?;
         Ok(match (saved, first) {
             (Some(_), _) => Found::Unmarked,
             (None, Some(_)) if mark.is_none() => Found::Others,
@@ -245,10 +232,7 @@ impl Repository {
     /// When the destination does not respond.
     pub async fn groups(&self) -> Result<Vec<GroupId>> {
         let names = self.directories(&Path::from(self.groups_path())).await?;
-        let mut groups: Vec<_> = names
-            .iter()
-            .filter_map(|name| name.parse().ok().map(GroupId))
-            .collect();
+        let mut groups: Vec<_> = names.iter().filter_map(|name| name.parse().ok().map(GroupId)).collect();
         groups.sort_unstable();
         Ok(groups)
     }
@@ -256,10 +240,7 @@ impl Repository {
     /// Returns a handle to a group's files.
     #[must_use]
     pub fn group(&self, group: GroupId) -> GroupFiles {
-        GroupFiles {
-            repository: self.clone(),
-            group,
-        }
+        GroupFiles { repository: self.clone(), group }
     }
 
     pub(crate) fn key(&self) -> Option<&BackupKey> {
@@ -287,8 +268,7 @@ impl Repository {
 
     async fn get_with(&self, path: &Path, options: GetOptions) -> Result<Bytes> {
         let read = async { self.files.get_opts(path, options).await?.bytes().await };
-        self.explain_missing(read.await.map_err(|source| unreachable(path, source)))
-            .await
+        self.explain_missing(read.await.map_err(|source| unreachable(path, source))).await
     }
 }
 
@@ -369,9 +349,7 @@ impl GroupFiles {
     pub(crate) async fn get_ranges(&self, name: &str, ranges: &[std::ops::Range<u64>]) -> Result<Vec<Bytes>> {
         let path = self.path(name);
         let read = self.repository.files.get_ranges(&path, ranges).await;
-        self.repository
-            .explain_missing(read.map_err(|source| unreachable(path, source)))
-            .await
+        self.repository.explain_missing(read.map_err(|source| unreachable(path, source))).await
     }
 
     /// Deletes a file. A missing file is not an error.
@@ -391,9 +369,7 @@ impl GroupFiles {
     pub(crate) async fn modified(&self, name: &str) -> Result<Option<Timestamp>> {
         let path = self.path(name);
         match self.repository.files.head(&path).await {
-            Ok(file) => Ok(u64::try_from(file.last_modified.timestamp_millis())
-                .ok()
-                .map(Timestamp)),
+            Ok(file) => Ok(u64::try_from(file.last_modified.timestamp_millis()).ok().map(Timestamp)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(source) => Err(unreachable(path, source)),
         }
@@ -434,8 +410,7 @@ impl GroupFiles {
     /// # Errors
     /// When the destination does not respond.
     pub async fn runs(&self, line: Timeline) -> Result<Vec<RunName>> {
-        self.names_below(&format!("lines/{line}/runs"), RunName::parse)
-            .await
+        self.names_below(&format!("lines/{line}/runs"), RunName::parse).await
     }
 
     /// Returns a timeline's log segments, in order.
@@ -443,15 +418,12 @@ impl GroupFiles {
     /// # Errors
     /// When the destination does not respond.
     pub async fn segments(&self, line: Timeline) -> Result<Vec<SegmentName>> {
-        self.names_below(&format!("lines/{line}/log"), SegmentName::parse)
-            .await
+        self.names_below(&format!("lines/{line}/log"), SegmentName::parse).await
     }
 
     async fn names_below<T: Ord>(&self, below: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>> {
         let files = self.list(below).await?.into_iter();
-        let mut names: Vec<T> = files
-            .filter_map(|file| parse(file.location.filename()?))
-            .collect();
+        let mut names: Vec<T> = files.filter_map(|file| parse(file.location.filename()?)).collect();
         names.sort_unstable();
         Ok(names)
     }
@@ -502,9 +474,7 @@ impl GroupFiles {
         let path = self.path(&name);
         let tail = GetOptions::new().with_range(Some(GetRange::Suffix(TAIL_BYTES.min(pack.bytes))));
         let mut tail = self.repository.get_with(&path, tail).await?;
-        let trailer = tail
-            .last_chunk::<TRAILER_BYTES>()
-            .ok_or_else(|| damaged("too short"))?;
+        let trailer = tail.last_chunk::<TRAILER_BYTES>().ok_or_else(|| damaged("too short"))?;
         let (length, number) = file::last_frame(*trailer);
         let wanted = u64::from(length) + TRAILER_BYTES as u64;
         if wanted > pack.bytes {
@@ -514,9 +484,7 @@ impl GroupFiles {
             let tail_again = GetOptions::new().with_range(Some(GetRange::Suffix(wanted)));
             tail = self.repository.get_with(&path, tail_again).await?;
         }
-        let begin = usize::try_from(wanted)
-            .ok()
-            .and_then(|wanted| tail.len().checked_sub(wanted));
+        let begin = usize::try_from(wanted).ok().and_then(|wanted| tail.len().checked_sub(wanted));
         let begin = begin.ok_or_else(|| damaged("end"))?;
         let frame = tail.slice(begin..tail.len() - TRAILER_BYTES);
         let index = FrameReader::new(self.key(), Kind::Pack, pack.id).open(frame, number, true);

@@ -34,9 +34,7 @@ impl Retention {
         }
         // The next complete run supersedes partial ones.
         let newest = complete.last().map(|run| run.ended);
-        let single = runs
-            .iter()
-            .filter(|run| !run.is_complete && Some(run.ended) > newest);
+        let single = runs.iter().filter(|run| !run.is_complete && Some(run.ended) > newest);
         kept.extend(single);
         kept
     }
@@ -67,21 +65,11 @@ mod tests {
     use crate::names::Position;
 
     fn run(hours: u64, is_complete: bool) -> RunName {
-        RunName {
-            ended: Timestamp(hours * 3_600_000),
-            from: Position::default(),
-            is_complete,
-            id: 0,
-        }
+        RunName { ended: Timestamp(hours * 3_600_000), from: Position::default(), is_complete, id: 0 }
     }
 
     fn retention((daily, weekly, monthly): (u32, u32, u32), pitr_window: u64) -> Retention {
-        Retention {
-            pitr_window: Duration::from_hours(pitr_window),
-            daily,
-            weekly,
-            monthly,
-        }
+        Retention { pitr_window: Duration::from_hours(pitr_window), daily, weekly, monthly }
     }
 
     #[test]

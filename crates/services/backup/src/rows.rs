@@ -56,8 +56,7 @@ pub(crate) fn chunk(rows: Vec<(Bytes, Bytes)>) -> Vec<Bytes> {
     }
     items.push(item);
     let full = items.into_iter().filter(|item| !item.is_empty());
-    full.map(|item| WireRows::of(item).encode_to_vec().into())
-        .collect()
+    full.map(|item| WireRows::of(item).encode_to_vec().into()).collect()
 }
 
 #[cfg(test)]
@@ -83,22 +82,15 @@ mod tests {
         for item in items {
             WireRows::decode(item).expect("rows").add_to(&mut back);
         }
-        let back: Vec<_> = back
-            .iter()
-            .map(|(key, value)| (key.to_vec(), value.clone()))
-            .collect();
-        let expected = rows(0..2_000)
-            .into_iter()
-            .map(|(key, value)| (key.to_vec(), value));
+        let back: Vec<_> = back.iter().map(|(key, value)| (key.to_vec(), value.clone())).collect();
+        let expected = rows(0..2_000).into_iter().map(|(key, value)| (key.to_vec(), value));
         assert_eq!(back, expected.collect::<Vec<_>>());
     }
 
     #[test]
     fn removing_a_row_changes_few_items() {
         let before: BTreeSet<Bytes> = chunk(rows(0..4_000)).into_iter().collect();
-        let after: BTreeSet<Bytes> = chunk(rows((0..4_000).filter(|n| *n != 700)))
-            .into_iter()
-            .collect();
+        let after: BTreeSet<Bytes> = chunk(rows((0..4_000).filter(|n| *n != 700))).into_iter().collect();
         assert!(before.len() > 40, "{}", before.len());
         assert!(after.difference(&before).count() <= 3);
     }

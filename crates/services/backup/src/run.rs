@@ -123,9 +123,8 @@ impl Run {
 
     /// Returns whether the run has an account in a slot.
     pub(crate) fn has_slot(&self, slot: Slot) -> bool {
-        let slots = self
-            .slots
-            .get_or_init(|| self.accounts.iter().map(|account| account.id.slot()).collect());
+        let slots =
+            self.slots.get_or_init(|| self.accounts.iter().map(|account| account.id.slot()).collect());
         slots.contains(&slot)
     }
 

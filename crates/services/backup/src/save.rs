@@ -100,20 +100,12 @@ impl GroupFiles {
                     writer: self.writer_id(),
                     began,
                     header: header.clone(),
-                    read_all: if before.accounts.is_empty() {
-                        began
-                    } else {
-                        before.read_all
-                    },
+                    read_all: if before.accounts.is_empty() { began } else { before.read_all },
                     ..Run::default()
                 },
             };
             saver.accounts(scope, &before).await?;
-            let Saver {
-                packs: writer,
-                mut run,
-                ..
-            } = saver;
+            let Saver { packs: writer, mut run, .. } = saver;
             let Written { bytes, packs: new } = writer.finish().await?;
             if self.any_deleted_soon(&packs, source.now()).await? {
                 // The run took so long that packs it relies on are being pruned. Retry; little is left to write.
@@ -134,10 +126,7 @@ impl GroupFiles {
             }
             run.packs = packs.into_iter().chain(new.iter().map(|pack| pack.id)).collect();
             let is_complete = !matches!(scope, Scope::Accounts(_));
-            return Ok((
-                self.finish_run(line, from, is_complete, &run, source).await?,
-                bytes,
-            ));
+            return Ok((self.finish_run(line, from, is_complete, &run, source).await?, bytes));
         }
     }
 
@@ -151,12 +140,7 @@ impl GroupFiles {
         source: &dyn Source,
     ) -> Result<RunName> {
         let [a, b, c, d, ..] = new_id();
-        let name = RunName {
-            ended: source.now(),
-            from,
-            is_complete,
-            id: u32::from_be_bytes([a, b, c, d]),
-        };
+        let name = RunName { ended: source.now(), from, is_complete, id: u32::from_be_bytes([a, b, c, d]) };
         self.check_writer().await?;
         self.check_log_end(line, None, source).await?;
         self.put_run(line, &name, run).await?;
@@ -172,13 +156,7 @@ impl GroupFiles {
 
     /// Returns the timeline's newest readable complete run, or an empty run if there is none.
     async fn newest_run(&self, line: Timeline) -> Result<Run> {
-        for name in self
-            .runs(line)
-            .await?
-            .iter()
-            .rev()
-            .filter(|name| name.is_complete)
-        {
+        for name in self.runs(line).await?.iter().rev().filter(|name| name.is_complete) {
             match self.run(line, name).await {
                 Ok(run) => return Ok(run),
                 Err(error) if error.is_loss() => {
@@ -215,10 +193,7 @@ async fn may_have_released(source: &dyn Source, mut after: Position, until: Posi
             return Ok(true);
         };
         after = last.at;
-        let mut commands = entries
-            .iter()
-            .flat_map(|committed| &committed.entry)
-            .map(|entry| &entry.command);
+        let mut commands = entries.iter().flat_map(|committed| &committed.entry).map(|entry| &entry.command);
         if commands.any(|command| matches!(command, Command::Slots(slots) if matches!(slots.step, SlotStep::Release { .. }))) {
             return Ok(true);
         }
@@ -271,9 +246,7 @@ impl Saver<'_> {
         };
         self.progress.accounts.fetch_add(1, Ordering::Relaxed);
         let is_half_restored = account.is_being_restored().into();
-        self.progress
-            .half_restored
-            .fetch_add(is_half_restored, Ordering::Relaxed);
+        self.progress.half_restored.fetch_add(is_half_restored, Ordering::Relaxed);
         let lost = self.bodies(id, bodies).await?;
         let mut items = Vec::new();
         for item in rows::chunk(rows) {

@@ -70,10 +70,7 @@ impl SourceGroups {
         wanted: StateQuery,
     ) -> Result<Departure> {
         let mut sources = self.0.lock().await;
-        SourceGroup::among(&mut sources, files)
-            .await?
-            .departure(cut, slots, wanted)
-            .await
+        SourceGroup::among(&mut sources, files).await?.departure(cut, slots, wanted).await
     }
 
     /// Drops the states that no query up to this time can use. A verification goes back in time, so it holds few at once.
@@ -145,18 +142,13 @@ impl SourceGroup {
         }
         if let Some(state) = &mut found {
             if state.is_frozen(cut.slot)? {
-                return Ok(Departure {
-                    state: found,
-                    shortfall: None,
-                });
+                return Ok(Departure { state: found, shortfall: None });
             }
             state.damage.append(&mut damage);
         }
         let is_intact = damage.is_empty()
             && reader.catalog.manifest_damage.is_none()
-            && found
-                .as_ref()
-                .is_none_or(|state| state.damage.is_empty() && !state.is_truncated);
+            && found.as_ref().is_none_or(|state| state.damage.is_empty() && !state.is_truncated);
         let shortfall = if !is_intact {
             Shortfall::Damaged
         } else if is_growing {
@@ -170,10 +162,7 @@ impl SourceGroup {
             ?shortfall,
             "the backup of a group does not reach a slot move"
         );
-        Ok(Departure {
-            state: found,
-            shortfall: Some(shortfall),
-        })
+        Ok(Departure { state: found, shortfall: Some(shortfall) })
     }
 
     /// Returns the state from a run up to a release; `None` if the run began after it.
@@ -193,10 +182,7 @@ impl SourceGroup {
         if let Some(state) = loaded.and_then(|loaded| loaded.before(cut)) {
             return Ok(Some(state));
         }
-        let loaded = self
-            .reader
-            .state_from(vec![(line, run)], wanted, Some(cut))
-            .await?;
+        let loaded = self.reader.state_from(vec![(line, run)], wanted, Some(cut)).await?;
         let state = loaded.as_ref().map(GroupState::share);
         self.loaded.extend(loaded.map(|loaded| (run, loaded)));
         Ok(state)
@@ -239,7 +225,5 @@ impl EndedMoves {
 
 /// Returns whether a run may have ended by the requested time, which another leader's clock has given.
 fn may_precede(run: &RunName, wanted: StateQuery) -> bool {
-    wanted
-        .at
-        .is_none_or(|at| run.ended.0 <= at.0.saturating_add(CLOCK_SKEW_MAX))
+    wanted.at.is_none_or(|at| run.ended.0 <= at.0.saturating_add(CLOCK_SKEW_MAX))
 }

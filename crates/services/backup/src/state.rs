@@ -219,9 +219,7 @@ impl GroupState {
         let line = self.line;
         let last_time = wanted.at.map(|at| at.0.saturating_add(CLOCK_SKEW_MAX));
         let mut segments = reader.catalog.log_after(line, &self.name);
-        let last = segments
-            .iter()
-            .position(|segment| last_time.is_some_and(|last| segment.time.0 > last));
+        let last = segments.iter().position(|segment| last_time.is_some_and(|last| segment.time.0 > last));
         segments.truncate(last.map_or(usize::MAX, |last| last + 1));
         let files = &reader.files;
         let reads =
@@ -255,8 +253,7 @@ impl GroupState {
         }
         unreadable.retain(|(name, _)| name.last.index > reached && wanted.includes(time_reached));
         self.is_truncated = !unreadable.is_empty();
-        self.damage
-            .extend(unreadable.into_iter().map(|(_, damage)| damage));
+        self.damage.extend(unreadable.into_iter().map(|(_, damage)| damage));
         Ok(reached)
     }
 
@@ -287,10 +284,7 @@ impl GroupState {
             }
         };
         if is_contiguous {
-            Arc::make_mut(&mut self.entries)
-                .entry(subject)
-                .or_default()
-                .push(entry);
+            Arc::make_mut(&mut self.entries).entry(subject).or_default().push(entry);
         } else if let Some(id) = account.filter(|_| is_in_time)
             && self.saved(id).is_none_or(|saved| saved.index < entry.index)
         {
@@ -337,11 +331,7 @@ impl GroupState {
             .chain(self.run.domains.iter().cloned())
             .map(|domain| (Subject::Domain(domain.name.id()), domain))
             .collect();
-        for subject in self
-            .entries
-            .keys()
-            .filter(|subject| matches!(subject, Subject::Domain(_)))
-        {
+        for subject in self.entries.keys().filter(|subject| matches!(subject, Subject::Domain(_))) {
             for saved in self.entries_of(subject) {
                 let change = match saved.entry()?.command {
                     Command::Domain(DomainCommand::Create(change, _))
@@ -375,24 +365,16 @@ impl GroupState {
 
     /// Returns the newest record of an account in a run.
     pub(crate) fn saved(&self, id: AccountId) -> Option<&SavedAccount> {
-        self.newer
-            .get(&id)
-            .map(|(_, saved)| saved)
-            .or_else(|| self.run.account(id))
+        self.newer.get(&id).map(|(_, saved)| saved).or_else(|| self.run.account(id))
     }
 
     /// Returns the address of an account as far as it is known without its rows.
     #[must_use]
     pub fn address_of(&self, id: AccountId) -> Option<&Address> {
         let created_as = || self.after_gap.get(&id)?.created_as.as_ref();
-        let inherited = || {
-            self.lineage(id.slot())
-                .find_map(|(_, source)| source.state.as_ref()?.address_of(id))
-        };
-        self.saved(id)
-            .map(|saved| &saved.address)
-            .or_else(created_as)
-            .or_else(inherited)
+        let inherited =
+            || self.lineage(id.slot()).find_map(|(_, source)| source.state.as_ref()?.address_of(id));
+        self.saved(id).map(|saved| &saved.address).or_else(created_as).or_else(inherited)
     }
 
     /// Returns how many messages an account had, as far as that is known without its rows.
@@ -480,10 +462,7 @@ impl GroupState {
                     };
                 };
                 let is_behind = !is_first_choice && read::applied_index(&rows)? < self.last_index_of(id);
-                let listed = self
-                    .saved(id)
-                    .filter(|_| is_behind)
-                    .map_or(0, |saved| saved.messages);
+                let listed = self.saved(id).filter(|_| is_behind).map_or(0, |saved| saved.messages);
                 return Ok(Some(AccountState {
                     group: self.reader.files.group(),
                     rows,
@@ -523,19 +502,12 @@ impl GroupState {
     }
 
     fn created_after_gap(&self, id: AccountId) -> bool {
-        self.is_truncated
-            && self
-                .after_gap
-                .get(&id)
-                .is_some_and(|after_gap| after_gap.created_as.is_some())
+        self.is_truncated && self.after_gap.get(&id).is_some_and(|after_gap| after_gap.created_as.is_some())
     }
 
     /// Returns the last entry that is known to have changed an account.
     pub(crate) fn last_index_of(&self, id: AccountId) -> Option<u64> {
-        let logged = self
-            .entries_of(&Subject::Account(id))
-            .last()
-            .map(|entry| entry.index);
+        let logged = self.entries_of(&Subject::Account(id)).last().map(|entry| entry.index);
         logged.max(self.saved(id).map(|saved| saved.index))
     }
 
@@ -566,9 +538,7 @@ impl GroupState {
         if lost.is_empty() {
             Ok(rows)
         } else {
-            Err(Error::Unrestorable(
-                self.blame(&lost).await?.into_iter().collect(),
-            ))
+            Err(Error::Unrestorable(self.blame(&lost).await?.into_iter().collect()))
         }
     }
 
@@ -589,16 +559,10 @@ impl GroupState {
         last: u64,
     ) -> Result<(MemoryRows, Vec<BlobId>)> {
         let mut added = Vec::new();
-        for saved in self
-            .entries_of(&Subject::Account(id))
-            .take_while(|saved| saved.index <= last)
-        {
+        for saved in self.entries_of(&Subject::Account(id)).take_while(|saved| saved.index <= last) {
             let header = self.header.before(saved.index);
             let entry = saved.entry()?;
-            if apply_in_group(&header, &mut rows, saved.index, &entry)?
-                .reply
-                .is_ok()
-            {
+            if apply_in_group(&header, &mut rows, saved.index, &entry)?.reply.is_ok() {
                 added.extend(entry.command.new_blobs());
             }
             // What a purge leaves of an account with packs is of no use to a restore.
@@ -627,17 +591,10 @@ impl GroupState {
             return Ok(bodies);
         }
         for group in self.origins.get_or_try_init(|| self.origins()).await? {
-            let origin = self
-                .reader
-                .sources
-                .reader(self.reader.files.sibling(*group))
-                .await?;
+            let origin = self.reader.sources.reader(self.reader.files.sibling(*group)).await?;
             let missing = names.iter().zip(&mut bodies).filter(|(_, body)| body.is_none());
             let (names, slots): (Vec<BlobId>, Vec<_>) = missing.map(|(name, body)| (*name, body)).unzip();
-            for (slot, body) in slots
-                .into_iter()
-                .zip(origin.packs().await?.items.read(&names).await?)
-            {
+            for (slot, body) in slots.into_iter().zip(origin.packs().await?.items.read(&names).await?) {
                 *slot = body;
             }
             if bodies.iter().all(Option::is_some) {

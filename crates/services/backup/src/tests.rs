@@ -41,9 +41,7 @@ fn key() -> BackupKey {
 
 async fn repository(key: Option<BackupKey>) -> (Repository, Arc<InMemory>) {
     let files = Arc::new(InMemory::new());
-    let repository = Repository::of(Arc::clone(&files) as _, key, CLUSTER)
-        .existing_or_created()
-        .await;
+    let repository = Repository::of(Arc::clone(&files) as _, key, CLUSTER).existing_or_created().await;
     (repository.expect("a repository"), files)
 }
 
@@ -52,15 +50,10 @@ async fn repository(key: Option<BackupKey>) -> (Repository, Arc<InMemory>) {
 fn futures_are_send() {
     fn check<T>(_: impl Future<Output = T> + Send) {}
     let (repository, _) = block_on(repository(None));
-    let (files, replica) = (
-        repository.group(mailstore::GroupId(1)),
-        replica::Replica::default(),
-    );
+    let (files, replica) = (repository.group(mailstore::GroupId(1)), replica::Replica::default());
     let source: &dyn crate::Source = &replica;
-    let (line, progress) = (
-        block_on(crate::LogArchive::open(files.clone(), source)),
-        crate::Progress::default(),
-    );
+    let (line, progress) =
+        (block_on(crate::LogArchive::open(files.clone(), source)), crate::Progress::default());
     let mut archive = line.expect("opened");
     let (line, account) = (archive.line(), replica::account(1));
     check(files.save(line, crate::Scope::Group, source, &progress));

@@ -99,12 +99,7 @@ impl GroupFiles {
     }
 
     async fn file_names(&self) -> Result<HashSet<String>> {
-        Ok(self
-            .list("")
-            .await?
-            .iter()
-            .map(|file| file.location.to_string())
-            .collect())
+        Ok(self.list("").await?.iter().map(|file| file.location.to_string()).collect())
     }
 
     async fn verify_once(&self, is_saving: bool, progress: &Progress) -> Result<BTreeSet<Fault>> {
@@ -177,8 +172,7 @@ struct Check {
 
 impl Check {
     fn notice(&mut self, damage: impl IntoIterator<Item = Damage>) {
-        self.noticed
-            .extend(damage.into_iter().map(|damage| (damage.file.clone(), damage)));
+        self.noticed.extend(damage.into_iter().map(|damage| (damage.file.clone(), damage)));
     }
 
     async fn read_packs(&mut self, progress: &Progress) -> Result<()> {
@@ -204,16 +198,11 @@ impl Check {
             let mut reads = reads.buffer_unordered(REQUESTS_MAX);
             while let Some((name, error)) = reads.next().await {
                 self.notice(
-                    error
-                        .map(|error| files.damage_from(&log::path(*line, &name), error))
-                        .transpose()?,
+                    error.map(|error| files.damage_from(&log::path(*line, &name), error)).transpose()?,
                 );
             }
         }
-        for (name, kind) in [
-            (CONDEMNED, Kind::Condemned),
-            (LOG_REFERENCES, Kind::LogReferences),
-        ] {
+        for (name, kind) in [(CONDEMNED, Kind::Condemned), (LOG_REFERENCES, Kind::LogReferences)] {
             let stored = files.get(name).await;
             match stored.and_then(|bytes| Ok(file::read(files.key(), kind, name, bytes)?)) {
                 Ok(_) | Err(Error::Missing { .. }) => {}
@@ -236,23 +225,15 @@ impl Check {
             }
             Err(error) => return Err(error),
         };
-        let healthy = state
-            .move_sources
-            .values()
-            .filter(|source| self.is_healthy_shortfall(source, at));
-        let excused: BTreeSet<_> = healthy
-            .flat_map(|source| [source.missing_accounts(), source.missing_log()])
-            .collect();
+        let healthy = state.move_sources.values().filter(|source| self.is_healthy_shortfall(source, at));
+        let excused: BTreeSet<_> =
+            healthy.flat_map(|source| [source.missing_accounts(), source.missing_log()]).collect();
         self.needed.extend(state.damage.difference(&excused).cloned());
         for id in state.accounts() {
             if (state.is_truncated || self.is_suspect(&state, id).await?)
                 && let Some((address, messages)) = self.loss_of(&state, id, at, &excused).await?
             {
-                self.accounts.entry(id).or_insert(Fault::Account {
-                    address,
-                    messages,
-                    at,
-                });
+                self.accounts.entry(id).or_insert(Fault::Account { address, messages, at });
             }
         }
         Ok(())
@@ -274,21 +255,9 @@ impl Check {
 
     /// Returns whether an account may be half restored, or refers to something unreadable that a restore may need.
     async fn is_suspect(&mut self, state: &GroupState, id: AccountId) -> Result<bool> {
-        for item in state
-            .saved(id)
-            .map(|saved| saved.rows.as_slice())
-            .unwrap_or_default()
-        {
+        for item in state.saved(id).map(|saved| saved.rows.as_slice()).unwrap_or_default() {
             if !self.suspect_rows.contains_key(item) {
-                let rows = self
-                    .reader
-                    .packs()
-                    .await?
-                    .items
-                    .read(&[*item])
-                    .await?
-                    .pop()
-                    .flatten();
+                let rows = self.reader.packs().await?.items.read(&[*item]).await?.pop().flatten();
                 let is_sound = |rows: MemoryRows| {
                     let bodies = referenced_bodies(&rows);
                     bodies.is_ok_and(|bodies| !bodies.iter().any(|body| self.is_lost(body)))
@@ -369,11 +338,7 @@ impl Check {
             }
             Err(error) => return Err(error),
         }
-        let suspects: Vec<BlobId> = messages
-            .keys()
-            .filter(|body| self.is_lost(body))
-            .copied()
-            .collect();
+        let suspects: Vec<BlobId> = messages.keys().filter(|body| self.is_lost(body)).copied().collect();
         let mut lost = Vec::new();
         for names in suspects.chunks(BODIES_PER_READ) {
             let bodies = names.iter().zip(state.bodies(names).await?);
@@ -382,33 +347,26 @@ impl Check {
         self.needed.extend(state.blame(&lost).await?);
         lost_messages += lost.iter().filter_map(|body| messages.get(body)).sum::<u64>();
         let is_affected = is_truncated || lost_messages > 0;
-        Ok(address
-            .filter(|_| is_affected)
-            .map(|address| (address, Some(lost_messages))))
+        Ok(address.filter(|_| is_affected).map(|address| (address, Some(lost_messages))))
     }
 
     fn faults(mut self) -> BTreeSet<Fault> {
-        let needed: BTreeMap<_, _> = self
-            .needed
-            .into_iter()
-            .map(|damage| (damage.file.clone(), damage))
-            .collect();
+        let needed: BTreeMap<_, _> =
+            self.needed.into_iter().map(|damage| (damage.file.clone(), damage)).collect();
         // Prefer the more detailed diagnosis from reading the whole file.
-        let needed = needed
-            .into_iter()
-            .map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage));
+        let needed = needed.into_iter().map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage));
         let mut faults: BTreeSet<Fault> = needed.map(Fault::File).collect();
         faults.extend(self.accounts.into_values());
         faults.extend(self.reader.catalog.undecided.iter().cloned().map(Fault::File));
         for (address, at) in self.half_restored {
             let damage = |detail: &str| self.reader.files.damage("lines", format!("{address} {detail}"));
             faults.insert(match at {
-                None => Fault::File(damage(
-                    "was saved while half restored, and lacks mail; finish its restore",
-                )),
-                Some(_) => Fault::Harmless(damage(
-                    "is half restored at some earlier times; its newest state is not",
-                )),
+                None => {
+                    Fault::File(damage("was saved while half restored, and lacks mail; finish its restore"))
+                }
+                Some(_) => {
+                    Fault::Harmless(damage("is half restored at some earlier times; its newest state is not"))
+                }
             });
         }
         for mut damage in self.noticed.into_values() {
@@ -436,10 +394,7 @@ pub(crate) fn messages_by_body(rows: &MemoryRows) -> Result<HashMap<BlobId, u64>
     if read::account(rows)?.is_none() {
         return Ok(counts);
     }
-    let mailboxes = read::mailbox_tree(rows)?
-        .entries
-        .into_iter()
-        .filter_map(|entry| entry.mailbox);
+    let mailboxes = read::mailbox_tree(rows)?.entries.into_iter().filter_map(|entry| entry.mailbox);
     for mailbox in mailboxes.filter(|mailbox| !mailbox.is_virtual) {
         let changes = read::changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?;
         let states = changes.map(|changes| changes.changed).unwrap_or_default();

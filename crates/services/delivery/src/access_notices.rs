@@ -72,10 +72,9 @@ impl AccessNotice {
                 "An app password was added to your account",
                 format!("The app password \"{name}\" was added to your account"),
             ),
-            Access::Forward(targets) => (
-                "Your mail is now forwarded",
-                format!("A forward of your mail to {targets} was set up"),
-            ),
+            Access::Forward(targets) => {
+                ("Your mail is now forwarded", format!("A forward of your mail to {targets} was set up"))
+            }
         };
         let origin = client.map(|address| format!(", from the IP address {address}"));
         let text = format!(
@@ -110,11 +109,7 @@ impl AccessNotices {
     ) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let notifier = &self.0;
-            let address = notifier
-                .store
-                .read_account(account, tables::account)
-                .await?
-                .address;
+            let address = notifier.store.read_account(account, tables::account).await?.address;
             let notice = OwnerNotice {
                 bytes: notifier.compose_notice(&address, &notice.subject, &notice.text),
                 about: TrackingKey::of(&[b"new access", &request.session.0, &request.sequence.to_be_bytes()]),

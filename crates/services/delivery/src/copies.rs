@@ -40,10 +40,7 @@ pub(crate) fn delivery_of(
         Ok::<_, StoreError>(SharedCopy {
             owner: shared.owner,
             copy: copy_of(shared.keep, shared.content)?,
-            fallback: Fallback {
-                source: shared.source,
-                copy: None,
-            },
+            fallback: Fallback { source: shared.source, copy: None },
         })
     });
     Ok(NewDelivery {
@@ -51,11 +48,7 @@ pub(crate) fn delivery_of(
         shared_copies: shared_copies.collect::<Result<_, _>>()?,
         tracking_records: decision.tracking_records,
         outgoing: decision.outgoing,
-        grace_bytes: if store.feature_level() >= FeatureLevel::SCRIPTS {
-            grace_bytes
-        } else {
-            0
-        },
+        grace_bytes: if store.feature_level() >= FeatureLevel::SCRIPTS { grace_bytes } else { 0 },
         failed_script: decision.failed_script.or(decision.failed_action),
         ..NewDelivery::default()
     })
@@ -76,10 +69,7 @@ pub(crate) fn copy_for(
             blob: content.blob,
             size: content.size,
             flags: keep.flags,
-            internal_date: InternalDate {
-                seconds,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds, zone_minutes: 0 },
             email_id,
         },
         create: keep.create,
@@ -91,21 +81,15 @@ pub(crate) async fn store_generated_content(
     incoming: &Incoming<'_>,
     decision: &Decision,
 ) -> Result<Vec<InlineBlob>, StoreError> {
-    let contents: BTreeMap<BlobId, &Bytes> = decision
-        .new_contents()
-        .map(|bytes| (BlobId::of(bytes), bytes))
-        .collect();
+    let contents: BTreeMap<BlobId, &Bytes> =
+        decision.new_contents().map(|bytes| (BlobId::of(bytes), bytes)).collect();
     if contents.is_empty() {
         return Ok(Vec::new());
     }
-    incoming
-        .charge_content(contents.values().map(|bytes| bytes.len() as u64).sum())
-        .await?;
+    incoming.charge_content(contents.values().map(|bytes| bytes.len() as u64).sum()).await?;
     let store = incoming.store;
     let contents = contents.into_values().cloned().collect();
-    store
-        .stage_contents(store.group_of(incoming.account), contents)
-        .await
+    store.stage_contents(store.group_of(incoming.account), contents).await
 }
 
 /// Gives every queued action of a delivery the copy to store if it fails; `None` if the delivery stores the message itself.

@@ -98,11 +98,7 @@ impl Keep {
     /// Returns the default: INBOX, without flags.
     #[must_use]
     pub fn inbox() -> Self {
-        Self {
-            mailbox: MailboxName::inbox(),
-            flags: NamedFlags::default(),
-            create: true,
-        }
+        Self { mailbox: MailboxName::inbox(), flags: NamedFlags::default(), create: true }
     }
 }
 
@@ -129,11 +125,7 @@ pub(crate) fn failure_of(source: ScriptLine, cause: &str, time: Timestamp) -> Fa
             time,
             line: source.line,
             // It can quote the message, and is shown on terminals and in a notice.
-            cause: cause
-                .chars()
-                .filter(|character| !character.is_control())
-                .take(CAUSE_CHARS_MAX)
-                .collect(),
+            cause: cause.chars().filter(|character| !character.is_control()).take(CAUSE_CHARS_MAX).collect(),
         },
     }
 }

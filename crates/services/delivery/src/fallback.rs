@@ -63,9 +63,8 @@ impl Fallbacks {
             return Ok(());
         };
         let mut delivery = self.delivery_of_fallback(copy, record);
-        let mut stored = self
-            .commit_fallback(account, transfer, delivery.clone(), inline_blobs.clone())
-            .await;
+        let mut stored =
+            self.commit_fallback(account, transfer, delivery.clone(), inline_blobs.clone()).await;
         if let Err(StoreError::Rejected(
             Rejection::NoSuchMailbox | Rejection::VirtualMailbox | Rejection::TooManyKeywords,
         )) = stored
@@ -75,9 +74,7 @@ impl Fallbacks {
                 copy.create = true;
                 copy.message.flags.keywords.clear();
             }
-            stored = self
-                .commit_fallback(account, transfer, delivery, inline_blobs)
-                .await;
+            stored = self.commit_fallback(account, transfer, delivery, inline_blobs).await;
         }
         match stored {
             Ok(()) => {
@@ -119,15 +116,11 @@ impl Fallbacks {
         delivery: NewDelivery,
         inline_blobs: Vec<InlineBlob>,
     ) -> Result<(), StoreError> {
-        let event = MailEvent {
-            transfer: transfer.map(|number| number.0),
-            ..MailEvent::new("stored", "fallback")
-        };
+        let event =
+            MailEvent { transfer: transfer.map(|number| number.0), ..MailEvent::new("stored", "fallback") };
         let events = DecisionLog::default().destinations(&event, &delivery);
         let command = Command::Message(MessageCommand::Deliver(delivery));
-        let committed = self
-            .store
-            .propose(Proposal::with_content(account, command, inline_blobs));
+        let committed = self.store.propose(Proposal::with_content(account, command, inline_blobs));
         committed.await?;
         log_committed(&self.store, account, events).await;
         Ok(())
@@ -135,11 +128,9 @@ impl Fallbacks {
 
     /// Returns whether a removed account is due to be purged. Until then it can be restored, so its messages stay queued.
     async fn is_past_restore(&self, account: AccountId) -> Result<bool, StoreError> {
-        Ok(
-            match self.store.read_account(account, tables::account).await?.state {
-                AccountState::Removed { purge_after } => purge_after <= self.store.environment().expiry_now(),
-                AccountState::Active | AccountState::Suspended => false,
-            },
-        )
+        Ok(match self.store.read_account(account, tables::account).await?.state {
+            AccountState::Removed { purge_after } => purge_after <= self.store.environment().expiry_now(),
+            AccountState::Active | AccountState::Suspended => false,
+        })
     }
 }

@@ -62,19 +62,12 @@ impl ImapSieve {
         }
         let has_site_script = match (sieve, mailbox) {
             (Some(sieve), Some(mailbox)) => {
-                let lookup = self
-                    .store
-                    .read_account(owner, move |rows| Ok(read::mailbox(rows, &mailbox)?));
-                lookup
-                    .await?
-                    .is_some_and(|mailbox| sieve.has_site_script_for(&mailbox))
+                let lookup = self.store.read_account(owner, move |rows| Ok(read::mailbox(rows, &mailbox)?));
+                lookup.await?.is_some_and(|mailbox| sieve.has_site_script_for(&mailbox))
             }
             _ => false,
         };
-        let context = ImapSieveContext {
-            user: Some(user).filter(|user| *user != owner),
-            has_site_script,
-        };
+        let context = ImapSieveContext { user: Some(user).filter(|user| *user != owner), has_site_script };
         Ok(if context == ImapSieveContext::default() && !names_script {
             command
         } else {
@@ -91,21 +84,13 @@ impl ImapSieve {
         account: AccountId,
         mailboxes: BTreeSet<MailboxId>,
     ) -> Result<Option<BTreeSet<MailboxId>>, StoreError> {
-        let Some(sieve) = self
-            .filter
-            .sieve()
-            .filter(|sieve| sieve.has_scripts_for_changes())
-        else {
+        let Some(sieve) = self.filter.sieve().filter(|sieve| sieve.has_scripts_for_changes()) else {
             return Ok(None);
         };
-        let found = self
-            .store
-            .read_messages(account, mailboxes.len() as u64, move |rows| {
-                let found = mailboxes
-                    .iter()
-                    .map(|id| read::mailbox(rows, &MailboxRef::Id(*id)));
-                Ok(found.collect::<Result<Vec<_>, _>>()?)
-            });
+        let found = self.store.read_messages(account, mailboxes.len() as u64, move |rows| {
+            let found = mailboxes.iter().map(|id| read::mailbox(rows, &MailboxRef::Id(*id)));
+            Ok(found.collect::<Result<Vec<_>, _>>()?)
+        });
         let found = found.await?.into_iter().flatten();
         let unscripted = found.filter(|mailbox| !sieve.has_site_script_for(mailbox));
         Ok(Some(unscripted.map(|mailbox| mailbox.id).collect()))

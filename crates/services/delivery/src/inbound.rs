@@ -106,19 +106,15 @@ impl Inbound {
     pub async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
         let size = size.min(self.message_bytes_max);
         let size = size.saturating_sub(self.grace_bytes);
-        self.store
-            .check_capacity(self.store.group_of(account), size)
-            .await?;
+        self.store.check_capacity(self.store.group_of(account), size).await?;
         let now = self.store.steady_now();
-        let read = self
-            .store
-            .read_account(account, move |rows| match tables::backend(rows, now)? {
-                None => {
-                    let accepted = tables::check_append(rows, &MailboxName::inbox(), size);
-                    Ok((accepted, tables::account(rows)?, read::forwarding(rows)?.forward))
-                }
-                Some(_) => Err(ON_BACKEND),
-            });
+        let read = self.store.read_account(account, move |rows| match tables::backend(rows, now)? {
+            None => {
+                let accepted = tables::check_append(rows, &MailboxName::inbox(), size);
+                Ok((accepted, tables::account(rows)?, read::forwarding(rows)?.forward))
+            }
+            Some(_) => Err(ON_BACKEND),
+        });
         let (accepted, owner, forward) = read.await?;
         let passes_on = self.passes_on(&owner, &forward);
         match accepted {
@@ -143,9 +139,7 @@ impl Inbound {
     /// Returns the backend that serves the account during a migration, if there is one.
     pub async fn delivery_backend(&self, account: AccountId) -> Result<Option<BackendServer>, StoreError> {
         let now = self.store.steady_now();
-        self.store
-            .read_account(account, move |rows| tables::backend(rows, now))
-            .await
+        self.store.read_account(account, move |rows| tables::backend(rows, now)).await
     }
 
     /// Returns the addresses to which a script can send mail, and whether it computes others at run time. With `follows_own`,
@@ -157,22 +151,8 @@ impl Inbound {
         follows_own: bool,
     ) -> Result<InventoryItem, StoreError> {
         match self.filter.sieve() {
-            Some(sieve) => {
-                sieve
-                    .targets(
-                        Owner {
-                            store: &self.store,
-                            account,
-                        },
-                        name,
-                        follows_own,
-                    )
-                    .await
-            }
-            None => Ok(InventoryItem {
-                has_unknown_targets: true,
-                ..InventoryItem::default()
-            }),
+            Some(sieve) => sieve.targets(Owner { store: &self.store, account }, name, follows_own).await,
+            None => Ok(InventoryItem { has_unknown_targets: true, ..InventoryItem::default() }),
         }
     }
 
@@ -206,9 +186,7 @@ impl Inbound {
             let turn = self.await_turn(account, &content).await;
             let request = self.delivery_request_id(envelope, detail);
             let now = self.store.steady_now();
-            let state = self
-                .store
-                .read_account(account, move |rows| DeliveryState::read(rows, request, now));
+            let state = self.store.read_account(account, move |rows| DeliveryState::read(rows, request, now));
             let delivered = match state.await? {
                 DeliveryState::Committed(outcome) => outcome.map(|()| DeliveryOutcome::Done),
                 DeliveryState::OnBackend => Ok(DeliveryOutcome::Deferred(ON_BACKEND)),
@@ -224,9 +202,7 @@ impl Inbound {
                     let (content, bytes, inline_blobs) = match content {
                         DeliveryContent::Stored(stored) => (stored, None, Vec::new()),
                         DeliveryContent::Inline(bytes) => {
-                            let taken = self
-                                .store
-                                .stage_content(self.store.group_of(account), bytes.clone());
+                            let taken = self.store.stage_content(self.store.group_of(account), bytes.clone());
                             let (stored, inline_blobs) = taken.await?;
                             (stored, Some(bytes), inline_blobs)
                         }
@@ -248,8 +224,7 @@ impl Inbound {
                     if incoming.may_overlap {
                         incoming.identity = message_key(&incoming).await?.0;
                     }
-                    self.filter_and_commit(&incoming, request, &inline_blobs, version)
-                        .await
+                    self.filter_and_commit(&incoming, request, &inline_blobs, version).await
                 }
             };
             match delivered {
@@ -312,23 +287,17 @@ impl Inbound {
                     RefusalReason::Loop => DeliveryOutcome::Loop,
                 });
             }
-            self.outbox
-                .drop_forbidden(incoming.account, &mut decision)
-                .await?;
+            self.outbox.drop_forbidden(incoming.account, &mut decision).await?;
             let refusal = self.outbox.admit(incoming.account, &decision).await?;
-            let decision = self
-                .outbox
-                .drop_unsendable(incoming.account, decision, Keep::inbox(), refusal)
-                .await?;
+            let decision =
+                self.outbox.drop_unsendable(incoming.account, decision, Keep::inbox(), refusal).await?;
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
             let generated = store_generated_content(incoming, &decision).await?;
             let envelope = incoming.envelope;
             let has_siblings =
                 request.is_some() && (!envelope.is_sole_recipient_of_account || incoming.may_overlap);
             let log = DecisionLog::new(&decision);
-            let delivery = self
-                .delivery_for_recipient(incoming, decision, has_siblings)
-                .await?;
+            let delivery = self.delivery_for_recipient(incoming, decision, has_siblings).await?;
             let mut events = log.destinations(&base, &delivery);
             if events.is_empty() {
                 events.push(log.dropped(&base));
@@ -362,9 +331,7 @@ impl Inbound {
                 }
             }
         }
-        Err(StoreError::unavailable(
-            "too many conflicting concurrent deliveries",
-        ))
+        Err(StoreError::unavailable("too many conflicting concurrent deliveries"))
     }
 
     /// Builds the delivery for one recipient. `has_siblings`: other recipients of the transaction resolve to the same
@@ -415,11 +382,7 @@ fn request_of(transaction: [u8; 16], recipient: &[&str]) -> RequestId {
     }
     let mut session = [0; 16];
     name.finalize_xof().fill(&mut session);
-    RequestId {
-        session: SessionId(session),
-        sequence: 1,
-        created: Timestamp(u64::from_be_bytes(began)),
-    }
+    RequestId { session: SessionId(session), sequence: 1, created: Timestamp(u64::from_be_bytes(began)) }
 }
 
 /// Returns the command for a delivery: `Append`, which every version knows, for a single copy and nothing else. Once

@@ -95,10 +95,7 @@ impl<'a> Incoming<'a> {
 
     /// Returns the owner of the message.
     pub(crate) fn owner(&self) -> Owner<'a> {
-        Owner {
-            store: self.store,
-            account: self.account,
-        }
+        Owner { store: self.store, account: self.account }
     }
 }
 
@@ -137,8 +134,7 @@ impl Incoming<'_> {
     /// # Errors
     /// If the tables cannot be read.
     pub async fn mailboxes(&self) -> Result<MailboxTree, StoreError> {
-        self.query(|rows| read::mailbox_tree(rows).map_err(StoreError::from))
-            .await
+        self.query(|rows| read::mailbox_tree(rows).map_err(StoreError::from)).await
     }
 
     /// Returns whether the account has an unexpired tracking record with this key.
@@ -147,8 +143,7 @@ impl Incoming<'_> {
     /// If the tables cannot be read.
     pub async fn is_remembered(&self, memory: TrackingKey) -> Result<bool, StoreError> {
         let now = self.store.steady_now();
-        self.query(move |rows| read::is_tracked(rows, memory, now).map_err(StoreError::from))
-            .await
+        self.query(move |rows| read::is_tracked(rows, memory, now).map_err(StoreError::from)).await
     }
 
     /// Turns bytes into the content of outgoing mail. Large content is stored first.
@@ -168,11 +163,7 @@ impl Incoming<'_> {
     /// Takes content that scripts have generated from the upload budget, if a user has caused that.
     pub(crate) async fn charge_content(&self, bytes: u64) -> Result<(), StoreError> {
         if self.is_stored {
-            self.store
-                .upload_budget(self.account, self.account)
-                .await?
-                .take(bytes)
-                .await
+            self.store.upload_budget(self.account, self.account).await?.take(bytes).await
         } else {
             Ok(())
         }
@@ -189,15 +180,11 @@ impl Incoming<'_> {
             if !self.is_stored {
                 Box::pin(self.store.fetch_uploaded(group, self.account, blob)).await?;
             }
-            return self
-                .store
-                .read_bytes((group, self.account), blob, offset, length)
-                .await;
+            return self.store.read_bytes((group, self.account), blob, offset, length).await;
         };
         let begin = usize::try_from(offset).map_or(bytes.len(), |offset| offset.min(bytes.len()));
-        let end = usize::try_from(length).map_or(bytes.len(), |length| {
-            begin.saturating_add(length).min(bytes.len())
-        });
+        let end = usize::try_from(length)
+            .map_or(bytes.len(), |length| begin.saturating_add(length).min(bytes.len()));
         Ok(bytes.slice(begin..end))
     }
 
@@ -215,14 +202,8 @@ impl Incoming<'_> {
             [] => MailboxName::inbox(),
             names => mailbox_of(names, &self.mailboxes().await?),
         };
-        let keep = Keep {
-            mailbox,
-            ..Keep::inbox()
-        };
-        Ok(Decision {
-            keeps: vec![keep],
-            ..Decision::default()
-        })
+        let keep = Keep { mailbox, ..Keep::inbox() };
+        Ok(Decision { keeps: vec![keep], ..Decision::default() })
     }
 }
 
@@ -232,25 +213,17 @@ pub(crate) fn detail_names(detail: Option<&str>, style: Option<&NameStyle>) -> V
         return Vec::new();
     };
     let shown = style.parse(&[style.prefix(), detail].concat());
-    [Some(MailboxName::parse(detail)), shown]
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect()
+    [Some(MailboxName::parse(detail)), shown].into_iter().flatten().flatten().collect()
 }
 
 /// Returns the first of these mailboxes that accepts mail, failing that one that differs only in case, or else INBOX.
 pub(crate) fn mailbox_of(names: &[MailboxName], mailboxes: &MailboxTree) -> MailboxName {
     let existing = mailboxes.entries.iter().filter(|entry| accepts_mail(entry));
     let existing = existing.map(|entry| &entry.name);
-    let exact = names
-        .iter()
-        .find(|name| existing.clone().any(|known| known == *name));
+    let exact = names.iter().find(|name| existing.clone().any(|known| known == *name));
     let similar = || {
         let names: Vec<_> = names.iter().map(|name| name.as_str().to_lowercase()).collect();
-        existing
-            .clone()
-            .find(|known| names.contains(&known.as_str().to_lowercase()))
+        existing.clone().find(|known| names.contains(&known.as_str().to_lowercase()))
     };
     exact.or_else(similar).cloned().unwrap_or_else(MailboxName::inbox)
 }
@@ -289,17 +262,9 @@ mod tests {
                 created: Timestamp(0),
                 is_virtual: name.as_str() == "All",
             };
-            TreeEntry {
-                name,
-                mailbox: Some(mailbox),
-                subscribed: true,
-            }
+            TreeEntry { name, mailbox: Some(mailbox), subscribed: true }
         });
-        MailboxTree {
-            entries: entries.collect(),
-            sharers: Vec::new(),
-            memberships: Vec::new(),
-        }
+        MailboxTree { entries: entries.collect(), sharers: Vec::new(), memberships: Vec::new() }
     }
 
     fn check(detail: &str, expected: &str) {

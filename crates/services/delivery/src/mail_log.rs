@@ -58,11 +58,7 @@ impl DecisionLog {
                 email_id: Some(copy.message.email_id),
                 to_account: owner,
                 to_mailbox: Some(copy.mailbox.clone()),
-                script: self
-                    .origins
-                    .filed
-                    .get(&(owner, copy.mailbox.to_string()))
-                    .cloned(),
+                script: self.origins.filed.get(&(owner, copy.mailbox.to_string())).cloned(),
                 ..base.clone()
             });
         }
@@ -86,27 +82,14 @@ impl DecisionLog {
             (true, false) => "discarded",
             (true, true) => "rejected",
         };
-        MailEvent {
-            event,
-            script: self.origins.dropped.clone(),
-            ..base.clone()
-        }
+        MailEvent { event, script: self.origins.dropped.clone(), ..base.clone() }
     }
 
     /// Returns the event for a stored message that scripts did not keep.
     pub(crate) fn marked_deleted(&self, base: &MailEvent) -> MailEvent {
-        let ActionOrigins {
-            dropped,
-            filed,
-            redirected,
-            ..
-        } = &self.origins;
+        let ActionOrigins { dropped, filed, redirected, .. } = &self.origins;
         let mut origins = dropped.iter().chain(filed.values()).chain(redirected.values());
-        MailEvent {
-            event: "marked_deleted",
-            script: origins.next().cloned(),
-            ..base.clone()
-        }
+        MailEvent { event: "marked_deleted", script: origins.next().cloned(), ..base.clone() }
     }
 }
 
@@ -134,11 +117,7 @@ pub(crate) fn attribution(
     events: &[MailEvent],
     credentials_version: u64,
 ) -> Attribution {
-    let sender = if incoming.is_stored {
-        ""
-    } else {
-        &incoming.envelope.sender
-    };
+    let sender = if incoming.is_stored { "" } else { &incoming.envelope.sender };
     let actions = events.chunk_by(|one, next| {
         one.recipient.is_some() && next.recipient.is_some() && one.script == next.script
     });
@@ -151,10 +130,7 @@ pub(crate) fn attribution(
         })
     });
     Attribution {
-        actor: events.first().map(|event| Actor {
-            protocol: event.protocol.to_owned(),
-            ..Actor::default()
-        }),
+        actor: events.first().map(|event| Actor { protocol: event.protocol.to_owned(), ..Actor::default() }),
         credentials_version: Some(credentials_version),
         decisions: decisions.collect(),
         ..Attribution::default()
@@ -167,9 +143,8 @@ pub(crate) async fn log_committed(store: &AccountStore, account: AccountId, even
         if let (None, Some(name), Some(id)) = (event.to_account, event.to_mailbox.clone(), event.email_id) {
             let group = store.group_of(account);
             let subject = Subject::Account(account);
-            let found = store.query_local(CallCost::Short, group, subject, move |rows| {
-                find_copy(rows, name, id)
-            });
+            let found =
+                store.query_local(CallCost::Short, group, subject, move |rows| find_copy(rows, name, id));
             (event.to_mailbox_id, event.to_uids) = found.await.unwrap_or_default();
         }
         event.log(account);

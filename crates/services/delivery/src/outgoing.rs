@@ -157,17 +157,13 @@ impl Outbox {
     /// If the problem should be logged now, returns how many occurrences were suppressed since its last line.
     fn suppressed(&self, problem: ThrottledProblem) -> Option<u64> {
         let pace = LogRate::once_per(Duration::from_secs(600));
-        self.log_throttle
-            .record(problem, pace)
-            .map(|line| line.suppressed)
+        self.log_throttle.record(problem, pace).map(|line| line.suppressed)
     }
 
     /// Records the result of a connection attempt.
     fn record_connection(&self, error: Option<&SmarthostError>) {
         *self.send_error.lock() = error.map(SmarthostError::detail);
-        self.stall
-            .lock()
-            .record_connection(error.is_some(), self.store.steady_now());
+        self.stall.lock().record_connection(error.is_some(), self.store.steady_now());
     }
 
     /// Counts a bounce that was stored for the account's owner because it could not be sent.
@@ -201,14 +197,10 @@ impl Outbox {
 
     /// Registers the metrics of outgoing mail.
     pub fn measure(self: &Arc<Self>, meter: &Meter) {
-        let Self {
-            recipients, returned, ..
-        } = &**self;
+        let Self { recipients, returned, .. } = &**self;
         // Exported from the start, so that the first increase is visible.
         let counter = |name| meter.u64_counter(name).build();
-        returned
-            .get_or_init(|| counter("facteur_outgoing_returned"))
-            .add(0, &[]);
+        returned.get_or_init(|| counter("facteur_outgoing_returned")).add(0, &[]);
         let recipients = recipients.get_or_init(|| counter("facteur_outgoing_recipients"));
         for outcome in status::LABELS {
             recipients.add(0, &[KeyValue::new("outcome", outcome)]);
@@ -238,9 +230,7 @@ impl Outbox {
     /// Returns for how long the smarthost has failed to take this node's mail.
     #[must_use]
     pub fn stalled_for(&self) -> Duration {
-        let (waiting, _) = self
-            .schedule
-            .waiting(|group| self.store.replication().leads(group));
+        let (waiting, _) = self.schedule.waiting(|group| self.store.replication().leads(group));
         let mut stall = self.stall.lock();
         if waiting == 0 {
             stall.forget_queued();
@@ -285,10 +275,7 @@ impl Outbox {
         Box::pin(async move {
             let (found, queues) = mpsc::channel(FOUND_MAX);
             let finding = async {
-                tokio::join!(
-                    find_queues(&self.store, &due.outgoing, found),
-                    self.schedule_found(queues)
-                )
+                tokio::join!(find_queues(&self.store, &due.outgoing, found), self.schedule_found(queues))
             };
             let senders = (0..self.options.senders).map(|_| {
                 futures::future::join(self.run_sender(router, stop), self.run_local_sender(router, stop))
@@ -308,10 +295,9 @@ impl Outbox {
 
     async fn schedule_found(&self, mut found: mpsc::Receiver<AccountQueue>) {
         while let Some(queue) = found.recv().await {
-            for (route, schedule) in [
-                (Route::Smarthost, &self.schedule),
-                (Route::Local, &self.local_schedule),
-            ] {
+            for (route, schedule) in
+                [(Route::Smarthost, &self.schedule), (Route::Local, &self.local_schedule)]
+            {
                 if let Some(queue_status) = self.queue_status(queue, route).await {
                     schedule.found(queue, queue_status);
                 }
@@ -352,9 +338,7 @@ impl Outbox {
                 Ok(read::outgoing_queue(rows, route)?)
             }
         };
-        let found = self
-            .store
-            .query_group(queue.group, Subject::Account(queue.account), query);
+        let found = self.store.query_group(queue.group, Subject::Account(queue.account), query);
         match found.await {
             Ok(None) | Err(StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => {
                 if route == Route::Smarthost {
@@ -366,17 +350,15 @@ impl Outbox {
             Ok(Some(mut found)) => {
                 let now = self.store.steady_now();
                 if found.next.due
-                    > now
-                        .after(self.options.pause_max.max(PAUSE_PLAUSIBLE))
-                        .after(CLOCK_ERROR_MAX)
+                    > now.after(self.options.pause_max.max(PAUSE_PLAUSIBLE)).after(CLOCK_ERROR_MAX)
                 {
                     found.next.due = found.next.mail.earliest(now);
                 }
                 self.discount_hold(&mut found.next);
                 match route {
-                    Route::Smarthost => Box::pin(self.pass_over_waiting(queue.account, found))
-                        .await
-                        .map(Some),
+                    Route::Smarthost => {
+                        Box::pin(self.pass_over_waiting(queue.account, found)).await.map(Some)
+                    }
                     Route::Local => Ok(Some(found)),
                 }
             }

@@ -44,10 +44,8 @@ impl OwnerNotifier {
         account: AccountId,
         notice: OwnerNotice,
     ) -> Result<bool, StoreError> {
-        let (content, inline_blobs) = self
-            .store
-            .stage_content(self.store.group_of(account), notice.bytes)
-            .await?;
+        let (content, inline_blobs) =
+            self.store.stage_content(self.store.group_of(account), notice.bytes).await?;
         let email_id = EmailId(random(self.store.environment()));
         let delivery = NewDelivery {
             copies: vec![copy_for(&self.store, Keep::inbox(), content, email_id)?],
@@ -60,9 +58,7 @@ impl OwnerNotifier {
             ..NewDelivery::default()
         };
         let command = Command::Message(MessageCommand::Deliver(delivery));
-        let proposed = self
-            .store
-            .propose(Proposal::with_content(account, command, inline_blobs));
+        let proposed = self.store.propose(Proposal::with_content(account, command, inline_blobs));
         match proposed.await {
             Ok(_) => Ok(true),
             Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(false),
@@ -80,9 +76,7 @@ impl OwnerNotifier {
             "From: Postmaster <postmaster@{host}>\r\nTo: <{address}>\r\nDate: {date}\r\nMessage-ID: <{name:032x}@{host}>\r\n\
              Auto-Submitted: auto-generated\r\n"
         );
-        [fields.into_bytes(), sieve::plain_text(subject, text)]
-            .concat()
-            .into()
+        [fields.into_bytes(), sieve::plain_text(subject, text)].concat().into()
     }
 }
 

@@ -57,12 +57,7 @@ impl QuotaWarner {
         if let Some((_, grown)) = &enabled {
             store.subscribe_to_growth(grown.sender());
         }
-        Self {
-            store,
-            notifier,
-            enabled,
-            counter: OnceLock::new(),
-        }
+        Self { store, notifier, enabled, counter: OnceLock::new() }
     }
 
     /// Registers the metric. Only the first call has an effect.
@@ -93,18 +88,14 @@ impl QuotaWarner {
         let levels = warnings.levels.clone();
         let due = self.store.read_account(account, move |rows| {
             let used = read::quota_warning(rows, &levels).map_err(StoreError::from)?;
-            used.map(|percent| Ok((percent, tables::account(rows)?.address)))
-                .transpose()
+            used.map(|percent| Ok((percent, tables::account(rows)?.address))).transpose()
         });
         let Some((percent, address)) = due.await? else {
             return Ok(());
         };
         let [subject, text] = warnings.render(percent);
         let message = self.notifier.compose_notice(&address, &subject, &text);
-        let (content, inline_blobs) = self
-            .store
-            .stage_content(self.store.group_of(account), message)
-            .await?;
+        let (content, inline_blobs) = self.store.stage_content(self.store.group_of(account), message).await?;
         let email_id = EmailId(random(self.store.environment()));
         let delivery = NewDelivery {
             copies: vec![copy_for(&self.store, Keep::inbox(), content, email_id)?],
@@ -112,9 +103,7 @@ impl QuotaWarner {
             ..NewDelivery::default()
         };
         let command = Command::Message(MessageCommand::Deliver(delivery));
-        self.store
-            .propose(Proposal::with_content(account, command, inline_blobs))
-            .await?;
+        self.store.propose(Proposal::with_content(account, command, inline_blobs)).await?;
         if let Some(counter) = self.counter.get() {
             counter.add(1, &[]);
         }

@@ -130,22 +130,10 @@ mod tests {
         let name = ScriptName::parse("rules").expect("a name");
         let mut scripts = ScriptList::default();
         assert_eq!(text(&name, &scripts), None);
-        let failure = ScriptFailure {
-            time: Timestamp(0),
-            line: 3,
-            cause: "Any cause.".to_owned(),
-        };
+        let failure = ScriptFailure { time: Timestamp(0), line: 3, cause: "Any cause.".to_owned() };
         scripts.failures.insert(name.clone(), failure);
-        assert!(
-            text(&name, &scripts)
-                .expect("a notice")
-                .contains("failed at line 3:\n\nAny cause.")
-        );
+        assert!(text(&name, &scripts).expect("a notice").contains("failed at line 3:\n\nAny cause."));
         scripts.withheld.insert(name.clone());
-        assert!(
-            text(&name, &scripts)
-                .expect("a notice")
-                .contains("is switched off")
-        );
+        assert!(text(&name, &scripts).expect("a notice").contains("is switched off"));
     }
 }

@@ -85,10 +85,7 @@ impl DeliveryService {
     #[must_use]
     pub fn new(store: &AccountStore, options: DeliveryOptions, parts: DeliveryParts) -> Self {
         let outgoing = options.outgoing;
-        let notifier = OwnerNotifier {
-            store: store.clone(),
-            host_name: outgoing.host_name.clone(),
-        };
+        let notifier = OwnerNotifier { store: store.clone(), host_name: outgoing.host_name.clone() };
         let fallbacks = Fallbacks {
             store: store.clone(),
             queued_max: outgoing.lifetime.saturating_add(outgoing.pause_max),
@@ -101,11 +98,8 @@ impl DeliveryService {
             notifier.clone(),
             parts.copy_check,
         ));
-        let script_failures = Arc::new(ScriptFailures::new(
-            store.clone(),
-            notifier.clone(),
-            options.notifies_script_failures,
-        ));
+        let script_failures =
+            Arc::new(ScriptFailures::new(store.clone(), notifier.clone(), options.notifies_script_failures));
         Self {
             inbound: Inbound {
                 store: store.clone(),
@@ -127,10 +121,7 @@ impl DeliveryService {
                 filter_budget: options.filter_budget,
             },
             outbox,
-            transfers: Transfers {
-                store: store.clone(),
-                fallbacks,
-            },
+            transfers: Transfers { store: store.clone(), fallbacks },
             access_notices: AccessNotices(notifier.clone()),
             quota_warner: QuotaWarner::new(store.clone(), notifier, options.quota_warnings),
             script_failures,

@@ -49,12 +49,8 @@ impl DeliveryShare {
         if self.lane.is_filled_to(self.places_min) {
             self.crowded.notify_one();
         }
-        let places = usize::try_from(1 + bytes / PLACE_BYTES)
-            .unwrap_or(usize::MAX)
-            .min(MESSAGE_PLACES_MAX);
-        self.lane
-            .take(account, places, Instant::now() + self.wait_max)
-            .await
+        let places = usize::try_from(1 + bytes / PLACE_BYTES).unwrap_or(usize::MAX).min(MESSAGE_PLACES_MAX);
+        self.lane.take(account, places, Instant::now() + self.wait_max).await
     }
 
     /// Adapts the share. `trip` passes the queues that a login passes, and `has_had_user` tells whether a user has called since it was
@@ -109,10 +105,7 @@ mod tests {
         let trip = || queue(Duration::ZERO);
         let all = futures::future::join(join_all((0..senders).map(send)), share.adapt(trip, || has_users));
         assert!(timeout(WAIT_MAX * 2, all).await.is_err());
-        (
-            delivered.into_inner(),
-            busy_until.into_inner() - tokio::time::Instant::now(),
-        )
+        (delivered.into_inner(), busy_until.into_inner() - tokio::time::Instant::now())
     }
 
     #[tokio::test(start_paused = true)]
@@ -120,10 +113,7 @@ mod tests {
         for senders in [12, 60, 200] {
             for (bytes, cpu) in [(2000, 4), (150_000, 25)] {
                 let (delivered, backlog) = run(senders, bytes, Duration::from_millis(cpu), true).await;
-                assert!(
-                    backlog <= Duration::from_millis(100),
-                    "{senders} of {bytes} bytes: {backlog:?}"
-                );
+                assert!(backlog <= Duration::from_millis(100), "{senders} of {bytes} bytes: {backlog:?}");
                 assert!(u64::from(delivered) * cpu > 36_000, "the CPU stays busy");
             }
         }

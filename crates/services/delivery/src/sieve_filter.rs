@@ -159,10 +159,7 @@ impl SieveFilter {
 
     /// Waits until a message of this size fits into the memory budget.
     async fn reserve_budget(&self, size: u32) -> Result<SemaphorePermit<'_>, StoreError> {
-        let permits = self
-            .budget
-            .acquire_many((size / 1024).min(IN_FLIGHT_KIB_MAX))
-            .await;
+        let permits = self.budget.acquire_many((size / 1024).min(IN_FLIGHT_KIB_MAX)).await;
         permits.map_err(|_| StoreError::unavailable("the Sieve filter has shut down"))
     }
 
@@ -170,10 +167,7 @@ impl SieveFilter {
     pub(crate) async fn decide_delivery(&self, incoming: &Incoming<'_>) -> Result<Decision, StoreError> {
         let mut failed_script = None;
         let decision = self.decide_by_scripts(incoming, &mut failed_script).await?;
-        Ok(Decision {
-            failed_script,
-            ..decision
-        })
+        Ok(Decision { failed_script, ..decision })
     }
 
     async fn decide_by_scripts(
@@ -191,12 +185,7 @@ impl SieveFilter {
         let usual = known.usual.clone();
         let mut context = self.context(incoming, message, &account, known).await?;
         context.included = included;
-        let RunResult {
-            outcome,
-            context,
-            fault,
-            ..
-        } = self.run(incoming.owner(), &scripts, context).await?;
+        let RunResult { outcome, context, fault, .. } = self.run(incoming.owner(), &scripts, context).await?;
         if let Some(ScriptFault { logged, own, .. }) = fault {
             self.log_script_error(incoming.account, &logged);
             if let Some((name, error)) = own.zip(outcome.error.as_ref()) {
@@ -206,9 +195,7 @@ impl SieveFilter {
                 return incoming.implicit_keep().await;
             }
         }
-        DecisionBuilder::new(self, incoming, &scripts, &context, usual)
-            .decide(outcome)
-            .await
+        DecisionBuilder::new(self, incoming, &scripts, &context, usual).decide(outcome).await
     }
 
     /// Returns the scripts to run for a message, in order, and their account. Returns `None` if there are none.
@@ -241,12 +228,7 @@ impl SieveFilter {
         }
         let generated = generated::script(&info.forwarding, incoming.store.environment().now())?;
         let own = match own {
-            Some(script)
-                if incoming
-                    .store
-                    .script_pause(incoming.account, ScriptWork::Delivery)
-                    .is_some() =>
-            {
+            Some(script) if incoming.store.script_pause(incoming.account, ScriptWork::Delivery).is_some() => {
                 record_for_owner(incoming.owner(), failed, script.name, 1, OUT_OF_TIME);
                 None
             }
@@ -267,11 +249,7 @@ impl SieveFilter {
     ) -> Result<Option<NamedScript>, StoreError> {
         let StoredScript { name, content } = script;
         match self.compile(owner.store, content).await? {
-            Ok(script) => Ok(Some(NamedScript {
-                name: name.to_string(),
-                script,
-                is_own: true,
-            })),
+            Ok(script) => Ok(Some(NamedScript { name: name.to_string(), script, is_own: true })),
             Err(errors) => {
                 if let Some(first) = errors.all().first() {
                     self.log_script_error(owner.account, &format!("{name}: {first}"));
@@ -323,10 +301,7 @@ impl SieveFilter {
                     // A missing script would fail the one that includes it.
                     content.clear();
                 }
-                let stored = StoredScript {
-                    name: stored,
-                    content,
-                };
+                let stored = StoredScript { name: stored, content };
                 if let Some(found) = self.compile_user_script(owner, stored, failed).await? {
                     included.insert(name.clone(), Arc::clone(&found.script));
                     open.push(found.script);
@@ -348,11 +323,7 @@ impl SieveFilter {
         let addresses = addresses(account);
         Ok(ScriptEnvironment {
             resolved_user: environment::resolved_user(&to, incoming.detail, &addresses),
-            envelope: Envelope {
-                from: incoming.envelope.sender.clone(),
-                to,
-                ..Envelope::default()
-            },
+            envelope: Envelope { from: incoming.envelope.sender.clone(), to, ..Envelope::default() },
             addresses,
             now: i64::try_from(now).unwrap_or(i64::MAX),
             time_zone: self.options.time_zone.clone(),
@@ -369,11 +340,7 @@ impl SieveFilter {
             name_style: self.options.name_style.clone(),
             shared: SharedMailboxes::new(self.options.public_account.clone()),
             site_scripts: Vec::new(),
-            forwarding: if incoming.is_stored {
-                Forwarding::default()
-            } else {
-                account.forwarding.clone()
-            },
+            forwarding: if incoming.is_stored { Forwarding::default() } else { account.forwarding.clone() },
         })
     }
 
@@ -412,10 +379,7 @@ impl SieveFilter {
         let work = match context.trigger {
             Some(_) => Some(ScriptWork::Stored),
             // The user has no control over the site's scripts or their incoming mail.
-            None => scripts
-                .iter()
-                .any(|script| script.is_own)
-                .then_some(ScriptWork::Delivery),
+            None => scripts.iter().any(|script| script.is_own).then_some(ScriptWork::Delivery),
         };
         let store = owner.store.clone();
         let account = owner.account;
@@ -432,38 +396,16 @@ impl SieveFilter {
                 text: NamedScript::fault(&scripts, error),
                 logged: NamedScript::fault(
                     &scripts,
-                    &RunError {
-                        message: without_quoted(&error.message),
-                        ..error.clone()
-                    },
+                    &RunError { message: without_quoted(&error.message), ..error.clone() },
                 ),
                 own: own_script(&scripts, &context, error.script, error.included.as_ref()),
             });
-            Ok::<_, Unavailable>(RunResult {
-                outcome,
-                context,
-                fault,
-                spent,
-            })
+            Ok::<_, Unavailable>(RunResult { outcome, context, fault, spent })
         };
         let span = tracing::debug_span!("sieve.run");
         let result = match effort {
-            CallCost::Short => {
-                owner
-                    .store
-                    .content_pool()
-                    .run_as(effort, run)
-                    .instrument(span)
-                    .await?
-            }
-            CallCost::Long => {
-                owner
-                    .store
-                    .script_pool()
-                    .run(owner.account, run)
-                    .instrument(span)
-                    .await?
-            }
+            CallCost::Short => owner.store.content_pool().run_as(effort, run).instrument(span).await?,
+            CallCost::Long => owner.store.script_pool().run(owner.account, run).instrument(span).await?,
         };
         result.map_err(|_| StoreError::unavailable("data that a script needs is unavailable"))
     }

@@ -63,18 +63,12 @@ struct TrainingSample {
 
 impl SpamTraining {
     pub(crate) fn new(store: AccountStore, filter: Option<Arc<dyn SpamFilter>>) -> Self {
-        Self {
-            store,
-            filter,
-            samples: WorkQueue::new(SAMPLES_MAX),
-            counter: OnceLock::new(),
-        }
+        Self { store, filter, samples: WorkQueue::new(SAMPLES_MAX), counter: OnceLock::new() }
     }
 
     /// Registers the metric. Only the first call has an effect.
     pub(crate) fn measure(&self, meter: &Meter) {
-        self.counter
-            .get_or_init(|| meter.u64_counter("facteur_spam_lessons").build());
+        self.counter.get_or_init(|| meter.u64_counter("facteur_spam_lessons").build());
         // Exported from the start, so that the first increase is visible.
         for class in [SpamClass::Spam, SpamClass::Ham] {
             for outcome in ["learned", "failed", "skipped"] {
@@ -101,28 +95,19 @@ impl SpamTraining {
         }
         let subject = Subject::Account(account);
         let target = copied.target;
-        let class = self.store.query_local(
-            CallCost::Short,
-            self.store.group_of(account),
-            subject,
-            move |rows| {
+        let class =
+            self.store.query_local(CallCost::Short, self.store.group_of(account), subject, move |rows| {
                 let use_of = |mailbox: MailboxId| {
                     let mailbox = read::mailbox(rows, &MailboxRef::Id(mailbox)).map_err(StoreError::from)?;
                     Ok::<_, StoreError>(mailbox.map_or(SpecialUse::NONE, |mailbox| mailbox.special_use))
                 };
                 Ok(classify(use_of(source)?, use_of(target)?))
-            },
-        );
+            });
         // The move has succeeded, so an error here is ignored.
         let Ok(Some(class)) = class.await else {
             return;
         };
-        let sample = TrainingSample {
-            account,
-            mailbox: target,
-            uids: copied.uids.clone(),
-            class,
-        };
+        let sample = TrainingSample { account, mailbox: target, uids: copied.uids.clone(), class };
         if !self.samples.try_push(sample) {
             self.count(class, "skipped", copied.uids.len());
         }
@@ -154,12 +139,7 @@ impl SpamTraining {
         filter: &dyn SpamFilter,
         sample: TrainingSample,
     ) -> Result<(), StoreError> {
-        let TrainingSample {
-            account,
-            mailbox,
-            uids,
-            class,
-        } = sample;
+        let TrainingSample { account, mailbox, uids, class } = sample;
         let mut skipped = uids.len();
         let records = self.store.read_messages(account, skipped, move |rows| {
             read::messages(rows, mailbox, &uids, MESSAGES_MAX).map_err(StoreError::from)
@@ -169,15 +149,8 @@ impl SpamTraining {
                 continue;
             }
             let group = self.store.group_of(account);
-            let message = self
-                .store
-                .read_bytes((group, account), record.blob, 0, record.size)
-                .await?;
-            let outcome = if filter.learn(message, class).await {
-                "learned"
-            } else {
-                "failed"
-            };
+            let message = self.store.read_bytes((group, account), record.blob, 0, record.size).await?;
+            let outcome = if filter.learn(message, class).await { "learned" } else { "failed" };
             self.count(class, outcome, 1);
             skipped -= 1;
         }
@@ -192,10 +165,7 @@ impl SpamTraining {
             SpamClass::Ham => "ham",
         };
         if let Some(counter) = self.counter.get() {
-            let labels = [
-                KeyValue::new("judgement", class),
-                KeyValue::new("outcome", outcome),
-            ];
+            let labels = [KeyValue::new("judgement", class), KeyValue::new("outcome", outcome)];
             counter.add(messages, &labels);
         }
     }

@@ -131,10 +131,7 @@ mod tests {
         let rewriting = SenderRewriting::new("bücher.example", b"a secret");
         let rewritten = |sender: &str| rewriting.rewritten(sender, Timestamp(0));
         let sender = rewritten("info@müller.example");
-        assert!(
-            sender.ends_with("=xn--mller-kva.example=info@xn--bcher-kva.example"),
-            "{sender}"
-        );
+        assert!(sender.ends_with("=xn--mller-kva.example=info@xn--bcher-kva.example"), "{sender}");
         assert_eq!(sender, rewritten("info@xn--mller-kva.example"));
         for own in ["anna@bücher.example", "anna@xn--bcher-kva.example"] {
             assert_eq!(rewritten(own), own);

@@ -133,17 +133,11 @@ impl Webhooks {
     async fn commit_departing(&self) {
         let mut departures = self.store.replication().departures();
         while departures.changed().await.is_ok() {
-            let mut queues: Vec<_> = self
-                .progress
-                .lock()
-                .iter()
-                .map(|(queue, progress)| (*queue, *progress))
-                .collect();
+            let mut queues: Vec<_> =
+                self.progress.lock().iter().map(|(queue, progress)| (*queue, *progress)).collect();
             queues.retain(|(queue, progress)| progress.uncommitted.is_some() && self.is_departing(*queue));
             let commit = |(queue, progress): (AccountQueue, Progress)| async move {
-                if let Err(error) = self
-                    .commit(queue, WebhookCommand::Acknowledge(progress.confirmed))
-                    .await
+                if let Err(error) = self.commit(queue, WebhookCommand::Acknowledge(progress.confirmed)).await
                 {
                     tracing::debug!(account = %queue.account, %error, "failed to dequeue webhook events before a move");
                 }
@@ -157,9 +151,7 @@ impl Webhooks {
     fn is_departing(&self, queue: AccountQueue) -> bool {
         let departures = self.store.replication().departures();
         let departures = departures.borrow();
-        departures
-            .get(&queue.group)
-            .is_some_and(|slots| slots.contains(queue.account.slot()))
+        departures.get(&queue.group).is_some_and(|slots| slots.contains(queue.account.slot()))
     }
 
     async fn run_sender(&self, options: &WebhookOptions, pool: SenderPool) {
@@ -177,11 +169,7 @@ impl Webhooks {
             }
             let has_failed = stepped != Ok(true);
             self.update(queue, |progress| {
-                progress.failures = if has_failed {
-                    progress.failures.saturating_add(1)
-                } else {
-                    0
-                };
+                progress.failures = if has_failed { progress.failures.saturating_add(1) } else { 0 };
                 progress.retry = if has_failed {
                     progress.retry.max(now.after(BACKOFF.pause(progress.failures)))
                 } else {
@@ -211,12 +199,8 @@ impl Webhooks {
     async fn step(&self, options: &WebhookOptions, queue: AccountQueue) -> Result<bool, StoreError> {
         let progress = self.update(queue, |_| {});
         let now = self.store.steady_now();
-        if progress
-            .uncommitted
-            .is_some_and(|(count, due)| due <= now || count >= UNCOMMITTED_MAX)
-        {
-            self.commit(queue, WebhookCommand::Acknowledge(progress.confirmed))
-                .await?;
+        if progress.uncommitted.is_some_and(|(count, due)| due <= now || count >= UNCOMMITTED_MAX) {
+            self.commit(queue, WebhookCommand::Acknowledge(progress.confirmed)).await?;
             tracing::debug!(account = %queue.account, through = progress.confirmed.0, "dequeued webhook events that the receiver has");
             self.update(queue, |progress| progress.uncommitted = None);
         }
@@ -240,21 +224,13 @@ impl Webhooks {
             }
             (Some((address, Gap::Dropped(lost))), _) => (lost.through, Notice::Lost(account, address, lost)),
             (None, Some(event)) => {
-                let headers = if options.includes_headers {
-                    self.headers(queue, &event).await
-                } else {
-                    None
-                };
+                let headers = if options.includes_headers { self.headers(queue, &event).await } else { None };
                 (event.number, Notice::of_event(account, event, headers))
             }
             (None, None) => return Ok(true),
         };
-        let sent = options
-            .receiver
-            .send(&notice, self.store.environment().now())
-            .await;
-        self.attempts
-            .record(sent.as_ref().err(), progress.failures > 0, now);
+        let sent = options.receiver.send(&notice, self.store.environment().now()).await;
+        self.attempts.record(sent.as_ref().err(), progress.failures > 0, now);
         if let Err(error) = sent {
             return self.handle_failure(queue, &notice, &error).await;
         }
@@ -335,8 +311,7 @@ impl Webhooks {
                     tracing::warn!(account = %queue.account, through = lost.through.0, "dropped webhook events: they were too many, too old or rejected");
                 }
                 self.update(queue, |progress| {
-                    self.attempts
-                        .count_dropped(lost.count.saturating_sub(progress.counted_lost), now);
+                    self.attempts.count_dropped(lost.count.saturating_sub(progress.counted_lost), now);
                     progress.counted_lost = progress.counted_lost.max(lost.count);
                 });
                 (now, lost.time)
@@ -366,9 +341,6 @@ impl Webhooks {
 
     async fn commit(&self, queue: AccountQueue, command: WebhookCommand) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::Webhook(command));
-        self.store
-            .propose_for(Subject::Account(queue.account), None, command)
-            .await
-            .map(drop)
+        self.store.propose_for(Subject::Account(queue.account), None, command).await.map(drop)
     }
 }

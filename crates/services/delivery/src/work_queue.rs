@@ -12,10 +12,7 @@ pub(crate) struct WorkQueue<T> {
 impl<T> WorkQueue<T> {
     pub(crate) fn new(capacity: usize) -> Self {
         let (sender, receiver) = mpsc::channel(capacity);
-        Self {
-            sender,
-            receiver: Mutex::new(Some(receiver)),
-        }
+        Self { sender, receiver: Mutex::new(Some(receiver)) }
     }
 
     /// Queues an item. Returns `false` if the queue is full.

@@ -74,24 +74,13 @@ impl EmailService {
         let step = move |range: Range<usize>, content: &GroupContent| {
             let derived = emails[range].iter().map(|(id, message)| {
                 let summary = content.summary(message.blob)?;
-                Ok((
-                    *id,
-                    derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?),
-                ))
+                Ok((*id, derive(*id, &SummaryRef::parse(&summary).map_err(|_| DAMAGED)?)))
             });
             // Every missing body is noted before the first error is returned.
-            derived
-                .into_iter()
-                .collect::<Vec<_>>()
-                .into_iter()
-                .collect::<Result<Vec<_>, StoreError>>()
+            derived.into_iter().collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, StoreError>>()
         };
         let owner = (self.store.group_of(account), account);
-        let steps = self
-            .store
-            .scan(owner, ScanKind::Headers, listed, step)
-            .all()
-            .await?;
+        let steps = self.store.scan(owner, ScanKind::Headers, listed, step).all().await?;
         Ok(steps.into_iter().flatten().collect())
     }
 
@@ -103,9 +92,7 @@ impl EmailService {
     ) -> Result<Vec<(EmailId, Listed)>, StoreError> {
         let records = self.records(account, messages.iter().copied().collect()).await?;
         let listed = messages.into_iter().zip(records);
-        Ok(listed
-            .map(|((mailbox, _), record)| (record.email_id, Listed::of(mailbox, &record)))
-            .collect())
+        Ok(listed.map(|((mailbox, _), record)| (record.email_id, Listed::of(mailbox, &record))).collect())
     }
 
     /// Returns the records of messages, ascending by mailbox and UID, including those that have just been expunged.
@@ -144,11 +131,8 @@ impl EmailService {
         emails: &mut Vec<Email>,
     ) -> Result<(), StoreError> {
         let account = viewer.account;
-        for id in selection
-            .emails
-            .iter()
-            .copied()
-            .filter(|_| selection.includes_removed && viewer.scope.is_none())
+        for id in
+            selection.emails.iter().copied().filter(|_| selection.includes_removed && viewer.scope.is_none())
         {
             if emails.iter().all(|email| email.id != id) {
                 let since = self.store.steady_now().before(DRAFT_BLOB_LIFETIME);
@@ -178,9 +162,7 @@ impl EmailService {
                 continue;
             };
             if selection.has_part_sizes {
-                email.part_sizes = self
-                    .sizes_of_parts(account, message.blob, summary.clone())
-                    .await?;
+                email.part_sizes = self.sizes_of_parts(account, message.blob, summary.clone()).await?;
             }
             email.summary = summary.clone();
         }
@@ -198,15 +180,9 @@ impl EmailService {
             let wanted = messages.to_vec();
             let step = move |range: Range<usize>, content: &GroupContent| {
                 let summaries = wanted[range].iter().map(|message| summary(content, message.blob));
-                summaries
-                    .into_iter()
-                    .collect::<Vec<_>>()
-                    .into_iter()
-                    .collect::<Result<Vec<_>, _>>()
+                summaries.into_iter().collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, _>>()
             };
-            self.store
-                .scan_in_form(owner, kind, form, messages.to_vec(), step)
-                .all()
+            self.store.scan_in_form(owner, kind, form, messages.to_vec(), step).all()
         };
         let steps = match read(ScanKind::Listing, GroupContent::current_summary).await {
             // Only a search tells a lost body from one that cannot be read now.
@@ -229,14 +205,9 @@ impl EmailService {
         let parts: Vec<_> = parts
             .iter()
             .map(|part| {
-                let is_encoded = matches!(
-                    part.encoding(),
-                    TransferEncoding::Base64 | TransferEncoding::QuotedPrintable
-                );
-                (
-                    part.body(),
-                    (is_encoded && part.kind() == PartKind::Leaf).then(|| part.encoding()),
-                )
+                let is_encoded =
+                    matches!(part.encoding(), TransferEncoding::Base64 | TransferEncoding::QuotedPrintable);
+                (part.body(), (is_encoded && part.kind() == PartKind::Leaf).then(|| part.encoding()))
             })
             .collect();
         if parts.iter().all(|(_, encoding)| encoding.is_none()) {
@@ -288,11 +259,7 @@ fn removed(mailbox: MailboxId, record: &MessageRecord) -> Email {
         has_attachment: false,
         size: record.size,
         received: record.internal_date.seconds,
-        copies: vec![EmailCopy {
-            mailbox,
-            uid: record.uid,
-            keywords: Vec::new(),
-        }],
+        copies: vec![EmailCopy { mailbox, uid: record.uid, keywords: Vec::new() }],
         summary: Bytes::new(),
         part_sizes: Vec::new(),
     }

@@ -19,9 +19,7 @@ pub(crate) fn each_after(
     let header = read::email_index(rows)?;
     let mut is_known = since == header.floors.of(of);
     read::each_change_row(rows, since, &mut |changes| {
-        is_known |= changes
-            .iter()
-            .any(|(number, change)| (*number, change.of) == (since, of));
+        is_known |= changes.iter().any(|(number, change)| (*number, change.of) == (since, of));
         let mut later = changes.into_iter().filter(|(number, _)| *number > since);
         is_known && later.all(|(number, change)| visit(number, change))
     })?;
@@ -45,12 +43,7 @@ impl Merger {
             ..ObjectChanges::default()
         };
         let objects = BTreeMap::new();
-        Self {
-            of,
-            objects_max,
-            found,
-            objects,
-        }
+        Self { of, objects_max, found, objects }
     }
 
     /// Takes the next change with the state that it leads to. Returns `false` if there is no room for it.

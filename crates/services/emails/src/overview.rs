@@ -25,11 +25,7 @@ impl EmailService {
             return Ok(None);
         }
         let kept = self.views.lock().overviews.get(&account).cloned();
-        let Selection {
-            has_mailboxes,
-            is_for_push,
-            ..
-        } = *selection;
+        let Selection { has_mailboxes, is_for_push, .. } = *selection;
         self.store
             .read_account(account, move |rows| {
                 let modseq = tables::account(rows)?.modseq;
@@ -51,11 +47,7 @@ impl EmailService {
                     .map(|uid| u64::from(uid.get() - 1))
                     .sum();
                 let states = provisional_states(modseq.0, arrivals);
-                Ok((messages >= MANY_EMAILS).then(|| Snapshot {
-                    states,
-                    modseq,
-                    ..Snapshot::default()
-                }))
+                Ok((messages >= MANY_EMAILS).then(|| Snapshot { states, modseq, ..Snapshot::default() }))
             })
             .await
     }
@@ -69,23 +61,12 @@ impl EmailService {
         account: AccountId,
         scope: Arc<Scope>,
     ) -> Result<Option<Snapshot>, StoreError> {
-        let mailboxes = self
-            .store
-            .read_account(account, |rows| Ok(read::mailboxes(rows)?))
-            .await?;
+        let mailboxes = self.store.read_account(account, |rows| Ok(read::mailboxes(rows)?)).await?;
         let mut visible = Xxh3::new();
         let mut messages = 0;
         let mut arrivals = 0;
-        for mailbox in mailboxes
-            .iter()
-            .filter(|mailbox| scope.0.contains_key(&mailbox.id))
-        {
-            (
-                mailbox.id,
-                scope.rights(mailbox.id),
-                mailbox.name.as_str(),
-                mailbox.special_use.0,
-            )
+        for mailbox in mailboxes.iter().filter(|mailbox| scope.0.contains_key(&mailbox.id)) {
+            (mailbox.id, scope.rights(mailbox.id), mailbox.name.as_str(), mailbox.special_use.0)
                 .hash(&mut visible);
             if scope.shows_messages(mailbox.id) {
                 (mailbox.uid_validity, mailbox.highest_modseq).hash(&mut visible);
@@ -102,10 +83,5 @@ impl EmailService {
 
 fn provisional_states(version: u64, arrivals: u64) -> States {
     let changed = State(PROVISIONAL | version);
-    States {
-        mailbox: changed,
-        thread: changed,
-        email: changed,
-        delivery: State(PROVISIONAL | arrivals),
-    }
+    States { mailbox: changed, thread: changed, email: changed, delivery: State(PROVISIONAL | arrivals) }
 }

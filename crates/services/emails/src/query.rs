@@ -46,10 +46,7 @@ impl Changed {
     fn with(mut self, change: Change) -> Self {
         match change.of {
             ObjectType::Email => {
-                _ = self
-                    .emails
-                    .entry(EmailId(change.id.0))
-                    .or_insert(change.kind == ChangeKind::Created)
+                _ = self.emails.entry(EmailId(change.id.0)).or_insert(change.kind == ChangeKind::Created)
             }
             ObjectType::Thread => _ = self.threads.insert(ThreadId(change.id.0)),
             ObjectType::Mailbox => {}
@@ -70,28 +67,19 @@ impl EmailService {
         window: Window,
         search: TextSearch<'_>,
     ) -> Result<EmailPage, StoreError> {
-        let limit = window
-            .limit
-            .and_then(|limit| usize::try_from(limit).ok())
-            .unwrap_or(usize::MAX);
+        let limit = window.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let wanted = match (window.anchor, usize::try_from(window.position)) {
             (None, Ok(start)) => start.saturating_add(limit),
             _ => usize::MAX,
         };
         let (view, Listing { ids, total }) = self.list(viewer, query, wanted, search).await?;
-        let anchor = window
-            .anchor
-            .map(|anchor| ids.iter().position(|id| *id == anchor));
+        let anchor = window.anchor.map(|anchor| ids.iter().position(|id| *id == anchor));
         let start = (anchor != Some(None)).then(|| window_start(window.position, anchor.flatten(), total));
         Ok(EmailPage {
             state: view.header.states.email,
             total: total as u64,
             position: start.map(|start| start as u64),
-            ids: ids
-                .into_iter()
-                .skip(start.unwrap_or(usize::MAX))
-                .take(limit)
-                .collect(),
+            ids: ids.into_iter().skip(start.unwrap_or(usize::MAX)).take(limit).collect(),
         })
     }
 
@@ -125,28 +113,16 @@ impl EmailService {
             });
             logged.await?
         };
-        let Some(Changed {
-            mut emails,
-            mut threads,
-        }) = changed
-        else {
+        let Some(Changed { mut emails, mut threads }) = changed else {
             return Ok(None);
         };
         if query.depends_on_threads() && !emails.is_empty() {
             threads.extend(emails.keys().filter_map(|id| view.emails.get(id)?.thread()));
-            for id in threads
-                .iter()
-                .filter_map(|thread| view.threads.get(thread))
-                .flatten()
-            {
+            for id in threads.iter().filter_map(|thread| view.threads.get(thread)).flatten() {
                 emails.entry(*id).or_insert(false);
             }
         }
-        let removed: BTreeSet<_> = emails
-            .iter()
-            .filter(|(_, is_new)| !**is_new)
-            .map(|(id, _)| *id)
-            .collect();
+        let removed: BTreeSet<_> = emails.iter().filter(|(_, is_new)| !**is_new).map(|(id, _)| *id).collect();
         Ok(Some(QueryChanges {
             state,
             total: total as u64,
@@ -201,17 +177,13 @@ impl EmailService {
             };
             // A search passes over a message that has just moved.
             let is_moved = |(id, (mailbox, uid)): &(EmailId, (MailboxId, mailstore::Uid))| {
-                view.mailboxes
-                    .get(mailbox)
-                    .and_then(|entry| entry.messages.get(uid))
-                    != Some(id)
+                view.mailboxes.get(mailbox).and_then(|entry| entry.messages.get(uid)) != Some(id)
             };
             findings.mark_read(unread.iter().filter(|email| !is_moved(email)).map(|(id, _)| *id));
         }
         let query = query.clone();
-        let (view, listing) = self
-            .compute(view, move |view| findings.into_listing(view, query, wanted))
-            .await?;
+        let (view, listing) =
+            self.compute(view, move |view| findings.into_listing(view, query, wanted)).await?;
         self.views.lock().resize(viewer, view.bytes());
         Ok((view, listing))
     }
@@ -234,12 +206,7 @@ impl EmailService {
                     }
                     uids => uids?,
                 };
-                found.extend(
-                    group
-                        .iter()
-                        .filter(|(_, (_, uid))| uids.contains(*uid))
-                        .map(|(id, _)| *id),
-                );
+                found.extend(group.iter().filter(|(_, (_, uid))| uids.contains(*uid)).map(|(id, _)| *id));
             }
         }
         if let Some(keys) = &mut findings.keys {
@@ -247,8 +214,7 @@ impl EmailService {
             let listed = listed.await?;
             let sort = query.sort.clone();
             keys.extend(
-                self.derive(account, listed, move |_, summary| ContentKeys::of(summary, &sort))
-                    .await?,
+                self.derive(account, listed, move |_, summary| ContentKeys::of(summary, &sort)).await?,
             );
         }
         Ok(())
@@ -268,10 +234,7 @@ async fn are_in_place(emails: &[LocatedEmail], search: TextSearch<'_>) -> Result
 
 /// Returns whether the order needs the summaries.
 fn is_in_content(property: &SortProperty) -> bool {
-    matches!(
-        property,
-        SortProperty::Sent | SortProperty::From | SortProperty::To | SortProperty::Subject
-    )
+    matches!(property, SortProperty::Sent | SortProperty::From | SortProperty::To | SortProperty::Subject)
 }
 
 /// Returns the searches of a filter, in order.

@@ -134,10 +134,7 @@ impl EmailService {
     /// # Errors
     /// As [`snapshot`](Self::snapshot).
     pub async fn upload_key(&self, account: AccountId) -> Result<[u8; 32], StoreError> {
-        let header = self
-            .store
-            .read_account(account, |rows| Ok(read::email_index(rows)?))
-            .await?;
+        let header = self.store.read_account(account, |rows| Ok(read::email_index(rows)?)).await?;
         if header.version != State::default() {
             return Ok(header.upload_key);
         }
@@ -147,9 +144,7 @@ impl EmailService {
     /// Returns the view, with everything that was committed before the call, and equal to the index. Cancel-safe.
     pub(crate) async fn current(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
         if self.store.feature_level() < FeatureLevel::JMAP {
-            return Err(StoreError::unavailable(
-                "JMAP needs `facteur cluster finalize-upgrade`",
-            ));
+            return Err(StoreError::unavailable("JMAP needs `facteur cluster finalize-upgrade`"));
         }
         let account = viewer.account;
         let until = Instant::now() + INDEXING_TIME_MAX;
@@ -180,14 +175,8 @@ impl EmailService {
     /// An owner who does not use JMAP has no index, or an old one. A reader who lacks most of the account then has it updated, so that
     /// the next load reads no summary.
     async fn use_owners_index(&self, account: AccountId, mut view: HeldView) -> Result<HeldView, StoreError> {
-        let mailboxes = self
-            .store
-            .read_account(account, |rows| Ok(read::mailboxes(rows)?));
-        let messages: usize = mailboxes
-            .await?
-            .iter()
-            .map(|mailbox| mailbox.messages as usize)
-            .sum();
+        let mailboxes = self.store.read_account(account, |rows| Ok(read::mailboxes(rows)?));
+        let messages: usize = mailboxes.await?.iter().map(|mailbox| mailbox.messages as usize).sum();
         if view.unknown_stamps() * INDEXED_EMAILS_PER_SUMMARY < messages {
             return Ok(view);
         }
@@ -224,11 +213,7 @@ impl EmailService {
             Ok((tables::account(rows)?.modseq, read::email_index(rows)?))
         });
         let (modseq, header) = now.await.inspect_err(|_| self.views.lock().remove(viewer))?;
-        if view.is_at(modseq, &header) {
-            Ok(view)
-        } else {
-            self.refresh(viewer, view, None).await
-        }
+        if view.is_at(modseq, &header) { Ok(view) } else { self.refresh(viewer, view, None).await }
     }
 
     /// Applies the account's changes to a view, or to a copy of that of the reader's former scope.
@@ -262,11 +247,7 @@ impl EmailService {
             update.upload_key = Some(replicas::random(self.store.environment()));
         }
         let command = Command::Account(AccountCommand::UpdateIndex(Box::new(update)));
-        match self
-            .store
-            .propose_for(Subject::Account(account), None, command)
-            .await
-        {
+        match self.store.propose_for(Subject::Account(account), None, command).await {
             // The call is a read, which can be repeated.
             Err(StoreError::OutcomeUnknown) => {
                 Err(StoreError::unavailable("the index has not been committed"))
@@ -277,15 +258,8 @@ impl EmailService {
 
     /// Tells the view the numbers that its update has got.
     async fn confirm(&self, viewer: &Viewer, mut view: HeldView) -> Result<HeldView, StoreError> {
-        let header = self
-            .store
-            .read_account(viewer.account, |rows| Ok(read::email_index(rows)?))
-            .await?;
-        if view.confirm(&header) {
-            Ok(view)
-        } else {
-            self.catch_up(viewer, view).await
-        }
+        let header = self.store.read_account(viewer.account, |rows| Ok(read::email_index(rows)?)).await?;
+        if view.confirm(&header) { Ok(view) } else { self.catch_up(viewer, view).await }
     }
 
     /// Runs work whose time grows with the account.
@@ -299,10 +273,6 @@ impl EmailService {
             let result = work(&mut view);
             (view, result)
         };
-        if is_small {
-            Ok(run())
-        } else {
-            self.store.content_pool().run(run).await
-        }
+        if is_small { Ok(run()) } else { self.store.content_pool().run(run).await }
     }
 }

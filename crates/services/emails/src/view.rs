@@ -112,10 +112,7 @@ impl Entry {
 impl View {
     /// Returns an empty view, of the whole account or of a scope.
     pub(crate) fn of(scope: Option<Arc<Scope>>) -> Self {
-        Self {
-            shared: scope.map(SharedIndex::of),
-            ..Self::default()
-        }
+        Self { shared: scope.map(SharedIndex::of), ..Self::default() }
     }
 
     /// Returns a value that changes with every change of the messages or the index.
@@ -139,10 +136,7 @@ impl View {
 
     /// Returns the states and mailboxes, if it can answer.
     pub(crate) fn overview(&self) -> Option<Snapshot> {
-        let selection = Selection {
-            has_mailboxes: true,
-            ..Selection::default()
-        };
+        let selection = Selection { has_mailboxes: true, ..Selection::default() };
         (self.modseq.is_some() && !self.is_ahead && self.is_indexed()).then(|| self.snapshot(&selection))
     }
 
@@ -154,19 +148,12 @@ impl View {
         self.emails.len() * EMAIL_BYTES
             + (1 + self.mailboxes.len()) * MAILBOX_BYTES
             + self.sort_keys.as_ref().map_or(0, Findings::bytes)
-            + self
-                .shared
-                .as_ref()
-                .map_or(0, |shared| shared.bytes(self.emails.len()))
+            + self.shared.as_ref().map_or(0, |shared| shared.bytes(self.emails.len()))
     }
 
     pub(crate) fn snapshot(&self, selection: &Selection) -> Snapshot {
         let mut ids = selection.emails.clone();
-        for members in selection
-            .threads
-            .iter()
-            .filter_map(|thread| self.threads.get(thread))
-        {
+        for members in selection.threads.iter().filter_map(|thread| self.threads.get(thread)) {
             let start = ids.len();
             ids.extend(members);
             ids[start..].sort_by_cached_key(|id| (self.emails.get(id).map(|entry| entry.received), *id));
@@ -174,11 +161,7 @@ impl View {
         Snapshot {
             states: self.header.states,
             modseq: self.modseq.unwrap_or_default(),
-            mailboxes: if selection.has_mailboxes {
-                self.counted_mailboxes()
-            } else {
-                Vec::new()
-            },
+            mailboxes: if selection.has_mailboxes { self.counted_mailboxes() } else { Vec::new() },
             emails: ids.into_iter().filter_map(|id| self.email(id)).collect(),
         }
     }
@@ -186,15 +169,9 @@ impl View {
     pub(crate) fn locate(&self, emails: &[EmailId]) -> Located {
         let entries = emails.iter().filter_map(|id| self.emails.get(id));
         let copies = entries.flat_map(|entry| &entry.copies);
-        let mut located = Located {
-            at: self.modseq.unwrap_or_default(),
-            ..Located::default()
-        };
+        let mut located = Located { at: self.modseq.unwrap_or_default(), ..Located::default() };
         // A set of UIDs is cheapest to build in ascending order.
-        for (mailbox, uid) in copies
-            .map(|copy| (copy.mailbox, copy.uid))
-            .collect::<BTreeSet<_>>()
-        {
+        for (mailbox, uid) in copies.map(|copy| (copy.mailbox, copy.uid)).collect::<BTreeSet<_>>() {
             located.copies.entry(mailbox).or_default().insert(uid);
         }
         located
@@ -221,20 +198,14 @@ impl View {
     }
 
     fn keywords(&self, copy: &VisibleCopy) -> impl Iterator<Item = String> {
-        let table = self
-            .mailboxes
-            .get(&copy.mailbox)
-            .map(|mailbox| &mailbox.stored.keywords[..]);
+        let table = self.mailboxes.get(&copy.mailbox).map(|mailbox| &mailbox.stored.keywords[..]);
         keywords_of(copy.flags, table.unwrap_or_default())
     }
 
     /// Returns whether an Email has a keyword, which is in lower case.
     pub(crate) fn has_keyword(&self, entry: &Entry, keyword: &str) -> bool {
         let is_named = |copy: &VisibleCopy| {
-            let table = self
-                .mailboxes
-                .get(&copy.mailbox)
-                .map(|mailbox| &mailbox.stored.keywords);
+            let table = self.mailboxes.get(&copy.mailbox).map(|mailbox| &mailbox.stored.keywords);
             let mut own = copy.flags.keyword_indexes().filter_map(|index| table?.get(index));
             own.any(|own| own.as_str().eq_ignore_ascii_case(keyword))
         };
@@ -246,11 +217,8 @@ impl View {
     }
 
     fn counted_mailboxes(&self) -> Vec<CountedMailbox> {
-        let ids: BTreeMap<_, _> = self
-            .mailboxes
-            .iter()
-            .map(|(id, entry)| (&entry.stored.name, *id))
-            .collect();
+        let ids: BTreeMap<_, _> =
+            self.mailboxes.iter().map(|(id, entry)| (&entry.stored.name, *id)).collect();
         let counted = self.mailboxes.iter().map(|(id, entry)| {
             let mut ancestors = std::iter::successors(entry.stored.name.parent(), |name| name.parent());
             CountedMailbox {
@@ -280,21 +248,12 @@ impl View {
         let side = |mailbox: MailboxId| usize::from(Some(mailbox) == self.trash);
         let mut has_unread = [false; 2];
         let mut change = |mailbox: &MailboxId, field: fn(&mut Counts) -> &mut u32| {
-            if let Some(count) = self
-                .mailboxes
-                .get_mut(mailbox)
-                .map(|entry| field(&mut entry.counts))
-            {
+            if let Some(count) = self.mailboxes.get_mut(mailbox).map(|entry| field(&mut entry.counts)) {
                 *count = count.saturating_add_signed(step);
             }
         };
         for entry in members.filter_map(|id| self.emails.get(id)) {
-            for mailbox in entry
-                .copies
-                .iter()
-                .map(|copy| copy.mailbox)
-                .collect::<BTreeSet<_>>()
-            {
+            for mailbox in entry.copies.iter().map(|copy| copy.mailbox).collect::<BTreeSet<_>>() {
                 change(&mailbox, |counts| &mut counts.emails);
                 if entry.is_unread() {
                     change(&mailbox, |counts| &mut counts.unread_emails);

@@ -27,11 +27,7 @@ pub struct Viewer {
 
 impl From<AccountId> for Viewer {
     fn from(account: AccountId) -> Self {
-        Self {
-            account,
-            reader: account,
-            scope: None,
-        }
+        Self { account, reader: account, scope: None }
     }
 }
 
@@ -46,10 +42,7 @@ struct Key {
 
 impl From<&Viewer> for Key {
     fn from(viewer: &Viewer) -> Self {
-        Self {
-            account: viewer.account,
-            scope: viewer.scope.clone(),
-        }
+        Self { account: viewer.account, scope: viewer.scope.clone() }
     }
 }
 
@@ -70,12 +63,7 @@ pub(crate) struct Views {
 
 impl Views {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self {
-            overviews: LruCache::sparse(OVERVIEWS_MAX),
-            all: LruCache::unbounded(),
-            bytes: 0,
-            bytes_max,
-        }
+        Self { overviews: LruCache::sparse(OVERVIEWS_MAX), all: LruCache::unbounded(), bytes: 0, bytes_max }
     }
 
     pub(crate) fn has(&self, account: AccountId) -> bool {

@@ -67,29 +67,13 @@ impl Account {
         let mut all = Contents::new();
         let mut next = Some(first);
         while let Some(first) = next {
-            let request = ExportQuery {
-                mailbox,
-                uids: UidSet::range(first, Uid::MAX),
-                content_offset: None,
-            };
+            let request = ExportQuery { mailbox, uids: UidSet::range(first, Uid::MAX), content_offset: None };
             let messages = self.storage.export_messages(&self.selector, request).await?;
             next = messages.last().and_then(|last| last.message.uid?.next());
             all.extend(messages.into_iter().filter_map(|exported| {
-                let ExportedMessage {
-                    message,
-                    size,
-                    is_imported,
-                    ..
-                } = exported;
+                let ExportedMessage { message, size, is_imported, .. } = exported;
                 let flags = message.flags;
-                Some((
-                    message.uid?,
-                    MessageInfo {
-                        flags,
-                        size,
-                        is_imported,
-                    },
-                ))
+                Some((message.uid?, MessageInfo { flags, size, is_imported }))
             }));
         }
         Ok(all)
@@ -122,11 +106,8 @@ impl Account {
         uids: UidSet,
         offset: usize,
     ) -> Result<Vec<ExportedMessage>, ImportError> {
-        let request = ExportQuery {
-            mailbox,
-            uids,
-            content_offset: Some(u32::try_from(offset).unwrap_or(u32::MAX)),
-        };
+        let request =
+            ExportQuery { mailbox, uids, content_offset: Some(u32::try_from(offset).unwrap_or(u32::MAX)) };
         Ok(self.storage.export_messages(&self.selector, request).await?)
     }
 
@@ -136,9 +117,7 @@ impl Account {
         mailbox: MailboxId,
         exported: ExportedMessage,
     ) -> Result<Option<MessageWithContent>, ImportError> {
-        let ExportedMessage {
-            mut message, size, ..
-        } = exported;
+        let ExportedMessage { mut message, size, .. } = exported;
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         if message.content.len() >= size {
             return Ok(Some(message));

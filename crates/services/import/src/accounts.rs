@@ -44,9 +44,7 @@ pub fn read_accounts(text: &str) -> (Vec<AccountEntry>, Vec<usize>) {
     for account in &mut accounts {
         let address = Address::for_new_account(account.address.as_str());
         let domain = address.as_ref().and_then(Address::domain);
-        account
-            .doubtful_line
-            .take_if(|_| domain.is_some_and(|domain| domains.contains(domain)));
+        account.doubtful_line.take_if(|_| domain.is_some_and(|domain| domains.contains(domain)));
     }
     (accounts, invalid)
 }
@@ -82,9 +80,7 @@ fn evident_domain(account: &AccountEntry) -> Option<String> {
 #[must_use]
 pub fn user_map_of(accounts: &[AccountEntry]) -> UserMap {
     let user_map = accounts.iter();
-    user_map
-        .map(|account| (account.user.clone(), account.address.clone()))
-        .collect()
+    user_map.map(|account| (account.user.clone(), account.address.clone())).collect()
 }
 
 #[cfg(test)]
@@ -94,10 +90,7 @@ mod tests {
     fn check(line: &str, expected: Option<(&str, Option<&str>, &str)>) {
         let read = read_accounts(line).0;
         let read = read.first().map(|account| {
-            let password = account
-                .password
-                .as_ref()
-                .map(|password| password.expose().as_str());
+            let password = account.password.as_ref().map(|password| password.expose().as_str());
             (account.user.as_str(), password, account.address.as_str())
         });
         assert_eq!(read, expected, "{line:?}");
@@ -107,25 +100,16 @@ mod tests {
     fn address_that_may_be_a_password_is_marked() {
         let list = "anna pw anna@example.org\nu7 eve@example.org\nbob secret\nbob bob@2024\nbob p@ss.word\n\
                     bob bob@example.org hunter2\nbob,secret,bob@example.org\nbob:secret";
-        let lines: Vec<_> = read_accounts(list)
-            .0
-            .iter()
-            .filter_map(|account| account.doubtful_line)
-            .collect();
+        let lines: Vec<_> =
+            read_accounts(list).0.iter().filter_map(|account| account.doubtful_line).collect();
         assert_eq!(lines, [3, 4, 5, 6, 7, 8]);
     }
 
     #[test]
     fn line_has_name_password_and_address() {
-        check(
-            "anna@example.org",
-            Some(("anna@example.org", None, "anna@example.org")),
-        );
+        check("anna@example.org", Some(("anna@example.org", None, "anna@example.org")));
         check("anna anna@example.org", Some(("anna", None, "anna@example.org")));
-        check(
-            "anna\t a # secret  anna@example.org",
-            Some(("anna", Some("a # secret"), "anna@example.org")),
-        );
+        check("anna\t a # secret  anna@example.org", Some(("anna", Some("a # secret"), "anna@example.org")));
         check("# anna", None);
         check("anna:hunter2 anna@example.org", None);
         check("anna,hunter 2 anna@example.org", None);

@@ -17,9 +17,7 @@ const UNSUPPORTED_FORMATS: [(&[u8], &str); 4] = [
 
 /// Returns the message in a file, decompressing it if necessary.
 pub(crate) fn plain(bytes: Vec<u8>) -> Result<Vec<u8>, ImportError> {
-    let unreadable = UNSUPPORTED_FORMATS
-        .iter()
-        .find(|(magic, _)| bytes.starts_with(magic));
+    let unreadable = UNSUPPORTED_FORMATS.iter().find(|(magic, _)| bytes.starts_with(magic));
     match unreadable {
         Some((_, what)) => Err(ImportError::Unreadable(what)),
         None if bytes.is_empty() => Err(ImportError::Unreadable("empty")),
@@ -57,14 +55,8 @@ mod tests {
         check(b"Subject: x\n\n", Ok(b"Subject: x\n\n"));
         let packed = zstd::stream::encode_all(b"Subject: y\n".as_slice(), 1).expect("compressed");
         check(&packed, Ok(b"Subject: y\n"));
-        check(
-            &compressed[..compressed.len() / 2],
-            Err("the message is compressed and damaged"),
-        );
-        check(
-            b"CRYPTED\x03\x07abc",
-            Err("the message is encrypted by the old server"),
-        );
+        check(&compressed[..compressed.len() / 2], Err("the message is compressed and damaged"));
+        check(b"CRYPTED\x03\x07abc", Err("the message is encrypted by the old server"));
         check(b"", Err("the message is empty"));
     }
 }

@@ -182,10 +182,7 @@ impl ImportError {
             ("UnknownIssuer", "it is self-signed, or its CA is unknown"),
             ("CaUsedAsEndEntity", "it is self-signed"),
             ("BadSignature", "it is self-signed, or its signature is invalid"),
-            (
-                "UnsupportedCertVersion",
-                "it is not an X.509 version 3 certificate",
-            ),
+            ("UnsupportedCertVersion", "it is not an X.509 version 3 certificate"),
             ("NotValidForName", "it is for another host name"),
             ("Expired", "it has expired"),
         ];

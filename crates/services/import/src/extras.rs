@@ -48,23 +48,16 @@ pub struct Coverage<'a> {
 impl Coverage<'_> {
     /// Returns the items of the source with digests of their values.
     pub(crate) fn items(&self, extras: &AccountExtras) -> BTreeMap<Item, u64> {
-        let scripts = extras
-            .scripts
-            .iter()
-            .map(|(name, content)| (Item::Script(name.to_string()), digest(content)));
+        let scripts =
+            extras.scripts.iter().map(|(name, content)| (Item::Script(name.to_string()), digest(content)));
         let rights = extras.rights.iter().filter(|grant| grant_value(grant) != 0);
         let rights = rights.map(|grant| (Item::from(grant), grant_value(grant)));
-        let annotations = extras
-            .annotations
-            .iter()
-            .map(|one| Item::annotation(one.mailbox.as_ref(), &one.entry));
+        let annotations =
+            extras.annotations.iter().map(|one| Item::annotation(one.mailbox.as_ref(), &one.entry));
         let subscribed = self.mailboxes.iter().filter(|found| found.subscribed);
         let subscribed = subscribed.map(|found| &found.name).chain(&extras.subscriptions);
         let others = annotations.chain(subscribed.map(|name| Item::Subscription(name.to_string())));
-        scripts
-            .chain(rights)
-            .chain(others.map(|item| (item, 0)))
-            .collect()
+        scripts.chain(rights).chain(others.map(|item| (item, 0))).collect()
     }
 
     /// Returns whether the run looked for an item.
@@ -82,10 +75,8 @@ impl Coverage<'_> {
             (FindingKind::Failed, None) => finding.messages == 0,
             (FindingKind::Failed | FindingKind::Skipped, part @ Some(_)) if part == item.part() => {
                 // The subject has the name before `--into` is applied.
-                let name = finding
-                    .subject
-                    .strip_suffix(": rights")
-                    .and_then(|name| MailboxName::parse(name).ok());
+                let name =
+                    finding.subject.strip_suffix(": rights").and_then(|name| MailboxName::parse(name).ok());
                 let name = name.and_then(|name| self.options.target_name(&name));
                 name.is_none_or(|name| Some(name.as_str()) == item.mailbox())
             }
@@ -119,19 +110,13 @@ impl Item {
 
     pub(crate) fn finding(&self, kind: FindingKind, reason: String) -> Finding {
         let part = self.part();
-        Finding {
-            part,
-            ..Finding::new(kind, self, reason)
-        }
+        Finding { part, ..Finding::new(kind, self, reason) }
     }
 }
 
 impl From<&ImportedGrant> for Item {
     fn from(grant: &ImportedGrant) -> Self {
-        Self::Grant(
-            grant.mailbox.to_string(),
-            grant.to.as_ref().map(Address::to_string),
-        )
+        Self::Grant(grant.mailbox.to_string(), grant.to.as_ref().map(Address::to_string))
     }
 }
 
@@ -139,11 +124,9 @@ impl fmt::Display for Item {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Script(name) => write!(formatter, "script {name}"),
-            Self::Grant(mailbox, to) => write!(
-                formatter,
-                "{mailbox}: rights of {}",
-                to.as_deref().unwrap_or("anyone")
-            ),
+            Self::Grant(mailbox, to) => {
+                write!(formatter, "{mailbox}: rights of {}", to.as_deref().unwrap_or("anyone"))
+            }
             Self::Annotation(Some(mailbox), entry) => write!(formatter, "{mailbox}: annotation {entry}"),
             Self::Annotation(None, entry) => write!(formatter, "server annotation {entry}"),
             Self::Subscription(name) => write!(formatter, "subscription {name}"),
@@ -158,10 +141,7 @@ pub(crate) fn grant_value(grant: &ImportedGrant) -> u64 {
 
 /// Lists every script, right and annotation.
 pub(crate) fn subjects(extras: &AccountExtras) -> impl Iterator<Item = (Part, String)> {
-    let scripts = extras
-        .scripts
-        .iter()
-        .map(|(name, _)| (Part::Scripts, script(name)));
+    let scripts = extras.scripts.iter().map(|(name, _)| (Part::Scripts, script(name)));
     let rights = extras.rights.iter().map(|one| (Part::Rights, grant(one)));
     let annotations = extras.annotations.iter();
     let annotations = annotations.map(|one| (Part::Annotations, annotation(one)));

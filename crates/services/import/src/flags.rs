@@ -41,9 +41,7 @@ pub(crate) fn parse(names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> (Named
 /// Lists the names of flags.
 pub(crate) fn names(flags: &NamedFlags) -> impl Iterator<Item = &str> {
     let system = SYSTEM.iter().filter(|(_, flag)| flags.system.has(*flag));
-    system
-        .map(|(name, _)| *name)
-        .chain(flags.keywords.iter().map(Keyword::as_str))
+    system.map(|(name, _)| *name).chain(flags.keywords.iter().map(Keyword::as_str))
 }
 
 #[cfg(test)]

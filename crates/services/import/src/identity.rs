@@ -43,10 +43,7 @@ impl AccountIdentity {
     /// Marks the export as one that no other account may import.
     #[must_use]
     pub fn with_supplement(self, is_supplement: bool) -> Self {
-        Self {
-            is_supplement,
-            ..self
-        }
+        Self { is_supplement, ..self }
     }
 
     /// Describes both accounts if `file` was written for another one with this address. Earlier versions recorded no
@@ -55,8 +52,7 @@ impl AccountIdentity {
         let other = match recorded {
             Some(recorded) => {
                 let mut own = self.restored_from.into_iter().chain([self.id]);
-                own.all(|id| id.to_string() != recorded)
-                    .then(|| format!("account {recorded}"))
+                own.all(|id| id.to_string() != recorded).then(|| format!("account {recorded}"))
             }
             None => {
                 let written = file.metadata().ok()?.modified().ok()?;
@@ -64,10 +60,7 @@ impl AccountIdentity {
                 is_older.then(|| "an earlier account".to_owned())
             }
         }?;
-        Some(format!(
-            "{other}, but {} is now account {}",
-            self.address, self.id
-        ))
+        Some(format!("{other}, but {} is now account {}", self.address, self.id))
     }
 
     #[cfg(test)]
@@ -90,11 +83,7 @@ impl AccountIdentity {
 pub fn check_restored(restoration: Option<Restoration>, removes: bool) -> Result<(), ImportError> {
     let lacks_mail =
         |restoration: Restoration| !restoration.is_complete || (removes && restoration.partial_at.is_some());
-    if restoration.is_some_and(lacks_mail) {
-        Err(ImportError::NotRestored)
-    } else {
-        Ok(())
-    }
+    if restoration.is_some_and(lacks_mail) { Err(ImportError::NotRestored) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -107,15 +96,7 @@ mod tests {
     fn incomplete_restore_is_not_exported_as_the_whole_account() {
         let allowed = |is_complete, partial_at| {
             [false, true].map(|removes| {
-                check_restored(
-                    Some(Restoration {
-                        of: None,
-                        is_complete,
-                        partial_at,
-                    }),
-                    removes,
-                )
-                .is_ok()
+                check_restored(Some(Restoration { of: None, is_complete, partial_at }), removes).is_ok()
             })
         };
         assert_eq!(allowed(false, None), [false, false]);
@@ -131,9 +112,8 @@ mod tests {
         let line = serde_json::json!({"export": {"account": "boss@example.org", "layout": crate::Layout::NestedMaildir, "owner": owner}});
         std::fs::create_dir(&root).expect("created");
         std::fs::write(root.join(MANIFEST), format!("{line}\n")).expect("written");
-        let location: MailLocation = format!("maildir:{}/%u", directory.path().display())
-            .parse()
-            .expect("a location");
+        let location: MailLocation =
+            format!("maildir:{}/%u", directory.path().display()).parse().expect("a location");
         for (source, predecessor, is_allowed) in [
             (Some(1), "old", true),
             (Some(2), "unrelated", false),

@@ -53,9 +53,8 @@ impl FromStr for MailLocation {
             return Ok(Self::Maildir(Template(path.to_owned())));
         }
         if let Some(path) = text.strip_prefix("mbox:") {
-            let (root, inbox) = path
-                .split_once(":INBOX=")
-                .map_or((path, None), |(root, inbox)| (root, Some(inbox)));
+            let (root, inbox) =
+                path.split_once(":INBOX=").map_or((path, None), |(root, inbox)| (root, Some(inbox)));
             let inbox = inbox.map(|path| Template(path.to_owned()));
             return Ok(Self::Mbox(Template(root.to_owned()), inbox));
         }
@@ -126,9 +125,8 @@ impl MailLocation {
         let Ok(Some(manifest)) = Manifest::read(&root) else {
             return false;
         };
-        let is_of_cluster = account
-            .cluster
-            .is_some_and(|own| manifest.owner.cluster == Some(own.to_string()));
+        let is_of_cluster =
+            account.cluster.is_some_and(|own| manifest.owner.cluster == Some(own.to_string()));
         is_of_cluster && account.conflict(manifest.owner.id.as_deref(), &root).is_some()
     }
 
@@ -144,10 +142,7 @@ impl MailLocation {
         for account in accounts {
             let path = template.of(&account.user);
             let address = &account.address;
-            if let Some(other) = owners
-                .insert(path.clone(), address)
-                .filter(|other| *other != address)
-            {
+            if let Some(other) = owners.insert(path.clone(), address).filter(|other| *other != address) {
                 let reason =
                     format!("both {other} and {address} would be exported there; use %u, or %d and %n");
                 return Err(ImportError::Occupied { path, reason });
@@ -193,20 +188,14 @@ impl Url {
         let (_, port, is_implicit) = schemes.iter().find(|(known, ..)| *known == scheme)?;
         let rest = rest.strip_suffix('/').unwrap_or(rest);
         // An IPv6 address contains colons too.
-        let named = rest
-            .rsplit_once(':')
-            .filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
+        let named = rest.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
         let (host, port) = match named {
             Some((host, port)) => (host, port.parse().ok()?),
             None => (rest, *port),
         };
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let is_host = !host.is_empty() && !host.contains(['/', '@', ' ']);
-        is_host.then(|| Self {
-            host: host.to_owned(),
-            port,
-            is_implicit: *is_implicit,
-        })
+        is_host.then(|| Self { host: host.to_owned(), port, is_implicit: *is_implicit })
     }
 
     /// Returns the server to connect to. Without a TLS client, the connection is plaintext.
@@ -226,11 +215,7 @@ impl Template {
     #[must_use]
     pub fn of(&self, user: &str) -> PathBuf {
         let (name, domain) = user.split_once('@').unwrap_or((user, ""));
-        let domain = if domain.is_empty() {
-            String::new()
-        } else {
-            file_name(domain)
-        };
+        let domain = if domain.is_empty() { String::new() } else { file_name(domain) };
         let mut path = String::with_capacity(self.0.len());
         let mut rest = self.0.as_str();
         while let Some((before, after)) = rest.split_once('%') {
@@ -266,24 +251,11 @@ mod tests {
     #[test]
     fn url_has_a_scheme_and_an_optional_port() {
         let found = |host: &str, port, is_implicit| Some((host.to_owned(), port, is_implicit));
-        assert_eq!(
-            url("imaps://mail.example.org"),
-            found("mail.example.org", 993, true)
-        );
-        assert_eq!(
-            url("imap://mail.example.org:1143/"),
-            found("mail.example.org", 1143, false)
-        );
+        assert_eq!(url("imaps://mail.example.org"), found("mail.example.org", 993, true));
+        assert_eq!(url("imap://mail.example.org:1143/"), found("mail.example.org", 1143, false));
         assert_eq!(url("imap://[::1]:1143"), found("::1", 1143, false));
         assert_eq!(url("imap://[::1]"), found("::1", 143, false));
-        for text in [
-            "mail.example.org",
-            "pop3://x",
-            "imaps://",
-            "imaps://x:y",
-            "imaps://a@b",
-            "imap:x",
-        ] {
+        for text in ["mail.example.org", "pop3://x", "imaps://", "imaps://x:y", "imaps://a@b", "imap:x"] {
             assert_eq!(url(text), None, "{text}");
         }
         assert!(Url::of_pop3("pop3s://x").is_ok() && Url::of_sieve("sieve://x").is_ok());
@@ -291,12 +263,7 @@ mod tests {
 
     #[test]
     fn user_names_cannot_leave_their_directory() {
-        for user in [
-            "./../../up@one.example",
-            "..@..",
-            "/etc/passwd@a/../..",
-            "@example.org",
-        ] {
+        for user in ["./../../up@one.example", "..@..", "/etc/passwd@a/../..", "@example.org"] {
             for (template, depth) in [("/srv/%u", 3), ("/srv/%d/%n", 4)] {
                 let path = Template(template.to_owned()).of(user);
                 assert_eq!(path.iter().count(), depth, "{}", path.display());
@@ -312,17 +279,10 @@ mod tests {
     #[test]
     fn accounts_that_would_share_a_directory_are_refused() {
         let accounts = crate::read_accounts("a@one.example\na@two.example").0;
-        let check = |location: &str| {
-            location
-                .parse::<MailLocation>()
-                .expect("a place")
-                .check_distinct(&accounts)
-        };
+        let check =
+            |location: &str| location.parse::<MailLocation>().expect("a place").check_distinct(&accounts);
         let refused = check("mbox:/srv/%n").expect_err("shared").to_string();
-        assert!(
-            refused.contains("/srv/a: both a@one.example and a@two.example"),
-            "{refused}"
-        );
+        assert!(refused.contains("/srv/a: both a@one.example and a@two.example"), "{refused}");
         assert!(check("maildir:/srv/%d/%n").is_ok() && check("imaps://example.org").is_ok());
     }
 
@@ -335,9 +295,7 @@ mod tests {
             let location = format!("{format}:{}/%u", folder.path().display());
             let location: MailLocation = location.parse().expect("a location");
             let accounts = crate::read_accounts(list).0;
-            let errors = accounts
-                .iter()
-                .filter_map(|account| location.check_path(account).err());
+            let errors = accounts.iter().filter_map(|account| location.check_path(account).err());
             let shown: Vec<_> = errors.map(|error| error.to_string()).collect();
             assert_eq!(shown, [format!("{}/%u", folder.path().display())]);
         }
@@ -346,10 +304,7 @@ mod tests {
     #[test]
     fn templates_expand_user_names() {
         let check = |template: &str, expected: &str| {
-            assert_eq!(
-                Template(template.to_owned()).of("anna@example.org"),
-                PathBuf::from(expected)
-            );
+            assert_eq!(Template(template.to_owned()).of("anna@example.org"), PathBuf::from(expected));
         };
         check("/var/vmail/%d/%n", "/var/vmail/example.org/anna");
         check("/srv/%u/50%/%%u%", "/srv/anna@example.org/50%/%anna@example.org%");
@@ -357,24 +312,12 @@ mod tests {
         let expected = |path: &str| Template(path.to_owned());
         assert_eq!(
             location,
-            Ok(MailLocation::Mbox(
-                expected("/srv/%n/mail"),
-                Some(expected("/var/mail/%n"))
-            ))
+            Ok(MailLocation::Mbox(expected("/srv/%n/mail"), Some(expected("/var/mail/%n"))))
         );
-        for text in [
-            "maildir:/srv/%u",
-            "mbox:/srv",
-            "mbox:/srv:INBOX=/var/mail/%n",
-            "imap://a:7",
-            "imaps://a:993",
-        ] {
-            assert_eq!(
-                text.parse()
-                    .map(|location: MailLocation| location.to_string())
-                    .as_deref(),
-                Ok(text)
-            );
+        for text in
+            ["maildir:/srv/%u", "mbox:/srv", "mbox:/srv:INBOX=/var/mail/%n", "imap://a:7", "imaps://a:993"]
+        {
+            assert_eq!(text.parse().map(|location: MailLocation| location.to_string()).as_deref(), Ok(text));
         }
     }
 }

@@ -38,10 +38,8 @@ impl SieveServer {
             .login
             .plain_message()
             .ok_or(ImportError::NotOffered("this login method over ManageSieve"))?;
-        let mut dialogue = SieveConnection {
-            stream: self.server.connect().await?,
-            wire: ReadBuffer::default(),
-        };
+        let mut dialogue =
+            SieveConnection { stream: self.server.connect().await?, wire: ReadBuffer::default() };
         dialogue.read_response("the connection").await?;
         if let Security::StartTls(client) = &self.server.security {
             dialogue.run_command("STARTTLS", "").await?;
@@ -155,28 +153,16 @@ mod tests {
             S: \"stop;\"
             S: OK \"done\"";
         let (server, script) = Script::server(&[dialogue]);
-        let login = Login::Password {
-            name: "anna".to_owned(),
-            password: Secret::new("pass".to_owned()),
-        };
+        let login = Login::Password { name: "anna".to_owned(), password: Secret::new("pass".to_owned()) };
         let mut extras = AccountExtras::default();
-        let findings = SieveServer { server, login }
-            .read(&mut extras)
-            .await
-            .expect("scripts");
+        let findings = SieveServer { server, login }.read(&mut extras).await.expect("scripts");
         script.check().await;
         let left_out: Vec<&str> = findings.iter().map(|finding| &*finding.subject).collect();
         assert_eq!(left_out, ["script unreadable"]);
-        let scripts: Vec<_> = extras
-            .scripts
-            .iter()
-            .map(|(name, text)| (name.as_str(), text.as_ref()))
-            .collect();
+        let scripts: Vec<_> =
+            extras.scripts.iter().map(|(name, text)| (name.as_str(), text.as_ref())).collect();
         let expected: [(&str, &[u8]); 2] = [("a \"b\"", b"keep;\r\n"), ("main", b"stop;")];
         assert_eq!(scripts, expected);
-        assert_eq!(
-            extras.active_script.as_ref().map(ScriptName::as_str),
-            Some("main")
-        );
+        assert_eq!(extras.active_script.as_ref().map(ScriptName::as_str), Some("main"));
     }
 }

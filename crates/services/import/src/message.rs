@@ -12,16 +12,11 @@ pub(crate) fn date(text: &[u8]) -> Option<InternalDate> {
 
 /// Returns the date in a message's Date header.
 pub(crate) fn sent(message: &[u8]) -> Option<InternalDate> {
-    fields_named(message, "Date")
-        .find_map(|field| field.date())
-        .map(internal)
+    fields_named(message, "Date").find_map(|field| field.date()).map(internal)
 }
 
 fn internal(date: SentDate) -> InternalDate {
-    InternalDate {
-        seconds: date.unix_seconds,
-        zone_minutes: date.offset_minutes,
-    }
+    InternalDate { seconds: date.unix_seconds, zone_minutes: date.offset_minutes }
 }
 
 /// Converts bare LF line endings, as used in files, to CRLF.
@@ -50,16 +45,10 @@ mod tests {
 
     #[test]
     fn all_date_formats_parse_alike() {
-        let expected = InternalDate {
-            seconds: 1_772_445_600,
-            zone_minutes: 60,
-        };
+        let expected = InternalDate { seconds: 1_772_445_600, zone_minutes: 60 };
         assert_eq!(date(b" 2-Mar-2026 11:00:00 +0100"), Some(expected));
         assert_eq!(date(b"Mon Mar  2 11:00:00 2026 +0100"), Some(expected));
-        assert_eq!(
-            sent(b"Subject: x\ndate: Mon, 02 Mar 2026 11:00:00 +0100\n\nx"),
-            Some(expected)
-        );
+        assert_eq!(sent(b"Subject: x\ndate: Mon, 02 Mar 2026 11:00:00 +0100\n\nx"), Some(expected));
         assert_eq!(date(b"yesterday"), None);
     }
 

@@ -124,32 +124,17 @@ impl Mover<'_> {
 
     async fn synchronize(&self) -> Result<Report, ImportError> {
         let mut inventory = self.with_retries(|| self.source.inventory()).await?;
-        let migration = ScriptMigration::new(&inventory, &self.options.names, |name| {
-            self.options.target_name(name)
-        });
+        let migration =
+            ScriptMigration::new(&inventory, &self.options.names, |name| self.options.target_name(name));
         let is_import = self.options.sieve.is_some();
         let shared = is_import.then(|| migration.shared.take_subscriptions(&mut inventory));
         let left_out = self.options.select(&mut inventory);
-        inventory
-            .extras
-            .subscriptions
-            .extend(shared.into_iter().flatten());
-        if self
-            .with_retries(|| self.target.adopt(self.source, &inventory))
-            .await?
-        {
+        inventory.extras.subscriptions.extend(shared.into_iter().flatten());
+        if self.with_retries(|| self.target.adopt(self.source, &inventory)).await? {
             // Every mailbox is compared again, even if it has not changed since the earlier version saw it.
-            self.state
-                .names()
-                .iter()
-                .try_for_each(|name| self.state.forget(name))?;
+            self.state.names().iter().try_for_each(|name| self.state.forget(name))?;
         }
-        let AccountInventory {
-            mailboxes,
-            extras,
-            findings,
-            ..
-        } = inventory;
+        let AccountInventory { mailboxes, extras, findings, .. } = inventory;
         let mut report = Report::default();
         report.record(findings);
         let prepare = || self.target.prepare(&mailboxes, self.options.mode);
@@ -173,20 +158,13 @@ impl Mover<'_> {
         for (name, pending) in &mut pending {
             self.remove(name, pending, doubt.as_deref(), &mut report).await;
         }
-        self.retire_missing(&mailboxes, doubt.as_deref(), &mut report)
-            .await;
+        self.retire_missing(&mailboxes, doubt.as_deref(), &mut report).await;
         self.extras(extras, &mailboxes, &migration, &mut report).await;
         for (name, pending) in pending {
-            let recorded = pending
-                .seen
-                .map_or(Ok(()), |seen| self.state.set_seen(name, seen));
+            let recorded = pending.seen.map_or(Ok(()), |seen| self.state.set_seen(name, seen));
             report.record(recorded.err().map(|error| Finding::failed(name, &error)));
         }
-        for finding in report
-            .findings
-            .iter_mut()
-            .filter(|finding| finding.kind.is_loss())
-        {
+        for finding in report.findings.iter_mut().filter(|finding| finding.kind.is_loss()) {
             if finding.part.is_some_and(|part| self.options.skips(part)) {
                 finding.kind = FindingKind::Excluded;
             }
@@ -249,11 +227,7 @@ impl Mover<'_> {
         for found in mailboxes {
             missing.remove(&found.name);
         }
-        let obstacle = if self.options.follow_source {
-            doubt
-        } else {
-            Some("--follow-source was not given")
-        };
+        let obstacle = if self.options.follow_source { doubt } else { Some("--follow-source was not given") };
         for name in missing.iter().rev().filter(|name| self.options.covers(name)) {
             let retired = match obstacle {
                 Some(obstacle) => {
@@ -261,19 +235,12 @@ impl Mover<'_> {
                     let refusal = self.refusal_to_retire(name).await;
                     Ok(refusal.unwrap_or_else(|| Outcome::deferred(Finding::notice(name, reason))))
                 }
-                None => {
-                    self.with_retries(|| self.target.retire(name, self.options.mode))
-                        .await
-                }
+                None => self.with_retries(|| self.target.retire(name, self.options.mode)).await,
             };
             let retired = retired.and_then(|outcome| {
                 report.balance.removed += outcome.removed;
                 report.record(outcome.findings);
-                if outcome.is_deferred {
-                    Ok(())
-                } else {
-                    self.state.forget(name)
-                }
+                if outcome.is_deferred { Ok(()) } else { self.state.forget(name) }
             });
             report.record(retired.err().map(|error| Finding::failed(name, &error)));
         }
@@ -313,18 +280,13 @@ impl Mover<'_> {
         match self.options.ownership {
             Ownership::Foreign => {
                 skipped.annotations.extend(
-                    extras
-                        .annotations
-                        .extract_if(.., |annotation| passes_mail_on(&annotation.entry)),
+                    extras.annotations.extract_if(.., |annotation| passes_mail_on(&annotation.entry)),
                 );
-                let findings = unsupported(
-                    &skipped,
-                    "left out, because it may be another user's; see --same-user",
+                let findings =
+                    unsupported(&skipped, "left out, because it may be another user's; see --same-user");
+                report.record(
+                    findings.into_iter().map(|finding| Finding { kind: FindingKind::Excluded, ..finding }),
                 );
-                report.record(findings.into_iter().map(|finding| Finding {
-                    kind: FindingKind::Excluded,
-                    ..finding
-                }));
             }
             Ownership::Presumed | Ownership::Own => {
                 report.record(unsupported(&skipped, "left out on request"))
@@ -336,15 +298,8 @@ impl Mover<'_> {
         if let Some(language) = &self.options.sieve {
             report.record(migration.apply(&mut extras, language));
         }
-        let coverage = Coverage {
-            options: self.options,
-            mailboxes,
-            findings: &report.findings,
-        };
-        let store = || {
-            self.target
-                .sync_extras(extras.clone(), &coverage, self.options.mode)
-        };
+        let coverage = Coverage { options: self.options, mailboxes, findings: &report.findings };
+        let store = || self.target.sync_extras(extras.clone(), &coverage, self.options.mode);
         let subject = "subscriptions, scripts, rights and annotations";
         let stored = self.with_retries(store).await;
         report.record(stored.unwrap_or_else(|error| vec![Finding::failed(subject, &error)]));

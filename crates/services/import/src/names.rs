@@ -102,9 +102,7 @@ const USES: [(SpecialUse, &[&str]); 5] = [
     ),
     (
         SpecialUse::ARCHIVE,
-        &[
-            "archive", "archives", "archiv", "archivio", "archivo", "archief", "arquivo", "archiwum",
-        ],
+        &["archive", "archives", "archiv", "archivio", "archivo", "archief", "arquivo", "archiwum"],
     ),
 ];
 
@@ -131,9 +129,7 @@ impl Names {
     pub(crate) fn assign<'a>(&mut self, levels: impl IntoIterator<Item = &'a str>) -> Option<MailboxName> {
         let levels: Vec<String> = levels.into_iter().map(level).collect();
         let text = levels.join(&SEPARATOR.to_string());
-        let text = text
-            .strip_prefix('~')
-            .map_or(text.clone(), |rest| format!("_{rest}"));
+        let text = text.strip_prefix('~').map_or(text.clone(), |rest| format!("_{rest}"));
         let name = MailboxName::parse(&text).ok()?;
         let free = numbered(name.as_str())
             .map_while(|name| MailboxName::parse(&name).ok())
@@ -176,9 +172,7 @@ pub(crate) fn guess_uses<'a>(mailboxes: impl Iterator<Item = (&'a MailboxName, &
             let named =
                 all.filter(|(_, (mailbox, known))| **known == SpecialUse::NONE && has_name(mailbox, name));
             // `Sent` takes precedence over `INBOX/Sent`.
-            named
-                .min_by_key(|(_, (mailbox, _))| mailbox.parent().is_some())
-                .map(|(at, _)| at)
+            named.min_by_key(|(_, (mailbox, _))| mailbox.parent().is_some()).map(|(at, _)| at)
         };
         if let Some(at) = names.iter().find_map(|name| named(name))
             && let Some((_, found)) = mailboxes.get_mut(at)
@@ -244,23 +238,9 @@ mod tests {
             (name("Spam"), SpecialUse::NONE),
             (name("Junk"), SpecialUse::NONE),
         ];
-        guess_uses(
-            mailboxes
-                .iter_mut()
-                .map(|(name, special_use)| (&*name, special_use)),
-        );
+        guess_uses(mailboxes.iter_mut().map(|(name, special_use)| (&*name, special_use)));
         let uses = mailboxes.map(|(_, special_use)| special_use);
         let none = SpecialUse::NONE;
-        assert_eq!(
-            uses,
-            [
-                SpecialUse::SENT,
-                none,
-                SpecialUse::TRASH,
-                none,
-                none,
-                SpecialUse::JUNK
-            ]
-        );
+        assert_eq!(uses, [SpecialUse::SENT, none, SpecialUse::TRASH, none, none, SpecialUse::JUNK]);
     }
 }

@@ -30,10 +30,8 @@ struct PopConnection {
 impl PopServer {
     /// Lists the account's messages in POP3 order.
     pub(crate) async fn list(&self) -> Result<Vec<PopMessage>, ImportError> {
-        let mut dialogue = PopConnection {
-            stream: self.server.connect().await?,
-            wire: ReadBuffer::default(),
-        };
+        let mut dialogue =
+            PopConnection { stream: self.server.connect().await?, wire: ReadBuffer::default() };
         dialogue.reply("the connection").await?;
         if let Security::StartTls(client) = &self.server.security {
             dialogue.run_command("STLS", "").await?;
@@ -113,17 +111,11 @@ mod tests {
 
     async fn list(dialogue: &str) -> Result<Vec<(String, u64)>, ImportError> {
         let (server, script) = Script::server(&[dialogue]);
-        let server = PopServer {
-            server,
-            name: "anna".to_owned(),
-            password: Secret::new("a secret ".to_owned()),
-        };
+        let server =
+            PopServer { server, name: "anna".to_owned(), password: Secret::new("a secret ".to_owned()) };
         let listed = server.list().await;
         script.check().await;
-        Ok(listed?
-            .into_iter()
-            .map(|message| (message.uidl.to_string(), message.size))
-            .collect())
+        Ok(listed?.into_iter().map(|message| (message.uidl.to_string(), message.size)).collect())
     }
 
     /// RFC 1939 §7.

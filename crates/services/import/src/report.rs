@@ -69,14 +69,7 @@ pub struct Balance {
 
 impl Display for Balance {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            found,
-            stored,
-            present,
-            skipped,
-            failed,
-            removed,
-        } = self;
+        let Self { found, stored, present, skipped, failed, removed } = self;
         write!(
             formatter,
             "found {found} = stored {stored} + already present {present} + skipped {skipped} + failed {failed}; removed {removed}"
@@ -166,13 +159,7 @@ impl FindingKind {
 impl Finding {
     /// Returns a finding that concerns no known number of messages.
     pub fn new(kind: FindingKind, subject: impl Display, reason: impl Display) -> Self {
-        Self {
-            kind,
-            subject: subject.to_string(),
-            reason: reason.to_string(),
-            messages: 0,
-            part: None,
-        }
+        Self { kind, subject: subject.to_string(), reason: reason.to_string(), messages: 0, part: None }
     }
 
     /// Returns a [`FindingKind::Failed`] whose reason is the error with its causes.

@@ -40,11 +40,7 @@ impl Naming {
         let translate = |(at, character): (usize, char)| {
             let opens = name.get(at..).is_some_and(|rest| rest.starts_with("${"));
             in_variable = opens || (in_variable && character != '}');
-            if Some(character) == self.separator && !in_variable {
-                SEPARATOR
-            } else {
-                character
-            }
+            if Some(character) == self.separator && !in_variable { SEPARATOR } else { character }
         };
         name.char_indices().map(translate).collect()
     }
@@ -186,10 +182,7 @@ impl ScriptMigration {
             None => MailboxName::parse(&translated).map_or(translated, |name| self.spelling(old, &name)),
         };
         if new != old {
-            findings.push(Finding::notice(
-                location,
-                format!("mailbox {old:?} is now {new:?}"),
-            ));
+            findings.push(Finding::notice(location, format!("mailbox {old:?} is now {new:?}")));
         }
         if mailbox.is_computed && !is_same_style {
             let reason = format!(
@@ -218,16 +211,11 @@ impl ScriptMigration {
             separator: Some(separator),
             shared: None,
         });
-        [name.to_owned(), decoded(name.as_bytes())]
-            .iter()
-            .find_map(|name| {
-                let mut namings =
-                    std::iter::once(&self.naming).chain(usual.iter().filter(|_| self.is_guessed));
-                let exact = self.listed.get(name).or_else(|| self.by_inventory_name.get(name));
-                exact.or_else(|| {
-                    namings.find_map(|naming| self.by_inventory_name.get(&naming.translate(name)))
-                })
-            })
+        [name.to_owned(), decoded(name.as_bytes())].iter().find_map(|name| {
+            let mut namings = std::iter::once(&self.naming).chain(usual.iter().filter(|_| self.is_guessed));
+            let exact = self.listed.get(name).or_else(|| self.by_inventory_name.get(name));
+            exact.or_else(|| namings.find_map(|naming| self.by_inventory_name.get(&naming.translate(name))))
+        })
     }
 }
 
@@ -244,11 +232,7 @@ mod tests {
     use crate::source::FoundMailbox;
 
     fn dotted(prefix: &str) -> Naming {
-        Naming {
-            prefix: prefix.to_owned(),
-            separator: Some('.'),
-            shared: None,
-        }
+        Naming { prefix: prefix.to_owned(), separator: Some('.'), shared: None }
     }
 
     /// Imports an active script into an account with these mailboxes, each with its name at the source and here.
@@ -268,11 +252,8 @@ mod tests {
             special_use: SpecialUse::NONE,
             subscribed: true,
         });
-        let inventory = AccountInventory {
-            mailboxes: found.collect(),
-            naming,
-            ..AccountInventory::default()
-        };
+        let inventory =
+            AccountInventory { mailboxes: found.collect(), naming, ..AccountInventory::default() };
         let name = ScriptName::parse("main").expect("a name");
         let mut extras = AccountExtras {
             scripts: vec![(name.clone(), Bytes::copy_from_slice(script.as_bytes()))],
@@ -311,11 +292,7 @@ mod tests {
             ("\"INBOX.Entw&APw-rfe\"", "\"Entwürfe\"", &[Notice]),
             (":create \"INBOX.New.one\"", ":create \"New/one\"", &[Notice]),
             ("\"INBOX.Gone\"", "\"Gone\"", &[Notice, Notice]),
-            (
-                "\"INBOX.a.${global.b}.c\"",
-                "\"a/${global.b}/c\"",
-                &[Notice, Changed],
-            ),
+            ("\"INBOX.a.${global.b}.c\"", "\"a/${global.b}/c\"", &[Notice, Changed]),
         ];
         for (old, new, kinds) in cases {
             check(&dotted("INBOX."), &mailboxes, old, new, kinds);
@@ -342,10 +319,7 @@ mod tests {
             style: NameStyle::new("INBOX.", ".", false).expect("a style"),
             ..SiteNames::default()
         };
-        let listed = Naming {
-            shared: Some(Vec::new()),
-            ..dotted("INBOX.")
-        };
+        let listed = Naming { shared: Some(Vec::new()), ..dotted("INBOX.") };
         let script = r#"require ["fileinto", "mailbox", "variables"]; set "base" "INBOX.Lists";
             fileinto :create "INBOX.Bills"; fileinto :create "INBOX.Old"; fileinto "${base}.go"; fileinto "INBOX.Lists.go";"#;
         // A stray `.INBOX.Old` makes the files look like those of a server without a prefix.
@@ -370,20 +344,8 @@ mod tests {
     #[test]
     fn rule_for_a_shared_mailbox_is_mapped_or_reported() {
         let (naming, ada) = (Naming::default(), "\"shared/ada@example.org/Work\"");
-        check(
-            &naming,
-            &[],
-            ada,
-            "\"Other Users/ada@example.org/Work\"",
-            &[Notice],
-        );
-        check(
-            &naming,
-            &[],
-            "\"shared/ada/Work\"",
-            "\"shared/ada/Work\"",
-            &[Changed],
-        );
+        check(&naming, &[], ada, "\"Other Users/ada@example.org/Work\"", &[Notice]);
+        check(&naming, &[], "\"shared/ada/Work\"", "\"shared/ada/Work\"", &[Changed]);
         check(
             &naming,
             &[("/mail/shared", "shared")],
@@ -399,14 +361,8 @@ mod tests {
         let (extras, findings) = import(Naming::default(), &[], script);
         assert_eq!(extras.scripts[0].1, script);
         assert_eq!(extras.active_script, None);
-        let found: Vec<_> = findings
-            .iter()
-            .map(|finding| (finding.kind, &*finding.subject))
-            .collect();
-        assert_eq!(
-            found,
-            [(Changed, "script main, line 2"), (Changed, "script main, line 3")]
-        );
+        let found: Vec<_> = findings.iter().map(|finding| (finding.kind, &*finding.subject)).collect();
+        assert_eq!(found, [(Changed, "script main, line 2"), (Changed, "script main, line 3")]);
         assert!(findings[0].reason.contains("vnd.dovecot.pipe"));
     }
 
@@ -415,9 +371,6 @@ mod tests {
         let script = "require \"notify\";\nnotify :options \"a@example.org\";";
         let (extras, findings) = import(Naming::default(), &[], script);
         assert!(extras.active_script.is_some());
-        assert!(
-            findings.iter().all(|finding| finding.kind == Notice),
-            "{findings:?}"
-        );
+        assert!(findings.iter().all(|finding| finding.kind == Notice), "{findings:?}");
     }
 }

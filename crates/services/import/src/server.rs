@@ -73,12 +73,7 @@ impl Server {
     #[must_use]
     pub fn new(host: String, port: u16, security: Security) -> Self {
         let dial = Arc::new(TcpDialer);
-        Self {
-            host,
-            port,
-            security,
-            dial,
-        }
+        Self { host, port, security, dial }
     }
 
     fn name(&self) -> String {
@@ -89,10 +84,7 @@ impl Server {
     pub(crate) async fn connect(&self) -> Result<Box<dyn Transport>, ImportError> {
         let dialled = timeout(CONNECT_TIMEOUT, self.dial.dial(&self.host, self.port)).await;
         let dialled = dialled.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        let stream = dialled.map_err(|source| ImportError::Connect {
-            server: self.name(),
-            source,
-        })?;
+        let stream = dialled.map_err(|source| ImportError::Connect { server: self.name(), source })?;
         match &self.security {
             Security::Implicit(client) => self.start_tls(client, stream).await,
             Security::None | Security::StartTls(_) => Ok(stream),

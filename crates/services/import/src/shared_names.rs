@@ -55,19 +55,13 @@ impl SharedNames {
             let roots = USUAL_ROOTS.into_iter().filter(|(prefix, _)| !is_own(prefix));
             roots.map(|(prefix, root)| (prefix.to_owned(), root)).collect()
         };
-        Self {
-            roots: inventory.naming.shared.clone().unwrap_or_else(usual),
-            site: site.clone(),
-        }
+        Self { roots: inventory.naming.shared.clone().unwrap_or_else(usual), site: site.clone() }
     }
 
     /// Returns the source's prefixes that are different here.
     pub(crate) fn renamed_roots(&self) -> impl Iterator<Item = &str> {
         let renamed = |(prefix, root): &&(String, &str)| prefix.strip_suffix(SEPARATOR) != Some(root);
-        self.roots
-            .iter()
-            .filter(renamed)
-            .map(|(prefix, _)| prefix.as_str())
+        self.roots.iter().filter(renamed).map(|(prefix, _)| prefix.as_str())
     }
 
     /// Returns the name here of a shared mailbox, or why it has none. Returns `None` for a personal name.
@@ -75,9 +69,7 @@ impl SharedNames {
         let below = |(prefix, root): &(String, &'static str)| Some((name.strip_prefix(prefix)?, *root));
         let (rest, root) = self.roots.iter().find_map(below)?;
         let rest = match root {
-            OTHER_USERS => self
-                .with_owner(rest)
-                .ok_or("its owner is not in the list of accounts"),
+            OTHER_USERS => self.with_owner(rest).ok_or("its owner is not in the list of accounts"),
             _ if self.site.has_public_folders => Ok(rest.to_owned()),
             _ => Err("it is public, and `imap.public_account` is not set"),
         };
@@ -98,16 +90,9 @@ impl SharedNames {
                     && domain.is_empty()
                     && user.matches('@').count() == 1
                     && domain_of(&user).is_some_and(|domain| domain.contains('.'));
-                let owner = if is_whole {
-                    self.site.users.find(&user)
-                } else {
-                    self.site.users.listed(&user)
-                }?;
-                let rest = if rest.is_empty() {
-                    "INBOX".to_owned()
-                } else {
-                    rest.join("/")
-                };
+                let owner =
+                    if is_whole { self.site.users.find(&user) } else { self.site.users.listed(&user) }?;
+                let rest = if rest.is_empty() { "INBOX".to_owned() } else { rest.join("/") };
                 Some(format!("{owner}/{rest}"))
             })
         };

@@ -81,28 +81,16 @@ impl MailLocation {
                 // Both standard ports lead to the same mail.
                 let port = if server.port == 993 { 143 } else { server.port };
                 let host = server.host.trim_end_matches('.').to_lowercase();
-                SourceId::of(&[
-                    b"imap",
-                    host.as_bytes(),
-                    &port.to_be_bytes(),
-                    user.as_bytes(),
-                    into,
-                ])
+                SourceId::of(&[b"imap", host.as_bytes(), &port.to_be_bytes(), user.as_bytes(), into])
             }
             Self::Maildir(path) => {
                 let path = resolved(&path.of(user));
                 // A home directory and the Maildir in it are the same source.
-                let home = path
-                    .parent()
-                    .filter(|_| path.ends_with("Maildir"))
-                    .unwrap_or(&path);
+                let home = path.parent().filter(|_| path.ends_with("Maildir")).unwrap_or(&path);
                 SourceId::of(&[b"maildir", home.as_os_str().as_encoded_bytes(), into])
             }
             Self::Mbox(path, inbox) => {
-                let inbox = inbox
-                    .as_ref()
-                    .map(|path| resolved(&path.of(user)))
-                    .unwrap_or_default();
+                let inbox = inbox.as_ref().map(|path| resolved(&path.of(user))).unwrap_or_default();
                 let paths = [resolved(&path.of(user)), inbox];
                 let [path, inbox] = paths.each_ref().map(|path| path.as_os_str().as_encoded_bytes());
                 SourceId::of(&[b"mbox", path, inbox, into])
@@ -186,25 +174,17 @@ impl Site {
         let user = account.user.clone();
         let own = || account.password.clone().ok_or(ImportError::NoPassword);
         Ok(match &self.access {
-            Access::Users => Login::Password {
-                name: user,
-                password: own()?,
-            },
+            Access::Users => Login::Password { name: user, password: own()? },
             Access::Tokens => Login::Token { user, token: own()? },
-            Access::Master(name, password) if name.contains("%u") => Login::Password {
-                name: name.replace("%u", &user),
-                password: password.clone(),
-            },
-            Access::Master(name, password) => Login::Master {
-                user,
-                master: name.clone(),
-                password: password.clone(),
-            },
-            Access::ProxyAuth(name, password) => Login::ProxyAuth {
-                user,
-                master: name.clone(),
-                password: password.clone(),
-            },
+            Access::Master(name, password) if name.contains("%u") => {
+                Login::Password { name: name.replace("%u", &user), password: password.clone() }
+            }
+            Access::Master(name, password) => {
+                Login::Master { user, master: name.clone(), password: password.clone() }
+            }
+            Access::ProxyAuth(name, password) => {
+                Login::ProxyAuth { user, master: name.clone(), password: password.clone() }
+            }
         })
     }
 

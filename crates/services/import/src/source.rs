@@ -84,10 +84,7 @@ impl Alteration {
     /// Returns the loss of a flag or keyword.
     #[must_use]
     pub fn flag_dropped(name: &str, why: &str) -> Self {
-        Self {
-            reason: format!("dropped the flag {name}: {why}"),
-            part: Some(Part::Keywords),
-        }
+        Self { reason: format!("dropped the flag {name}: {why}"), part: Some(Part::Keywords) }
     }
 }
 
@@ -166,10 +163,7 @@ pub(crate) async fn read_each(
     let pass = async {
         while let Some(batch) = received.recv().await {
             for message in batch.messages {
-                message
-                    .uid
-                    .into_iter()
-                    .for_each(|uid| each(uid, &message.content));
+                message.uid.into_iter().for_each(|uid| each(uid, &message.content));
             }
         }
     };
@@ -200,11 +194,7 @@ impl Batches {
     #[must_use]
     pub fn channel() -> (Self, mpsc::Receiver<Batch>) {
         let (sender, receiver) = mpsc::channel(1);
-        let batches = Self {
-            sender,
-            batch: Batch::default(),
-            bytes: 0,
-        };
+        let batches = Self { sender, batch: Batch::default(), bytes: 0 };
         (batches, receiver)
     }
 

@@ -24,16 +24,10 @@ pub(crate) struct StableNames {
 impl Source for StableNames {
     async fn inventory(&self) -> Result<AccountInventory, ImportError> {
         let mut inventory = self.source.inventory().await?;
-        let given: BTreeSet<MailboxName> = inventory
-            .mailboxes
-            .iter()
-            .map(|found| found.name.clone())
-            .collect();
-        let mut mailboxes: Vec<_> = inventory
-            .mailboxes
-            .iter_mut()
-            .filter(|found| !found.name.is_inbox())
-            .collect();
+        let given: BTreeSet<MailboxName> =
+            inventory.mailboxes.iter().map(|found| found.name.clone()).collect();
+        let mut mailboxes: Vec<_> =
+            inventory.mailboxes.iter_mut().filter(|found| !found.name.is_inbox()).collect();
         // Recorded names go first.
         mailboxes.sort_by_cached_key(|found| self.state.imported_name(&found.location).is_none());
         let mut taken = BTreeSet::new();
@@ -42,10 +36,7 @@ impl Source for StableNames {
             let recorded = self.state.imported_name(&found.location);
             let others = numbered(found.name.as_str()).map_while(|name| MailboxName::parse(&name).ok());
             let others = others.filter(|name| *name == found.name || !given.contains(name));
-            let name = recorded
-                .into_iter()
-                .chain(others)
-                .find(|name| !taken.contains(name));
+            let name = recorded.into_iter().chain(others).find(|name| !taken.contains(name));
             let name = name.ok_or(ImportError::InvalidName)?;
             self.state.set_imported_name(&found.location, &name)?;
             taken.insert(name.clone());
@@ -57,19 +48,14 @@ impl Source for StableNames {
             }
         }
         let rights = inventory.extras.rights.iter_mut().map(|grant| &mut grant.mailbox);
-        let annotations = inventory
-            .extras
-            .annotations
-            .iter_mut()
-            .filter_map(|one| one.mailbox.as_mut());
+        let annotations = inventory.extras.annotations.iter_mut().filter_map(|one| one.mailbox.as_mut());
         for name in rights.chain(annotations) {
             if let Some((new, _)) = renames.get(name) {
                 *name = new.clone();
             }
         }
-        let findings = renames
-            .values()
-            .map(|(name, subject)| Finding::changed(subject, renamed_reason(name)));
+        let findings =
+            renames.values().map(|(name, subject)| Finding::changed(subject, renamed_reason(name)));
         inventory.findings.extend(findings);
         Ok(inventory)
     }

@@ -137,11 +137,7 @@ impl State {
         };
         let mut state = open(path)?;
         if state.0.lock().owner.as_ref().is_some_and(|known| known != owner) {
-            let name = [
-                path.file_name().unwrap_or_default().as_encoded_bytes(),
-                owner.as_bytes(),
-            ]
-            .concat();
+            let name = [path.file_name().unwrap_or_default().as_encoded_bytes(), owner.as_bytes()].concat();
             state = open(&path.with_file_name(format!("{:016x}", digest(&name))))?;
         }
         let mut lines = state.0.lock();
@@ -348,32 +344,19 @@ impl State {
     /// Forgets which messages of a mailbox the remote server has received.
     pub(crate) fn forget_sent(&self, name: &MailboxName) -> Result<(), ImportError> {
         let mut lines = self.0.lock();
-        if lines.clear_sent(name.as_str()) {
-            lines.add(&Line::Unsent(name.to_string()))
-        } else {
-            Ok(())
-        }
+        if lines.clear_sent(name.as_str()) { lines.add(&Line::Unsent(name.to_string())) } else { Ok(()) }
     }
 
     /// Records that a message is about to be sent, and cannot get a remote UID below `floor`.
     pub(crate) fn begin_send(&self, name: &MailboxName, uid: Uid, floor: u32) -> Result<(), ImportError> {
         let mut lines = self.0.lock();
-        lines
-            .in_flight
-            .entry(name.to_string())
-            .or_default()
-            .insert(uid.get(), floor);
+        lines.in_flight.entry(name.to_string()).or_default().insert(uid.get(), floor);
         lines.add(&Line::Sending(name.to_string(), uid.get(), floor))
     }
 
     /// Returns the `floor` of a message that was sent without confirmation.
     pub(crate) fn in_flight(&self, name: &MailboxName, uid: Uid) -> Option<u32> {
-        self.0
-            .lock()
-            .in_flight
-            .get(name.as_str())?
-            .get(&uid.get())
-            .copied()
+        self.0.lock().in_flight.get(name.as_str())?.get(&uid.get()).copied()
     }
 
     /// Records that the remote server has received messages.
@@ -440,10 +423,8 @@ mod tests {
         let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("anna");
         let number = |validity: Option<u32>, messages: &[(u64, Option<u32>)]| {
-            let messages: Vec<_> = messages
-                .iter()
-                .map(|(digest, listed)| (*digest, listed.map(uid)))
-                .collect();
+            let messages: Vec<_> =
+                messages.iter().map(|(digest, listed)| (*digest, listed.map(uid))).collect();
             let state = State::open(&path).expect("a state");
             let validity = validity.and_then(UidValidity::new);
             let (validity, uids) = state.number("x", validity, None, &messages).expect("numbers");
@@ -451,40 +432,22 @@ mod tests {
         };
         let (first, uids) = number(None, &[(10, None), (20, None), (30, None)]);
         assert_eq!(uids, [1, 2, 3]);
-        assert_eq!(
-            number(None, &[(20, None), (40, None), (10, None)]),
-            (first, vec![2, 4, 1])
-        );
+        assert_eq!(number(None, &[(20, None), (40, None), (10, None)]), (first, vec![2, 4, 1]));
         // One message had no UID when first seen, and its server has since given the assigned UID to another message.
         let validity = UidValidity::new(7);
-        assert_eq!(
-            number(Some(7), &[(1, Some(5)), (2, None)]),
-            (validity, vec![5, 6])
-        );
-        assert_eq!(
-            number(Some(7), &[(1, Some(5)), (3, Some(6)), (2, Some(7))]),
-            (validity, vec![5, 7, 6])
-        );
+        assert_eq!(number(Some(7), &[(1, Some(5)), (2, None)]), (validity, vec![5, 6]));
+        assert_eq!(number(Some(7), &[(1, Some(5)), (3, Some(6)), (2, Some(7))]), (validity, vec![5, 7, 6]));
     }
 
     #[test]
     fn sent_uids_belong_to_one_owner_and_one_uidvalidity() {
         let folder = tempfile::tempdir().expect("a directory");
-        let (path, name, uids) = (
-            folder.path().join("anna"),
-            MailboxName::inbox(),
-            UidSet::range(uid(1), uid(3)),
-        );
-        State::open(&path)
-            .expect("a state")
-            .record_sent(&name, &uids)
-            .expect("written");
+        let (path, name, uids) =
+            (folder.path().join("anna"), MailboxName::inbox(), UidSet::range(uid(1), uid(3)));
+        State::open(&path).expect("a state").record_sent(&name, &uids).expect("written");
         let sent = |owner, validity| {
             let state = State::open_for(&path, owner, Mode::Write).expect("a state");
-            state
-                .sent(&name, UidValidity::new(validity))
-                .expect("written")
-                .len()
+            state.sent(&name, UidValidity::new(validity)).expect("written").len()
         };
         assert_eq!([sent("anna", 7), sent("bob", 7), sent("anna", 7)], [3, 0, 3]);
         assert_eq!([sent("anna", 8), sent("anna", 8)], [0, 0]);
@@ -494,12 +457,7 @@ mod tests {
     fn torn_last_line_is_ignored() {
         let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("anna");
-        let seen = |messages| Seen {
-            uid_validity: 7,
-            highest_modseq: 1 << 60,
-            uid_next: 9,
-            messages,
-        };
+        let seen = |messages| Seen { uid_validity: 7, highest_modseq: 1 << 60, uid_next: 9, messages };
         let name = MailboxName::inbox();
         let state = State::open(&path).expect("a state");
         assert_eq!(state.seen(&name), None);

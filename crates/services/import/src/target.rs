@@ -81,10 +81,7 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// Fails if they cannot be removed.
     async fn retire(&self, name: &MailboxName, _mode: Mode) -> Result<Outcome, ImportError> {
-        Ok(Outcome::deferred(Finding::notice(
-            name,
-            "no longer at the source; kept at the target",
-        )))
+        Ok(Outcome::deferred(Finding::notice(name, "no longer at the source; kept at the target")))
     }
 }
 
@@ -177,11 +174,7 @@ impl Outcome {
     /// Returns the outcome of a step that was not taken.
     #[must_use]
     pub fn deferred(finding: Finding) -> Self {
-        Self {
-            findings: vec![finding],
-            is_deferred: true,
-            ..Self::default()
-        }
+        Self { findings: vec![finding], is_deferred: true, ..Self::default() }
     }
 }
 

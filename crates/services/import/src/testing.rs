@@ -116,16 +116,11 @@ impl MemoryTarget {
 impl Target for MemoryTarget {
     async fn open(&self, mailbox: &ImportedMailbox, mode: Mode) -> Result<Box<dyn Writer>, ImportError> {
         let mut mailboxes = self.mailboxes.lock();
-        let known = mailboxes
-            .iter()
-            .position(|kept| kept.mailbox.name == mailbox.name);
+        let known = mailboxes.iter().position(|kept| kept.mailbox.name == mailbox.name);
         let present = known.map(|index| mailboxes[index].messages.keys().copied().collect());
         let index = (mode == Mode::Write).then(|| known.unwrap_or(mailboxes.len()));
         if index == Some(mailboxes.len()) {
-            mailboxes.push(MemoryMailbox {
-                mailbox: mailbox.clone(),
-                messages: BTreeMap::new(),
-            });
+            mailboxes.push(MemoryMailbox { mailbox: mailbox.clone(), messages: BTreeMap::new() });
         }
         Ok(Box::new(MemoryWriter {
             mailboxes: Arc::clone(&self.mailboxes),
@@ -163,9 +158,7 @@ impl Writer for MemoryWriter {
 
     async fn add(&mut self, messages: Vec<MessageWithContent>) -> Result<Added, ImportError> {
         assert!(messages.is_sorted_by_key(|message| message.uid), "{messages:?}");
-        let messages = messages
-            .into_iter()
-            .map(|message| (message.uid.expect("a UID"), message));
+        let messages = messages.into_iter().map(|message| (message.uid.expect("a UID"), message));
         self.change(|kept| kept.messages.extend(messages));
         Ok(Added::default())
     }
@@ -188,9 +181,6 @@ impl Writer for MemoryWriter {
 
     async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError> {
         self.change(|kept| kept.messages.retain(|uid, _| !gone.contains(*uid)));
-        Ok(Outcome {
-            removed: gone.len(),
-            ..Outcome::default()
-        })
+        Ok(Outcome { removed: gone.len(), ..Outcome::default() })
     }
 }

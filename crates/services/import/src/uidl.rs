@@ -119,10 +119,7 @@ pub(crate) fn lost(count: usize, cause: &str) -> Option<Finding> {
 pub(crate) fn matched(pop: &[PopMessage], messages: &[(Uid, u64)]) -> (BTreeMap<Uid, Uidl>, Option<Finding>) {
     let found = match_by_size(pop, messages);
     let left = pop.len().min(messages.len()).saturating_sub(found.len());
-    (
-        found,
-        lost(left, "their sizes do not show which UIDL belongs to which"),
-    )
+    (found, lost(left, "their sizes do not show which UIDL belongs to which"))
 }
 
 #[cfg(test)]
@@ -138,13 +135,8 @@ mod tests {
         let validity = UidValidity::new(0x5f3c_2d1e).expect("not zero");
         let made =
             UidlForm::NAMES.map(|(_, form)| form.of(validity, uid(0xa1b)).map(|uidl| uidl.to_string()));
-        let expected = [
-            "00000a1b5f3c2d1e",
-            "5f3c2d1e00000a1b",
-            "1597779230.2587",
-            "2587",
-            "UID2587-1597779230",
-        ];
+        let expected =
+            ["00000a1b5f3c2d1e", "5f3c2d1e00000a1b", "1597779230.2587", "2587", "UID2587-1597779230"];
         assert_eq!(made.each_ref().map(Option::as_deref), expected.map(Some));
     }
 
@@ -156,31 +148,18 @@ mod tests {
                 size: *size,
             })
             .collect();
-        let messages: Vec<_> = (1_u32..)
-            .zip(messages)
-            .map(|(number, size)| (uid(number), *size))
-            .collect();
+        let messages: Vec<_> = (1_u32..).zip(messages).map(|(number, size)| (uid(number), *size)).collect();
         let found = match_by_size(&pop, &messages);
-        let found: Vec<_> = found
-            .iter()
-            .map(|(uid, uidl)| (uid.get(), uidl.as_str(), uidl.position()))
-            .collect();
+        let found: Vec<_> =
+            found.iter().map(|(uid, uidl)| (uid.get(), uidl.as_str(), uidl.position())).collect();
         assert_eq!(found, expected, "{messages:?}");
     }
 
     #[test]
     fn messages_are_matched_by_size() {
-        check(
-            &[10, 20, 10],
-            &[10, 20, 10],
-            &[(1, "p1", None), (2, "p2", None), (3, "p3", None)],
-        );
+        check(&[10, 20, 10], &[10, 20, 10], &[(1, "p1", None), (2, "p2", None), (3, "p3", None)]);
         // A message arrived in between, so two could be the third.
-        check(
-            &[10, 20, 30],
-            &[10, 20, 30, 30],
-            &[(1, "p1", None), (2, "p2", None)],
-        );
+        check(&[10, 20, 30], &[10, 20, 30, 30], &[(1, "p1", None), (2, "p2", None)]);
         check(&[20, 10], &[10, 20], &[(1, "p2", Some(2)), (2, "p1", Some(1))]);
         // This server counts a line ending as one byte.
         check(&[9, 19], &[10, 20], &[(1, "p1", None), (2, "p2", None)]);

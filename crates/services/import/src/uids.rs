@@ -5,11 +5,7 @@ use mailstore::{Uid, UidSet};
 /// Formats UIDs as `1:3,7`.
 pub(crate) fn written(uids: &UidSet) -> String {
     let ranges = uids.ranges().map(|(first, last)| {
-        if first == last {
-            first.get().to_string()
-        } else {
-            format!("{}:{}", first.get(), last.get())
-        }
+        if first == last { first.get().to_string() } else { format!("{}:{}", first.get(), last.get()) }
     });
     ranges.collect::<Vec<_>>().join(",")
 }
@@ -29,9 +25,7 @@ pub(crate) fn read(text: &str) -> UidSet {
 
 /// Adds all UIDs of another set.
 pub(crate) fn add(set: &mut UidSet, other: &UidSet) {
-    other
-        .ranges()
-        .for_each(|(first, last)| set.insert_range(first, last));
+    other.ranges().for_each(|(first, last)| set.insert_range(first, last));
 }
 
 #[cfg(test)]

@@ -11,8 +11,7 @@ pub struct UserMap(BTreeMap<String, Address>);
 impl UserMap {
     /// Returns the local address of a user. An unmapped name is used as is if it is an address.
     pub(crate) fn find(&self, name: &str) -> Option<Address> {
-        self.listed(name)
-            .or_else(|| Address::parse(name).filter(|_| name.contains('@')))
+        self.listed(name).or_else(|| Address::parse(name).filter(|_| name.contains('@')))
     }
 
     /// Returns the local address of a user in the list of accounts.
@@ -23,9 +22,7 @@ impl UserMap {
 
 impl FromIterator<(String, Address)> for UserMap {
     fn from_iter<I: IntoIterator<Item = (String, Address)>>(user_map: I) -> Self {
-        let user_map = user_map
-            .into_iter()
-            .map(|(name, address)| (name.to_lowercase(), address));
+        let user_map = user_map.into_iter().map(|(name, address)| (name.to_lowercase(), address));
         Self(user_map.collect())
     }
 }

@@ -31,10 +31,7 @@ impl Offloader {
         due: &mut Vec<AccountId>,
         tally: &Tally,
     ) -> Result<(), OffloadError> {
-        let mut steps = Steps {
-            deletes: true,
-            offloads: None,
-        };
+        let mut steps = Steps { deletes: true, offloads: None };
         let mut outcome = Ok(());
         for index in (0..due.len()).rev() {
             let owner = (group, due[index]);
@@ -50,11 +47,7 @@ impl Offloader {
             }
         }
         if task == OffloadTask::Recall {
-            note(
-                self.wait_for_standby(group).await.map_err(Into::into),
-                tally,
-                &mut outcome,
-            )?;
+            note(self.wait_for_standby(group).await.map_err(Into::into), tally, &mut outcome)?;
         }
         outcome.and(steps.offloads.unwrap_or(Ok(())))
     }
@@ -78,13 +71,7 @@ impl Offloader {
             }
         };
         self.update_figures(owner.0, before, self.survey_account(task, owner).await?.0);
-        worked.map_err(|error| {
-            if task == OffloadTask::Run {
-                error
-            } else {
-                error.insisting(owner.1)
-            }
-        })
+        worked.map_err(|error| if task == OffloadTask::Run { error } else { error.insisting(owner.1) })
     }
 
     async fn run_account(
@@ -96,19 +83,13 @@ impl Offloader {
         let mut outcome = Ok(());
         let mut is_complete = steps.deletes;
         if steps.deletes {
-            let deleted = self
-                .clean_up(owner)
-                .await
-                .map(|packs| tally.lock().deleted += packs);
+            let deleted = self.clean_up(owner).await.map(|packs| tally.lock().deleted += packs);
             // Each further account would wait for the same replica.
             steps.deletes = !matches!(&deleted, Err(OffloadError::Store(error)) if !is_not_here(error));
             defer(deleted, &mut outcome)?;
         }
         self.prune_expunged(owner).await?;
-        defer(
-            self.scrub(owner, self.scrub_choice(owner.1), tally).await,
-            &mut outcome,
-        )?;
+        defer(self.scrub(owner, self.scrub_choice(owner.1), tally).await, &mut outcome)?;
         let rules = self.rules();
         for source in self.query(owner, move |rows| rules.plan(rows)).await? {
             self.check_claim().await?;
@@ -130,8 +111,7 @@ impl Offloader {
             }
             let written = match source {
                 Source::Local(bodies) => {
-                    self.write_local(owner, bodies.into_iter().map(|(blob, _)| blob).collect())
-                        .await
+                    self.write_local(owner, bodies.into_iter().map(|(blob, _)| blob).collect()).await
                 }
                 Source::Packs(packs) => self.rewrite(owner, packs, tally).await.map(|()| 0),
             };

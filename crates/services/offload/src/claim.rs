@@ -40,11 +40,7 @@ pub(crate) enum Found {
 impl Offloader {
     pub(crate) fn spawn_claim(self: &Arc<Self>, runner: &mut Runner) {
         let retry = self.retry_interval().min(RETRY_PAUSE) + self.poll_interval();
-        self.spawn(
-            runner,
-            Schedule::new(JobName::OffloadClaim, retry, retry),
-            Self::keep_claim,
-        );
+        self.spawn(runner, Schedule::new(JobName::OffloadClaim, retry, retry), Self::keep_claim);
     }
 
     /// Renews the claim if it is due.
@@ -62,9 +58,7 @@ impl Offloader {
         let is_first =
             is_due && renewed.is_ok() && self.known_claim().found.is_none() && claim.issued.is_empty();
         // Every node but the leader of group 0 gets an error of the store.
-        let failure = renewed
-            .err()
-            .filter(|error| !matches!(error, OffloadError::Store(_)));
+        let failure = renewed.err().filter(|error| !matches!(error, OffloadError::Store(_)));
         self.state.lock().claim_failure.clone_from(&failure);
         match failure {
             None if is_first => Ok(Duration::ZERO),
@@ -86,8 +80,7 @@ impl Offloader {
             Found::Token(token) if claim.knows(token) => Some(token),
             Found::Token(token) if self.is_of_lost_site(token) => None,
             Found::Token(_) => {
-                self.put(ObjectName::Conflict, Bytes::from_static(CONFLICT_TEXT.as_bytes()))
-                    .await?;
+                self.put(ObjectName::Conflict, Bytes::from_static(CONFLICT_TEXT.as_bytes())).await?;
                 return Err(OffloadError::Conflict);
             }
             Found::Nothing if claim.found.is_some() => return Err(OffloadError::Unclaimed),
@@ -95,10 +88,7 @@ impl Offloader {
                 self.check_unused().await?;
                 // A node without the bucket could not serve old mail, and could not start once the claim exists.
                 let nodes = self.store.router()?.bucket_access(None, false).await;
-                if !nodes
-                    .iter()
-                    .all(|(_, access)| access.as_ref().is_ok_and(|access| access.is_configured))
-                {
+                if !nodes.iter().all(|(_, access)| access.as_ref().is_ok_and(|access| access.is_configured)) {
                     return Err(OffloadError::NotClaimedYet);
                 }
                 None
@@ -121,8 +111,7 @@ impl Offloader {
     pub(crate) async fn take_over(&self) -> Result<(), OffloadError> {
         self.current_claim().await?;
         self.issue_token(None).await?;
-        self.request(self.options.tier.bucket.delete(ObjectName::Conflict))
-            .await?;
+        self.request(self.options.tier.bucket.delete(ObjectName::Conflict)).await?;
         self.renew_claim().await?;
         self.state.lock().claim_failure = None;
         tracing::warn!("took over the bucket of offloaded mail on request");
@@ -131,15 +120,8 @@ impl Offloader {
 
     async fn issue_token(&self, found: Option<ClaimToken>) -> Result<(), OffloadError> {
         let new = ClaimToken::new(self.store.steady_now(), random(self.store.environment()));
-        self.store
-            .replication()
-            .propose_topology(&Command::RenewBucketClaim { found, new })
-            .await?;
-        self.put(
-            ObjectName::Claim,
-            [&new.0[..], blake3::hash(&new.0).as_bytes()].concat().into(),
-        )
-        .await
+        self.store.replication().propose_topology(&Command::RenewBucketClaim { found, new }).await?;
+        self.put(ObjectName::Claim, [&new.0[..], blake3::hash(&new.0).as_bytes()].concat().into()).await
     }
 
     /// Fails unless this node may write and delete packs.
@@ -156,10 +138,7 @@ impl Offloader {
         }
         let found = self.read_claim().await?;
         let claim = self.known_claim();
-        let oldest = self
-            .store
-            .steady_now()
-            .before(self.options.times.claim_interval * CURRENT_INTERVALS);
+        let oldest = self.store.steady_now().before(self.options.times.claim_interval * CURRENT_INTERVALS);
         match found {
             Found::Token(token) if claim.found.is_some() && claim.knows(token) && token.time() > oldest => {
                 Ok(())
@@ -213,9 +192,7 @@ impl Offloader {
         for (node, access) in nodes {
             let problem = match access {
                 Ok(access) if !access.is_configured => Some("has no `offload.destination`".to_owned()),
-                Ok(access) => access
-                    .problem
-                    .map(|problem| format!("cannot use the bucket: {problem}")),
+                Ok(access) => access.problem.map(|problem| format!("cannot use the bucket: {problem}")),
                 Err(_) => (!confirmed.contains(&node)).then(|| "does not respond".to_owned()),
             };
             if let Some(problem) = problem {
@@ -233,15 +210,12 @@ impl Offloader {
     }
 
     async fn read_claim(&self) -> Result<Found, OffloadError> {
-        self.request(async { Ok(read_claim(&*self.options.tier.bucket).await) })
-            .await?
+        self.request(async { Ok(read_claim(&*self.options.tier.bucket).await) }).await?
     }
 
     pub(crate) fn known_claim(&self) -> BucketClaim {
         let topology = self.store.replication().known_topology();
-        topology
-            .map(|topology| topology.bucket_claim.clone())
-            .unwrap_or_default()
+        topology.map(|topology| topology.bucket_claim.clone()).unwrap_or_default()
     }
 
     async fn current_claim(&self) -> Result<BucketClaim, StoreError> {
@@ -263,8 +237,6 @@ pub(crate) async fn read_claim(bucket: &dyn Bucket) -> Result<Found, OffloadErro
         Err(BucketError::Missing) => return Ok(Found::Nothing),
         object => object?,
     };
-    let intact = object
-        .split_first_chunk()
-        .filter(|(token, hash)| blake3::hash(*token) == **hash);
+    let intact = object.split_first_chunk().filter(|(token, hash)| blake3::hash(*token) == **hash);
     Ok(intact.map_or(Found::Damage, |(token, _)| Found::Token(ClaimToken(*token))))
 }

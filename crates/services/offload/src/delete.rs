@@ -27,11 +27,7 @@ impl Offloader {
     /// Retires the packs that have stayed pending, and deletes those that have stayed retired. Returns the number deleted.
     pub(crate) async fn clean_up(&self, owner: Owner) -> Result<u64, OffloadError> {
         let (group, account) = owner;
-        let before = self
-            .store
-            .environment()
-            .expiry_now()
-            .before(self.options.times.settle_time);
+        let before = self.store.environment().expiry_now().before(self.options.times.settle_time);
         let (pending, retired) = self.query(owner, move |rows| settled(rows, before)).await?;
         for id in pending {
             self.change(account, PackCommand::Abandon(id)).await?;
@@ -44,10 +40,7 @@ impl Offloader {
         loop {
             let next =
                 move |rows: &dyn ReadRows| Ok(settled(rows, before)?.1.pop().zip(read::applied_index(rows)?));
-            let Some((id, index)) = self
-                .store
-                .query_group(group, Subject::Account(account), next)
-                .await?
+            let Some((id, index)) = self.store.query_group(group, Subject::Account(account), next).await?
             else {
                 return Ok(deleted);
             };
@@ -80,10 +73,7 @@ impl Offloader {
             let has_row = move |rows: &dyn ReadRows| Ok(read::pack(rows, id)?.is_some());
             if written > settled
                 || !groups.contains(&group)
-                || self
-                    .store
-                    .query_group(group, Subject::Account(account), has_row)
-                    .await?
+                || self.store.query_group(group, Subject::Account(account), has_row).await?
             {
                 continue;
             }
@@ -98,8 +88,7 @@ impl Offloader {
     }
 
     async fn delete_object(&self, account: AccountId, id: PackId, reason: &str) -> Result<(), OffloadError> {
-        self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id)))
-            .await?;
+        self.request(self.options.tier.bucket.delete(ObjectName::Pack(account, id))).await?;
         tracing::info!(%account, pack = %id, reason, "deleted a pack of offloaded mail");
         Ok(())
     }
@@ -112,9 +101,7 @@ impl Offloader {
             }
             tokio::time::sleep(LOG_CHECK_PAUSE).await;
         }
-        Err(StoreError::unavailable(
-            "a replica is behind, so no pack is deleted",
-        ))
+        Err(StoreError::unavailable("a replica is behind, so no pack is deleted"))
     }
 
     /// Waits until the second site needs no retired pack: it has the entries, and the bodies that were recalled.
@@ -135,11 +122,7 @@ impl Offloader {
 fn settled(rows: &dyn ReadRows, before: Timestamp) -> Result<(Vec<PackId>, Vec<PackId>), TableError> {
     let packs = read::packs(rows)?;
     let those = |state| {
-        packs
-            .iter()
-            .filter(|pack| pack.state == state && pack.since <= before)
-            .map(|pack| pack.id)
-            .collect()
+        packs.iter().filter(|pack| pack.state == state && pack.since <= before).map(|pack| pack.id).collect()
     };
     Ok((those(PackState::Pending), those(PackState::Retired)))
 }

@@ -93,17 +93,12 @@ impl Offloader {
     ) -> Result<T, StoreError> {
         let (group, account) = owner;
         let query = |rows: &dyn ReadRows| Ok(query(rows)?);
-        self.store
-            .query_local(CallCost::Long, group, Subject::Account(account), query)
-            .await
+        self.store.query_local(CallCost::Long, group, Subject::Account(account), query).await
     }
 
     pub(crate) async fn change(&self, account: AccountId, command: PackCommand) -> Result<(), StoreError> {
         let command = Command::Account(AccountCommand::Pack(command));
-        self.store
-            .propose_for(Subject::Account(account), None, command)
-            .await
-            .map(drop)
+        self.store.propose_for(Subject::Account(account), None, command).await.map(drop)
     }
 
     pub(crate) async fn put(&self, name: ObjectName, object: Bytes) -> Result<(), OffloadError> {

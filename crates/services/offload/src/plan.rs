@@ -73,13 +73,8 @@ impl Rules {
         if !read::accepts_packs(rows)? {
             return Ok(Vec::new());
         }
-        let rewrites = self
-            .rewrites(live_packs(rows, &|_| true)?)
-            .into_iter()
-            .map(Source::Packs);
-        let candidates = self
-            .pack_before
-            .map(|before| read::offload_candidates(rows, before));
+        let rewrites = self.rewrites(live_packs(rows, &|_| true)?).into_iter().map(Source::Packs);
+        let candidates = self.pack_before.map(|before| read::offload_candidates(rows, before));
         let portions = self.portions(candidates.transpose()?.unwrap_or_default());
         Ok(rewrites.chain(portions.into_iter().map(Source::Local)).collect())
     }
@@ -161,15 +156,7 @@ pub(crate) fn live_packs(
             bodies.filter_map(|body| Some((*referenced.get(&body.name)?, u64::from(body.frame_bytes))));
         let (kept, sizes): (Vec<_>, Vec<_>) = kept.unzip();
         let kept_bytes = sizes.iter().sum();
-        Some((
-            OldPack {
-                id,
-                contents,
-                kept,
-                kept_bytes,
-            },
-            since,
-        ))
+        Some((OldPack { id, contents, kept, kept_bytes }, since))
     };
     Ok(packs.into_iter().filter_map(weigh).collect())
 }

@@ -33,7 +33,5 @@ pub async fn probe(bucket: &dyn Bucket, claim: &BucketClaim, number: u64) -> Res
         }
     };
     let late = || BucketError::Failed(format!("no response within {PROBE_TIME:?}"));
-    tokio::time::timeout(PROBE_TIME, steps)
-        .await
-        .map_err(|_| late())?
+    tokio::time::timeout(PROBE_TIME, steps).await.map_err(|_| late())?
 }

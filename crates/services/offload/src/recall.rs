@@ -77,17 +77,10 @@ impl Offloader {
             if self.store.store_offloaded_again(owner.0, owner.1, blob).await? {
                 Ok(())
             } else {
-                Err(StoreError::unavailable(
-                    "a pack was replaced during the recall; repeat it",
-                ))
+                Err(StoreError::unavailable("a pack was replaced during the recall; repeat it"))
             }
         });
         stored.buffered(BODIES_AT_ONCE).try_collect::<()>().await?;
-        self.commit(
-            owner,
-            self.new_pack(owner).await?,
-            Origin::Recalled(old.id, old.kept),
-        )
-        .await
+        self.commit(owner, self.new_pack(owner).await?, Origin::Recalled(old.id, old.kept)).await
     }
 }

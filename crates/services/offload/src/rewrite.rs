@@ -62,9 +62,7 @@ impl Offloader {
         }
         let kept = old.kept.clone();
         let summaries = move |content: &GroupContent| {
-            kept.iter()
-                .map(|blob| Ok((*blob, content.current_summary(*blob)?)))
-                .collect()
+            kept.iter().map(|blob| Ok((*blob, content.current_summary(*blob)?))).collect()
         };
         let summaries: Vec<(BlobId, Bytes)> = self.store.with_content(owner, summaries).await?;
         let frames = self.read_frames(owner.1, old.id, &old.contents).await?;
@@ -83,10 +81,7 @@ impl Offloader {
                 let body = if in_object.contains(&blob) {
                     unpacked.find(|(found, _)| *found == blob).map(|(_, body)| body)
                 } else {
-                    gathered
-                        .get(&blob)
-                        .filter(|body| BlobId::of(body) == blob)
-                        .cloned()
+                    gathered.get(&blob).filter(|body| BlobId::of(body) == blob).cloned()
                 };
                 match body {
                     Some(body) => pack.add(blob, &body, &summary),
@@ -128,12 +123,7 @@ impl Offloader {
                 body = self.read_local(owner, blob).await;
             }
             if body.is_none() && failures < SINGLE_FAILURES_MAX {
-                body = self
-                    .store
-                    .read_offloaded(owner.0, owner.1, blob)
-                    .await
-                    .ok()
-                    .flatten();
+                body = self.store.read_offloaded(owner.0, owner.1, blob).await.ok().flatten();
                 failures = if body.is_some() { 0 } else { failures + 1 };
             }
             bodies.extend(body.map(|body| (blob, body)));

@@ -46,12 +46,7 @@ impl Offloader {
 
     /// Returns a replica of a group whose disk is close to its reserve.
     pub(crate) async fn short_replica(&self, group: GroupId) -> Result<Option<String>, StoreError> {
-        let mut nodes = self
-            .store
-            .router()?
-            .bucket_access(Some(group), false)
-            .await
-            .into_iter();
+        let mut nodes = self.store.router()?.bucket_access(Some(group), false).await.into_iter();
         let short = nodes.find(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
         Ok(short.map(|(node, _)| node))
     }
@@ -69,10 +64,7 @@ impl Offloader {
         }
         let pause = self.make_room().await;
         self.await_room(pause).await;
-        self.stalled_by().map_or(
-            Ok(POLL_INTERVAL),
-            |cause| Err(OffloadError::Stalled(cause).into()),
-        )
+        self.stalled_by().map_or(Ok(POLL_INTERVAL), |cause| Err(OffloadError::Stalled(cause).into()))
     }
 
     /// Offloads and releases what it can, and returns the pause before the next attempt.
@@ -157,13 +149,7 @@ impl Offloader {
         }
         loop {
             let store = self.store.clone();
-            match self
-                .store
-                .content_pool()
-                .run(move || store.content_store().reclaim())
-                .await
-                .flatten()
-            {
+            match self.store.content_pool().run(move || store.content_store().reclaim()).await.flatten() {
                 Ok(true) => {}
                 Ok(false) => return released,
                 Err(error) => {
@@ -180,16 +166,9 @@ impl Offloader {
         let mut after = None;
         let mut released = 0;
         loop {
-            let accounts = self
-                .store
-                .replication()
-                .accounts(group, after, PAGE_ACCOUNTS)
-                .await?;
+            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
             for account in &accounts {
-                match self
-                    .query((group, *account), move |rows| read::offloaded_since(rows, since))
-                    .await
-                {
+                match self.query((group, *account), move |rows| read::offloaded_since(rows, since)).await {
                     Err(error) if is_not_here(&error) => {}
                     blobs => offloaded.extend(blobs?),
                 }
@@ -217,21 +196,11 @@ impl Offloader {
         loop {
             // Taken before the rows are read: they do not reference content stored after this time.
             let unused_since = self.store.steady_now().before(grace);
-            let named = self
-                .store
-                .replication()
-                .referenced_blobs(group, after, BLOBS_MAX)
-                .await?;
+            let named = self.store.replication().referenced_blobs(group, after, BLOBS_MAX).await?;
             after = named.range_end();
             let store = self.store.clone();
-            let release = move || {
-                (
-                    store
-                        .content_store()
-                        .release(group, &named, &offloaded, unused_since),
-                    offloaded,
-                )
-            };
+            let release =
+                move || (store.content_store().release(group, &named, &offloaded, unused_since), offloaded);
             let count;
             (count, offloaded) = self.store.content_pool().run(release).await?;
             released += count?;

@@ -92,12 +92,7 @@ impl Offloader {
         let day = |time: Timestamp| u128::from(time.0) / self.options.times.run_pause.as_millis().max(1);
         self.state.lock().groups.retain(|group, _| led.contains(group));
         for group in led.iter().filter(|_| self.is_finalized()) {
-            let scanned = self
-                .state
-                .lock()
-                .groups
-                .get(group)
-                .and_then(|state| state.scanned);
+            let scanned = self.state.lock().groups.get(group).and_then(|state| state.scanned);
             if scanned.map(day) != Some(day(now)) {
                 let (due, outcome) = match self.survey(OffloadTask::Run, *group).await {
                     Ok(survey) => (survey.due, Ok(())),
@@ -121,21 +116,14 @@ impl Offloader {
                 .filter(|state| state.retry_at <= now)
                 .map(|state| state.due.clone());
             if let Some(mut due) = due.filter(|due| !due.is_empty()) {
-                let worked = self
-                    .work_in_group(OffloadTask::Run, group, &mut due, &tally)
-                    .await;
+                let worked = self.work_in_group(OffloadTask::Run, group, &mut due, &tally).await;
                 if let Some(error) = worked.as_ref().err().filter(|error| !is_deposed(error)) {
                     tracing::warn!(group = group.0, %error, "failed to offload old mail; will retry");
                 }
                 self.record_run(group, due, &worked);
             }
         }
-        let OffloadProgress {
-            offloaded,
-            retired,
-            deleted,
-            ..
-        } = tally.into_inner();
+        let OffloadProgress { offloaded, retired, deleted, .. } = tally.into_inner();
         if offloaded + retired + deleted > 0 {
             tracing::info!(offloaded, retired, deleted, "maintained the packs of old mail");
         }
@@ -149,11 +137,7 @@ impl Offloader {
         let group = state.groups.entry(group).or_default();
         // An attempt may build a pack, and leave it pending.
         let is_costly = matches!(failure, Some(OffloadError::Damaged(..) | OffloadError::Bucket(_)));
-        group.retry_at = if is_costly {
-            now.after(self.options.times.claim_interval)
-        } else {
-            now
-        };
+        group.retry_at = if is_costly { now.after(self.options.times.claim_interval) } else { now };
         // Without an account to repeat, only another scan ends the failure.
         group.scanned = group.scanned.filter(|_| failure.is_none() || !due.is_empty());
         group.due = due;

@@ -26,11 +26,8 @@ use crate::tally::Tally;
 /// Interval between checks for packs that readers could not use.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 const LEADERSHIP_POLL_INTERVAL: Duration = Duration::from_secs(1);
-const DAMAGE: Schedule = Schedule::new(
-    JobName::OffloadDamage,
-    LEADERSHIP_POLL_INTERVAL,
-    LEADERSHIP_POLL_INTERVAL,
-);
+const DAMAGE: Schedule =
+    Schedule::new(JobName::OffloadDamage, LEADERSHIP_POLL_INTERVAL, LEADERSHIP_POLL_INTERVAL);
 
 /// The backup, which holds every body whether or not it is offloaded.
 pub trait SavedBodies: Send + Sync + 'static {
@@ -76,15 +73,9 @@ impl Offloader {
     ) -> Result<(), OffloadError> {
         let mut outcome = Ok(());
         let account = owner.1;
-        let (chosen, all) = self
-            .query(owner, move |rows| {
-                Ok((live_packs(rows, &is_chosen)?, read::packs(rows)?))
-            })
-            .await?;
-        let is_live = |id| {
-            all.iter()
-                .any(|pack| pack.id == id && matches!(pack.state, PackState::Live(_)))
-        };
+        let (chosen, all) =
+            self.query(owner, move |rows| Ok((live_packs(rows, &is_chosen)?, read::packs(rows)?))).await?;
+        let is_live = |id| all.iter().any(|pack| pack.id == id && matches!(pack.state, PackState::Live(_)));
         self.forget_damage(account, |id| !is_live(id));
         for (pack, _) in chosen {
             self.check_claim().await?;
@@ -123,28 +114,18 @@ impl Offloader {
         } else {
             self.state.lock().damaged.remove(&(account, id));
         };
-        let row = self.query((self.store.group_of(account), account), move |rows| {
-            read::pack(rows, id)
-        });
+        let row = self.query((self.store.group_of(account), account), move |rows| read::pack(rows, id));
         if row.await?.is_some_and(|row| row.is_damaged != is_damaged) && self.repairs_in_part() {
-            self.change(account, PackCommand::Report { id, is_damaged })
-                .await?;
+            self.change(account, PackCommand::Report { id, is_damaged }).await?;
         }
         Ok(())
     }
 
     pub(crate) fn spawn_scrub(self: &Arc<Self>, runner: &mut Runner) {
-        let damage = RecordedDamage {
-            offloader: Arc::clone(self),
-            known: BTreeSet::new(),
-        };
+        let damage = RecordedDamage { offloader: Arc::clone(self), known: BTreeSet::new() };
         runner.spawn(DAMAGE, damage);
         let interval = SUSPECT_INTERVAL.min(self.retry_interval());
-        let suspects = Suspects {
-            offloader: Arc::clone(self),
-            interval,
-            tried: BTreeMap::new(),
-        };
+        let suspects = Suspects { offloader: Arc::clone(self), interval, tried: BTreeMap::new() };
         runner.spawn(
             Schedule::new(JobName::OffloadRepairs, interval, interval).starting_after(interval),
             suspects,
@@ -159,11 +140,7 @@ impl Offloader {
         let scan = LeaderScan::of_group(&self.store, group, None);
         for account in scan.accounts_where(has_damage).await? {
             let packs = self.query((group, account), read::packs).await?.into_iter();
-            damaged.extend(
-                packs
-                    .filter(|pack| pack.is_damaged)
-                    .map(|pack| (account, pack.id)),
-            );
+            damaged.extend(packs.filter(|pack| pack.is_damaged).map(|pack| (account, pack.id)));
         }
         let known = &mut self.state.lock().damaged;
         // Another leader may have repaired what this one remembers.
@@ -215,8 +192,7 @@ struct Suspects {
 impl Job for Suspects {
     async fn round(&mut self) -> Round {
         let offloader = &self.offloader;
-        self.tried
-            .retain(|_, at| at.elapsed() < offloader.retry_interval());
+        self.tried.retain(|_, at| at.elapsed() < offloader.retry_interval());
         let mut failures = GroupFailures::default();
         for (account, suspect) in offloader.store.take_suspect_packs() {
             // A failed repair makes its pack a suspect again, as does each reader of a lost body.
@@ -227,9 +203,8 @@ impl Job for Suspects {
             let group = offloader.store.group_of(account);
             let _turn = offloader.turn.lock().await;
             if offloader.store.replication().leads(group)
-                && let Err(error) = offloader
-                    .scrub((group, account), move |id| id == suspect, &Tally::default())
-                    .await
+                && let Err(error) =
+                    offloader.scrub((group, account), move |id| id == suspect, &Tally::default()).await
             {
                 tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
                 failures.add(group, error);

@@ -69,10 +69,8 @@ impl Offloader {
         let known: Vec<_> = led.iter().filter_map(|group| state.groups.get(group)).collect();
         let mut damaged = state.damaged.iter();
         let damaged = damaged.find(|(account, _)| led.contains(&self.store.group_of(*account)));
-        let failure = state
-            .claim_failure
-            .clone()
-            .or_else(|| known.iter().find_map(|group| group.failure.clone()));
+        let failure =
+            state.claim_failure.clone().or_else(|| known.iter().find_map(|group| group.failure.clone()));
         OffloadStats {
             bytes: known.iter().map(|group| group.figures.bytes).sum(),
             backlog_bytes: known.iter().map(|group| group.figures.backlog_bytes).sum(),
@@ -100,9 +98,7 @@ impl Offloader {
             replication.read_barrier(group).await?;
             let accounts = replication.accounts(group, after, PAGE_ACCOUNTS).await?;
             let content = self.store.content_store();
-            let pace = content
-                .pacer()
-                .pace(content.space().has_room().then_some(DiskJob::Offload));
+            let pace = content.pacer().pace(content.space().has_room().then_some(DiskJob::Offload));
             for account in &accounts {
                 let (figures, is_due) = match pace.query(self.survey_account(task, (group, *account))).await {
                     Err(error) if is_not_here(&error) => continue,
@@ -133,10 +129,7 @@ impl Offloader {
         let survey = move |rows: &dyn ReadRows| -> Result<_, TableError> {
             let packs = read::packs(rows)?;
             let plan = rules.plan(rows)?;
-            let mut figures = Figures {
-                bytes: 0,
-                backlog_bytes: plan.iter().map(Source::local_bytes).sum(),
-            };
+            let mut figures = Figures { bytes: 0, backlog_bytes: plan.iter().map(Source::local_bytes).sum() };
             let mut is_due = task == OffloadTask::Run
                 && (!plan.is_empty() || !packs.is_empty() && read::has_stale_expunged(rows, now)?);
             for pack in packs {
@@ -178,9 +171,7 @@ impl Offloader {
 
     pub(crate) fn damaged_packs(&self, account: AccountId) -> impl Iterator<Item = PackId> + use<> {
         let state = self.state.lock();
-        let own = state
-            .damaged
-            .range((account, PackId([0; 16]))..=(account, PackId([u8::MAX; 16])));
+        let own = state.damaged.range((account, PackId([0; 16]))..=(account, PackId([u8::MAX; 16])));
         own.map(|(_, pack)| *pack).collect::<Vec<_>>().into_iter()
     }
 }

@@ -17,10 +17,7 @@ pub(crate) fn note(
 ) -> Result<(), OffloadError> {
     match result {
         Err(error) if is_deposed(&error) => Ok(()),
-        result => defer(
-            result.inspect_err(|error| tally.lock().fail(error.to_string())),
-            outcome,
-        ),
+        result => defer(result.inspect_err(|error| tally.lock().fail(error.to_string())), outcome),
     }
 }
 

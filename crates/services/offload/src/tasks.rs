@@ -30,14 +30,11 @@ impl Offloader {
             Some((false, ()))
         });
         let ended = stream::select(ticks, stream::once(work).map(|()| true));
-        let steps = stream::unfold(
-            (ended.boxed(), tally, false),
-            async |(mut ended, tally, is_over)| {
-                let is_over = if is_over { None } else { ended.next().await }?;
-                let progress = tally.lock().clone();
-                Some((Ok(progress), (ended, tally, is_over)))
-            },
-        );
+        let steps = stream::unfold((ended.boxed(), tally, false), async |(mut ended, tally, is_over)| {
+            let is_over = if is_over { None } else { ended.next().await }?;
+            let progress = tally.lock().clone();
+            Some((Ok(progress), (ended, tally, is_over)))
+        });
         steps.boxed()
     }
 
@@ -55,10 +52,7 @@ impl Offloader {
         let mut outcome = Ok(());
         let mut surveys = Vec::new();
         if matches!(task, OffloadTask::Resume | OffloadTask::TakeOver) {
-            let claimed = self
-                .take_over()
-                .await
-                .map(|()| tally.lock().finished.extend(groups));
+            let claimed = self.take_over().await.map(|()| tally.lock().finished.extend(groups));
             return note(claimed, tally, &mut outcome).and(outcome);
         }
         let mut led = self.led_groups();
@@ -67,9 +61,7 @@ impl Offloader {
         let claimed = if task == OffloadTask::Recall || led.is_empty() {
             Ok(())
         } else {
-            self.await_claim()
-                .await
-                .inspect(|()| self.forget_claim_failures())
+            self.await_claim().await.inspect(|()| self.forget_claim_failures())
         };
         for group in led {
             match self.survey(task, group).await {
@@ -98,9 +90,7 @@ impl Offloader {
             note(worked, tally, &mut outcome)?;
         }
         if matches!(task, OffloadTask::Verify | OffloadTask::DeleteOrphans) && !finished.is_empty() {
-            let found = self
-                .find_orphans(&finished, task == OffloadTask::DeleteOrphans, tally)
-                .await;
+            let found = self.find_orphans(&finished, task == OffloadTask::DeleteOrphans, tally).await;
             if found.as_ref().is_err_and(is_deposed) {
                 finished.clear();
             }

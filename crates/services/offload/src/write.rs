@@ -89,18 +89,10 @@ impl Offloader {
     }
 
     pub(crate) async fn new_pack(&self, owner: Owner) -> Result<NewPack, StoreError> {
-        let newest = self
-            .query(owner, |rows| Ok(read::pack_counters(rows)?.newest))
-            .await?;
+        let newest = self.query(owner, |rows| Ok(read::pack_counters(rows)?.newest)).await?;
         let id = PackId::new(newest.saturating_add(1), random(self.store.environment()));
         let key = PackKey(random(self.store.environment()));
-        Ok(NewPack {
-            writer: PackWriter::new(id, &key),
-            id,
-            key,
-            bodies: Vec::new(),
-            summaries: Vec::new(),
-        })
+        Ok(NewPack { writer: PackWriter::new(id, &key), id, key, bodies: Vec::new(), summaries: Vec::new() })
     }
 
     /// Adds a body from the nodes, unless no replica has it.
@@ -134,11 +126,8 @@ impl Offloader {
     ) -> Result<(), OffloadError> {
         let id = pack.id;
         let (group, account) = owner;
-        let contents = PackContents {
-            key: pack.key,
-            summaries: BlobId::of(&pack.summaries),
-            bodies: pack.bodies,
-        };
+        let contents =
+            PackContents { key: pack.key, summaries: BlobId::of(&pack.summaries), bodies: pack.bodies };
         // First, so that a full disk wastes no upload.
         let inline_blobs = if contents.bodies.is_empty() {
             Vec::new()
@@ -152,11 +141,8 @@ impl Offloader {
             return Err(StoreError::from(Rejection::NotPermitted).into());
         }
         if !contents.bodies.is_empty() {
-            self.put(ObjectName::Pack(account, id), pack.writer.finish())
-                .await?;
-            let frames = self
-                .get(ObjectName::Pack(account, id), frame_range(&contents))
-                .await?;
+            self.put(ObjectName::Pack(account, id), pack.writer.finish()).await?;
+            let frames = self.get(ObjectName::Pack(account, id), frame_range(&contents)).await?;
             if !self.is_intact(id, &contents, frames).await? {
                 return Err(BucketError::Failed("a pack could not be read back".to_owned()).into());
             }
@@ -166,17 +152,9 @@ impl Offloader {
             Origin::Packs(replaces) => (self.repairs_in_part(), replaces, Vec::new()),
             Origin::Recalled(old, returned) => (self.repairs_in_part(), vec![old], returned),
         };
-        let commit = PackCommit {
-            id,
-            contents,
-            replaces,
-            returned,
-            is_rewrite,
-        };
+        let commit = PackCommit { id, contents, replaces, returned, is_rewrite };
         let command = Command::Account(AccountCommand::Pack(PackCommand::Commit(Box::new(commit))));
-        self.store
-            .propose(Proposal::with_content(account, command, inline_blobs))
-            .await?;
+        self.store.propose(Proposal::with_content(account, command, inline_blobs)).await?;
         Ok(())
     }
 
@@ -197,10 +175,7 @@ impl Offloader {
         contents: &PackContents,
     ) -> Result<Bytes, OffloadError> {
         for _ in 0..READ_ATTEMPTS {
-            match self
-                .get(ObjectName::Pack(account, id), frame_range(contents))
-                .await
-            {
+            match self.get(ObjectName::Pack(account, id), frame_range(contents)).await {
                 Err(OffloadError::Bucket(BucketError::Missing)) => break,
                 Err(OffloadError::Bucket(error)) => {
                     // No status tells a rotten object from an outage, but the claim does.
@@ -220,10 +195,7 @@ impl Offloader {
         frames: Bytes,
     ) -> Result<bool, StoreError> {
         let contents = contents.clone();
-        self.store
-            .content_pool()
-            .run(move || is_intact(id, &contents, frames))
-            .await
+        self.store.content_pool().run(move || is_intact(id, &contents, frames)).await
     }
 }
 

@@ -38,11 +38,7 @@ impl TrainingEndpoints {
     /// Fails if the URL is invalid.
     pub fn of(url: &str) -> Result<Self, HttpError> {
         let endpoint = |path: &str| Endpoint::within_site(&format!("{}/{path}", url.trim_end_matches('/')));
-        Ok(Self {
-            spam: endpoint("learnspam")?,
-            ham: endpoint("learnham")?,
-            auth: endpoint("auth")?,
-        })
+        Ok(Self { spam: endpoint("learnspam")?, ham: endpoint("learnham")?, auth: endpoint("auth")? })
     }
 }
 
@@ -64,11 +60,7 @@ impl Rspamd {
         timeout: Duration,
     ) -> Self {
         Self {
-            client: HttpClient {
-                tls,
-                response_bytes_max: RESPONSE_BYTES_MAX,
-                handshake_max: timeout,
-            },
+            client: HttpClient { tls, response_bytes_max: RESPONSE_BYTES_MAX, handshake_max: timeout },
             endpoints,
             password,
             timeout,
@@ -93,9 +85,7 @@ impl Rspamd {
     ///
     /// Returns the cause.
     pub async fn probe(&self) -> Result<(), String> {
-        let response = self
-            .send(&self.endpoints.auth, Request::new(Bytes::new()))
-            .await?;
+        let response = self.send(&self.endpoints.auth, Request::new(Bytes::new())).await?;
         let fields = String::from_utf8_lossy(&response).replace(char::is_whitespace, "");
         if fields.contains("\"read_only\":true") {
             Err("the password permits no training; use rspamd's `enable_password`".to_owned())

@@ -130,11 +130,7 @@ impl Attachments {
 
     /// Registers the metric of extractions. Only the first call has an effect.
     pub(crate) fn measure(&self, meter: &Meter) {
-        let histogram = || {
-            meter
-                .f64_histogram("facteur_attachment_extraction_duration")
-                .build()
-        };
+        let histogram = || meter.f64_histogram("facteur_attachment_extraction_duration").build();
         self.durations.get_or_init(histogram);
     }
 
@@ -188,9 +184,7 @@ impl Attachments {
                 tracing::debug!(%account, %blob, "the attachments of a message are at a limit; skipping the rest");
                 break;
             }
-            let (found, used) = self
-                .read_document(message, document, bytes_max - text.len())
-                .await?;
+            let (found, used) = self.read_document(message, document, bytes_max - text.len()).await?;
             text.push_str(&found);
             text.push('\n');
             cpu_time += used;
@@ -249,9 +243,7 @@ impl Attachments {
                 if !self.is_failing.swap(true, Ordering::Relaxed) {
                     tracing::warn!(%account, %blob, %error, "failed to extract the text of an attachment; searches that need it fail");
                 }
-                return Err(StoreError::unavailable(
-                    "the text of an attachment could not be extracted",
-                ));
+                return Err(StoreError::unavailable("the text of an attachment could not be extracted"));
             }
         };
         self.is_failing.store(false, Ordering::Relaxed);
@@ -265,10 +257,7 @@ impl Attachments {
 
     fn record(&self, outcome: &'static str, began: Instant) {
         if let Some(durations) = self.durations.get() {
-            durations.record(
-                began.elapsed().as_secs_f64(),
-                &[KeyValue::new("outcome", outcome)],
-            );
+            durations.record(began.elapsed().as_secs_f64(), &[KeyValue::new("outcome", outcome)]);
         }
     }
 }

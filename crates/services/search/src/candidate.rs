@@ -27,12 +27,7 @@ pub(crate) struct Candidate<'a> {
 impl<'a> Candidate<'a> {
     pub(crate) fn new(state: MessageState, record: MessageRecord, reader: &'a dyn ContentReader) -> Self {
         let content = Content::new(record.blob, reader);
-        Self {
-            state,
-            record,
-            content,
-            is_body_read: false,
-        }
+        Self { state, record, content, is_body_read: false }
     }
 
     /// Calls `visit` with the message's summary.
@@ -55,11 +50,7 @@ pub(crate) struct FoundMessage {
 
 impl FoundMessage {
     pub(crate) fn new(state: &MessageState, relevancy: u8) -> Self {
-        Self {
-            uid: state.uid,
-            modseq: state.modseq,
-            relevancy,
-        }
+        Self { uid: state.uid, modseq: state.modseq, relevancy }
     }
 }
 
@@ -78,14 +69,7 @@ pub(crate) struct Content<'a> {
 
 impl<'a> Content<'a> {
     pub(crate) fn new(blob: BlobId, reader: &'a dyn ContentReader) -> Self {
-        Self {
-            blob,
-            reader,
-            summary: None,
-            chunk: None,
-            read_extract: None,
-            lacks_extract: false,
-        }
+        Self { blob, reader, summary: None, chunk: None, read_extract: None, lacks_extract: false }
     }
 
     /// Returns the text of the message's documents, or notes that it is lacking.
@@ -203,10 +187,7 @@ mod tests {
 
     #[test]
     fn reads_within_one_chunk_are_cached() {
-        let message = Numbered {
-            size: 3 * CHUNK_BYTES - 10,
-            reads: Cell::new(0),
-        };
+        let message = Numbered { size: 3 * CHUNK_BYTES - 10, reads: Cell::new(0) };
         let mut content = Content::new(BlobId([0; 32]), &message);
         let mut check = |start: u32, end: u32, reads: u32| {
             let expected: Bytes = (start..end.min(message.size)).map(byte_at).collect();

@@ -16,10 +16,7 @@ pub(crate) struct CpuBudget {
 
 impl CpuBudget {
     pub(crate) fn new(limit: Duration, clock: fn() -> Duration) -> Self {
-        Self {
-            left: Arc::new(Mutex::new(limit)),
-            clock,
-        }
+        Self { left: Arc::new(Mutex::new(limit)), clock }
     }
 
     /// Runs work on this thread and deducts its CPU time.

@@ -51,9 +51,7 @@ impl SearchService {
         Box::pin(async move {
             let now = self.store.steady_now();
             let since = query.since.map_or(Timestamp(0), |since| since.as_of(now));
-            let before = query
-                .before
-                .map_or(Timestamp(u64::MAX), |before| before.as_of(now));
+            let before = query.before.map_or(Timestamp(u64::MAX), |before| before.as_of(now));
             let mailbox = query.mailbox.clone();
             let lookup = self.store.read_messages(account, u64::MAX, move |rows| {
                 tables::account(rows)?;
@@ -61,9 +59,7 @@ impl SearchService {
             });
             let mut found = lookup.await?;
             if let Some(uid) = query.uid {
-                found.messages = found
-                    .messages
-                    .intersection(&[uid].into_iter().collect::<UidSet>());
+                found.messages = found.messages.intersection(&[uid].into_iter().collect::<UidSet>());
             }
             let conditions = conditions(query);
             if !conditions.is_empty() || query.uid.is_some() {
@@ -90,10 +86,7 @@ impl SearchService {
             }
             let includes_old_drafts = query.includes_old_drafts;
             let lost = self.store.read_messages(account, u64::MAX, move |rows| {
-                Ok(FoundDeleted {
-                    messages: read::lost(rows, &found, includes_old_drafts)?,
-                    ..found
-                })
+                Ok(FoundDeleted { messages: read::lost(rows, &found, includes_old_drafts)?, ..found })
             });
             lost.await
         })
@@ -115,30 +108,21 @@ impl SearchService {
         let describe = move |range: Range<usize>, content: &GroupContent| {
             senders_and_subjects(content, &described[range])
         };
-        let listed = records
-            .iter()
-            .map(|record| Listed::of(MailboxId::DELETED, record))
-            .collect();
+        let listed = records.iter().map(|record| Listed::of(MailboxId::DELETED, record)).collect();
         let owner = (self.store.group_of(account), account);
         let steps = self.store.scan(owner, ScanKind::Headers, listed, describe);
         let senders_and_subjects = steps.all().await?.into_iter().flatten();
-        let messages = records
-            .iter()
-            .zip(senders_and_subjects)
-            .map(|(record, (sender, subject))| {
-                let source = found
-                    .source_mailboxes
-                    .iter()
-                    .find(|(_, uids)| uids.contains(record.uid));
-                DeletedMessage {
-                    uid: Some(record.uid),
-                    mailbox: source.map(|(name, _)| name.clone()),
-                    deleted: record.saved,
-                    size: record.size,
-                    sender,
-                    subject,
-                }
-            });
+        let messages = records.iter().zip(senders_and_subjects).map(|(record, (sender, subject))| {
+            let source = found.source_mailboxes.iter().find(|(_, uids)| uids.contains(record.uid));
+            DeletedMessage {
+                uid: Some(record.uid),
+                mailbox: source.map(|(name, _)| name.clone()),
+                deleted: record.saved,
+                size: record.size,
+                sender,
+                subject,
+            }
+        });
         Ok(messages.collect())
     }
 }
@@ -146,12 +130,9 @@ impl SearchService {
 /// Returns the header conditions of a query.
 fn conditions(query: &DeletedQuery) -> Vec<SearchKey> {
     let fields = [("from", &query.sender), ("subject", &query.subject)];
-    let conditions = fields.into_iter().filter_map(|(name, text)| {
-        Some(SearchKey::Header {
-            name: name.to_owned(),
-            value: text.clone()?,
-        })
-    });
+    let conditions = fields
+        .into_iter()
+        .filter_map(|(name, text)| Some(SearchKey::Header { name: name.to_owned(), value: text.clone()? }));
     conditions.collect()
 }
 

@@ -16,11 +16,7 @@ impl SearchService {
             let Some(indexes) = self.text_indexes() else {
                 return Ok(Vec::new());
             };
-            let listed = self
-                .store
-                .content_pool()
-                .run(move || indexes.listed(group))
-                .await?;
+            let listed = self.store.content_pool().run(move || indexes.listed(group)).await?;
             Ok(listed.into_iter().take(SEARCHED_ACCOUNTS_MAX).collect())
         })
     }
@@ -52,9 +48,7 @@ impl SearchService {
             };
             let collect_status = move || {
                 let groups = groups.into_iter();
-                groups
-                    .map(|group| indexes.status(group, node.as_str(), now))
-                    .collect()
+                groups.map(|group| indexes.status(group, node.as_str(), now)).collect()
             };
             self.store.content_pool().run(collect_status).await
         })
@@ -67,10 +61,7 @@ impl SearchService {
             let Some(indexes) = self.text_indexes().filter(|_| is_here) else {
                 return Ok(false);
             };
-            self.store
-                .content_pool()
-                .run(move || indexes.rebuild(group))
-                .await?;
+            self.store.content_pool().run(move || indexes.rebuild(group)).await?;
             Ok(true)
         })
     }

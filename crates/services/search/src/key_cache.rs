@@ -35,13 +35,7 @@ pub(crate) struct MailboxCacheKey<F> {
 
 impl<N: MessageKeys> MessageKeyCache<N> {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self {
-            state: Mutex::new(CacheState {
-                keys: LruCache::unbounded(),
-                bytes: 0,
-            }),
-            bytes_max,
-        }
+        Self { state: Mutex::new(CacheState { keys: LruCache::unbounded(), bytes: 0 }), bytes_max }
     }
 
     /// Returns the cached keys of a mailbox, which may lack new messages and include expunged ones.
@@ -112,10 +106,7 @@ mod tests {
                 uid: Uid::new(*uid).expect("not zero"),
                 blob: BlobId([0; 32]),
                 size: *uid,
-                internal_date: InternalDate {
-                    seconds: 0,
-                    zone_minutes: 0,
-                },
+                internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
                 saved: Timestamp(0),
                 email_id: EmailId([0; 12]),
             };

@@ -120,14 +120,9 @@ impl MailboxSearch<'_> {
         let order = program.order;
         let is_by_relevancy = |criterion: &SortCriterion| criterion.key == SortKey::Relevancy;
         let with_relevancy = program.relevancy || order.iter().any(is_by_relevancy);
-        let mut found = self
-            .find(program.key, comparator, program.within, with_relevancy)
-            .await?;
-        let sorted = if order.is_empty() {
-            None
-        } else {
-            Some(self.sorted(&mut found, order, comparator).await?)
-        };
+        let mut found = self.find(program.key, comparator, program.within, with_relevancy).await?;
+        let sorted =
+            if order.is_empty() { None } else { Some(self.sorted(&mut found, order, comparator).await?) };
         let messages = &found.messages;
         let mut result = SearchResult {
             uids: messages.iter().map(|message| message.uid).collect(),
@@ -160,19 +155,11 @@ impl MailboxSearch<'_> {
 
     /// Searches messages and groups the matches into threads.
     async fn threads(&self, program: ThreadProgram) -> Result<Vec<ThreadMember>, StoreError> {
-        let mut found = self
-            .find(program.key, program.comparator, program.within, false)
-            .await?;
+        let mut found = self.find(program.key, program.comparator, program.within, false).await?;
         let form = casemap(program.comparator);
-        let keys = self
-            .keys(&self.service.thread_key_cache, form, &mut found)
-            .await?;
+        let keys = self.keys(&self.service.thread_key_cache, form, &mut found).await?;
         let threads = move || keys.threads(program.algorithm, &found.messages);
-        self.service
-            .store
-            .search_pool()
-            .run(self.account, threads)
-            .await?
+        self.service.store.search_pool().run(self.account, threads).await?
     }
 
     /// Finds the matching messages, with their relevancy if requested.
@@ -187,11 +174,7 @@ impl MailboxSearch<'_> {
         let (mut matcher, mailbox, states) = self.begin(key, comparator, within).await?;
         let used_index = self.consult_index(&mut matcher, states.len()).await;
         let matcher = Arc::new(matcher);
-        let size = if matcher.reads_bodies() {
-            BATCH_MESSAGES
-        } else {
-            BATCH_SUMMARIES
-        };
+        let size = if matcher.reads_bodies() { BATCH_MESSAGES } else { BATCH_SUMMARIES };
         let waits = JointWait::new(CONCURRENT_BATCHES);
         let mut messages = Vec::new();
         for some in states.chunks(PREFILTER_BATCH_MESSAGES) {
@@ -200,9 +183,7 @@ impl MailboxSearch<'_> {
             let mut found: Vec<_> = prefiltered.matching.iter().map(as_found).collect();
             let batches: Vec<Arc<[_]>> = prefiltered.open.chunks(size).map(Arc::from).collect();
             let scan = |batch| self.batch(&matcher, batch, with_relevancy, &waits);
-            let scanned = futures::stream::iter(batches)
-                .map(scan)
-                .buffered(CONCURRENT_BATCHES);
+            let scanned = futures::stream::iter(batches).map(scan).buffered(CONCURRENT_BATCHES);
             found.append(&mut scanned.try_concat().await?);
             found.sort_unstable_by_key(|message| message.uid);
             messages.append(&mut found);
@@ -222,16 +203,13 @@ impl MailboxSearch<'_> {
     ) -> Result<(Matcher, Mailbox, Vec<MessageState>), StoreError> {
         let mailbox = self.mailbox;
         let since = self.since;
-        let query = self
-            .service
-            .store
-            .read_messages(self.account, u64::MAX, move |rows| {
-                let now = tables::changes(rows, &MailboxRef::Id(mailbox), since)?;
-                let matcher = Matcher::new(&key, comparator, &now.mailbox.keywords);
-                let mut states = now.changed;
-                states.retain(|state| within.contains(state.uid) && !matcher.excludes(state));
-                Ok((matcher, now.mailbox, states))
-            });
+        let query = self.service.store.read_messages(self.account, u64::MAX, move |rows| {
+            let now = tables::changes(rows, &MailboxRef::Id(mailbox), since)?;
+            let matcher = Matcher::new(&key, comparator, &now.mailbox.keywords);
+            let mut states = now.changed;
+            states.retain(|state| within.contains(state.uid) && !matcher.excludes(state));
+            Ok((matcher, now.mailbox, states))
+        });
         query.await
     }
 
@@ -295,37 +273,23 @@ impl MailboxSearch<'_> {
     ) -> Result<Vec<FoundMessage>, StoreError> {
         let budget = self.budget.clone();
         let form = SummaryForm::slim_if(matcher.accepts_slim());
-        let kind = if matcher.reads_bodies() {
-            ScanKind::Bodies
-        } else {
-            ScanKind::Headers
-        };
-        let listed = messages
-            .iter()
-            .map(|(_, record)| Listed::of(self.mailbox, record))
-            .collect();
-        let extracts = self
-            .attachments
-            .map(|_| self.service.store.content_store().extracts(self.group));
+        let kind = if matcher.reads_bodies() { ScanKind::Bodies } else { ScanKind::Headers };
+        let listed = messages.iter().map(|(_, record)| Listed::of(self.mailbox, record)).collect();
+        let extracts = self.attachments.map(|_| self.service.store.content_store().extracts(self.group));
         let shared = Arc::clone(matcher);
         let step = move |range: Range<usize>, content: &GroupContent| {
             let stored = |blob: BlobId| extracts.as_ref()?.read(blob, EXTRACT_VERSION);
             let read_extract = extracts.is_some().then_some::<ReadExtract<'_>>(&stored);
             budget.spend(|| scan(&shared, &messages[range], content, read_extract, with_relevancy))
         };
-        let steps = self
-            .service
-            .store
-            .scan_in_form((self.group, self.account), kind, form, listed, step);
+        let steps = self.service.store.scan_in_form((self.group, self.account), kind, form, listed, step);
         let mut scanned = ScanResult::default();
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
             scanned.unknown.append(&mut step.unknown);
             scanned.undecided.append(&mut step.undecided);
         }
-        let extracted = self
-            .extract_and_match(matcher, scanned.undecided, with_relevancy)
-            .await;
+        let extracted = self.extract_and_match(matcher, scanned.undecided, with_relevancy).await;
         self.queue_for_indexing(&scanned.unknown);
         scanned.messages.append(&mut extracted?);
         Ok(scanned.messages)
@@ -345,32 +309,16 @@ impl MailboxSearch<'_> {
         let _paused = attachments.pause_indexers();
         for (state, record) in messages {
             self.budget.check()?;
-            let body = MessageBody {
-                group: self.group,
-                account: self.account,
-                blob: record.blob,
-            };
+            let body = MessageBody { group: self.group, account: self.account, blob: record.blob };
             // A short disk has not stored it.
             let extract = attachments.extract(body, Some(&self.budget)).await?;
             let matcher = Arc::clone(matcher);
             let budget = self.budget.clone();
             let rescan = move |content: &GroupContent| {
                 let at_hand = |_: BlobId| Some(extract.clone());
-                budget.spend(|| {
-                    scan(
-                        &matcher,
-                        &[(state, record)],
-                        content,
-                        Some(&at_hand),
-                        with_relevancy,
-                    )
-                })
+                budget.spend(|| scan(&matcher, &[(state, record)], content, Some(&at_hand), with_relevancy))
             };
-            let scanned = self
-                .service
-                .store
-                .search_content((self.group, self.account), rescan)
-                .await?;
+            let scanned = self.service.store.search_content((self.group, self.account), rescan).await?;
             debug_assert!(scanned.undecided.is_empty(), "the extract is at hand");
             found.extend(scanned.messages);
         }
@@ -394,11 +342,7 @@ fn scan(
         if candidate.is_body_read && matcher.is_unindexed(record.blob) {
             scanned.unknown.push(record.blob);
         }
-        let relevancy = if matches && with_relevancy {
-            matcher.relevancy(&mut candidate)?
-        } else {
-            0
-        };
+        let relevancy = if matches && with_relevancy { matcher.relevancy(&mut candidate)? } else { 0 };
         if candidate.content.lacks_extract {
             scanned.undecided.push((*state, *record));
         } else if matches {

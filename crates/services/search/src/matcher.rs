@@ -61,11 +61,7 @@ impl CompileContext<'_> {
         let needle = Needle::compared_by(self.casemap, text);
         let query = self.queries.len();
         self.queries.push(ask(&needle.indexed()));
-        TextCondition {
-            needle,
-            query,
-            has_index_comparator: self.casemap == Casemap::Unicode,
-        }
+        TextCondition { needle, query, has_index_comparator: self.casemap == Casemap::Unicode }
     }
 }
 
@@ -134,11 +130,7 @@ enum Key {
 impl Matcher {
     /// Compiles a condition with the given comparator. `keywords` is the mailbox's keyword table.
     pub(crate) fn new(key: &SearchKey, comparator: Comparator, keywords: &[Keyword]) -> Self {
-        let mut context = CompileContext {
-            keywords,
-            casemap: casemap(comparator),
-            queries: Vec::new(),
-        };
+        let mut context = CompileContext { keywords, casemap: casemap(comparator), queries: Vec::new() };
         Self {
             key: Key::prepare(key, &mut context),
             queries: context.queries,
@@ -150,11 +142,7 @@ impl Matcher {
     /// Returns the index queries, or none if the index cannot help.
     pub(crate) fn queries(&self) -> &[IndexQuery] {
         let first = self.queries.get(..QUERIES_MAX).unwrap_or(&self.queries);
-        if first.iter().any(IndexQuery::is_answerable) {
-            first
-        } else {
-            &[]
-        }
+        if first.iter().any(IndexQuery::is_answerable) { first } else { &[] }
     }
 
     /// Sets the index's response to these queries.
@@ -169,20 +157,14 @@ impl Matcher {
 
     /// Returns whether the index was queried and does not contain the message.
     pub(crate) fn is_unindexed(&self, blob: BlobId) -> bool {
-        self.lookup
-            .as_ref()
-            .is_some_and(|lookup| !lookup.knows(key_of(blob)))
+        self.lookup.as_ref().is_some_and(|lookup| !lookup.knows(key_of(blob)))
     }
 
     /// Returns the index's hint for a message, which is empty if the message is not indexed.
     fn hint(&self, blob: BlobId) -> Hint {
         let hint = self.lookup.as_ref().and_then(|lookup| lookup.hint(key_of(blob)));
         let hint = hint.unwrap_or_default();
-        if self.has_wider_index {
-            hint.for_part()
-        } else {
-            hint
-        }
+        if self.has_wider_index { hint.for_part() } else { hint }
     }
 
     /// Returns whether the message can be ruled out without its record or content.
@@ -197,11 +179,7 @@ impl Matcher {
 
     /// Returns whether the message matches, if that can be decided without its content.
     pub(crate) fn decide(&self, state: &MessageState, record: &MessageRecord) -> Option<bool> {
-        self.key.decide(&Facts {
-            state,
-            record: Some(record),
-            hint: self.hint(record.blob),
-        })
+        self.key.decide(&Facts { state, record: Some(record), hint: self.hint(record.blob) })
     }
 
     /// Returns whether message bodies may have to be read.
@@ -246,11 +224,7 @@ impl Key {
             SearchKey::Or(keys) => {
                 let one = below(&keys.0);
                 let other = below(&keys.1);
-                Self::Or(Box::new(if one.cost() <= other.cost() {
-                    (one, other)
-                } else {
-                    (other, one)
-                }))
+                Self::Or(Box::new(if one.cost() <= other.cost() { (one, other) } else { (other, one) }))
             }
             SearchKey::Not(key) => Self::Not(Box::new(below(key))),
             SearchKey::Flag(flag) => Self::Flags(FlagBits::system(*flag)),
@@ -323,11 +297,7 @@ impl Key {
     }
 
     fn matches(&self, candidate: &mut Candidate<'_>, hint: Hint) -> Result<bool, SearchError> {
-        let known = self.decide(&Facts {
-            state: &candidate.state,
-            record: Some(&candidate.record),
-            hint,
-        });
+        let known = self.decide(&Facts { state: &candidate.state, record: Some(&candidate.record), hint });
         if let Some(known) = known {
             return Ok(known);
         }
@@ -363,9 +333,8 @@ impl Key {
             // RFC 9051 §6.4.4: unlike TEXT, BODY matches no header fields, not even those of parts.
             Self::Body(TextCondition { needle, .. }) => body_contains(candidate, needle, |_, _| false),
             Self::Text(TextCondition { needle, .. }) => {
-                let is_in_header = candidate
-                    .content
-                    .with_header(|header| header_block_contains(header, needle))?;
+                let is_in_header =
+                    candidate.content.with_header(|header| header_block_contains(header, needle))?;
                 Ok(is_in_header || body_contains(candidate, needle, header_block_contains)?)
             }
         }
@@ -389,9 +358,7 @@ impl Key {
                         count += 1;
                     }
                 }
-                Ok(sum
-                    .checked_div(count)
-                    .and_then(|average| u8::try_from(average).ok()))
+                Ok(sum.checked_div(count).and_then(|average| u8::try_from(average).ok()))
             }
             Self::Or(keys) => {
                 let one = keys.0.relevancy(candidate, hint)?;
@@ -415,10 +382,7 @@ impl Key {
 fn exact(scope: &TextScope, text: &str) -> SearchKey {
     let text = text.to_owned();
     match scope {
-        TextScope::Header(name) => SearchKey::Header {
-            name: name.clone(),
-            value: text,
-        },
+        TextScope::Header(name) => SearchKey::Header { name: name.clone(), value: text },
         TextScope::Body => SearchKey::Body(text),
         TextScope::Text => SearchKey::Text(text),
     }
@@ -441,11 +405,7 @@ fn body_contains(
                 false
             }
         };
-        if is_found {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     Ok(found.is_break())
 }
@@ -493,11 +453,7 @@ fn scan_for_words(
             BodyText::Piece(piece) => found.text(piece.readable()),
             BodyText::End => found.end_text(),
         }
-        if is_enough(&found) {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if is_enough(&found) { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     visited.map(|_| found.relevancy())
 }

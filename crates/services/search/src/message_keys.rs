@@ -131,8 +131,7 @@ impl ThreadKeyTable {
         messages: &[FoundMessage],
     ) -> Result<Vec<ThreadMember>, StoreError> {
         if messages.len() < self.uids.len() {
-            self.pick(&UidCursor::among(&self.uids).of(messages))
-                .all_threads(algorithm)
+            self.pick(&UidCursor::among(&self.uids).of(messages)).all_threads(algorithm)
         } else {
             self.all_threads(algorithm)
         }
@@ -147,9 +146,7 @@ impl ThreadKeyTable {
         };
         let members = self.messages.threads(threading).into_iter();
         let members = members.map(|member| ThreadMember {
-            uid: member
-                .message
-                .and_then(|message| self.uids.get(message as usize).copied()),
+            uid: member.message.and_then(|message| self.uids.get(message as usize).copied()),
             depth: member.depth,
         });
         Ok(members.collect())
@@ -161,10 +158,7 @@ impl MessageKeys for ThreadKeyTable {
     type Form = Casemap;
 
     fn new(casemap: &Casemap) -> Self {
-        Self {
-            messages: ThreadMessages::compared_by(*casemap),
-            ..Self::default()
-        }
+        Self { messages: ThreadMessages::compared_by(*casemap), ..Self::default() }
     }
 
     fn uids(&self) -> &[Uid] {

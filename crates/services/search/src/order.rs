@@ -41,10 +41,7 @@ impl SortForm {
         // Summaries do not hold keys for other comparators, which are expensive to compute.
         let takes_all = reads_summaries && casemap == Casemap::Unicode && messages <= ALL_KEYS_MESSAGES_MAX;
         let keys = SUMMARY_KEYS.into_iter();
-        Self {
-            casemap,
-            keys: keys.filter(|key| takes_all || is_needed(key)).collect(),
-        }
+        Self { casemap, keys: keys.filter(|key| takes_all || is_needed(key)).collect() }
     }
 }
 
@@ -94,9 +91,7 @@ impl SortKeyTable {
                 let mut compared = others.iter().map(|values| values[*one].cmp(&values[*other]));
                 compared.find(|ordering| ordering.is_ne())
             };
-            one_value
-                .cmp(other_value)
-                .then_with(|| by_others().unwrap_or_else(|| one.cmp(other)))
+            one_value.cmp(other_value).then_with(|| by_others().unwrap_or_else(|| one.cmp(other)))
         });
         rows.into_iter().map(|(_, row)| messages[row]).collect()
     }
@@ -110,15 +105,9 @@ impl SortKeyTable {
         };
         match key {
             SortKey::Arrival => seconds(&self.arrivals),
-            SortKey::Size => positions
-                .iter()
-                .map(|position| self.sizes[*position].into())
-                .collect(),
+            SortKey::Size => positions.iter().map(|position| self.sizes[*position].into()).collect(),
             // RFC 6203 §6: the highest comes first.
-            SortKey::Relevancy => messages
-                .iter()
-                .map(|message| (!message.relevancy).into())
-                .collect(),
+            SortKey::Relevancy => messages.iter().map(|message| (!message.relevancy).into()).collect(),
             SortKey::Date
             | SortKey::Subject
             | SortKey::From
@@ -146,11 +135,7 @@ impl MessageKeys for SortKeyTable {
 
     fn new(form: &SortForm) -> Self {
         let column = |key: &SortKey| {
-            if *key == SortKey::Date {
-                Column::Dates(Vec::new())
-            } else {
-                Column::Texts(Texts::default())
-            }
+            if *key == SortKey::Date { Column::Dates(Vec::new()) } else { Column::Texts(Texts::default()) }
         };
         Self {
             form: form.clone(),
@@ -290,9 +275,7 @@ impl Texts {
 
     fn pick(&self, positions: &[usize]) -> Self {
         let mut picked = Self::default();
-        positions
-            .iter()
-            .for_each(|position| picked.push(self.get(*position)));
+        positions.iter().for_each(|position| picked.push(self.get(*position)));
         picked
     }
 

@@ -92,29 +92,17 @@ impl SearchService {
     ) -> Result<SelectedMail, StoreError> {
         let candidates = self.removal_candidates(account, selection).await?;
         let mut found = SelectedMail::default();
-        for Candidates {
-            mailbox,
-            mut messages,
-        } in candidates
-        {
+        for Candidates { mailbox, mut messages } in candidates {
             if selection.has_header() {
-                let verdicts = self
-                    .match_headers(account, mailbox.id, selection, &messages)
-                    .await?;
+                let verdicts = self.match_headers(account, mailbox.id, selection, &messages).await?;
                 let mut verdicts = verdicts.into_iter();
-                messages.retain(|_| {
-                    verdicts
-                        .next()
-                        .is_some_and(|verdict| found.count(mailbox.id, verdict))
-                });
+                messages.retain(|_| verdicts.next().is_some_and(|verdict| found.count(mailbox.id, verdict)));
                 if mailbox.id == MailboxId::DELETED {
                     found.deleted = Some((mailbox, messages.iter().map(|(_, record)| record.uid).collect()));
                     continue;
                 }
                 let samples = messages.iter().take(PREVIEW_MESSAGES_MAX - found.samples.len());
-                found
-                    .samples
-                    .extend(samples.map(|(_, record)| (mailbox.name.clone(), *record)));
+                found.samples.extend(samples.map(|(_, record)| (mailbox.name.clone(), *record)));
             }
             let mut oldest = BTreeMap::new();
             let mut selected = Vec::new();
@@ -146,10 +134,7 @@ impl SearchService {
         found: &SelectedMail,
     ) -> Result<Vec<RemovalMatch>, StoreError> {
         if found.samples.is_empty() {
-            let filled = found
-                .mailboxes
-                .iter()
-                .filter(|(_, messages)| !messages.is_empty());
+            let filled = found.mailboxes.iter().filter(|(_, messages)| !messages.is_empty());
             let counts = filled.map(|(mailbox, messages)| RemovalMatch {
                 mailbox: mailbox.name.to_string(),
                 messages: messages.len() as u64,
@@ -159,20 +144,10 @@ impl SearchService {
         }
         let records: Vec<_> = found.samples.iter().map(|(_, record)| *record).collect();
         let describe = move |content: &GroupContent| senders_and_subjects(content, &records);
-        let headers = self
-            .store
-            .with_content((self.store.group_of(account), account), describe)
-            .await?;
-        let matches = found
-            .samples
-            .iter()
-            .zip(headers)
-            .map(|((mailbox, _), (sender, subject))| RemovalMatch {
-                mailbox: mailbox.to_string(),
-                sender,
-                subject,
-                messages: 1,
-            });
+        let headers = self.store.with_content((self.store.group_of(account), account), describe).await?;
+        let matches = found.samples.iter().zip(headers).map(|((mailbox, _), (sender, subject))| {
+            RemovalMatch { mailbox: mailbox.to_string(), sender, subject, messages: 1 }
+        });
         Ok(matches.collect())
     }
 
@@ -189,9 +164,8 @@ impl SearchService {
             by_rows.mailbox = None;
             by_rows.includes_subfolders = true;
         }
-        let reading = self.store.read_messages(account, u64::MAX, move |rows| {
-            Ok(read::candidates(rows, &by_rows)?)
-        });
+        let reading =
+            self.store.read_messages(account, u64::MAX, move |rows| Ok(read::candidates(rows, &by_rows)?));
         let mut candidates = reading.await?;
         if let Some(folder) = folder {
             candidates.retain(|one| one.mailbox.name == folder);
@@ -215,9 +189,7 @@ impl SearchService {
         let owner = (self.store.group_of(account), account);
         let selection = selection.clone();
         let judge = move |range: Range<usize>, content: &GroupContent| {
-            let verdicts = records[range]
-                .iter()
-                .map(|record| verdict(content, record, &selection));
+            let verdicts = records[range].iter().map(|record| verdict(content, record, &selection));
             verdicts.collect::<Result<Vec<_>, _>>()
         };
         let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
@@ -255,10 +227,7 @@ fn verdict(
             // A lost message reads as empty.
             Verdict::Unreadable
         } else if is_match(header, selection) {
-            Verdict::Match {
-                sender: exact_sender(header),
-                subject: listed_field(header, "subject"),
-            }
+            Verdict::Match { sender: exact_sender(header), subject: listed_field(header, "subject") }
         } else {
             Verdict::Mismatch
         }
@@ -276,14 +245,8 @@ fn is_match(header: &[u8], selection: &MailSelection) -> bool {
     let has_id =
         |id: &String| fields_named(header, "message-id").any(|field| bare_id(&field.text()) == bare_id(id));
     selection.message_id.as_ref().is_none_or(has_id)
-        && selection
-            .sender
-            .as_ref()
-            .is_none_or(|part| contains("from", part))
-        && selection
-            .subject
-            .as_ref()
-            .is_none_or(|part| contains("subject", part))
+        && selection.sender.as_ref().is_none_or(|part| contains("from", part))
+        && selection.subject.as_ref().is_none_or(|part| contains("subject", part))
         && (selection.exact_senders.is_empty() || selection.exact_senders.contains(&exact_sender(header)))
 }
 

@@ -66,11 +66,7 @@ impl SearchService {
             thread_key_cache: MessageKeyCache::new(options.key_cache_bytes_max / 2),
             text_indexes: text_indexes.map(Arc::new),
             attachments: attachments.map(|options| Attachments::new(store.clone(), options)),
-            text_pool: Pool::new(
-                store.environment().blocking_work(),
-                options.indexers,
-                TEXT_INDEX_QUEUE_MAX,
-            ),
+            text_pool: Pool::new(store.environment().blocking_work(), options.indexers, TEXT_INDEX_QUEUE_MAX),
             indexers: options.indexers,
             index_turns: tokio::sync::RwLock::new(()),
             times: SearchTimes::default(),

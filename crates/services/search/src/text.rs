@@ -61,10 +61,7 @@ pub(crate) fn visit_body(
         }
     }
     if has_document && let Some(extract) = content.extract() {
-        let piece = TextPiece {
-            source: &String::from_utf8_lossy(&extract),
-            rendered: None,
-        };
+        let piece = TextPiece { source: &String::from_utf8_lossy(&extract), rendered: None };
         if visitor(BodyText::Piece(piece)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
@@ -94,11 +91,7 @@ impl TextPart {
             let piece = content.read_some(at, span.end())?;
             // Stop if the message ends before the part does.
             let length = u32::try_from(piece.len()).unwrap_or(u32::MAX);
-            at = if length == 0 {
-                span.end()
-            } else {
-                at.saturating_add(length)
-            };
+            at = if length == 0 { span.end() } else { at.saturating_add(length) };
             if visitor(BodyText::Piece(reader.push(&piece))).is_break() {
                 return Ok(ControlFlow::Break(()));
             }

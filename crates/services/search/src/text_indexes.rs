@@ -91,10 +91,7 @@ pub(crate) enum IndexPriority {
 
 /// Returns the index key of a blob.
 pub(crate) fn key_of(blob: BlobId) -> ContentKey {
-    let (prefix, _) = blob
-        .0
-        .split_first_chunk()
-        .expect("invariant: a hash is longer than a key");
+    let (prefix, _) = blob.0.split_first_chunk().expect("invariant: a hash is longer than a key");
     ContentKey(u128::from_be_bytes(*prefix))
 }
 
@@ -155,9 +152,7 @@ impl TextIndexes {
     ) -> Result<Arc<IndexLookup>, Error> {
         let before = self.responses.lock().last((group, account)).unwrap_or_default();
         let lookup = if self.has(group) {
-            self.with(group, |index| {
-                index.lookup_again(OwnerKey(account.0), queries, &before)
-            })?
+            self.with(group, |index| index.lookup_again(OwnerKey(account.0), queries, &before))?
         } else {
             // The index is created on the first addition: the disk may have no space even for an empty one.
             IndexLookup::default()
@@ -188,10 +183,7 @@ impl TextIndexes {
 
     /// Queues a message again whose batch had no time left for its attachments.
     pub(crate) fn postpone(&self, message: MessageBody) {
-        self.waiting
-            .lock()
-            .others
-            .add(message.group, message.account, &[message.blob]);
+        self.waiting.lock().others.add(message.group, message.account, &[message.blob]);
         self.arrived.notify_waiters();
     }
 
@@ -212,9 +204,7 @@ impl TextIndexes {
 
     /// Persists the list of a group's indexed accounts. Blocks.
     pub(crate) fn persist_accounts(&self, group: GroupId, accounts: &BTreeSet<AccountId>) {
-        self.complete_accounts
-            .lock()
-            .retain(group, |account| accounts.contains(&account));
+        self.complete_accounts.lock().retain(group, |account| accounts.contains(&account));
         if *accounts == self.listed(group) {
             return;
         }
@@ -249,9 +239,7 @@ impl TextIndexes {
         let known = self.lookup(group, account, &[])?;
         messages.retain(|blob| !known.knows(key_of(*blob)));
         if messages.is_empty() {
-            self.complete_accounts
-                .lock()
-                .mark_complete((group, account), modseq, losses);
+            self.complete_accounts.lock().mark_complete((group, account), modseq, losses);
             return Ok(());
         }
         messages.retain(|blob| is_here(*blob));
@@ -301,11 +289,7 @@ impl TextIndexes {
     }
 
     fn take(&self) -> Option<(Batch, IndexPriority)> {
-        let Waiting {
-            searched,
-            others,
-            busy,
-        } = &mut *self.waiting.lock();
+        let Waiting { searched, others, busy } = &mut *self.waiting.lock();
         match searched.take(busy) {
             Some(batch) => Some((batch, IndexPriority::Searched)),
             None => others.take(busy).map(|batch| (batch, IndexPriority::None)),
@@ -376,10 +360,7 @@ impl TextIndexes {
     pub(crate) fn discard_largest(&self) {
         let largest = self.stats.lock().largest();
         if let Some(group) = largest {
-            tracing::info!(
-                group = group.0,
-                "discarding a full-text index to free disk space for mail"
-            );
+            tracing::info!(group = group.0, "discarding a full-text index to free disk space for mail");
             self.list_searched(group);
             self.discard(group);
         }
@@ -443,10 +424,7 @@ impl TextIndexes {
         self.stats.lock().opened(group, index.origin());
         opened.put(group, Arc::clone(&index));
         // An index in use stays open: a group must not have two instances.
-        let mut unused = opened
-            .iter()
-            .rev()
-            .filter(|(_, index)| Arc::strong_count(index) == 1);
+        let mut unused = opened.iter().rev().filter(|(_, index)| Arc::strong_count(index) == 1);
         let open_max = match self.encrypted {
             Some(_) => ENCRYPTED_OPEN_MAX,
             None => OPEN_MAX,

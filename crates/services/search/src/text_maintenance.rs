@@ -91,20 +91,11 @@ impl Job for IndexCompletion {
         let began = Instant::now();
         let rebuild = self.rebuild.take();
         // This round queues again what a failed batch has left. If nothing is left, no other batch would end that failure.
-        self.service
-            .store
-            .replication()
-            .jobs()
-            .record(JobName::Indexing, Ok(()));
+        self.service.store.replication().jobs().record(JobName::Indexing, Ok(()));
         let groups = rebuild.map_or_else(|| self.service.store.replication().groups(), |group| vec![group]);
         let mut failures = GroupFailures::default();
         for group in groups {
-            failures.note(
-                group,
-                self.service
-                    .complete_index(&self.indexes, &self.router, group)
-                    .await,
-            );
+            failures.note(group, self.service.complete_index(&self.indexes, &self.router, group).await);
         }
         failures.into_result()?;
         if rebuild.is_none() {
@@ -180,19 +171,14 @@ impl SearchService {
         };
         runner.spawn(COMPLETION, completion);
         let service = Arc::clone(self);
-        runner.spawn(SPACE_CHECK, move || {
-            Arc::clone(&service).reclaim_index_space(Arc::clone(&indexes))
-        });
+        runner.spawn(SPACE_CHECK, move || Arc::clone(&service).reclaim_index_space(Arc::clone(&indexes)));
     }
 
     /// Discards one index if mail needs the disk space.
     async fn reclaim_index_space(self: Arc<Self>, indexes: Arc<TextIndexes>) -> Round {
         if self.index_space() == IndexSpace::Exhausted {
             // Not on the indexing thread, which may be busy for a long time.
-            self.store
-                .content_pool()
-                .run(move || indexes.discard_largest())
-                .await?;
+            self.store.content_pool().run(move || indexes.discard_largest()).await?;
         }
         Ok(SPACE_CHECK_INTERVAL)
     }
@@ -205,9 +191,7 @@ impl SearchService {
         is_spare: bool,
         stop: &CancellationToken,
     ) -> Result<(), RoundError> {
-        let skipped = self
-            .index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
-            .await?;
+        let skipped = self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone()).await?;
         let Some(attachments) = &self.attachments else {
             return Ok(());
         };
@@ -227,8 +211,7 @@ impl SearchService {
             }
         }
         if let Some(batch) = Batch::of(&extracted) {
-            self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone())
-                .await?;
+            self.index_batch(Arc::clone(indexes), batch, is_spare, stop.clone()).await?;
         }
         Ok(())
     }
@@ -243,10 +226,7 @@ impl SearchService {
     ) -> Result<Vec<MessageBody>, RoundError> {
         let store = self.store.clone();
         let group = batch.group;
-        let extracts = self
-            .attachments
-            .as_ref()
-            .map(|_| store.content_store().extracts(group));
+        let extracts = self.attachments.as_ref().map(|_| store.content_store().extracts(group));
         let add = move || {
             let reader_of = |account| PacedReader {
                 content: GroupContent::for_scan(&store, (batch.group, account)),
@@ -257,9 +237,7 @@ impl SearchService {
             indexes.add(&batch, reader_of, read_extract, &stop)
         };
         let _turn = self.index_turns.read().await;
-        let added = self
-            .text_pool
-            .run(move || if is_spare { at_low_priority(add) } else { add() });
+        let added = self.text_pool.run(move || if is_spare { at_low_priority(add) } else { add() });
         let added = added.await.map_err(RoundError::from).and_then(|added| Ok(added?));
         let added = added.map_err(|error| RoundError::of(format_args!("group {}", group.0), error));
         if let Err(error) = &added {
@@ -281,20 +259,13 @@ impl SearchService {
         // This is how a new replica learns which accounts the others have indexed.
         let remote_accounts = router.searched_accounts(group).await;
         let here = Arc::clone(indexes);
-        let accounts = self
-            .store
-            .content_pool()
-            .run(move || here.accounts(group))
-            .await?;
+        let accounts = self.store.content_pool().run(move || here.accounts(group)).await?;
         let mut accounts = accounts.map_err(failed)?;
         accounts.extend(remote_accounts);
         let mut present = BTreeSet::new();
         let pace = self.store.content_store().pacer().pace(DiskJob::Indexing);
         for account in accounts {
-            match pace
-                .query(self.messages_here(group, account, Arc::clone(indexes)))
-                .await
-            {
+            match pace.query(self.messages_here(group, account, Arc::clone(indexes))).await {
                 Ok(messages) => {
                     present.insert(account);
                     let Some((modseq, messages)) = messages else {
@@ -306,9 +277,7 @@ impl SearchService {
                         let is_here = |blob| store.content_store().has(group, blob);
                         here.complete(group, account, modseq, messages, is_here)
                     };
-                    pace.query(self.store.content_pool().run(complete))
-                        .await?
-                        .map_err(failed)?;
+                    pace.query(self.store.content_pool().run(complete)).await?.map_err(failed)?;
                 }
                 // The account has left the group.
                 Err(StoreError::Rejected(Rejection::NoSuchAccount) | StoreError::WrongGroup { .. }) => {}
@@ -369,9 +338,7 @@ impl SearchService {
             };
             let store = self.store.clone();
             let compact = move || {
-                indexes.compact(group, |account, indexed| {
-                    count_live(&store, group, account, indexed)
-                })
+                indexes.compact(group, |account, indexed| count_live(&store, group, account, indexed))
             };
             let _turn = self.index_turns.write().await;
             if let Err(error) = self.text_pool.run(compact).await? {
@@ -394,8 +361,7 @@ impl ContentReader for PacedReader {
     }
 
     fn read(&self, blob: BlobId, offset: u32, length: u32) -> Result<Bytes, StoreError> {
-        self.pace
-            .step_when_ready(|| self.content.read(blob, offset, length))
+        self.pace.step_when_ready(|| self.content.read(blob, offset, length))
     }
 }
 
@@ -417,11 +383,9 @@ fn at_low_priority<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 fn count_live(store: &AccountStore, group: GroupId, account: AccountId, indexed: &[ContentKey]) -> usize {
     let mut blobs = Vec::new();
     let mut listed = Ok(());
-    let queried = store
-        .replication()
-        .query_rows_blocking(group, &Subject::Account(account), &mut |rows| {
-            listed = read::live_blobs(rows, &mut |blob| blobs.push(blob));
-        });
+    let queried = store.replication().query_rows_blocking(group, &Subject::Account(account), &mut |rows| {
+        listed = read::live_blobs(rows, &mut |blob| blobs.push(blob));
+    });
     match queried.and(listed.map_err(StoreError::from)) {
         Ok(()) => {
             let named: ReferencedBlobs = blobs.into_iter().collect();
@@ -448,10 +412,7 @@ mod tests {
     #[test]
     fn indexes_are_discarded_before_mail_is_refused() {
         let check = |reserve_bytes, free_bytes, expected| {
-            let disk = Space {
-                free_bytes,
-                reserve_bytes,
-            };
+            let disk = Space { free_bytes, reserve_bytes };
             assert_eq!(IndexSpace::on(disk), expected, "{disk:?}");
         };
         check(1000, 1000, IndexSpace::Exhausted);

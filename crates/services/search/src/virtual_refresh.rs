@@ -83,9 +83,7 @@ impl SearchService {
                 break;
             };
             let command = Command::Message(MessageCommand::RefreshVirtual(refreshed));
-            self.store
-                .propose_for(Subject::Account(account), None, command)
-                .await?;
+            self.store.propose_for(Subject::Account(account), None, command).await?;
         }
         Ok(modseq)
     }
@@ -111,11 +109,7 @@ impl SearchService {
                 // The matches are replicated, so they must not depend on one node's setting or extractor.
                 attachments: None,
             };
-            let found = timeout(
-                self.refresh_timeout,
-                search.search(plan.search_program(source, now)),
-            )
-            .await;
+            let found = timeout(self.refresh_timeout, search.search(plan.search_program(source, now))).await;
             matching.push(match found.map_err(|_| too_many())? {
                 Ok(found) => found.uids,
                 // The source mailbox was deleted in the meantime.

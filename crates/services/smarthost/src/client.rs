@@ -91,18 +91,12 @@ impl SmtpClient {
     /// Fails if the server is unreachable or the session fails.
     pub async fn check_recipient(&self, recipient: &str) -> Result<RecipientResult, SmarthostError> {
         let stream = self.dial().await?;
-        self.open(Box::new(stream))
-            .await?
-            .check_recipient(recipient)
-            .await
+        self.open(Box::new(stream)).await?.check_recipient(recipient).await
     }
 
     /// Connects to the first resolved address that accepts the connection.
     async fn dial(&self) -> Result<TcpStream, SmarthostError> {
-        let failed = |source| SmarthostError::Connect {
-            host: self.host.clone(),
-            source,
-        };
+        let failed = |source| SmarthostError::Connect { host: self.host.clone(), source };
         let timed_out = || io::Error::from(io::ErrorKind::TimedOut);
         let found = bulkhead::resolve(&self.host, self.port);
         let found = tokio::time::timeout(CONNECT_TIMEOUT, found).await;

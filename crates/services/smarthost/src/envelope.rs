@@ -94,10 +94,7 @@ impl Envelope {
         if let Some(deliver_by) = mail.deliver_by {
             words.extend(by(offers, deliver_by, message.now)?);
         }
-        Ok(Self {
-            recipients,
-            mail: words.join(" "),
-        })
+        Ok(Self { recipients, mail: words.join(" ") })
     }
 }
 

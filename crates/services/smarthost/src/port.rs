@@ -121,21 +121,13 @@ pub enum RefusalStage {
 impl Refusal {
     /// Converts a negative reply to a refusal.
     pub(crate) fn of(reply: &Reply, stage: RefusalStage) -> Self {
-        Self {
-            status: reply.status(),
-            reply: Some(reply.clone()),
-            stage,
-        }
+        Self { status: reply.status(), reply: Some(reply.clone()), stage }
     }
 
     /// Returns a locally generated refusal, which has no reply.
     #[must_use]
     pub fn local(status: &str) -> Self {
-        Self {
-            status: status.to_owned(),
-            reply: None,
-            stage: RefusalStage::Local,
-        }
+        Self { status: status.to_owned(), reply: None, stage: RefusalStage::Local }
     }
 
     /// Returns whether it is about an address or its mailbox (RFC 3463 §3.2 and §3.3), and not about the server or this client.
@@ -180,10 +172,7 @@ mod tests {
         (true, "501 <a@example..net>: domain missing or malformed"),
         (true, "501 <a@b,c>: malformed address: ,c> may not follow <a@b"),
         (true, "501 <a>: recipient address must contain a domain"),
-        (
-            true,
-            "550-Verification failed for <a@b>\r\n550 Sender verify failed",
-        ),
+        (true, "550-Verification failed for <a@b>\r\n550 Sender verify failed"),
         (true, "550 Sender verification failed"),
         (false, "550 relay not permitted"),
         (false, "550 Administrative prohibition"),
@@ -191,42 +180,21 @@ mod tests {
         (false, "550 Mailing to remote domains not supported"),
         (false, "451 Temporary local problem - please try later"),
         // Postfix.
-        (
-            true,
-            "550 5.1.1 <a@b>: Recipient address rejected: User unknown in virtual mailbox table",
-        ),
-        (
-            true,
-            "450 4.1.2 <a@b>: Recipient address rejected: Domain not found",
-        ),
-        (
-            true,
-            "504 5.5.2 <a@b>: Recipient address rejected: need fully-qualified address",
-        ),
-        (
-            false,
-            "504 5.5.2 <b>: Helo command rejected: need fully-qualified hostname",
-        ),
+        (true, "550 5.1.1 <a@b>: Recipient address rejected: User unknown in virtual mailbox table"),
+        (true, "450 4.1.2 <a@b>: Recipient address rejected: Domain not found"),
+        (true, "504 5.5.2 <a@b>: Recipient address rejected: need fully-qualified address"),
+        (false, "504 5.5.2 <b>: Helo command rejected: need fully-qualified hostname"),
         (false, "454 4.7.1 <a@b>: Relay access denied"),
-        (
-            false,
-            "554 5.7.1 <a@b>: Recipient address rejected: Access denied",
-        ),
+        (false, "554 5.7.1 <a@b>: Recipient address rejected: Access denied"),
         // Sendmail.
         (true, "550 5.1.1 <a@b>... User unknown"),
         (true, "553 5.3.0 <a@b>... User unknown"),
         (true, "553 5.3.0 <a@b>... No such user here"),
-        (
-            false,
-            "550 5.7.1 <a@b>... Relaying denied. Proper authentication required.",
-        ),
+        (false, "550 5.7.1 <a@b>... Relaying denied. Proper authentication required."),
         // OpenSMTPD.
         (true, "524 5.2.4 Mailing list expansion problem"),
         (false, "550 Invalid recipient: <a@b>"),
-        (
-            false,
-            "530 5.5.1 Invalid command: Must issue an AUTH command first",
-        ),
+        (false, "530 5.5.1 Invalid command: Must issue an AUTH command first"),
         (false, "451 Temporary failure"),
         // Haraka.
         (true, "550 No such user"),
@@ -234,10 +202,7 @@ mod tests {
         (false, "550 I cannot deliver mail for <unknown.user@example.net>"),
         // qmail.
         (true, "511 sorry, no mailbox here by that name (#5.1.1 - chkuser)"),
-        (
-            false,
-            "553 sorry, that domain isn't in my list of allowed rcpthosts (#5.7.1)",
-        ),
+        (false, "553 sorry, that domain isn't in my list of allowed rcpthosts (#5.7.1)"),
         (false, "421 unable to read controls (#4.3.0)"),
         // Any server.
         (false, "530 5.7.0 Authentication required: unknown user"),

@@ -17,10 +17,7 @@ impl Reply {
         let text = String::from_utf8_lossy(bytes);
         let code: u16 = text.get(..3)?.parse().ok()?;
         let lines = text.lines().map(|line| line.get(4..).unwrap_or_default().trim());
-        (200..600).contains(&code).then(|| Self {
-            code,
-            lines: lines.map(str::to_owned).collect(),
-        })
+        (200..600).contains(&code).then(|| Self { code, lines: lines.map(str::to_owned).collect() })
     }
 
     /// Returns the enhanced status code (RFC 2034 §4), or else the generic one for the reply code's class.
@@ -32,9 +29,7 @@ impl Reply {
             let is_number = |part: &&str| part.len() <= 3 && part.parse::<u16>().is_ok();
             parts.len() == 3 && parts.first() == Some(&class.as_str()) && parts.iter().all(is_number)
         };
-        first
-            .filter(is_status)
-            .map_or_else(|| format!("{class}.0.0"), str::to_owned)
+        first.filter(is_status).map_or_else(|| format!("{class}.0.0"), str::to_owned)
     }
 
     pub(crate) fn is_positive(&self) -> bool {
@@ -56,18 +51,11 @@ mod tests {
     fn replies_are_parsed_with_their_enhanced_status() {
         let check = |bytes: &str, shown: &str, status: &str| {
             let reply = Reply::parse(bytes.as_bytes()).expect("a reply");
-            assert_eq!(
-                (reply.to_string().as_str(), reply.status().as_str()),
-                (shown, status)
-            );
+            assert_eq!((reply.to_string().as_str(), reply.status().as_str()), (shown, status));
         };
         check("250 2.1.5 Ok\r\n", "250 2.1.5 Ok", "2.1.5");
         check("354 go on\r\n", "354 go on", "3.0.0");
-        check(
-            "550-5.1.1 no such\r\n550 5.1.1 user\r\n",
-            "550 5.1.1 no such 5.1.1 user",
-            "5.1.1",
-        );
+        check("550-5.1.1 no such\r\n550 5.1.1 user\r\n", "550 5.1.1 no such 5.1.1 user", "5.1.1");
         // RFC 2034 §4: the class is that of the reply code.
         check("450 5.7.25 greylisted\n", "450 5.7.25 greylisted", "4.0.0");
         check("221\r\n", "221 ", "2.0.0");

@@ -35,10 +35,7 @@ pub(crate) struct SmtpSession {
 
 impl SmtpSession {
     pub(crate) fn new(stream: Box<dyn Transport>) -> Self {
-        Self {
-            stream: BufReader::new(stream),
-            offers: EhloExtensions::default(),
-        }
+        Self { stream: BufReader::new(stream), offers: EhloExtensions::default() }
     }
 
     /// Waits for the server's greeting.
@@ -73,11 +70,7 @@ impl SmtpSession {
     /// Authenticates (RFC 4954).
     pub(crate) async fn log_in(&mut self, credentials: &Credentials) -> Result<(), SmarthostError> {
         let mechanisms = self.offers.find("AUTH").unwrap_or_default();
-        let offers = |name: &str| {
-            mechanisms
-                .split(' ')
-                .any(|offered| offered.eq_ignore_ascii_case(name))
-        };
+        let offers = |name: &str| mechanisms.split(' ').any(|offered| offered.eq_ignore_ascii_case(name));
         let user = credentials.user.as_str();
         let password = credentials.password.expose();
         let encoded = |bytes: &[u8]| STANDARD.encode(bytes);
@@ -117,11 +110,7 @@ impl SmtpSession {
 
     /// Sends commands and returns the reply to each. They are pipelined if the server supports it (RFC 2920).
     pub(crate) async fn request_all(&mut self, commands: &[&str]) -> Result<Vec<Reply>, SmarthostError> {
-        let ahead = if self.offers.has("PIPELINING") {
-            PIPELINE_DEPTH
-        } else {
-            1
-        };
+        let ahead = if self.offers.has("PIPELINING") { PIPELINE_DEPTH } else { 1 };
         let mut replies = Vec::with_capacity(commands.len());
         for chunk in commands.chunks(ahead) {
             let lines: String = chunk.iter().flat_map(|command| [*command, "\r\n"]).collect();
@@ -181,9 +170,5 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> Result<T, 
 }
 
 fn positive(command: &'static str, reply: Reply) -> Result<Reply, SmarthostError> {
-    if reply.is_positive() {
-        Ok(reply)
-    } else {
-        Err(SmarthostError::Refused { command, reply })
-    }
+    if reply.is_positive() { Ok(reply) } else { Err(SmarthostError::Refused { command, reply }) }
 }

@@ -103,9 +103,7 @@ async fn answers(mail: &OutgoingMail, pieces: &[&'static str], dialogue: &str) -
     let dialogue = format!("{GREETING}{dialogue}");
     let message = message(mail, pieces);
     let client = client();
-    let sent = with(&client, &dialogue, async |mut connection| {
-        connection.send(message).await
-    });
+    let sent = with(&client, &dialogue, async |mut connection| connection.send(message).await);
     sent.await.expect("a connection").expect("answers")
 }
 
@@ -134,10 +132,7 @@ async fn each_recipient_gets_a_separate_result() {
                     C: DATA\nS: 354 Go on\nC: Subject: x\nC: \nC: ..dot\nC: .\nS: 250 2.0.0 queued as 7F";
     let answers = answers(&mail, &["Subject: x\r\n\r", "\n.dot\r\n"], dialogue).await;
     assert_eq!(shown(&answers), ["taken", "5.1.1", "4.0.0*", "5.1.3"]);
-    let RecipientResult::Refused(Refusal {
-        reply: Some(reply), ..
-    }) = &answers[1]
-    else {
+    let RecipientResult::Refused(Refusal { reply: Some(reply), .. }) = &answers[1] else {
         panic!("{answers:?}");
     };
     assert_eq!(reply.to_string(), "550 5.1.1 There is 5.1.1 no Bob");
@@ -154,10 +149,7 @@ async fn refusal_names_its_stage() {
         RecipientResult::Refused(refusal) => refusal.stage,
         other => panic!("{other:?}"),
     });
-    assert_eq!(
-        stages.collect::<Vec<_>>(),
-        [RefusalStage::Envelope, RefusalStage::Data, RefusalStage::Local]
-    );
+    assert_eq!(stages.collect::<Vec<_>>(), [RefusalStage::Envelope, RefusalStage::Data, RefusalStage::Local]);
 }
 
 /// RFC 2920 §3.1: a server without PIPELINING gets one command at a time.
@@ -177,11 +169,8 @@ async fn advertised_extensions_are_used() {
     let mut mail = mail(&["eve@example.net", "bob@example.net"]);
     mail.reported = Some(DsnReturn::Headers);
     mail.envelope_id = Some("a+b c".to_owned());
-    mail.deliver_by = Some(DeliverBy {
-        time: NOW.after(Duration::from_secs(90)),
-        returns: true,
-        traces: true,
-    });
+    mail.deliver_by =
+        Some(DeliverBy { time: NOW.after(Duration::from_secs(90)), returns: true, traces: true });
     mail.recipients[0].reports = Some(DsnNotify::NONE);
     mail.recipients[1].reports = Some(DsnNotify(DsnNotify::SUCCESS.0 | DsnNotify::DELAY.0));
     mail.recipients[1].original = Some("rfc822;ada=x@example.org".to_owned());
@@ -206,19 +195,11 @@ async fn transaction_failure_applies_to_all_recipients() {
         let answers = answers(&mail, &["x\r\n"], &dialogue).await;
         assert_eq!(shown(&answers), expected, "{replies}");
     };
-    check(
-        "S: 451 4.3.0 later\nS: 503 MAIL first\nS: 503 MAIL first",
-        ["4.3.0*"; 2],
-    )
-    .await;
+    check("S: 451 4.3.0 later\nS: 503 MAIL first\nS: 503 MAIL first", ["4.3.0*"; 2]).await;
     check("S: 250 Ok\nS: 550 no\nS: 550 no", ["5.0.0"; 2]).await;
     let data = "S: 250 Ok\nS: 250 Ok\nS: 550 5.1.1 no\nC: DATA\n";
     check(&format!("{data}S: 452 4.3.1 full"), ["4.3.1*", "5.1.1"]).await;
-    check(
-        &format!("{data}S: 354 Go on\nC: x\nC: .\nS: 554 5.7.1 spam"),
-        ["5.7.1", "5.1.1"],
-    )
-    .await;
+    check(&format!("{data}S: 354 Go on\nC: x\nC: .\nS: 554 5.7.1 spam"), ["5.7.1", "5.1.1"]).await;
 }
 
 /// RFC 6531 §3.2: a domain can be converted to ASCII, but a local part cannot.
@@ -231,24 +212,14 @@ async fn server_without_smtputf8_gets_only_ascii_addresses() {
              C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 250 Ok"
         )
     };
-    let dialogue = transaction(
-        "HELP",
-        "",
-        "C: RCPT TO:<Eve@xn--bcher-kva.example>\nS: 250 Ok\nS: 250 Ok\n",
-    );
-    assert_eq!(
-        shown(&answers(&mail, &["x"], &dialogue).await),
-        ["taken", "5.6.7"]
-    );
+    let dialogue = transaction("HELP", "", "C: RCPT TO:<Eve@xn--bcher-kva.example>\nS: 250 Ok\nS: 250 Ok\n");
+    assert_eq!(shown(&answers(&mail, &["x"], &dialogue).await), ["taken", "5.6.7"]);
     let dialogue = transaction(
         "SMTPUTF8",
         " SMTPUTF8",
         "C: RCPT TO:<Eve@xn--bcher-kva.example>\nC: RCPT TO:<jürgen@example.net>\nS: 250 Ok\nS: 250 Ok\nS: 250 Ok\n",
     );
-    assert_eq!(
-        shown(&answers(&mail, &["x"], &dialogue).await),
-        ["taken", "taken"]
-    );
+    assert_eq!(shown(&answers(&mail, &["x"], &dialogue).await), ["taken", "taken"]);
     mail.sender = "jürgen@example.org".to_owned();
     assert_eq!(shown(&answers(&mail, &[], "S: 250 mx").await), ["5.6.7"; 2]);
 }
@@ -265,26 +236,18 @@ async fn unicode_domains_are_sent_as_a_labels_without_smtputf8() {
                     C: RCPT TO:<bob@example.net>\nS: 250 Ok\n\
                     C: RCPT TO:<Info@xn--mller-kva.example> ORCPT=rfc822;shop@xn--bcher-kva.example\nS: 250 Ok\n\
                     C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 250 Ok";
-    assert_eq!(
-        shown(&answers(&mail, &["x"], dialogue).await),
-        ["taken", "taken", "5.1.3"]
-    );
+    assert_eq!(shown(&answers(&mail, &["x"], dialogue).await), ["taken", "taken", "5.1.3"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn lmtp_backend_with_smtputf8_gets_the_original_spelling() {
-    let client = SmtpClient {
-        protocol: Protocol::Lmtp,
-        ..client()
-    };
+    let client = SmtpClient { protocol: Protocol::Lmtp, ..client() };
     let mail = mail(&["anna@bücher.example"]);
     let dialogue = "S: 220 old LMTP\nC: LHLO mail.example.org\nS: 250-old\nS: 250 SMTPUTF8\n\
                     C: MAIL FROM:<ada@example.org> SMTPUTF8\nS: 250 Ok\n\
                     C: RCPT TO:<anna@bücher.example>\nS: 250 Ok\n\
                     C: DATA\nS: 354 Go on\nC: x\nC: .\nS: 250 Ok";
-    let used = with(&client, dialogue, async |mut connection| {
-        connection.send(message(&mail, &["x"])).await
-    });
+    let used = with(&client, dialogue, async |mut connection| connection.send(message(&mail, &["x"])).await);
     let answers = used.await.expect("a connection").expect("answers");
     assert_eq!(shown(&answers), ["taken"]);
 }
@@ -293,16 +256,11 @@ async fn lmtp_backend_with_smtputf8_gets_the_original_spelling() {
 #[tokio::test(start_paused = true)]
 async fn connection_reports_the_announced_size_limit() {
     let client = client();
-    for (offered, expected) in [
-        ("SIZE 10240000", Some(10_240_000)),
-        ("SIZE 0", None),
-        ("SIZE", None),
-        ("HELP", None),
-    ] {
+    for (offered, expected) in
+        [("SIZE 10240000", Some(10_240_000)), ("SIZE 0", None), ("SIZE", None), ("HELP", None)]
+    {
         let dialogue = format!("{GREETING}S: 250-mx\nS: 250 {offered}");
-        let limit = with(&client, &dialogue, async |connection| {
-            connection.message_bytes_max()
-        });
+        let limit = with(&client, &dialogue, async |connection| connection.message_bytes_max());
         assert_eq!(limit.await.expect("a connection"), expected, "{offered}");
     }
 }
@@ -311,31 +269,18 @@ async fn connection_reports_the_announced_size_limit() {
 async fn unsupported_message_is_not_sent() {
     let mut mail = mail(&["eve@example.net"]);
     // RFC 1870 §6.1.
-    assert_eq!(
-        shown(&answers(&mail, &[], "S: 250-mx\nS: 250 SIZE 99").await),
-        ["5.3.4"]
-    );
+    assert_eq!(shown(&answers(&mail, &[], "S: 250-mx\nS: 250 SIZE 99").await), ["5.3.4"]);
     // RFC 6152 §3: the transfer is aborted, so nothing is delivered.
     let dialogue = "S: 250 mx\nC: MAIL FROM:<ada@example.org>\nS: 250 Ok\nC: RCPT TO:<eve@example.net>\nS: 250 Ok\n\
                     C: DATA\nS: 354 Go on\nC: x";
-    assert_eq!(
-        shown(&answers(&mail, &["x\r\n", "ü\r\n"], dialogue).await),
-        ["5.6.3"]
-    );
+    assert_eq!(shown(&answers(&mail, &["x\r\n", "ü\r\n"], dialogue).await), ["5.6.3"]);
     // RFC 2852 §4.
-    let mut deliver_by = DeliverBy {
-        time: NOW.after(Duration::from_secs(60)),
-        returns: true,
-        traces: false,
-    };
+    let mut deliver_by = DeliverBy { time: NOW.after(Duration::from_secs(60)), returns: true, traces: false };
     mail.deliver_by = Some(deliver_by);
     assert_eq!(shown(&answers(&mail, &[], "S: 250 mx").await), ["5.3.3"]);
     deliver_by.time = NOW;
     mail.deliver_by = Some(deliver_by);
-    assert_eq!(
-        shown(&answers(&mail, &[], "S: 250-mx\nS: 250 DELIVERBY").await),
-        ["5.4.7"]
-    );
+    assert_eq!(shown(&answers(&mail, &[], "S: 250-mx\nS: 250 DELIVERBY").await), ["5.4.7"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -358,16 +303,8 @@ async fn connection_is_reused_for_several_messages() {
 /// RFC 2033 §4.2.
 #[tokio::test(start_paused = true)]
 async fn lmtp_replies_per_recipient_after_data() {
-    let client = SmtpClient {
-        protocol: Protocol::Lmtp,
-        ..client()
-    };
-    let mail = mail(&[
-        "eve@example.net",
-        "bob@example.net",
-        "joe@example.net",
-        "kim@example.net",
-    ]);
+    let client = SmtpClient { protocol: Protocol::Lmtp, ..client() };
+    let mail = mail(&["eve@example.net", "bob@example.net", "joe@example.net", "kim@example.net"]);
     let begin = "S: 220 old LMTP\nC: LHLO mail.example.org\nS: 250-old\nS: 250 PIPELINING\n\
                  C: MAIL FROM:<ada@example.org>\nC: RCPT TO:<eve@example.net>\nC: RCPT TO:<bob@example.net>\n\
                  C: RCPT TO:<joe@example.net>\nC: RCPT TO:<kim@example.net>\n\
@@ -376,10 +313,7 @@ async fn lmtp_replies_per_recipient_after_data() {
     let check = async |last: &str, expected: &str, stays: bool| {
         let dialogue = format!("{begin}{last}");
         let used = with(&client, &dialogue, async |mut connection| {
-            let answers = connection
-                .send(message(&mail, &["x\r\n"]))
-                .await
-                .expect("answers");
+            let answers = connection.send(message(&mail, &["x\r\n"])).await.expect("answers");
             assert_eq!(shown(&answers), ["taken", "5.1.1", "5.2.2", expected]);
             assert_eq!(connection.is_ready().await, stays);
         });
@@ -395,20 +329,16 @@ async fn recipient_is_checked_without_sending_mail() {
     let client = client();
     let check = async |replies: &str, expected: &str| {
         let dialogue = format!("{GREETING}S: 250 mx\nC: MAIL FROM:<>\n{replies}");
-        let asked = with(&client, &dialogue, async |connection| {
-            connection.check_recipient("eve@example.net").await
-        });
+        let asked =
+            with(&client, &dialogue, async |connection| connection.check_recipient("eve@example.net").await);
         let answer = asked.await.expect("a connection").expect("an answer");
         assert_eq!(shown(&[answer]), [expected], "{replies}");
     };
     let rcpt = "S: 250 Ok\nC: RCPT TO:<eve@example.net>\n";
     check(&format!("{rcpt}S: 250 Ok\nC: QUIT\nS: 221 bye"), "taken").await;
     check(&format!("{rcpt}S: 550 5.1.1 who?\nC: QUIT"), "5.1.1").await;
-    check(
-        "S: 550 5.7.1 no reports\nC: RCPT TO:<eve@example.net>\nS: 503 MAIL first\nC: QUIT",
-        "5.7.1*",
-    )
-    .await;
+    check("S: 550 5.7.1 no reports\nC: RCPT TO:<eve@example.net>\nS: 503 MAIL first\nC: QUIT", "5.7.1*")
+        .await;
 }
 
 /// RFC 5321 §4.3.2: the content has not been sent, so the message must stay queued.
@@ -464,10 +394,7 @@ async fn setup_failures_are_classified_by_reply() {
 #[tokio::test(start_paused = true)]
 async fn client_authenticates_with_plain_or_login() {
     let client = SmtpClient {
-        credentials: Some(Credentials {
-            user: "facteur".to_owned(),
-            password: "a secret".to_owned().into(),
-        }),
+        credentials: Some(Credentials { user: "facteur".to_owned(), password: "a secret".to_owned().into() }),
         ..client()
     };
     let check = async |dialogue: &str| {

@@ -34,11 +34,7 @@ pub(crate) struct SmtpConnection {
 
 impl SmtpConnection {
     pub(crate) fn new(protocol: Protocol, session: SmtpSession) -> Self {
-        Self {
-            protocol,
-            session,
-            is_in_message: false,
-        }
+        Self { protocol, session, is_in_message: false }
     }
 
     /// Checks whether the server accepts a recipient.
@@ -46,12 +42,8 @@ impl SmtpConnection {
         mut self,
         recipient: &str,
     ) -> Result<RecipientResult, SmarthostError> {
-        let recipient = OutgoingRecipient {
-            address: recipient.to_owned(),
-            reports: None,
-            original: None,
-            account: None,
-        };
+        let recipient =
+            OutgoingRecipient { address: recipient.to_owned(), reports: None, original: None, account: None };
         let command = match rcpt(self.protocol, &self.session.offers, &recipient) {
             Ok(command) => command,
             Err(refusal) => return Ok(RecipientResult::Refused(refusal)),
@@ -79,9 +71,7 @@ impl SmtpConnection {
     ) -> Result<Vec<RecipientResult>, SmarthostError> {
         let reply = self.session.request_with_timeout(DATA_TIMEOUT, "DATA").await?;
         let for_all = |reply: &Reply| -> Vec<RecipientResult> {
-            let answers = taken
-                .iter()
-                .map(|taken| RecipientResult::of(reply, RefusalStage::Data, taken));
+            let answers = taken.iter().map(|taken| RecipientResult::of(reply, RefusalStage::Data, taken));
             answers.collect()
         };
         if reply.is_positive() {
@@ -101,10 +91,7 @@ impl SmtpConnection {
             let bytes = bytes.map_err(SmarthostError::Content)?;
             if !has_8bitmime && !bytes.is_ascii() {
                 // RFC 6152 §3. Sending it would require re-encoding, which would break its signatures.
-                return Ok(vec![
-                    RecipientResult::Refused(Refusal::local("5.6.3"));
-                    taken.len()
-                ]);
+                return Ok(vec![RecipientResult::Refused(Refusal::local("5.6.3")); taken.len()]);
             }
             output.clear();
             dots.write(&bytes, &mut output);
@@ -161,9 +148,7 @@ impl Connection for SmtpConnection {
             Ok(envelope) => envelope,
             Err(refusal) => {
                 let recipients = message.mail.recipients.iter();
-                return Ok(recipients
-                    .map(|_| RecipientResult::Refused(refusal.clone()))
-                    .collect());
+                return Ok(recipients.map(|_| RecipientResult::Refused(refusal.clone())).collect());
             }
         };
         let content = message.content;
@@ -172,9 +157,7 @@ impl Connection for SmtpConnection {
         // If no recipient address is usable, MAIL alone is harmless.
         let mut replies = self.session.request_all(&commands).await?.into_iter();
         let sender = replies.next().ok_or(SmarthostError::Malformed)?;
-        let taken = RecipientResult::Accepted {
-            reports: self.session.offers.has("DSN"),
-        };
+        let taken = RecipientResult::Accepted { reports: self.session.offers.has("DSN") };
         let mut answers = Vec::with_capacity(envelope.recipients.len());
         for recipient in envelope.recipients {
             answers.push(match recipient {

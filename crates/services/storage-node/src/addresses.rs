@@ -21,8 +21,7 @@ impl UnsettledAddresses {
     /// Takes over the records of `newer`, which replace the older findings of the same addresses.
     pub(crate) fn append(&mut self, newer: &mut Self) {
         let addresses: HashSet<_> = newer.found.iter().map(|(_, record)| &record.address).collect();
-        self.found
-            .retain(|(_, record)| !addresses.contains(&record.address));
+        self.found.retain(|(_, record)| !addresses.contains(&record.address));
         self.found.append(&mut newer.found);
     }
 }

@@ -48,8 +48,7 @@ impl NodeAdmin for Node {
         request: Option<RequestId>,
         command: Command,
     ) -> Result<Reply, StoreError> {
-        self.propose_admin(subject, request, command, Attribution::default())
-            .await
+        self.propose_admin(subject, request, command, Attribution::default()).await
     }
 
     async fn propose_with_content(
@@ -133,8 +132,7 @@ impl NodeAdmin for Node {
         request: RequestId,
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
-        self.restore_deleted_as(account, request, query, &Attribution::default())
-            .await
+        self.restore_deleted_as(account, request, query, &Attribution::default()).await
     }
 
     async fn transfer_state(
@@ -143,9 +141,7 @@ impl NodeAdmin for Node {
         number: TransferNumber,
     ) -> Result<Option<TransferState>, StoreError> {
         self.store
-            .read_account(account, move |rows| {
-                read::transfer_state(rows, number).map_err(StoreError::from)
-            })
+            .read_account(account, move |rows| read::transfer_state(rows, number).map_err(StoreError::from))
             .await
     }
 
@@ -174,10 +170,7 @@ impl NodeAdmin for Node {
                 return Ok::<_, StoreError>(None);
             };
             let (page, next) = page(&store, position).await?;
-            Ok(Some((
-                futures::stream::iter(page.into_iter().map(Ok)),
-                (store, next),
-            )))
+            Ok(Some((futures::stream::iter(page.into_iter().map(Ok)), (store, next))))
         });
         Ok(pages.try_flatten().boxed())
     }
@@ -214,17 +207,11 @@ impl NodeAdmin for Node {
         groups: Vec<GroupId>,
     ) -> Result<BoxStream<Result<OffloadProgress, StoreError>>, StoreError> {
         let offloader = self.offloader.clone();
-        Ok(offloader
-            .ok_or(StoreError::unavailable("`offload.destination` is not set"))?
-            .start(task, groups))
+        Ok(offloader.ok_or(StoreError::unavailable("`offload.destination` is not set"))?.start(task, groups))
     }
 
     async fn bucket_access(&self, reads_claim: bool) -> Result<BucketAccess, StoreError> {
-        let claim = OptionFuture::from(
-            self.offloader()
-                .filter(|_| reads_claim)
-                .map(Offloader::check_claim),
-        );
+        let claim = OptionFuture::from(self.offloader().filter(|_| reads_claim).map(Offloader::check_claim));
         let space = self.store.content_store().space();
         let known = self.store.replication().known_topology();
         Ok(BucketAccess {
@@ -300,11 +287,7 @@ impl Node {
         let mut command = self.store.authorise_arrival(&subject, command).await?;
         if let Subject::Account(account) = subject {
             // The command itself names the sender of the messages.
-            command = self
-                .delivery
-                .imapsieve
-                .with_event_context(account, account, command)
-                .await?;
+            command = self.delivery.imapsieve.with_event_context(account, account, command).await?;
         }
         let closed = match (&subject, &command) {
             (Subject::Account(account), Command::Account(AccountCommand::ChangeLogin(change))) => {

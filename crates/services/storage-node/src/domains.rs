@@ -40,9 +40,7 @@ impl NodeTenants for Node {
         // Checked before the read, which then sees the whole index.
         let is_complete = self.has_domain_index();
         let has_links = self.has_domain_links();
-        let domain = self
-            .store
-            .read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
+        let domain = self.store.read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
         Ok(DomainLookup {
             domain: domain.await?,
             is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
@@ -72,9 +70,7 @@ impl NodeTenants for Node {
     ) -> Result<Vec<Member>, StoreError> {
         let subject = Subject::Domain(name.id());
         let limit = limit.min(MEMBERS_MAX) as usize;
-        self.store
-            .read_subject(subject, move |rows| Ok(read::domain_members(rows, first, limit)?))
-            .await
+        self.store.read_subject(subject, move |rows| Ok(read::domain_members(rows, first, limit)?)).await
     }
 
     async fn domain_links(
@@ -86,11 +82,7 @@ impl NodeTenants for Node {
     ) -> Result<Vec<Link>, StoreError> {
         let subject = Subject::Domain(name.id());
         let limit = limit.min(MEMBERS_MAX) as usize;
-        self.store
-            .read_subject(subject, move |rows| {
-                Ok(read::domain_links(rows, kind, after, limit)?)
-            })
-            .await
+        self.store.read_subject(subject, move |rows| Ok(read::domain_links(rows, kind, after, limit)?)).await
     }
 
     async fn domain_addresses(
@@ -109,9 +101,7 @@ impl NodeTenants for Node {
     }
 
     async fn domain_survey(&self, name: &DomainName) -> Result<Option<Survey>, StoreError> {
-        self.store
-            .read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain_survey(rows)?))
-            .await
+        self.store.read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain_survey(rows)?)).await
     }
 
     async fn acl_entries(&self, account: AccountId) -> Result<Vec<AclEntry>, StoreError> {
@@ -133,18 +123,13 @@ impl NodeTenants for Node {
     }
 
     async fn source_keeps_address(&self, account: AccountId, address: &Address) -> Result<bool, StoreError> {
-        self.authenticator
-            .provisioner()
-            .source_keeps_address(account, address)
-            .await
+        self.authenticator.provisioner().source_keeps_address(account, address).await
     }
 
     async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError> {
         let subject = Subject::Address(address.clone());
         self.store
-            .read_subject(subject, |rows| {
-                read::address_changed_at(rows).map_err(StoreError::from)
-            })
+            .read_subject(subject, |rows| read::address_changed_at(rows).map_err(StoreError::from))
             .await
     }
 }
@@ -178,33 +163,19 @@ impl Node {
                 continue;
             }
             let has_links = self.has_domain_links();
-            let members = async {
-                router
-                    .reconcile_members(self.accounts(group).await?, has_links)
-                    .await
-            };
-            let domains = async {
-                router
-                    .reconcile_domains(self.domains(group).await?, has_links)
-                    .await
-            };
+            let members = async { router.reconcile_members(self.accounts(group).await?, has_links).await };
+            let domains = async { router.reconcile_domains(self.domains(group).await?, has_links).await };
             outcome = outcome.and(members.await).and(domains.await);
         }
         outcome
     }
 
     pub(crate) fn spawn_domain_jobs(&self, runner: &mut Runner, router: &AccountRouter) {
-        let lists = MissingLists {
-            node: self.clone(),
-            router: router.clone(),
-            not_before: Instant::now(),
-        };
+        let lists = MissingLists { node: self.clone(), router: router.clone(), not_before: Instant::now() };
         runner.spawn(MISSING_LISTS, lists);
         let node = self.clone();
         let router = router.clone();
-        runner.spawn(PENDING_POLICIES, move || {
-            node.clone().apply_pending_policies(router.clone())
-        });
+        runner.spawn(PENDING_POLICIES, move || node.clone().apply_pending_policies(router.clone()));
     }
 
     /// Returns the domains of the groups that this node leads.
@@ -221,11 +192,9 @@ impl Node {
 
     async fn complete_lists_of(&self, router: &AccountRouter, domain: &Domain) -> Result<(), StoreError> {
         let needs_survey = domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX;
-        let has_lists = self
-            .store
-            .read_subject(Subject::Domain(domain.name.id()), move |rows| {
-                Ok(read::has_address_index(rows)? && (!needs_survey || read::domain_survey(rows)?.is_some()))
-            });
+        let has_lists = self.store.read_subject(Subject::Domain(domain.name.id()), move |rows| {
+            Ok(read::has_address_index(rows)? && (!needs_survey || read::domain_survey(rows)?.is_some()))
+        });
         if !has_lists.await? {
             router.reconcile_domain(domain).await?;
             tracing::info!(domain = %domain.name, accounts = domain.accounts, "listed a domain's accounts in order");
@@ -237,9 +206,7 @@ impl Node {
     async fn apply_pending_policies(self, router: AccountRouter) -> Round {
         let mut failures = GroupFailures::default();
         for (group, domain) in self.led_domains(&mut failures).await {
-            let applied = router
-                .apply_domain_policy(&domain)
-                .try_for_each(|_| future::ok(()));
+            let applied = router.apply_domain_policy(&domain).try_for_each(|_| future::ok(()));
             if let Err(error) = applied.await {
                 failures.add(group, format_args!("{}: {error}", domain.name));
             }

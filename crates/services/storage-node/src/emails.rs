@@ -86,8 +86,7 @@ impl Emails for Node {
         command: Command,
         modseq: ModSeq,
     ) -> Result<Reply, StoreError> {
-        self.submit_guarded(caller, request, command, &Guard::at(Some(modseq)))
-            .await
+        self.submit_guarded(caller, request, command, &Guard::at(Some(modseq))).await
     }
 
     async fn submit_guarded(
@@ -100,8 +99,7 @@ impl Emails for Node {
         // The command itself is checked as in IMAP.
         self.viewer(caller, Right::Change).await?;
         self.check_finalized()?;
-        self.submit_command(caller, request, command, Vec::new(), guard.clone())
-            .await
+        self.submit_command(caller, request, command, Vec::new(), guard.clone()).await
     }
 
     async fn edit(
@@ -121,9 +119,7 @@ impl Emails for Node {
         {
             return Ok(Err(refusal));
         }
-        Box::pin(self.commit_edits(caller, &viewer, request, edit))
-            .await
-            .map(Ok)
+        Box::pin(self.commit_edits(caller, &viewer, request, edit)).await.map(Ok)
     }
 
     async fn submissions(
@@ -132,16 +128,10 @@ impl Emails for Node {
         selection: &SubmissionSelection,
     ) -> Result<SubmissionList, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
-        let count = if selection.is_all {
-            u64::MAX
-        } else {
-            selection.ids.len() as u64
-        };
+        let count = if selection.is_all { u64::MAX } else { selection.ids.len() as u64 };
         let selection = selection.clone();
         self.store
-            .read_messages(caller.owner, count, move |rows| {
-                Ok(read::submissions(rows, &selection)?)
-            })
+            .read_messages(caller.owner, count, move |rows| Ok(read::submissions(rows, &selection)?))
             .await
     }
 
@@ -156,9 +146,7 @@ impl Emails for Node {
             return Err(StoreError::Unauthorized);
         }
         let command = Command::Outgoing(OutgoingCommand::Submission(Box::new(change.clone())));
-        self.store
-            .propose(self.store.proposal_of(caller, own(caller, request)?, command)?)
-            .await
+        self.store.propose(self.store.proposal_of(caller, own(caller, request)?, command)?).await
     }
 
     async fn profile(&self, caller: &Caller) -> Result<Profile, StoreError> {
@@ -194,12 +182,8 @@ impl Emails for Node {
     ) -> Result<Bytes, StoreError> {
         let group = self.store.authorise(caller, Right::Read).await?;
         self.store.replication().read_barrier(group).await?;
-        self.store
-            .fetch_uploaded(group, caller.owner, upload.blob)
-            .await?;
-        self.store
-            .read_bytes((group, caller.owner), upload.blob, offset, UPLOAD_PIECE_BYTES)
-            .await
+        self.store.fetch_uploaded(group, caller.owner, upload.blob).await?;
+        self.store.read_bytes((group, caller.owner), upload.blob, offset, UPLOAD_PIECE_BYTES).await
     }
 
     async fn set_vacation(
@@ -212,28 +196,19 @@ impl Emails for Node {
         let mut swap = Box::new(swap.clone());
         let checked = swap.new.enabled.map(Vacation::checked).transpose();
         swap.new.enabled = checked.map_err(StoreError::limit)?;
-        let rules = self
-            .store
-            .read_account(caller.owner, |rows| Ok(read::login_rules(rows)?));
+        let rules = self.store.read_account(caller.owner, |rows| Ok(read::login_rules(rows)?));
         if swap.new.enabled.is_some() && !rules.await?.protocols.contains(Protocols::SUBMISSION) {
             return Err(ForwardingError::SendingOff.into());
         }
         let change = ForwardingCommand::SwapVacation(swap);
         self.delivery.inbound.check_forwarding(&change).await?;
         let command = Command::Account(AccountCommand::Forwarding(change));
-        self.store
-            .propose(self.store.proposal_of(caller, own(caller, request)?, command)?)
-            .await
-            .map(drop)
+        self.store.propose(self.store.proposal_of(caller, own(caller, request)?, command)?).await.map(drop)
     }
 
     async fn may_send_as(&self, caller: &Caller, address: String) -> Result<bool, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
-        let login = self
-            .store
-            .read_account(caller.owner, tables::account)
-            .await?
-            .address;
+        let login = self.store.read_account(caller.owner, tables::account).await?.address;
         let Some(address) = EnvelopeAddress::parse(&address) else {
             return Ok(false);
         };
@@ -258,10 +233,7 @@ impl Emails for Node {
         if let Some(refusal) = self.admit(caller, request, submission).await? {
             return Ok(Some(refusal));
         }
-        let delivery = NewDelivery {
-            outgoing: vec![outgoing(submission)],
-            ..NewDelivery::default()
-        };
+        let delivery = NewDelivery { outgoing: vec![outgoing(submission)], ..NewDelivery::default() };
         self.store
             .propose(self.store.proposal_of(
                 caller,
@@ -288,32 +260,20 @@ impl Node {
         }
         self.store.authorise(caller, Right::Session).await?;
         let user = self.store.visitor(account, caller.actor).await?;
-        let access = self
-            .store
-            .read_account(account, move |rows| tables::access(rows, &user, None));
-        let listed = access
-            .await?
-            .mailboxes
-            .into_iter()
-            .filter(|one| !one.mailbox.is_virtual);
+        let access = self.store.read_account(account, move |rows| tables::access(rows, &user, None));
+        let listed = access.await?.mailboxes.into_iter().filter(|one| !one.mailbox.is_virtual);
         let scope = Scope(listed.map(|one| (one.mailbox.id, one.rights)).collect());
         if scope.0.is_empty() {
             return Err(Rejection::NoSuchAccount.into());
         }
-        Ok(Viewer {
-            account,
-            reader: caller.actor,
-            scope: Some(Arc::new(scope)),
-        })
+        Ok(Viewer { account, reader: caller.actor, scope: Some(Arc::new(scope)) })
     }
 
     fn check_finalized(&self) -> Result<(), StoreError> {
         if self.store.feature_level() >= FeatureLevel::JMAP {
             Ok(())
         } else {
-            Err(StoreError::unavailable(
-                "JMAP needs `facteur cluster finalize-upgrade`",
-            ))
+            Err(StoreError::unavailable("JMAP needs `facteur cluster finalize-upgrade`"))
         }
     }
 
@@ -342,42 +302,23 @@ impl Node {
         edit: &EditRequest,
     ) -> Result<Edited, StoreError> {
         let account = caller.owner;
-        let located = self
-            .emails
-            .locate(viewer, edit.edits.existing().collect())
-            .await?;
-        let changed = edit
-            .edits
-            .targets()
-            .flatten()
-            .chain(located.copies.keys())
-            .copied()
-            .collect();
+        let located = self.emails.locate(viewer, edit.edits.existing().collect()).await?;
+        let changed = edit.edits.targets().flatten().chain(located.copies.keys()).copied().collect();
         let command = Command::Emails(Box::new(EditCommand {
             edits: edit.edits.clone(),
             outgoing: edit.submission.as_ref().map(outgoing),
             unscripted: self.delivery.imapsieve.unscripted(account, changed).await?,
             located,
             charges_net_size: self.store.feature_level() >= FeatureLevel::SUBMISSIONS,
-            reader: viewer.scope.as_deref().cloned().map(|scope| Reader {
-                account: caller.actor,
-                scope,
-            }),
+            reader: viewer.scope.as_deref().cloned().map(|scope| Reader { account: caller.actor, scope }),
             ..EditCommand::default()
         }));
-        let mut proposal = Proposal {
-            guard: Guard::at(edit.modseq),
-            ..self.store.proposal_of(caller, request, command)?
-        };
-        proposal
-            .by
-            .decisions
-            .extend(edit.submission.as_ref().and_then(scheduling));
+        let mut proposal =
+            Proposal { guard: Guard::at(edit.modseq), ..self.store.proposal_of(caller, request, command)? };
+        proposal.by.decisions.extend(edit.submission.as_ref().and_then(scheduling));
         let proposed = self.store.propose(proposal);
         let Reply::Edited(edited) = proposed.await? else {
-            return Err(StoreError::Internal(
-                "the ID of an edit is that of another request".to_owned(),
-            ));
+            return Err(StoreError::Internal("the ID of an edit is that of another request".to_owned()));
         };
         for (command, reply) in edited.relocations.iter().map(Relocation::as_imap) {
             if let (Some(source), Reply::Copied(copied)) = (SpamTraining::source(&command), &reply) {
@@ -394,9 +335,8 @@ impl Node {
         request: RequestId,
         submission: &Submission,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        let is_repeated = self.store.read_account(caller.owner, move |rows| {
-            Ok(read::recorded(rows, &request)?.is_some())
-        });
+        let is_repeated =
+            self.store.read_account(caller.owner, move |rows| Ok(read::recorded(rows, &request)?.is_some()));
         if is_repeated.await? {
             return Ok(None);
         }
@@ -413,10 +353,7 @@ impl Node {
         caller: &Caller,
         submission: &Submission,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        let info = self
-            .store
-            .read_account(caller.owner, tables::account_info)
-            .await?;
+        let info = self.store.read_account(caller.owner, tables::account_info).await?;
         if !self.delivery.outbox.has_smarthost() {
             return Ok(Some(SendRefusal::NoSmarthost));
         }
@@ -425,10 +362,7 @@ impl Node {
         {
             return Ok(Some(SendRefusal::SwitchedOff));
         }
-        let authors = submission
-            .authors
-            .iter()
-            .map(|author| (author, SendRefusal::Author));
+        let authors = submission.authors.iter().map(|author| (author, SendRefusal::Author));
         for (address, refusal) in authors.chain([(&submission.sender, SendRefusal::Sender)]) {
             if !self.may_send_as(caller, address.clone()).await? {
                 return Ok(Some(refusal));
@@ -437,13 +371,10 @@ impl Node {
         // Scheduled mail is charged when it is due. By then the budget may have refilled.
         let delay = submission.label.as_ref().and_then(delay);
         if delay.is_some() {
-            self.check_room_to_schedule(caller, submission, info.account.limits.storage_bytes)
-                .await?;
+            self.check_room_to_schedule(caller, submission, info.account.limits.storage_bytes).await?;
         }
-        let refusal = self
-            .store
-            .admit_submission(caller.owner, submission.recipients.len(), delay.is_some())
-            .await?;
+        let refusal =
+            self.store.admit_submission(caller.owner, submission.recipients.len(), delay.is_some()).await?;
         Ok(refusal.filter(|refusal| *refusal != SendRefusal::Budget || delay < Some(BUDGET_PERIOD)))
     }
 
@@ -455,10 +386,8 @@ impl Node {
         submission: &Submission,
         quota: Option<u64>,
     ) -> Result<(), StoreError> {
-        let scheduled = self
-            .store
-            .read_messages(caller.owner, u64::MAX, |rows| Ok(read::scheduled_mail(rows)?))
-            .await?;
+        let scheduled =
+            self.store.read_messages(caller.owner, u64::MAX, |rows| Ok(read::scheduled_mail(rows)?)).await?;
         let limit = self.store.sending_limit(caller.owner).await?;
         let recipients = submission.recipients.len() as u64;
         // A message with more recipients than the limit has a refusal of its own.
@@ -491,15 +420,11 @@ fn on_visible_text(key: SearchKey) -> SearchKey {
 
 /// A session must not use up the request IDs of another.
 fn own(caller: &Caller, request: RequestId) -> Result<RequestId, StoreError> {
-    Some(request)
-        .filter(|request| request.session == caller.session)
-        .ok_or(StoreError::Unauthorized)
+    Some(request).filter(|request| request.session == caller.session).ok_or(StoreError::Unauthorized)
 }
 
 fn delay(label: &SubmissionLabel) -> Option<Duration> {
-    Some(Duration::from_millis(
-        label.hold_until?.saturating_sub(label.submitted),
-    ))
+    Some(Duration::from_millis(label.hold_until?.saturating_sub(label.submitted)))
 }
 
 fn outgoing(submission: &Submission) -> OutgoingMail {
@@ -528,9 +453,6 @@ fn outgoing(submission: &Submission) -> OutgoingMail {
 /// Returns the history item of scheduled mail, which must not say that it has left.
 fn scheduling(submission: &Submission) -> Option<HistoryItem> {
     submission.label.as_ref()?.hold_until?;
-    let item = HistoryItem {
-        count: submission.recipients.len() as u64,
-        ..HistoryKind::Sent.into()
-    };
+    let item = HistoryItem { count: submission.recipients.len() as u64, ..HistoryKind::Sent.into() };
     Some(item.with_detail("scheduled: it leaves later, unless it is cancelled or the account is secured"))
 }

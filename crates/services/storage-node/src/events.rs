@@ -33,10 +33,9 @@ impl EventSink for NodeEvents {
         for event in events {
             self.queues_due.record(&event);
             match event {
-                Event::AccountChanged {
-                    account,
-                    credentials_version,
-                } => self.sessions.end_outdated(account, credentials_version),
+                Event::AccountChanged { account, credentials_version } => {
+                    self.sessions.end_outdated(account, credentials_version)
+                }
                 Event::SlotReleased { slot } => self.sessions.retain(|account| account.slot() != slot),
                 Event::TransferBegun { .. }
                 | Event::OutgoingAdded { .. }

@@ -49,9 +49,8 @@ impl Retention {
     /// Returns the cutoff for each special use: messages saved before it expire.
     fn cutoffs(self, now: Timestamp) -> Vec<(SpecialUse, Timestamp)> {
         let periods = [(SpecialUse::TRASH, self.trash), (SpecialUse::JUNK, self.junk)];
-        let cutoffs = periods
-            .iter()
-            .filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?))));
+        let cutoffs =
+            periods.iter().filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?))));
         cutoffs.collect()
     }
 }
@@ -90,10 +89,7 @@ impl Node {
         if self.store.feature_level() < FeatureLevel::SCRIPTS {
             return Ok(0);
         }
-        let cutoffs = self
-            .options
-            .retention
-            .cutoffs(self.store.environment().expiry_now());
+        let cutoffs = self.options.retention.cutoffs(self.store.environment().expiry_now());
         let mut totals = ExpiryTotals::default();
         for group in self.store.replication().groups() {
             let listed = self.expire_group(group, &cutoffs, &mut totals).await;
@@ -116,24 +112,15 @@ impl Node {
     ) -> Result<(), StoreError> {
         let mut after = None;
         while self.store.replication().leads(group) {
-            let accounts = self
-                .store
-                .replication()
-                .accounts(group, after, PAGE_ACCOUNTS)
-                .await?;
+            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
             // An abandoned history may have taken a message out of Trash.
-            for account in accounts
-                .iter()
-                .filter(|account| !self.backups.awaits_changes_of(**account))
-            {
+            for account in accounts.iter().filter(|account| !self.backups.awaits_changes_of(**account)) {
                 match self.expire_account(group, *account, cutoffs, totals).await {
                     Ok(()) => {}
                     Err(error) if is_not_here(&error) || matches!(error, StoreError::NotLeader { .. }) => {
                         tracing::debug!(%account, %error, "auto-expunge skips an account");
                     }
-                    Err(error) => totals
-                        .failures
-                        .add(group, format_args!("account {account}: {error}")),
+                    Err(error) => totals.failures.add(group, format_args!("account {account}: {error}")),
                 }
             }
             if accounts.len() < PAGE_ACCOUNTS {
@@ -155,16 +142,11 @@ impl Node {
         let subject = Subject::Account(account);
         let cutoffs = cutoffs.to_vec();
         // A slightly stale read is harmless: applying the entry determines what expires.
-        let mailboxes = self
-            .store
-            .query_local(CallCost::Short, group, subject.clone(), move |rows| {
-                read::expired_mailboxes(rows, &cutoffs).map_err(StoreError::from)
-            });
+        let mailboxes = self.store.query_local(CallCost::Short, group, subject.clone(), move |rows| {
+            read::expired_mailboxes(rows, &cutoffs).map_err(StoreError::from)
+        });
         for (mailbox, saved_before) in mailboxes.await? {
-            let expire = Command::Message(MessageCommand::Expire(Expire {
-                mailbox,
-                saved_before,
-            }));
+            let expire = Command::Message(MessageCommand::Expire(Expire { mailbox, saved_before }));
             let removed = self.expire_all(&subject, expire).await?;
             self.counters.expired(removed);
             totals.expired += removed;
@@ -184,11 +166,9 @@ impl Node {
         }
         let now = self.store.environment().expiry_now();
         for _ in 0..PRUNING_ENTRIES_MAX {
-            let is_due = self
-                .store
-                .query_local(CallCost::Short, group, subject.clone(), move |rows| {
-                    Ok(read::has_stale_expunged(rows, now)?)
-                });
+            let is_due = self.store.query_local(CallCost::Short, group, subject.clone(), move |rows| {
+                Ok(read::has_stale_expunged(rows, now)?)
+            });
             if !is_due.await? {
                 break;
             }
@@ -202,15 +182,10 @@ impl Node {
     /// Prunes the history of an account that no entry has pruned, or erases it if it is switched off.
     async fn expire_history(&self, group: GroupId, subject: Subject) -> Result<(), StoreError> {
         let now = self.store.environment().expiry_now();
-        let horizon = self
-            .store
-            .history_retention()
-            .map(|retention| now.before(retention));
-        let is_due = self
-            .store
-            .query_local(CallCost::Short, group, subject.clone(), move |rows| {
-                Ok(read::is_history_overdue(rows, horizon)?)
-            });
+        let horizon = self.store.history_retention().map(|retention| now.before(retention));
+        let is_due = self.store.query_local(CallCost::Short, group, subject.clone(), move |rows| {
+            Ok(read::is_history_overdue(rows, horizon)?)
+        });
         if is_due.await? {
             let prune = Command::Account(AccountCommand::Support(SupportCommand::PruneHistory));
             self.store.propose_for(subject, None, prune).await?;
@@ -221,27 +196,18 @@ impl Node {
     /// Purges deleted mail past its retention. Returns the size in bytes of the account's deleted mail before the
     /// purge.
     async fn expire_deleted(&self, group: GroupId, subject: &Subject) -> Result<u64, StoreError> {
-        let UndeleteOptions {
-            retention,
-            self_service,
-        } = &self.options.undelete;
+        let UndeleteOptions { retention, self_service } = &self.options.undelete;
         let now = self.store.environment().expiry_now();
         // If undelete was disabled, everything retained earlier is purged now.
         let deleted_before = retention.map_or(now, |retention| now.before(retention));
         let mailbox = self_service.mailbox.clone().filter(|_| retention.is_some());
         let name = mailbox.clone();
-        let lookup = self
-            .store
-            .query_local(CallCost::Short, group, subject.clone(), move |rows| {
-                read::deleted_maintenance_status(rows, deleted_before, name.as_ref())
-                    .map_err(StoreError::from)
-            });
+        let lookup = self.store.query_local(CallCost::Short, group, subject.clone(), move |rows| {
+            read::deleted_maintenance_status(rows, deleted_before, name.as_ref()).map_err(StoreError::from)
+        });
         let (bytes, is_due) = lookup.await?;
         if is_due {
-            let expire = Command::Undelete(UndeleteCommand::Expire {
-                deleted_before,
-                mailbox,
-            });
+            let expire = Command::Undelete(UndeleteCommand::Expire { deleted_before, mailbox });
             self.expire_all(subject, expire).await?;
         }
         Ok(bytes)
@@ -251,10 +217,7 @@ impl Node {
     async fn expire_all(&self, subject: &Subject, expire: Command) -> Result<u64, StoreError> {
         let mut messages = 0;
         loop {
-            let reply = self
-                .store
-                .propose_for(subject.clone(), None, expire.clone())
-                .await?;
+            let reply = self.store.propose_for(subject.clone(), None, expire.clone()).await?;
             let Reply::Expunged(expunged) = reply else {
                 return Ok(messages);
             };

@@ -27,9 +27,8 @@ impl Node {
         account: AccountId,
         mailbox: Option<MailboxId>,
     ) -> Result<ImportStatus, StoreError> {
-        let stored = self.store.read_messages(account, u64::MAX, move |rows| {
-            Ok(read::import_status(rows, mailbox)??)
-        });
+        let stored =
+            self.store.read_messages(account, u64::MAX, move |rows| Ok(read::import_status(rows, mailbox)??));
         let stored = stored.await?;
         Ok(ImportStatus {
             is_tracking: self.store.feature_level() >= FeatureLevel::TRACKED_IMPORTS,
@@ -49,9 +48,7 @@ impl Node {
         query: ExportQuery,
     ) -> Result<Vec<ExportedMessage>, StoreError> {
         let content_offset = query.content_offset;
-        let found = self
-            .store
-            .read_messages(account, query.uids.len(), move |rows| find(rows, &query));
+        let found = self.store.read_messages(account, query.uids.len(), move |rows| find(rows, &query));
         let found = found.await?;
         let Some(mut offset) = content_offset else {
             return Ok(found.into_iter().map(|(_, exported)| exported).collect());
@@ -63,14 +60,11 @@ impl Node {
             if remaining == 0 {
                 break;
             }
-            exported.message.content = match self
-                .store
-                .read_bytes((group, account), blob, offset, length(remaining))
-                .await
-            {
-                Err(StoreError::ContentUnavailable) => Bytes::new(),
-                bytes => bytes?,
-            };
+            exported.message.content =
+                match self.store.read_bytes((group, account), blob, offset, length(remaining)).await {
+                    Err(StoreError::ContentUnavailable) => Bytes::new(),
+                    bytes => bytes?,
+                };
             remaining = remaining.saturating_sub(exported.message.content.len());
             offset = 0;
             messages.push(exported);
@@ -88,9 +82,7 @@ impl Node {
         number: OutgoingNumber,
         offset: u32,
     ) -> Result<Bytes, StoreError> {
-        let found = self
-            .store
-            .read_messages(account, 1, move |rows| Queued::find(rows, number));
+        let found = self.store.read_messages(account, 1, move |rows| Queued::find(rows, number));
         let Queued { inline, stored, .. } = found.await?.ok_or(Rejection::NoSuchMessage)?;
         let Some(offset) = offset.checked_sub(length(inline.len())) else {
             return Ok(inline.slice(offset as usize..));
@@ -99,9 +91,7 @@ impl Node {
             return Ok(Bytes::new());
         };
         let owner = (self.store.group_of(account), account);
-        self.store
-            .read_bytes(owner, stored.blob, offset, length(EXPORT_BYTES_MAX))
-            .await
+        self.store.read_bytes(owner, stored.blob, offset, length(EXPORT_BYTES_MAX)).await
     }
 }
 
@@ -150,9 +140,7 @@ fn identities(
     let records = read::messages(rows, mailbox, uids, usize::MAX)?;
     debug_assert_eq!(records.len() as u64, uids.len(), "every message has a record");
     let parts = records.chunks(EXPORT_MESSAGES_MAX);
-    Ok(parts
-        .map(|part| part.iter().map(|record| (record.uid, record.email_id)).collect())
-        .collect())
+    Ok(parts.map(|part| part.iter().map(|record| (record.uid, record.email_id)).collect()).collect())
 }
 
 /// A queued message. Its content is `inline`, followed by `stored`.
@@ -190,11 +178,7 @@ impl Queued {
             received: None,
             email_id: None,
         };
-        Self {
-            entry,
-            inline,
-            stored,
-        }
+        Self { entry, inline, stored }
     }
 
     /// Returns the message that a script has filed into another account. Those of other transfers are still in their mailboxes.
@@ -217,10 +201,7 @@ impl Queued {
         Some(Self {
             entry,
             inline: Bytes::new(),
-            stored: Some(StoredBlob {
-                blob: message.blob,
-                size: message.size,
-            }),
+            stored: Some(StoredBlob { blob: message.blob, size: message.size }),
         })
     }
 }

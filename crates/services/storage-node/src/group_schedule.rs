@@ -24,18 +24,10 @@ impl GroupSchedule {
     /// Continues the saved schedule of a job. Without one, the first turn is due now.
     pub(crate) async fn load(store: &AccountStore, job: BackgroundJob, period: Duration) -> Self {
         let reader = store.clone();
-        let saved = store
-            .content_pool()
-            .run(move || reader.content_store().progress(job));
+        let saved = store.content_pool().run(move || reader.content_store().progress(job));
         let saved = saved.await.ok().flatten().and_then(|saved| decode(&saved));
         let (next, due) = saved.unwrap_or((GroupId(0), store.steady_now()));
-        Self {
-            store: store.clone(),
-            job,
-            period,
-            next,
-            due,
-        }
+        Self { store: store.clone(), job, period, next, due }
     }
 
     /// Returns the group whose turn has come, if any, and moves on to the next one.
@@ -44,15 +36,11 @@ impl GroupSchedule {
         let groups = self.store.replication().groups();
         let interval = self.period.checked_div(u32::try_from(groups.len()).ok()?)?;
         // The upper bound applies after the period was shortened, or groups were added.
-        self.due = self
-            .due
-            .clamp(now.before(self.period / BACKLOG_DIVISOR), now.after(interval));
+        self.due = self.due.clamp(now.before(self.period / BACKLOG_DIVISOR), now.after(interval));
         if self.due > now {
             return None;
         }
-        let group = groups
-            .into_iter()
-            .min_by_key(|group| (*group < self.next, *group))?;
+        let group = groups.into_iter().min_by_key(|group| (*group < self.next, *group))?;
         self.next = GroupId(group.0.wrapping_add(1));
         self.due = self.due.after(interval);
         Some(group)

@@ -20,10 +20,7 @@ use crate::node::Node;
 #[async_trait]
 impl NodeDelivery for Node {
     async fn auto_provision(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
-        self.authenticator
-            .provisioner()
-            .provision_for_delivery(address)
-            .await
+        self.authenticator.provisioner().provision_for_delivery(address).await
     }
 
     async fn check_delivery(&self, account: AccountId, size: u64) -> Result<Acceptance, StoreError> {
@@ -58,9 +55,7 @@ impl NodeDelivery for Node {
             AccountState::Removed { .. } => Err(Rejection::NoSuchAccount.into()),
             _ if info.account.is_team() => {
                 let router = self.store.router()?;
-                let found = router
-                    .look_up_targets(&info.account, &info.forwarding.forward.targets)
-                    .await;
+                let found = router.look_up_targets(&info.account, &info.forwarding.forward.targets).await;
                 let is_unchecked = |found: &FoundTarget| found.reach == Reach::Unknown;
                 if found.iter().any(is_unchecked) {
                     return Err(StoreError::unavailable("a target cannot be looked up"));
@@ -108,9 +103,6 @@ impl NodeDelivery for Node {
         content: DeliveryContent,
         envelope: &DeliveryEnvelope,
     ) -> Result<DeliveryOutcome, StoreError> {
-        self.delivery
-            .inbound
-            .deliver(account, detail, content, envelope)
-            .await
+        self.delivery.inbound.deliver(account, detail, content, envelope).await
     }
 }

@@ -81,9 +81,7 @@ impl LastUse {
         if !is_due {
             return Ok(());
         }
-        let begun = access
-            .submit_and_learn(&Command::WatchUse(self.node.store.steady_now()))
-            .await?;
+        let begun = access.submit_and_learn(&Command::WatchUse(self.node.store.steady_now())).await?;
         begun.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
         tracing::info!("the use of accounts is recorded from now on");
         Ok(())

@@ -52,11 +52,7 @@ impl Node {
 
     /// Closes the hint and notice streams of the selected groups.
     fn close_streams(&self, left: impl Fn(GroupId) -> bool) {
-        self.store
-            .watchers()
-            .retain(|account| !left(self.store.group_of(account)));
-        self.store
-            .sessions()
-            .retain(|account| !left(self.store.group_of(account)));
+        self.store.watchers().retain(|account| !left(self.store.group_of(account)));
+        self.store.sessions().retain(|account| !left(self.store.group_of(account)));
     }
 }

@@ -71,11 +71,7 @@ impl Node {
         &self,
         group: GroupId,
     ) -> Result<BTreeMap<DomainName, Vec<AccountId>>, StoreError> {
-        let accounts = self
-            .store
-            .replication()
-            .accounts_where(group, None, NAMES_A_DOMAIN)
-            .await?;
+        let accounts = self.store.replication().accounts_where(group, None, NAMES_A_DOMAIN).await?;
         self.domains_named_by(group, accounts).await
     }
 
@@ -86,13 +82,11 @@ impl Node {
     ) -> Result<BTreeMap<DomainName, Vec<AccountId>>, StoreError> {
         let mut named = BTreeMap::<_, Vec<_>>::new();
         for account in accounts {
-            let names = self.store.query_group(group, Subject::Account(account), |rows| {
-                Ok(read::named_domains(rows)?)
-            });
+            let names = self
+                .store
+                .query_group(group, Subject::Account(account), |rows| Ok(read::named_domains(rows)?));
             match names.await {
-                Ok(names) => names
-                    .into_iter()
-                    .for_each(|name| named.entry(name).or_default().push(account)),
+                Ok(names) => names.into_iter().for_each(|name| named.entry(name).or_default().push(account)),
                 // Another group owns it.
                 Err(error) if is_not_here(&error) => {}
                 Err(error) => return Err(error),
@@ -125,13 +119,8 @@ impl Node {
         let claimed = domains.filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
         let existing: BTreeSet<_> = claimed.map(|domain| domain.name).collect();
         let missing = named.iter().filter(|(name, _)| !existing.contains(name));
-        for account in missing
-            .flat_map(|(_, accounts)| accounts.clone())
-            .collect::<Vec<_>>()
-        {
-            router
-                .reconcile_links_of(&self.store.read_account(account, tables::account_info).await?)
-                .await?;
+        for account in missing.flat_map(|(_, accounts)| accounts.clone()).collect::<Vec<_>>() {
+            router.reconcile_links_of(&self.store.read_account(account, tables::account_info).await?).await?;
         }
         Ok(())
     }
@@ -144,9 +133,8 @@ impl Node {
         let replication = self.store.replication();
         for group in replication.groups() {
             if replication.leads(group) && !findings.contains_key(&group) {
-                let accounts = LeaderScan::of_group(&self.store, group, None)
-                    .accounts_where(NAMES_A_DOMAIN)
-                    .await?;
+                let accounts =
+                    LeaderScan::of_group(&self.store, group, None).accounts_where(NAMES_A_DOMAIN).await?;
                 let named = self.domains_named_by(group, accounts).await?;
                 self.link_leftovers(router, &named).await?;
                 findings.insert(group, named.into_keys().collect());
@@ -154,25 +142,15 @@ impl Node {
         }
         let mut named: BTreeSet<_> = findings.values().flatten().cloned().collect();
         // One node is enough for the tokens.
-        if let Some(topology) = replication
-            .known_topology()
-            .filter(|_| replication.leads(GroupId(1)))
-        {
-            named.extend(
-                topology
-                    .api_tokens
-                    .values()
-                    .flat_map(|token| token.domains.clone()),
-            );
+        if let Some(topology) = replication.known_topology().filter(|_| replication.leads(GroupId(1))) {
+            named.extend(topology.api_tokens.values().flat_map(|token| token.domains.clone()));
         }
         if !named.is_empty() {
             for domain in router.domain_list().await? {
                 named.remove(&domain.name);
             }
         }
-        findings
-            .values_mut()
-            .for_each(|names| names.retain(|name| named.contains(name)));
+        findings.values_mut().for_each(|names| names.retain(|name| named.contains(name)));
         *self.leftovers.lock() = named;
         Ok(())
     }

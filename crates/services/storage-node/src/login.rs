@@ -13,11 +13,7 @@ use crate::node::Node;
 impl NodeLogin for Node {
     async fn address_record(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
         let subject = Subject::Address(address.clone());
-        self.store
-            .read_subject(subject, |rows| {
-                read::address_record(rows).map_err(StoreError::from)
-            })
-            .await
+        self.store.read_subject(subject, |rows| read::address_record(rows).map_err(StoreError::from)).await
     }
 
     async fn begin_login_at(

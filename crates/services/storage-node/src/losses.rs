@@ -53,11 +53,7 @@ impl Node {
                 findings.insert(blob, Finding::Restored);
             }
         }
-        for (blob, saved) in absent
-            .iter()
-            .copied()
-            .zip(self.backups.bodies(group, account, &absent).await?)
-        {
+        for (blob, saved) in absent.iter().copied().zip(self.backups.bodies(group, account, &absent).await?) {
             let finding = match (self.store.is_offloaded(owner.0, owner.1, blob).await?, saved) {
                 // The repair of its pack brings it back.
                 (true, Some(_)) => Finding::Unknown,

@@ -51,15 +51,13 @@ impl Mail for Node {
         command: Command,
         contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
-        self.submit_command(caller, request, command, contents, Guard::default())
-            .await
+        self.submit_command(caller, request, command, contents, Guard::default()).await
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
-        let tree = self.store.read_account(caller.owner, |rows| {
-            read::mailbox_tree(rows).map_err(StoreError::from)
-        });
+        let tree =
+            self.store.read_account(caller.owner, |rows| read::mailbox_tree(rows).map_err(StoreError::from));
         tree.await.map(Arc::new)
     }
 
@@ -98,11 +96,7 @@ impl Mail for Node {
         self.store.authorise(caller, Right::Session).await?;
         let user = self.store.visitor(caller.owner, caller.actor).await?;
         let mailbox = mailbox.cloned();
-        self.store
-            .read_account(caller.owner, move |rows| {
-                tables::access(rows, &user, mailbox.as_ref())
-            })
-            .await
+        self.store.read_account(caller.owner, move |rows| tables::access(rows, &user, mailbox.as_ref())).await
     }
 
     async fn transferred(
@@ -111,9 +105,7 @@ impl Mail for Node {
         mailbox: MailboxId,
         number: TransferNumber,
     ) -> Result<Option<TransferState>, StoreError> {
-        self.store
-            .authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ)
-            .await?;
+        self.store.authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ).await?;
         self.store
             .read_account(caller.owner, move |rows| {
                 read::transfer_state(rows, number).map_err(StoreError::from)
@@ -137,10 +129,7 @@ impl Mail for Node {
         caller: &Caller,
         read: &SmallRead,
     ) -> Result<Option<SmallResponse>, StoreError> {
-        let group = self
-            .store
-            .authorise_in(caller, &read.mailbox, Rights::READ)
-            .await?;
+        let group = self.store.authorise_in(caller, &read.mailbox, Rights::READ).await?;
         self.read_small(group, caller, read).await.map(Some)
     }
 
@@ -151,18 +140,9 @@ impl Mail for Node {
         uids: UidSet,
         parts: MessageParts,
     ) -> Result<BoxStream<Result<Vec<FetchedMessage>, StoreError>>, StoreError> {
-        let group = self
-            .store
-            .authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ)
-            .await?;
+        let group = self.store.authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ).await?;
         self.store.replication().read_barrier(group).await?;
-        let wanted = messages::MessageSelection {
-            group,
-            caller: caller.clone(),
-            mailbox,
-            uids,
-            parts,
-        };
+        let wanted = messages::MessageSelection { group, caller: caller.clone(), mailbox, uids, parts };
         Ok(messages::stream(self.store.clone(), wanted))
     }
 
@@ -172,15 +152,8 @@ impl Mail for Node {
         mailbox: MailboxId,
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-        let group = self
-            .store
-            .authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ)
-            .await?;
-        let scope = ranges::MailboxScope {
-            group,
-            account: caller.owner,
-            mailbox,
-        };
+        let group = self.store.authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ).await?;
+        let scope = ranges::MailboxScope { group, account: caller.owner, mailbox };
         ranges::content(self.store.clone(), scope, ranges).await
     }
 
@@ -234,10 +207,7 @@ impl Mail for Node {
         request: RequestId,
         program: FilterProgram,
     ) -> Result<FilterResult, StoreError> {
-        self.delivery
-            .imapsieve
-            .filter_messages(caller, request, program)
-            .await
+        self.delivery.imapsieve.filter_messages(caller, request, program).await
     }
 
     async fn check_append(
@@ -247,12 +217,8 @@ impl Mail for Node {
         size: u64,
         charged_bytes: Option<u64>,
     ) -> Result<(), StoreError> {
-        self.store
-            .authorise_in(caller, &MailboxRef::Name(mailbox.clone()), Rights::INSERT)
-            .await?;
-        self.store
-            .check_capacity(self.store.group_of(caller.owner), size)
-            .await?;
+        self.store.authorise_in(caller, &MailboxRef::Name(mailbox.clone()), Rights::INSERT).await?;
+        self.store.check_capacity(self.store.group_of(caller.owner), size).await?;
         let mailbox = mailbox.clone();
         let checked = self
             .store
@@ -261,21 +227,13 @@ impl Mail for Node {
             })
             .await;
         self.store.report_refusal(caller.owner, checked).await?;
-        self.store
-            .upload_budget(caller.owner, caller.actor)
-            .await?
-            .check(size)
-            .await
+        self.store.upload_budget(caller.owner, caller.actor).await?.check(size).await
     }
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         let group = self.store.authorise_upload(caller).await?;
         let upload = self.store.upload_for(group, caller.owner, size).await?;
-        Ok(self
-            .store
-            .upload_budget(caller.owner, caller.actor)
-            .await?
-            .meter(upload))
+        Ok(self.store.upload_budget(caller.owner, caller.actor).await?.meter(upload))
     }
 
     async fn watch(
@@ -284,11 +242,7 @@ impl Mail for Node {
         mailbox: Option<MailboxId>,
     ) -> Result<BoxStream<Event>, StoreError> {
         match mailbox {
-            Some(mailbox) => {
-                self.store
-                    .authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ)
-                    .await?
-            }
+            Some(mailbox) => self.store.authorise_in(caller, &MailboxRef::Id(mailbox), Rights::READ).await?,
             None if caller.owner != caller.actor => return self.watch_readable(caller).await,
             None => self.store.authorise(caller, Right::Read).await?,
         };
@@ -321,11 +275,7 @@ impl Node {
             return self.set_limits(caller.owner, limits).await;
         }
         let source = SpamTraining::source(&command);
-        let command = self
-            .delivery
-            .imapsieve
-            .with_event_context(caller.owner, caller.actor, command)
-            .await?;
+        let command = self.delivery.imapsieve.with_event_context(caller.owner, caller.actor, command).await?;
         let inline_blobs = self.accept_contents(caller, contents).await?;
         let proposed = self.store.propose(Proposal {
             inline_blobs,
@@ -337,10 +287,7 @@ impl Node {
             self.store.sessions().record_store(caller);
         }
         if let (Some(source), Reply::Copied(copied)) = (source, &reply) {
-            self.delivery
-                .spam_training
-                .queue(caller.owner, source, copied)
-                .await;
+            self.delivery.spam_training.queue(caller.owner, source, copied).await;
         }
         Ok(reply)
     }
@@ -433,9 +380,7 @@ impl Node {
     ) -> Result<MailboxChanges, StoreError> {
         let mailbox = mailbox.clone();
         let read_rows = move |rows: &dyn ReadRows| tables::changes(rows, &mailbox, since);
-        self.store
-            .read_messages(account, states / STATES_PER_RECORD, read_rows)
-            .await
+        self.store.read_messages(account, states / STATES_PER_RECORD, read_rows).await
     }
 
     /// Returns change hints for the mailboxes of another account that the caller may read. The stream ends when the
@@ -444,9 +389,7 @@ impl Node {
         self.store.authorise(caller, Right::Session).await?;
         let hints = self.store.watchers().watch(caller.owner, None);
         let user = self.store.visitor(caller.owner, caller.actor).await?;
-        let access = self
-            .store
-            .read_account(caller.owner, move |rows| tables::access(rows, &user, None));
+        let access = self.store.read_account(caller.owner, move |rows| tables::access(rows, &user, None));
         let visible = access.await?.mailboxes;
         if visible.is_empty() {
             return Err(StoreError::Unauthorized);

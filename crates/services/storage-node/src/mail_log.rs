@@ -20,11 +20,7 @@ impl Node {
         command: Command,
         by: Attribution,
     ) -> Result<Reply, StoreError> {
-        let proposal = Proposal {
-            request,
-            by,
-            ..Proposal::new(subject, command)
-        };
+        let proposal = Proposal { request, by, ..Proposal::new(subject, command) };
         let (&Subject::Account(account), Some(mut event)) = (&proposal.subject, describe(&proposal.command))
         else {
             return self.store.propose(proposal).await;
@@ -51,10 +47,9 @@ impl Node {
 fn describe(command: &Command) -> Option<MailEvent> {
     let event = |name: &'static str| MailEvent::new(name, "admin");
     Some(match command.without_context() {
-        Command::Mailbox(MailboxCommand::Delete { name }) => MailEvent {
-            mailbox: Some(name.clone()),
-            ..event("mailbox_deleted")
-        },
+        Command::Mailbox(MailboxCommand::Delete { name }) => {
+            MailEvent { mailbox: Some(name.clone()), ..event("mailbox_deleted") }
+        }
         Command::Transfer(TransferCommand::Begin(new)) => MailEvent {
             mailbox_id: Some(new.mailbox),
             to_account: Some(new.to),

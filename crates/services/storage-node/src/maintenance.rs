@@ -108,9 +108,7 @@ impl Node {
             self.delivery.outbox.discard_all(account).await?;
         } else if self
             .store
-            .read_account(account, |rows| {
-                Ok(read::has_outgoing(rows)? && read::is_outgoing_held(rows)?)
-            })
+            .read_account(account, |rows| Ok(read::has_outgoing(rows)? && read::is_outgoing_held(rows)?))
             .await?
         {
             // Its queue has the only copies, and the purge is refused until they have left.
@@ -118,9 +116,7 @@ impl Node {
         }
         self.forget_recalled_packs(account).await?;
         let purge = Command::Account(AccountCommand::Purge);
-        self.store
-            .propose_for(Subject::Account(account), None, purge)
-            .await?;
+        self.store.propose_for(Subject::Account(account), None, purge).await?;
         tracing::info!(%account, "purged an account whose retention period is over, with its queued webhook events");
         Ok(())
     }
@@ -133,15 +129,9 @@ impl Node {
         {
             return Ok(());
         }
-        for pack in self
-            .store
-            .read_account(account, |rows| Ok(read::packs(rows)?))
-            .await?
-        {
+        for pack in self.store.read_account(account, |rows| Ok(read::packs(rows)?)).await? {
             let forget = Command::Account(AccountCommand::Pack(PackCommand::Forget(pack.id)));
-            self.store
-                .propose_for(Subject::Account(account), None, forget)
-                .await?;
+            self.store.propose_for(Subject::Account(account), None, forget).await?;
             tracing::info!(%account, pack = %pack.id, "removed the record of a pack, because the cluster has left its bucket");
         }
         Ok(())
@@ -149,9 +139,7 @@ impl Node {
 
     /// Tells the accounts that share mailboxes with this one that it is deleted, so that no grant to it remains.
     async fn revoke_grants_to(&self, router: &AccountRouter, account: AccountId) -> Result<(), StoreError> {
-        let sharers = self
-            .store
-            .read_account(account, |rows| read::sharers(rows).map_err(StoreError::from));
+        let sharers = self.store.read_account(account, |rows| read::sharers(rows).map_err(StoreError::from));
         for sharer in sharers.await? {
             router.notify_grantee_deleted(sharer, account).await?;
             let forgotten = SharingNotice {
@@ -161,9 +149,7 @@ impl Node {
                 member_of: None,
             };
             let record = Command::Transfer(TransferCommand::RecordSharing(forgotten));
-            self.store
-                .propose_for(Subject::Account(account), None, record)
-                .await?;
+            self.store.propose_for(Subject::Account(account), None, record).await?;
         }
         Ok(())
     }

@@ -87,10 +87,7 @@ impl Membership {
                 }
             }
             if let Some(topology) = newest {
-                let adopted = self
-                    .replicas
-                    .jobs()
-                    .watch(JobName::ReplicaSetup, self.adopt(&topology));
+                let adopted = self.replicas.jobs().watch(JobName::ReplicaSetup, self.adopt(&topology));
                 let adopted = adopted.await.map_err(RoundError::from);
                 if let Err(error) = &adopted
                     && !is_failing
@@ -117,8 +114,7 @@ impl Membership {
         loop {
             let newest = known.borrow_and_update().clone();
             if let Some(topology) = newest {
-                self.members
-                    .exclude(topology.blocked_nodes.clone(), topology.epoch.0);
+                self.members.exclude(topology.blocked_nodes.clone(), topology.epoch.0);
                 self.node.adopt_slots(topology.slots.clone());
             }
             if known.changed().await.is_err() {
@@ -173,9 +169,7 @@ impl Membership {
     async fn build_domain_links(&self) -> Result<(), StoreError> {
         self.node.store.router()?.link_all_accounts().await?;
         let marked = self.access.submit(&Command::MarkDomainsLinked).await?;
-        marked
-            .map(drop)
-            .map_err(|rejection| StoreError::Internal(rejection.to_string()))
+        marked.map(drop).map_err(|rejection| StoreError::Internal(rejection.to_string()))
     }
 
     async fn build_domain_index(&self) -> Result<u64, StoreError> {
@@ -210,9 +204,7 @@ impl Membership {
     async fn announce(&self) -> Result<(), StartError> {
         let jobs = self.replicas.jobs();
         loop {
-            let attempt = jobs
-                .watch(JobName::Announcement, Box::pin(self.announce_once()))
-                .await?;
+            let attempt = jobs.watch(JobName::Announcement, Box::pin(self.announce_once())).await?;
             jobs.record(JobName::Announcement, attempt.clone().map(drop));
             if let Ok(Some(since)) = attempt {
                 self.follow_members(since).await;
@@ -227,18 +219,13 @@ impl Membership {
     /// retry may overcome.
     async fn announce_once(&self) -> Result<Result<Option<Epoch>, RoundError>, StartError> {
         let peer_has_topology = self.ask_whether_member().await?;
-        let returning = self
-            .can_announce_node_id()
-            .then(|| self.replicas.placement().this);
+        let returning = self.can_announce_node_id().then(|| self.replicas.placement().this);
         // Without the returning node's id, the cluster could take it for a new node. So a peer must first have
         // confirmed its membership.
         if returning.is_none() && !peer_has_topology && !self.replicas.leads_topology() {
             return Ok(Ok(None));
         }
-        let announcement = Announcement {
-            returning,
-            ..self.announcement.clone()
-        };
+        let announcement = Announcement { returning, ..self.announcement.clone() };
         match self.access.submit(&Command::Announce(announcement)).await {
             Ok(reply) => self.handle_reply(reply).await.map(Ok),
             Err(error) => Ok(Err(error.into())),
@@ -292,9 +279,7 @@ impl Membership {
                 self.ask_whether_member().await?;
                 Err(StartError::TakenOut)
             }
-            Err(Rejection::OtherDisk) => Err(StartError::Replaced {
-                name: self.announcement.name.clone(),
-            }),
+            Err(Rejection::OtherDisk) => Err(StartError::Replaced { name: self.announcement.name.clone() }),
             Err(Rejection::NotFounded) => Ok(None),
             Err(Rejection::FeatureLevel) => Err(StartError::UnsupportedFeatureLevel),
             Err(rejection) => Err(StartError::Refused(rejection)),
@@ -322,8 +307,7 @@ impl Membership {
             if let Some(topology) = newest.filter(|topology| topology.epoch >= since) {
                 let nodes = topology.nodes.values();
                 let present = nodes.filter(|node| node.state != NodeState::Lost);
-                self.members
-                    .replace(present.map(|node| node.name.clone()).collect());
+                self.members.replace(present.map(|node| node.name.clone()).collect());
             }
             if known.changed().await.is_err() {
                 return;

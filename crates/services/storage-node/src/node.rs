@@ -123,10 +123,7 @@ impl Node {
         Self {
             authenticator: Arc::new(authenticator),
             search: Arc::new(search),
-            emails: Arc::new(emails::EmailService::new(
-                store.clone(),
-                options.email_views_bytes_max,
-            )),
+            emails: Arc::new(emails::EmailService::new(store.clone(), options.email_views_bytes_max)),
             delivery: Arc::new(delivery),
             backups,
             offloader,
@@ -205,10 +202,7 @@ impl Node {
             .u64_observable_counter("facteur_account_limit_reached")
             .with_callback(move |observer| {
                 for limit in AccountLimit::ALL {
-                    observer.observe(
-                        node.times_reached(limit),
-                        &[KeyValue::new("limit", limit.label())],
-                    );
+                    observer.observe(node.times_reached(limit), &[KeyValue::new("limit", limit.label())]);
                 }
             })
             .build();

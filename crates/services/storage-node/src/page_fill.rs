@@ -65,11 +65,7 @@ impl PageFill {
 
 impl Node {
     pub(crate) fn spawn_page_fill(&self, runner: &mut Runner) {
-        let job = PageFill {
-            node: self.clone(),
-            turns: None,
-            failed: BTreeSet::new(),
-        };
+        let job = PageFill { node: self.clone(), turns: None, failed: BTreeSet::new() };
         runner.spawn(SCHEDULE, job);
     }
 

@@ -20,11 +20,8 @@ use crate::node::Node;
 use crate::targets::has_unsettled_targets;
 use crate::unfinished_restores::has_unfinished_restore;
 
-const SCHEDULE: Schedule = Schedule::new(
-    JobName::QueueScan,
-    Duration::from_millis(100),
-    Duration::from_secs(10),
-);
+const SCHEDULE: Schedule =
+    Schedule::new(JobName::QueueScan, Duration::from_millis(100), Duration::from_secs(10));
 
 /// Returns where the accounts with a queue of one kind go.
 type Consumer = fn(&AllQueuesDue) -> &QueuesDue;
@@ -57,29 +54,19 @@ impl Job for QueueScan {
         for group in self.node.led_groups() {
             if groups.contains(&group) {
                 let began = Instant::now();
-                if let Some(accounts) = self
-                    .scan(group, LeaderScan::of_group(&store, group, None), &mut failures)
-                    .await
+                if let Some(accounts) =
+                    self.scan(group, LeaderScan::of_group(&store, group, None), &mut failures).await
                 {
                     tracing::info!(group = group.0, accounts, took = ?began.elapsed(), "scanned a group for queued work");
                 }
                 continue;
             }
             if !slots.is_empty() {
-                self.scan(
-                    group,
-                    LeaderScan::of_group(&store, group, Some(slots.clone())),
-                    &mut failures,
-                )
-                .await;
+                self.scan(group, LeaderScan::of_group(&store, group, Some(slots.clone())), &mut failures)
+                    .await;
             }
             if let Some(accounts) = unread.remove(&group) {
-                self.scan(
-                    group,
-                    LeaderScan::of_accounts(&store, group, accounts),
-                    &mut failures,
-                )
-                .await;
+                self.scan(group, LeaderScan::of_accounts(&store, group, accounts), &mut failures).await;
             }
         }
         failures.into_round(NEVER)
@@ -146,11 +133,8 @@ impl QueueScan {
 
 impl Node {
     pub(crate) fn spawn_queue_scan(&self, runner: &mut Runner) {
-        let job = QueueScan {
-            node: self.clone(),
-            requested: RequestedScans::default(),
-            unread: BTreeMap::new(),
-        };
+        let job =
+            QueueScan { node: self.clone(), requested: RequestedScans::default(), unread: BTreeMap::new() };
         runner.spawn(SCHEDULE, job);
     }
 }

@@ -31,17 +31,10 @@ const BACKUP_WAIT_MAX: Duration = Duration::from_secs(10);
 const DUPLICATES_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of accounts that are checked concurrently.
 const CONCURRENT_ACCOUNTS: usize = 32;
-const RESTORES: Schedule = Schedule::new(
-    JobName::TakeoverRestores,
-    RESTORE_RETRY_DELAY,
-    RESTORE_RETRY_DELAY,
-);
+const RESTORES: Schedule = Schedule::new(JobName::TakeoverRestores, RESTORE_RETRY_DELAY, RESTORE_RETRY_DELAY);
 const CHECKS: Schedule = Schedule::new(JobName::TakeoverChecks, POLL_INTERVAL, POLL_INTERVAL);
-const DUPLICATES: Schedule = Schedule::new(
-    JobName::TakeoverDuplicates,
-    DUPLICATES_INTERVAL,
-    DUPLICATES_INTERVAL,
-);
+const DUPLICATES: Schedule =
+    Schedule::new(JobName::TakeoverDuplicates, DUPLICATES_INTERVAL, DUPLICATES_INTERVAL);
 
 impl Membership {
     /// Starts this node's share of each reconciliation. A long restore does not delay the checks, without which unknown addresses are
@@ -60,10 +53,7 @@ impl Membership {
         if let Some(topology) = self.unreconciled() {
             let mut here: Vec<_> = topology.sites.reconciliation.lost.iter().copied().collect();
             here.retain(|group| self.replicas.placement().replica_here(*group).is_some());
-            let restores: Vec<_> = here
-                .iter()
-                .map(|group| self.restore_group(*group, &topology))
-                .collect();
+            let restores: Vec<_> = here.iter().map(|group| self.restore_group(*group, &topology)).collect();
             for (group, restored) in here.into_iter().zip(join_all(restores).await) {
                 if let Err(error) = restored {
                     tracing::warn!(group = group.0, %error, "failed to restore a lost group from the backup; will retry");
@@ -78,10 +68,7 @@ impl Membership {
         let mut failures = GroupFailures::default();
         if let Some(topology) = self.unreconciled() {
             let led = topology.sites.reconciliation.unchecked.iter().copied();
-            for group in led
-                .filter(|group| self.replicas.leads(*group))
-                .collect::<Vec<_>>()
-            {
+            for group in led.filter(|group| self.replicas.leads(*group)).collect::<Vec<_>>() {
                 failures.note(group, self.check_group(group, &topology).await);
             }
         }
@@ -96,11 +83,7 @@ impl Membership {
     async fn restore_group(&self, group: GroupId, topology: &Topology) -> Result<(), StoreError> {
         // `site finish` gives up whatever the backup lacks.
         let may_be_empty = topology.sites.salvage_since.is_none() || topology.awaits_first_batch(group);
-        let as_of = self
-            .node
-            .backups
-            .refill(&self.replicas, group, may_be_empty)
-            .await?;
+        let as_of = self.node.backups.refill(&self.replicas, group, may_be_empty).await?;
         self.record(group, ReconciliationStep::Restored(as_of)).await?;
         tracing::warn!(group = group.0, "restored a lost group from the backup");
         Ok(())
@@ -122,19 +105,12 @@ impl Membership {
                 domain.filter(|name| left.lost.contains(&topology.slots.group_of(name.id().slot()))),
             )
         });
-        let domains: BTreeSet<_> = checks
-            .try_buffer_unordered(CONCURRENT_ACCOUNTS)
-            .boxed()
-            .try_collect()
-            .await?;
-        let domains: BTreeSet<_> = domains
-            .into_iter()
-            .flatten()
-            .take(topology::Reconciliation::NAMES_MAX)
-            .collect();
+        let domains: BTreeSet<_> =
+            checks.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed().try_collect().await?;
+        let domains: BTreeSet<_> =
+            domains.into_iter().flatten().take(topology::Reconciliation::NAMES_MAX).collect();
         if !domains.is_empty() && topology.feature_level >= FeatureLevel::STANDBY_SETS {
-            self.record(group, ReconciliationStep::LostDomains(domains))
-                .await?;
+            self.record(group, ReconciliationStep::LostDomains(domains)).await?;
         }
         self.record(group, left.check()).await
     }
@@ -144,40 +120,23 @@ impl Membership {
         let Some(since) = topology.sites.salvage_since.filter(|since| since.0 > 0) else {
             return Ok(());
         };
-        let is_there = |node: &NodeId| {
-            topology
-                .nodes
-                .get(node)
-                .is_some_and(|node| node.state != NodeState::Lost)
-        };
-        let members = topology
-            .groups
-            .get(&group)
-            .into_iter()
-            .flat_map(topology::Group::members);
+        let is_there =
+            |node: &NodeId| topology.nodes.get(node).is_some_and(|node| node.state != NodeState::Lost);
+        let members = topology.groups.get(&group).into_iter().flat_map(topology::Group::members);
         let nodes: Vec<_> = members.map(|(_, node)| node).filter(is_there).collect();
         self.replicas.read_barrier(group).await?;
         let absent = &self.replicas.gather(group, &nodes).await?;
         if !absent.is_empty() {
-            let recovery = self
-                .node
-                .backups
-                .recover_bodies(group, absent.iter().copied().collect());
-            if let Err(error) = timeout(BACKUP_WAIT_MAX, recovery)
-                .await
-                .unwrap_or(Err(StoreError::unavailable("timed out")))
+            let recovery = self.node.backups.recover_bodies(group, absent.iter().copied().collect());
+            if let Err(error) =
+                timeout(BACKUP_WAIT_MAX, recovery).await.unwrap_or(Err(StoreError::unavailable("timed out")))
             {
                 tracing::warn!(group = group.0, %error, "failed to get missing bodies from the backup; `facteur restore --at` or a salvage gets those messages back");
             }
             let commands = |account| async move {
-                let discard = self
-                    .node
-                    .incomplete_mail(group, account, since, |blob| absent.contains(blob))
-                    .await?;
-                Ok(discard
-                    .map(AccountCommand::Numbering)
-                    .into_iter()
-                    .collect::<Vec<_>>())
+                let discard =
+                    self.node.incomplete_mail(group, account, since, |blob| absent.contains(blob)).await?;
+                Ok(discard.map(AccountCommand::Numbering).into_iter().collect::<Vec<_>>())
             };
             self.node.change_accounts(group, commands).await?;
         }
@@ -194,12 +153,7 @@ impl Membership {
         let mut round = Ok(DUPLICATES_INTERVAL);
         for &account in left.duplicates.keys() {
             let checked = async {
-                let taken = self
-                    .node
-                    .store
-                    .router()?
-                    .restore_records_of(account, &left.lost)
-                    .await?;
+                let taken = self.node.store.router()?.restore_records_of(account, &left.lost).await?;
                 self.record_duplicate(account, taken, &topology).await
             };
             if let Err(error) = checked.await {
@@ -215,10 +169,8 @@ impl Membership {
         taken: Option<(Address, AccountId)>,
         topology: &Topology,
     ) -> Result<(), StoreError> {
-        let duplicate = taken.map(|(address, holder)| Duplicate {
-            address: address.as_str().to_owned(),
-            holder,
-        });
+        let duplicate =
+            taken.map(|(address, holder)| Duplicate { address: address.as_str().to_owned(), holder });
         if duplicate.as_ref() == topology.sites.reconciliation.duplicates.get(&account) {
             return Ok(());
         }

@@ -51,43 +51,25 @@ impl Node {
     /// # Errors
     /// If a step fails.
     pub async fn recover(&self, replicas: &Replicas, recovery: Recovery) -> Result<Recovered, RecoveryError> {
-        replicas
-            .force_single_voter(recovery.takeover)
-            .await
-            .map_err(RecoveryError::Topology)?;
+        replicas.force_single_voter(recovery.takeover).await.map_err(RecoveryError::Topology)?;
         let accounts = self.renew_uid_validity().await.map_err(RecoveryError::Accounts)?;
         if let Some(last) = recovery.last_group {
-            replicas
-                .create_lost_groups(last, recovery.takeover)
-                .await
-                .map_err(RecoveryError::Topology)?;
+            replicas.create_lost_groups(last, recovery.takeover).await.map_err(RecoveryError::Topology)?;
         }
         replicas
             .finish_recovery(recovery.is_forced, recovery.catches_up)
             .await
             .map_err(RecoveryError::Finish)?;
-        let comparison_failure = if recovery.reaches_backup {
-            self.compare_with_backup(replicas).await.err()
-        } else {
-            None
-        };
-        Ok(Recovered {
-            accounts,
-            comparison_failure,
-        })
+        let comparison_failure =
+            if recovery.reaches_backup { self.compare_with_backup(replicas).await.err() } else { None };
+        Ok(Recovered { accounts, comparison_failure })
     }
 
     /// Records which groups are behind the backup, so that the others defer no mail.
     async fn compare_with_backup(&self, replicas: &Replicas) -> Result<(), String> {
         let compared = tokio::time::timeout(COMPARISON_TIME_MAX, self.backups.compare_forks(replicas)).await;
-        for step in compared
-            .map_err(|_| "it does not respond")?
-            .map_err(|error| error.to_string())?
-        {
-            replicas
-                .commit_recovered(step)
-                .await
-                .map_err(|error| error.to_string())?;
+        for step in compared.map_err(|_| "it does not respond")?.map_err(|error| error.to_string())? {
+            replicas.commit_recovered(step).await.map_err(|error| error.to_string())?;
         }
         Ok(())
     }

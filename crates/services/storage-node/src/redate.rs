@@ -62,11 +62,7 @@ impl Job for Redating {
 
 impl Node {
     pub(crate) fn spawn_redating(&self, runner: &mut Runner) {
-        let job = Redating {
-            node: self.clone(),
-            started: Instant::now(),
-            scanned: BTreeMap::new(),
-        };
+        let job = Redating { node: self.clone(), started: Instant::now(), scanned: BTreeMap::new() };
         runner.spawn(SCHEDULE, job);
     }
 
@@ -84,11 +80,7 @@ impl Node {
         let mut outcome = Ok(());
         let mut after = None;
         loop {
-            let accounts = self
-                .store
-                .replication()
-                .accounts(group, after, PAGE_ACCOUNTS)
-                .await?;
+            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
             for &account in &accounts {
                 match self.redate_account(group, account).await {
                     Ok(()) | Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
@@ -110,22 +102,13 @@ impl Node {
     async fn redate_account(&self, group: GroupId, account: AccountId) -> Result<(), StoreError> {
         let subject = Subject::Account(account);
         let (wrong, to) = self.wrong_dates();
-        let redate = Command::Undelete(UndeleteCommand::Redate {
-            wrong: wrong.clone(),
-            to,
-        });
+        let redate = Command::Undelete(UndeleteCommand::Redate { wrong: wrong.clone(), to });
         // A retry in the future is no sign of a fast clock by itself.
-        let was_fast = self
-            .store
-            .environment()
-            .clock_step()
-            .is_some_and(|step| !step.is_forward());
-        let is_due = self
-            .store
-            .query_local(CallCost::Long, group, subject.clone(), move |rows| {
-                Ok(read::has_misdated_mail(rows, &wrong)?
-                    || (was_fast && !read::misdated_outgoing(rows, &wrong)?.is_empty()))
-            });
+        let was_fast = self.store.environment().clock_step().is_some_and(|step| !step.is_forward());
+        let is_due = self.store.query_local(CallCost::Long, group, subject.clone(), move |rows| {
+            Ok(read::has_misdated_mail(rows, &wrong)?
+                || (was_fast && !read::misdated_outgoing(rows, &wrong)?.is_empty()))
+        });
         if is_due.await? {
             self.store.propose_for(subject, None, redate).await?;
             tracing::info!(%account, "corrected the dates that a wrong clock has given to an account");

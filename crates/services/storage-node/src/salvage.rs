@@ -53,10 +53,7 @@ impl Node {
     /// As [`stored_mailboxes`](Self::stored_mailboxes).
     pub async fn queued_messages(&self, account: AccountId) -> Result<Vec<QueuedMessage>, StoreError> {
         let queues = self.store.read_messages(account, u64::MAX, |rows| {
-            Ok((
-                read::outgoing_after(rows, None, usize::MAX)?,
-                read::transfers(rows)?,
-            ))
+            Ok((read::outgoing_after(rows, None, usize::MAX)?, read::transfers(rows)?))
         });
         let (mut outgoing, transfers) = queues.await?;
         outgoing.retain(|queued| queued.mail.notify_owner || queued.mail.expansion.is_some());
@@ -75,9 +72,7 @@ impl Node {
             content: queued.mail.content,
         });
         // A script files one message. The messages of other transfers are still in their mailboxes.
-        let filed = transfers
-            .into_iter()
-            .filter(|transfer| transfer.fallback.is_some());
+        let filed = transfers.into_iter().filter(|transfer| transfer.fallback.is_some());
         let filed = filed.filter_map(|transfer| {
             let message = transfer.payload.messages.first()?;
             let mailbox = &transfer.payload.mailbox;
@@ -132,10 +127,7 @@ impl Node {
                 let records = read::messages(rows, id, &uids, states.len()).map_err(StoreError::from)?;
                 Ok(records.into_iter().zip(states).collect())
             });
-            stored.push(StoredMailbox {
-                messages: messages.await?,
-                mailbox,
-            });
+            stored.push(StoredMailbox { messages: messages.await?, mailbox });
         }
         Ok(stored)
     }
@@ -145,9 +137,7 @@ impl Node {
     /// # Errors
     /// As [`stored_mailboxes`](Self::stored_mailboxes).
     pub async fn stored_extras(&self, account: AccountId) -> Result<AccountExtras, StoreError> {
-        self.store
-            .read_account(account, move |rows| read_extras(rows, account))
-            .await
+        self.store.read_account(account, move |rows| read_extras(rows, account)).await
     }
 
     /// Returns the content of a message.
@@ -167,9 +157,7 @@ impl Node {
         let read = move || {
             let mut bytes = Vec::new();
             while let Some(offset) = u32::try_from(bytes.len()).ok().filter(|at| *at < message.size) {
-                let chunk = store
-                    .content_store()
-                    .read(group, message.blob, offset, CHUNK_BYTES)?;
+                let chunk = store.content_store().read(group, message.blob, offset, CHUNK_BYTES)?;
                 if chunk.is_empty() {
                     return Err(StoreError::ContentUnavailable);
                 }
@@ -193,9 +181,7 @@ impl Node {
         };
         let mut renewed = 0;
         for group in self.groups() {
-            renewed += self
-                .change_accounts(group, |_| std::future::ready(Ok(vec![command.clone()])))
-                .await?;
+            renewed += self.change_accounts(group, |_| std::future::ready(Ok(vec![command.clone()]))).await?;
         }
         Ok(renewed)
     }

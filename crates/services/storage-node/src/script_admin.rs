@@ -25,9 +25,7 @@ impl NodeScriptAdmin for Node {
 
     async fn script_of(&self, account: AccountId, name: &ScriptName) -> Result<Bytes, StoreError> {
         let name = name.clone();
-        self.store
-            .read_account(account, move |rows| tables::script(rows, &name))
-            .await
+        self.store.read_account(account, move |rows| tables::script(rows, &name)).await
     }
 
     async fn script_diagnostics(&self, content: Bytes) -> Result<Vec<ScriptDiagnostic>, StoreError> {

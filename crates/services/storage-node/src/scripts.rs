@@ -16,17 +16,13 @@ use crate::node::Node;
 impl Scripts for Node {
     async fn scripts(&self, caller: &Caller) -> Result<ScriptList, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
-        self.store
-            .read_account(caller.owner, |rows| read::scripts(rows).map_err(StoreError::from))
-            .await
+        self.store.read_account(caller.owner, |rows| read::scripts(rows).map_err(StoreError::from)).await
     }
 
     async fn script(&self, caller: &Caller, name: &ScriptName) -> Result<Bytes, StoreError> {
         self.store.authorise(caller, Right::Read).await?;
         let name = name.clone();
-        self.store
-            .read_account(caller.owner, move |rows| tables::script(rows, &name))
-            .await
+        self.store.read_account(caller.owner, move |rows| tables::script(rows, &name)).await
     }
 
     async fn change_scripts(
@@ -35,8 +31,6 @@ impl Scripts for Node {
         request: RequestId,
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
-        self.submit(caller, request, Command::Script(command), Vec::new())
-            .await
-            .map(drop)
+        self.submit(caller, request, Command::Script(command), Vec::new()).await.map(drop)
     }
 }

@@ -86,10 +86,7 @@ impl SteadyClock {
             is_continued: false,
             is_doubted_by_most: false,
         };
-        Self {
-            uptime,
-            state: Mutex::new(state),
-        }
+        Self { uptime, state: Mutex::new(state) }
     }
 
     /// Returns the current time, given this machine's wall clock time.
@@ -104,15 +101,9 @@ impl SteadyClock {
         let now = (self.uptime)();
         let shown = state.at(now, wall);
         let common = median(others, |clocks| clocks.wall, wall);
-        let on_probation = others
-            .iter()
-            .filter(|clocks| clocks.standing != ClockStanding::Settled);
+        let on_probation = others.iter().filter(|clocks| clocks.standing != ClockStanding::Settled);
         let follows_wall = on_probation.count() * 2 > others.len();
-        let target = if follows_wall {
-            common
-        } else {
-            median(others, |clocks| clocks.steady, shown)
-        };
+        let target = if follows_wall { common } else { median(others, |clocks| clocks.steady, shown) };
         if distance(shown, target) > STEP_THRESHOLD {
             tracing::warn!(
                 from = shown.seconds(),
@@ -120,11 +111,7 @@ impl SteadyClock {
                 "the local clock is wrong; stepping to the cluster's time"
             );
             let since = state.probation(now).and(state.unproven_since);
-            let step = ClockStep {
-                since: since.unwrap_or(shown),
-                from: shown,
-                to: target,
-            };
+            let step = ClockStep { since: since.unwrap_or(shown), from: shown, to: target };
             if !step.is_forward() {
                 state.last_step = Some(step);
             } else if step.size() > GAP_MAX {
@@ -134,20 +121,13 @@ impl SteadyClock {
                 }
                 state.unproven_since = Some(target);
                 let reached = state.reached(now).map_or(shown, |reached| reached.min(shown));
-                state.probation = Some(Probation {
-                    began: now,
-                    reached,
-                    is_doubted: true,
-                });
+                state.probation = Some(Probation { began: now, reached, is_doubted: true });
             }
             state.shown = target;
             state.at = now;
         }
         state.common = (!others.is_empty()).then_some((common, now));
-        let doubted = others
-            .iter()
-            .filter(|clocks| clocks.standing == ClockStanding::Doubted)
-            .count();
+        let doubted = others.iter().filter(|clocks| clocks.standing == ClockStanding::Doubted).count();
         state.has_doubted_peer = doubted > 0;
         state.is_doubted_by_most = doubted * 2 > others.len();
     }
@@ -169,11 +149,7 @@ impl SteadyClock {
                 "the clock is far from its last reading; nothing expires by it for an hour"
             );
         }
-        state.probation = Some(Probation {
-            began: now,
-            reached,
-            is_doubted,
-        });
+        state.probation = Some(Probation { began: now, reached, is_doubted });
     }
 
     /// Goes on with the time of an earlier process, after [`resume`](Self::resume). If the wall clock has been corrected since, the next
@@ -238,14 +214,12 @@ impl SteadyClock {
 
 impl State {
     fn probation(&self, now: Duration) -> Option<Probation> {
-        self.probation
-            .filter(|probation| now < probation.began + PROBATION_TIME)
+        self.probation.filter(|probation| now < probation.began + PROBATION_TIME)
     }
 
     /// During the probation, returns the time that has certainly been reached.
     fn reached(&self, now: Duration) -> Option<Timestamp> {
-        self.probation(now)
-            .map(|probation| probation.reached.after(now.saturating_sub(probation.began)))
+        self.probation(now).map(|probation| probation.reached.after(now.saturating_sub(probation.began)))
     }
 
     fn at(&mut self, now: Duration, wall: Timestamp) -> Timestamp {
@@ -254,9 +228,9 @@ impl State {
         if step >= u64::from(SLEW_DIVISOR) {
             let even = self.shown.0.saturating_add(step);
             let most = step / u64::from(SLEW_DIVISOR);
-            let target = self.common.map_or(wall.0, |(common, at)| {
-                common.0.saturating_add(millis(now.saturating_sub(at)))
-            });
+            let target = self
+                .common
+                .map_or(wall.0, |(common, at)| common.0.saturating_add(millis(now.saturating_sub(at))));
             let shown = target.clamp(even.saturating_sub(most), even.saturating_add(most));
             self.shown = Timestamp(shown);
             self.at += Duration::from_millis(step);
@@ -279,14 +253,9 @@ fn distance(one: Timestamp, other: Timestamp) -> Duration {
 fn median(readings: &[Clocks], time: fn(&Clocks) -> Timestamp, own: Timestamp) -> Timestamp {
     let mut readings = readings.to_vec();
     readings.sort_unstable_by_key(time);
-    let middle = readings
-        .get(readings.len().saturating_sub(1) / 2..=readings.len() / 2)
-        .unwrap_or_default();
+    let middle = readings.get(readings.len().saturating_sub(1) / 2..=readings.len() / 2).unwrap_or_default();
     let rank = |clocks: &&Clocks| {
-        (
-            clocks.standing,
-            (clocks.standing == ClockStanding::Settled).then(|| distance(time(clocks), own)),
-        )
+        (clocks.standing, (clocks.standing == ClockStanding::Settled).then(|| distance(time(clocks), own)))
     };
     middle.iter().min_by_key(rank).map_or(own, time)
 }

@@ -33,14 +33,10 @@ impl NodeSupport for Node {
         command: Command,
         by: &Attribution,
     ) -> Result<Reply, StoreError> {
-        let sets_limit = matches!(
-            command,
-            Command::Account(AccountCommand::Support(SupportCommand::SetSendingLimit(_)))
-        );
+        let sets_limit =
+            matches!(command, Command::Account(AccountCommand::Support(SupportCommand::SetSendingLimit(_))));
         let notice = AccessNotice::of(&command, by);
-        let reply = self
-            .propose_admin(Subject::Account(account), Some(id), command, by.clone())
-            .await?;
+        let reply = self.propose_admin(Subject::Account(account), Some(id), command, by.clone()).await?;
         if sets_limit {
             self.store.refill_sending(account);
         }
@@ -113,8 +109,7 @@ impl NodeSupport for Node {
     ) -> Result<RemovalStep, StoreError> {
         let stored = || {
             let removal = removal.clone();
-            self.store
-                .read_account(account, move |rows| Ok(read::removal(rows, &removal)?))
+            self.store.read_account(account, move |rows| Ok(read::removal(rows, &removal)?))
         };
         let mut step = RemovalStep::default();
         match stored().await? {
@@ -145,9 +140,7 @@ impl NodeSupport for Node {
         recipients: u32,
         is_dry_run: bool,
     ) -> Result<SendingVerdict, StoreError> {
-        self.store
-            .admit_sending(account, client, recipients, is_dry_run)
-            .await
+        self.store.admit_sending(account, client, recipients, is_dry_run).await
     }
 
     async fn record_refusal(
@@ -183,17 +176,14 @@ impl Node {
         command: UndeleteCommand,
         by: &Attribution,
     ) -> Result<Restored, StoreError> {
-        match self
-            .propose_as(account, id, Command::Undelete(command), by)
-            .await?
-        {
+        match self.propose_as(account, id, Command::Undelete(command), by).await? {
             Reply::Restored(restored) => {
                 self.counters.restored(restored.messages);
                 Ok(restored)
             }
-            other => Err(StoreError::Internal(format!(
-                "unexpected reply to a restore of deleted mail: {other:?}"
-            ))),
+            other => {
+                Err(StoreError::Internal(format!("unexpected reply to a restore of deleted mail: {other:?}")))
+            }
         }
     }
 }

@@ -127,10 +127,7 @@ impl Sweeper {
         }
         let current = topology.slots.counts();
         // A source keeps its rows until the move is closed.
-        for group in groups
-            .into_iter()
-            .filter(|group| !topology.is_moving_slots(*group))
-        {
+        for group in groups.into_iter().filter(|group| !topology.is_moving_slots(*group)) {
             let count = current.get(&group).copied().unwrap_or(0);
             if self.slot_counts.insert(group, count) > Some(count) {
                 tracing::info!(group = group.0, "slots have left a group; sweeping it");
@@ -185,9 +182,7 @@ impl Node {
 
     async fn remove_departed_groups(&self) -> Result<(), StoreError> {
         let removed = self.store.replication().remove_stray_content().await;
-        self.search
-            .retain_indexes(&self.store.replication().groups())
-            .await;
+        self.search.retain_indexes(&self.store.replication().groups()).await;
         removed
     }
 
@@ -213,15 +208,9 @@ impl Node {
         report: &mut ContentReport,
     ) -> Result<Option<BlobId>, StoreError> {
         // Taken before the rows are read: they do not reference content stored after this time.
-        let unused_since = self
-            .store
-            .environment()
-            .expiry_now()
-            .before(self.options.blob_grace);
+        let unused_since = self.store.environment().expiry_now().before(self.options.blob_grace);
         let replication = self.store.replication();
-        let named = replication
-            .referenced_blobs(group, after, range_blobs(self.options.sweep_bytes))
-            .await?;
+        let named = replication.referenced_blobs(group, after, range_blobs(self.options.sweep_bytes)).await?;
         let store = self.store.clone();
         let range_end = named.range_end();
         let reconcile = move || store.content_store().reconcile(group, &named, unused_since);

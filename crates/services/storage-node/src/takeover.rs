@@ -42,19 +42,12 @@ impl Node {
             };
             renewal.await.map_err(|error: StoreError| StartError::Replica {
                 group,
-                source: consensus::Error::Failed {
-                    detail: error.to_string(),
-                },
+                source: consensus::Error::Failed { detail: error.to_string() },
             })
         });
-        let (renewed, incomplete): (Vec<u64>, Vec<_>) = renewals
-            .buffer_unordered(CONCURRENT_GROUPS)
-            .boxed()
-            .try_collect()
-            .await?;
-        replicas
-            .record_discards(&incomplete.into_iter().flatten().collect::<Vec<_>>())
-            .await?;
+        let (renewed, incomplete): (Vec<u64>, Vec<_>) =
+            renewals.buffer_unordered(CONCURRENT_GROUPS).boxed().try_collect().await?;
+        replicas.record_discards(&incomplete.into_iter().flatten().collect::<Vec<_>>()).await?;
         replicas.finish_takeover().await?;
         tracing::warn!(
             groups = renewed.len(),
@@ -78,11 +71,7 @@ impl Node {
                 Some(since) => self.incomplete_mail(group, account, since, |_| true).await?,
                 None => None,
             };
-            let skip = if keeps_caches {
-                NumberingCommand::KeepCaches
-            } else {
-                NumberingCommand::TakeOver
-            };
+            let skip = if keeps_caches { NumberingCommand::KeepCaches } else { NumberingCommand::TakeOver };
             // The skip comes first, because it grows with the time since the account's last entry.
             let commands = [skip].into_iter().chain(discard);
             Ok(commands.map(AccountCommand::Numbering).collect())
@@ -93,9 +82,7 @@ impl Node {
     /// Asks the accounts, because an interrupted takeover may have discarded their mail already.
     async fn has_discards(&self, group: GroupId) -> Result<bool, StoreError> {
         let accounts = self.accounts(group).await?;
-        accounts
-            .try_any(|info| std::future::ready(info.account.marks.has(AccountMarks::HAS_DISCARDS)))
-            .await
+        accounts.try_any(|info| std::future::ready(info.account.marks.has(AccountMarks::HAS_DISCARDS))).await
     }
 
     /// Applies commands to each account of a group, and returns the number of accounts.
@@ -111,16 +98,12 @@ impl Node {
         let changes = self.accounts(group).await?.map_ok(|info| async move {
             for command in commands(info.account.id).await? {
                 let subject = Subject::Account(info.account.id);
-                self.store
-                    .propose_for(subject, None, Command::Account(command))
-                    .await?;
+                self.store.propose_for(subject, None, Command::Account(command)).await?;
             }
             Ok(())
         });
         let changes = changes.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed();
-        changes
-            .try_fold(0, |changed, ()| async move { Ok(changed + 1) })
-            .await
+        changes.try_fold(0, |changed, ()| async move { Ok(changed + 1) }).await
     }
 
     /// Returns the command that discards the messages without a body, if an account has changed since a time and lacks any.
@@ -131,10 +114,7 @@ impl Node {
         saved_since: Timestamp,
         is_lost: impl Fn(&BlobId) -> bool,
     ) -> Result<Option<NumberingCommand>, StoreError> {
-        let changed_at = self
-            .store
-            .read_account(account, |rows| Ok(read::changed_at(rows)?))
-            .await?;
+        let changed_at = self.store.read_account(account, |rows| Ok(read::changed_at(rows)?)).await?;
         if changed_at < Some(saved_since) {
             return Ok(None);
         }
@@ -148,11 +128,7 @@ impl Node {
         });
         let mut blobs = blobs.await?;
         blobs.retain(is_lost);
-        for pack in self
-            .store
-            .read_account(account, |rows| Ok(read::packs(rows)?))
-            .await?
-        {
+        for pack in self.store.read_account(account, |rows| Ok(read::packs(rows)?)).await? {
             if let PackState::Live(contents) = pack.state
                 && blobs.contains(&contents.summaries)
             {

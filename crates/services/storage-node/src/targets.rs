@@ -85,13 +85,7 @@ impl Node {
     /// Returns the first targets that stand for nobody in the groups led here, as `OWNER: TARGET`.
     #[must_use]
     pub fn orphaned_targets(&self) -> Vec<String> {
-        self.orphans
-            .lock()
-            .values()
-            .flatten()
-            .take(NAMED_MAX)
-            .cloned()
-            .collect()
+        self.orphans.lock().values().flatten().take(NAMED_MAX).cloned().collect()
     }
 
     /// Waits until the cluster has feature level 12.
@@ -147,13 +141,9 @@ impl Node {
             return Ok(false);
         };
         let found = router.look_up_targets(&owner, &targets).await;
-        let orphaned = found
-            .iter()
-            .filter(|found| found.target.binding == Binding::Orphaned);
+        let orphaned = found.iter().filter(|found| found.target.binding == Binding::Orphaned);
         let names = orphaned.map(|found| format!("{}: {}", owner.address, found.target.address));
-        self.orphans
-            .lock()
-            .insert(account, names.take(NAMED_MAX).collect());
+        self.orphans.lock().insert(account, names.take(NAMED_MAX).collect());
         Ok(true)
     }
 }

@@ -36,8 +36,7 @@ impl Node {
             }
             let (sender, found) = mpsc::channel(BATCH_MAX);
             let search = find_queues(&self.store, &self.queues_due.restores, sender);
-            stop.run_until_cancelled(futures::future::join(search, self.report_candidates(found)))
-                .await;
+            stop.run_until_cancelled(futures::future::join(search, self.report_candidates(found))).await;
         })
     }
 
@@ -52,11 +51,7 @@ impl Node {
                 () = tokio::time::sleep(CHECK_INTERVAL), if !candidates.is_empty() => {}
             }
             let mut names = self.first_unfinished(&mut candidates).await;
-            let more = if names.len() > NAMED_MAX {
-                " and others"
-            } else {
-                ""
-            };
+            let more = if names.len() > NAMED_MAX { " and others" } else { "" };
             names.truncate(NAMED_MAX);
             self.backups.set_restore_problem((!names.is_empty()).then(|| {
                 format!(
@@ -74,11 +69,7 @@ impl Node {
         while unfinished.len() <= NAMED_MAX
             && let Some(candidate) = candidates.pop_first()
         {
-            unfinished.extend(
-                self.name_if_unfinished(candidate)
-                    .await
-                    .map(|name| (candidate, name)),
-            );
+            unfinished.extend(self.name_if_unfinished(candidate).await.map(|name| (candidate, name)));
         }
         candidates.extend(unfinished.iter().map(|(candidate, _)| *candidate));
         unfinished.into_iter().map(|(_, name)| name).collect()
@@ -88,11 +79,9 @@ impl Node {
         if !self.store.replication().leads(group) {
             return None;
         }
-        let found = self
-            .store
-            .query_local(CallCost::Short, group, Subject::Account(account), |rows| {
-                read::account(rows).map_err(StoreError::from)
-            });
+        let found = self.store.query_local(CallCost::Short, group, Subject::Account(account), |rows| {
+            read::account(rows).map_err(StoreError::from)
+        });
         match found.await {
             Ok(found) => found.filter(is_unfinished).map(|found| found.address.to_string()),
             Err(error) if is_not_here(&error) => None,

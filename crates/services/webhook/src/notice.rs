@@ -47,17 +47,9 @@ impl Notice {
     #[must_use]
     pub fn of_event(account: AccountId, event: WebhookEvent, headers: Option<Headers>) -> Self {
         let address = event.address.clone();
-        let lost = LostEvents {
-            count: 1,
-            through: event.number,
-            time: event.time,
-        };
+        let lost = LostEvents { count: 1, through: event.number, time: event.time };
         let notice = Self::Event(account, Box::new(event), headers);
-        if notice.to_json().len() > PAYLOAD_BYTES_MAX {
-            Self::Lost(account, address, lost)
-        } else {
-            notice
-        }
+        if notice.to_json().len() > PAYLOAD_BYTES_MAX { Self::Lost(account, address, lost) } else { notice }
     }
 
     /// Returns the value of `webhook-id`, which is the same in every attempt.
@@ -75,11 +67,9 @@ impl Notice {
     /// Returns the body of the request.
     pub(crate) fn to_json(&self) -> Vec<u8> {
         let (kind, time, data) = match self {
-            Self::Event(account, event, headers) => (
-                event.kind.as_str(),
-                event.time,
-                data_of(*account, event, headers.as_ref()),
-            ),
+            Self::Event(account, event, headers) => {
+                (event.kind.as_str(), event.time, data_of(*account, event, headers.as_ref()))
+            }
             Self::Lost(account, address, lost) | Self::Unreported(account, address, lost) => {
                 let mut data = about(*account, address, lost.through);
                 data["count"] = lost.count.into();
@@ -87,16 +77,9 @@ impl Notice {
             }
             Self::Test(time) => ("vnd.facteur.Test", *time, json!({})),
         };
-        let time = i64::try_from(time.0)
-            .ok()
-            .and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
+        let time = i64::try_from(time.0).ok().and_then(|time| jiff::Timestamp::from_millisecond(time).ok());
         let timestamp = format!("{:.3}", time.unwrap_or(jiff::Timestamp::MAX));
-        serde_json::to_vec(&Payload {
-            kind,
-            timestamp,
-            data,
-        })
-        .unwrap_or_default()
+        serde_json::to_vec(&Payload { kind, timestamp, data }).unwrap_or_default()
     }
 }
 
@@ -116,21 +99,11 @@ fn data_of(account: AccountId, event: &WebhookEvent, headers: Option<&Headers>) 
         });
     }
     if !event.uids.is_empty() {
-        data["uids"] = event
-            .uids
-            .ranges()
-            .map(|(first, last)| json!([first.get(), last.get()]))
-            .collect();
+        data["uids"] = event.uids.ranges().map(|(first, last)| json!([first.get(), last.get()])).collect();
     }
     if event.flags != NamedFlags::default() {
-        let system = event
-            .flags
-            .system
-            .system_flags()
-            .map(|flag| -> &str { flag_name(flag) });
-        data["flags"] = system
-            .chain(event.flags.keywords.iter().map(Keyword::as_str))
-            .collect();
+        let system = event.flags.system.system_flags().map(|flag| -> &str { flag_name(flag) });
+        data["flags"] = system.chain(event.flags.keywords.iter().map(Keyword::as_str)).collect();
     }
     if let Some(name) = &event.old_name {
         data["old_name"] = name.as_str().into();
@@ -166,12 +139,7 @@ mod tests {
 
     fn notice(ranges: usize) -> Notice {
         let mut uids = UidSet::new();
-        uids.extend(
-            (0..)
-                .step_by(2)
-                .filter_map(|step| Uid::new(u32::MAX - 1 - step))
-                .take(ranges),
-        );
+        uids.extend((0..).step_by(2).filter_map(|step| Uid::new(u32::MAX - 1 - step)).take(ranges));
         let event = WebhookEvent {
             number: EventNumber(7),
             kind: EventKind::MessageRead,

@@ -76,12 +76,7 @@ impl HttpReceiver {
     /// Creates a receiver. It connects when it is first used.
     #[must_use]
     pub fn new(client: HttpClient, endpoint: Endpoint, secrets: Secrets) -> Self {
-        Self {
-            client,
-            endpoint,
-            secrets: Mutex::new(secrets),
-            idle: Mutex::default(),
-        }
+        Self { client, endpoint, secrets: Mutex::new(secrets), idle: Mutex::default() }
     }
 
     /// Signs all later attempts with these secrets.
@@ -104,17 +99,12 @@ impl Receiver for HttpReceiver {
             .body(Bytes::from(body))
             .map_err(HttpError::from)?;
         let mut connection = self.idle.lock().pop();
-        let response = tokio::time::timeout(
-            TIMEOUT,
-            self.client.notify(&self.endpoint, request, &mut connection),
-        )
-        .await;
+        let response =
+            tokio::time::timeout(TIMEOUT, self.client.notify(&self.endpoint, request, &mut connection)).await;
         self.idle.lock().extend(connection);
         let response = response.map_err(|_| WebhookError::Timeout)??;
-        let asked = response
-            .headers()
-            .get(RETRY_AFTER)
-            .and_then(|value| pause_until(value.to_str().ok()?, now));
+        let asked =
+            response.headers().get(RETRY_AFTER).and_then(|value| pause_until(value.to_str().ok()?, now));
         match (response.status(), asked) {
             (status, _) if status.is_success() => Ok(()),
             (status, _) if status.is_redirection() => Err(WebhookError::Redirect(status)),
@@ -127,21 +117,10 @@ impl Receiver for HttpReceiver {
 /// Parses `Retry-After`: seconds or a date.
 fn pause_until(value: &str, now: Timestamp) -> Option<Duration> {
     let until_date = || {
-        let date = jiff::fmt::rfc2822::DateTimeParser::new()
-            .parse_timestamp(value)
-            .ok()?;
-        Some(
-            u64::try_from(date.as_second())
-                .ok()?
-                .saturating_sub(now.seconds()),
-        )
+        let date = jiff::fmt::rfc2822::DateTimeParser::new().parse_timestamp(value).ok()?;
+        Some(u64::try_from(date.as_second()).ok()?.saturating_sub(now.seconds()))
     };
-    value
-        .trim()
-        .parse()
-        .ok()
-        .or_else(until_date)
-        .map(Duration::from_secs)
+    value.trim().parse().ok().or_else(until_date).map(Duration::from_secs)
 }
 
 #[cfg(test)]
@@ -158,11 +137,7 @@ mod tests {
             ("-1", None),
             ("soon", None),
         ] {
-            assert_eq!(
-                pause_until(value, now),
-                seconds.map(Duration::from_secs),
-                "{value}"
-            );
+            assert_eq!(pause_until(value, now), seconds.map(Duration::from_secs), "{value}");
         }
     }
 }

@@ -23,17 +23,12 @@ impl Secrets {
             .filter(|text| !text.contains('\0'))
             .ok_or("the file is not in UTF-8")?;
         let key = |line: &str| {
-            let key = BASE64_STANDARD
-                .decode(line.strip_prefix(PREFIX).unwrap_or(line))
-                .ok();
+            let key = BASE64_STANDARD.decode(line.strip_prefix(PREFIX).unwrap_or(line)).ok();
             let key = key.filter(|key| KEY_BYTES.contains(&key.len()));
             key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, &key)).ok_or("a secret must be 24 to 64 bytes in base64, on one line; create one with `openssl rand -base64 32`")
         };
-        let keys: Vec<_> = text
-            .trim_start_matches('\u{feff}')
-            .split_whitespace()
-            .map(key)
-            .collect::<Result<_, _>>()?;
+        let keys: Vec<_> =
+            text.trim_start_matches('\u{feff}').split_whitespace().map(key).collect::<Result<_, _>>()?;
         match keys.len() {
             1 | 2 => Ok(Self(keys)),
             _ => Err("the file must hold one secret, or two during a rotation"),
@@ -43,10 +38,8 @@ impl Secrets {
     /// Returns the value of `webhook-signature`, with a signature for each secret.
     pub(crate) fn sign(&self, id: &str, timestamp: u64, body: &[u8]) -> String {
         let signed = [format!("{id}.{timestamp}.").as_bytes(), body].concat();
-        let signatures = self
-            .0
-            .iter()
-            .map(|key| format!("v1,{}", BASE64_STANDARD.encode(hmac::sign(key, &signed))));
+        let signatures =
+            self.0.iter().map(|key| format!("v1,{}", BASE64_STANDARD.encode(hmac::sign(key, &signed))));
         signatures.collect::<Vec<_>>().join(" ")
     }
 }
@@ -67,10 +60,7 @@ mod tests {
         for file in [SECRET.to_owned(), format!("\u{feff}whsec_{SECRET}\r\n\r\n")] {
             assert_eq!(signature(&file).as_deref(), Ok(expected));
         }
-        assert_eq!(
-            signature(&format!("{SECRET}\n{SECRET}\n")),
-            Ok(format!("{expected} {expected}"))
-        );
+        assert_eq!(signature(&format!("{SECRET}\n{SECRET}\n")), Ok(format!("{expected} {expected}")));
     }
 
     #[test]
@@ -83,10 +73,7 @@ mod tests {
             ("YWJj", "24 to 64"),
             ("A\0B\0", "UTF-8"),
         ] {
-            assert!(
-                signature(file).is_err_and(|error| error.contains(cause)),
-                "{file:?}"
-            );
+            assert!(signature(file).is_err_and(|error| error.contains(cause)), "{file:?}");
         }
     }
 }

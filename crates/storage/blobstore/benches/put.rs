@@ -13,10 +13,8 @@ fn run(store: &BlobStore, writers: u64, count: u64, unique: &AtomicU64) -> Durat
     std::thread::scope(|scope| {
         for _ in 0..writers {
             scope.spawn(|| {
-                let mut state = unique
-                    .fetch_add(1, Ordering::Relaxed)
-                    .wrapping_mul(0x9E37_79B9_7F4A_7C15)
-                    | 1;
+                let mut state =
+                    unique.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
                 let mut body = vec![0; 8192];
                 for _ in 0..count {
                     for bytes in body.as_chunks_mut().0 {
@@ -40,11 +38,7 @@ fn put(criterion: &mut Criterion) {
         let dir = tempfile::tempdir().expect("temporary directory");
         let disk = Arc::new(RealDisk::open(dir.path()).expect("disk"));
         let path = DiskPath::new("blobs").expect("path");
-        let options = BlobStoreOptions {
-            reserve_bytes: 0,
-            grow_bytes,
-            ..BlobStoreOptions::default()
-        };
+        let options = BlobStoreOptions { reserve_bytes: 0, grow_bytes, ..BlobStoreOptions::default() };
         let (engine, _) = Engine::open(disk, path, options).expect("store");
         let store = BlobStore::spawn(engine).expect("thread");
         for writers in [1, 32] {

@@ -22,10 +22,7 @@ pub(crate) struct ChunkTables {
 
 impl ChunkTables {
     pub(crate) fn new() -> Self {
-        Self {
-            tables: LruCache::unbounded(),
-            weight: 0,
-        }
+        Self { tables: LruCache::unbounded(), weight: 0 }
     }
 
     pub(crate) fn get(&mut self, record: Location) -> Option<ChunkTable> {
@@ -33,11 +30,7 @@ impl ChunkTables {
     }
 
     pub(crate) fn insert(&mut self, record: Location, table: &ChunkTable) {
-        if self
-            .tables
-            .put((record.segment, record.offset), Arc::clone(table))
-            .is_none()
-        {
+        if self.tables.put((record.segment, record.offset), Arc::clone(table)).is_none() {
             self.weight += weight(table);
         }
         while self.weight > WEIGHT_MAX

@@ -79,9 +79,7 @@ impl BlobStore {
 
     /// Lets the next calls of [`filling_step`](Self::filling_step) work even if the disk is not filling.
     pub fn request_room(&self) {
-        self.shared
-            .requested_steps
-            .store(STEPS_PER_REQUEST, Ordering::Relaxed);
+        self.shared.requested_steps.store(STEPS_PER_REQUEST, Ordering::Relaxed);
     }
 
     /// Performs a step that also compacts segments with little garbage, but only on request or while the disk is filling. Groups share segments,
@@ -92,10 +90,7 @@ impl BlobStore {
     /// [`Error::NoSpace`] and disk errors.
     pub fn filling_step(&self) -> Result<CompactionStep> {
         let requested = &self.shared.requested_steps;
-        if requested
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, |steps| steps.checked_sub(1))
-            .is_ok()
-        {
+        if requested.try_update(Ordering::Relaxed, Ordering::Relaxed, |steps| steps.checked_sub(1)).is_ok() {
             return self.step(FILLING_LIVE_PERCENT, None);
         }
         let space = self.space()?;
@@ -144,11 +139,7 @@ impl BlobStore {
             && let Some(path) = self.shared.segments.find_deleted()?
         {
             tracing::error!(%path, "a blob segment has been deleted");
-            return self
-                .shared
-                .engine
-                .lock()
-                .poison_on_error(Err(disk::Error::NotFound { path }));
+            return self.shared.engine.lock().poison_on_error(Err(disk::Error::NotFound { path }));
         }
         Ok(())
     }
@@ -236,11 +227,7 @@ impl BlobStore {
         let mut named = Vec::new();
         let mut seen = BTreeSet::new();
         for listed in [segment].into_iter().chain(others) {
-            let headers = self
-                .shared
-                .records_of(listed)?
-                .into_iter()
-                .map(|record| record.header);
+            let headers = self.shared.records_of(listed)?.into_iter().map(|record| record.header);
             let headers = headers.filter(|header| listed == segment || header.kind == RecordKind::Manifest);
             let keys = headers.map(|header| (header.group, header.blob));
             named.extend(keys.filter(|key| seen.insert(*key)));
@@ -273,12 +260,7 @@ impl BlobStore {
             match self.load_content(from, RecordKind::Summary)? {
                 Some(content) => {
                     let bytes = content.len() as u64;
-                    let copy = Change::CopySummary {
-                        key,
-                        from,
-                        version,
-                        content,
-                    };
+                    let copy = Change::CopySummary { key, from, version, content };
                     copies.add(bytes, copy);
                 }
                 None => self.shared.drop_summary(&key, from)?,
@@ -315,11 +297,7 @@ impl BlobStore {
         let table_len = chunk::count(blob.len) * CHUNK_ENTRY_BYTES;
         let table_crc = crc32c::crc32c(content.get(..table_len).unwrap_or_default());
         let intact = header.kind == RecordKind::Body && header.content_crc == table_crc;
-        Ok(intact.then_some(Body {
-            len: blob.len,
-            table_crc,
-            content,
-        }))
+        Ok(intact.then_some(Body { len: blob.len, table_crc, content }))
     }
 
     /// Rewrites the blob's chunks that are in the segment, and returns the updated manifest.
@@ -330,11 +308,7 @@ impl BlobStore {
         };
         let mut moved = Vec::new();
         let mut bytes = 0;
-        for (number, line) in lines
-            .iter_mut()
-            .enumerate()
-            .filter(|(_, line)| line.segment == segment)
-        {
+        for (number, line) in lines.iter_mut().enumerate().filter(|(_, line)| line.segment == segment) {
             let raw_len = chunk::len_of(blob.len, number);
             let Some(stored) = self.load_stored(line, raw_len)? else {
                 self.discard_chunks(moved)?;
@@ -353,13 +327,7 @@ impl BlobStore {
                 }
             }
         }
-        let change = Change::CopyManifest {
-            key,
-            from: blob.location,
-            len: blob.len,
-            lines,
-            moved,
-        };
+        let change = Change::CopyManifest { key, from: blob.location, len: blob.len, lines, moved };
         Ok(Some((change, bytes)))
     }
 
@@ -398,11 +366,7 @@ impl BlobStore {
         let Some(file) = self.shared.segments.file(at.segment)? else {
             return Ok(None);
         };
-        let address = RecordAddress {
-            salt: self.shared.salt,
-            segment: at.segment,
-            offset: at.offset,
-        };
+        let address = RecordAddress { salt: self.shared.salt, segment: at.segment, offset: at.offset };
         read_record(&*file, address, at.len)
     }
 }
@@ -437,10 +401,7 @@ impl Shared {
             .and_then(|()| self.disk.remove(&segment_path(&self.dir, segment)?))
             .and_then(|()| self.disk.sync_dir(&self.dir));
         self.engine.lock().poison_on_error(removed)?;
-        tracing::info!(
-            segment = segment.0,
-            "deleted a blob segment that holds nothing live"
-        );
+        tracing::info!(segment = segment.0, "deleted a blob segment that holds nothing live");
         Ok(true)
     }
 }

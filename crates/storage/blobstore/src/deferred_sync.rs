@@ -37,11 +37,7 @@ impl PackedBlob {
     #[must_use]
     pub fn of(bytes: &[u8], packing: Packing) -> Self {
         let Body { len, content, .. } = Body::of(bytes, packing);
-        Self {
-            blob: BlobId::of(bytes),
-            len,
-            content,
-        }
+        Self { blob: BlobId::of(bytes), len, content }
     }
 
     /// Returns the bytes of the blob, or `None` if the content is corrupt.
@@ -133,11 +129,7 @@ impl BlobStore {
         let mut changes = Vec::with_capacity(blobs.len() * 2);
         for (blob, summary) in blobs {
             let key = (group, blob.blob);
-            changes.push(Change::Put {
-                key,
-                time: now,
-                body: blob.body(),
-            });
+            changes.push(Change::Put { key, time: now, body: blob.body() });
             if !shared.has_summary(&key, summary.version)? {
                 changes.push(shared.summary_change(key, summary)?);
             }
@@ -188,10 +180,7 @@ mod tests {
 
     fn open(disk: &SimDisk) -> BlobStore {
         let directory = DiskPath::new("blobs").expect("a path");
-        let options = BlobStoreOptions {
-            reserve_bytes: 0,
-            ..BlobStoreOptions::default()
-        };
+        let options = BlobStoreOptions { reserve_bytes: 0, ..BlobStoreOptions::default() };
         let (engine, report) = Engine::open(Arc::new(disk.mount()), directory, options).expect("a store");
         assert_eq!((report.damaged, report.corrupt), (vec![], vec![]));
         BlobStore::inline(engine)
@@ -199,14 +188,9 @@ mod tests {
 
     fn put_unsynced(store: &BlobStore, bytes: &[u8]) -> BlobId {
         let packed = PackedBlob::of(bytes, Packing::DecodedBase64);
-        let summary = Summary {
-            version: SummaryVersion(1),
-            bytes: Bytes::copy_from_slice(bytes),
-        };
+        let summary = Summary { version: SummaryVersion(1), bytes: Bytes::copy_from_slice(bytes) };
         let (blob, kept) = (packed.blob, [(packed, summary)]);
-        store
-            .put_unsynced(GROUP, &kept, UnixSeconds(5))
-            .expect("free disk space");
+        store.put_unsynced(GROUP, &kept, UnixSeconds(5)).expect("free disk space");
         let read = store.read(GROUP, &blob, 0..u64::MAX);
         assert_eq!(read.expect("immediately readable"), bytes);
         let [(_, summary)] = kept;
@@ -239,15 +223,10 @@ mod tests {
     #[test]
     fn try_put_does_not_wait_for_the_writer() {
         let store = open(&SimDisk::new(1));
-        let summary = Summary {
-            version: SummaryVersion(1),
-            bytes: Bytes::new(),
-        };
+        let summary = Summary { version: SummaryVersion(1), bytes: Bytes::new() };
         let blobs = [(PackedBlob::of(b"small", Packing::DecodedBase64), summary)];
         let put = || {
-            let is_stored = store
-                .try_put_unsynced(GROUP, &blobs, UnixSeconds(5))
-                .expect("a healthy disk");
+            let is_stored = store.try_put_unsynced(GROUP, &blobs, UnixSeconds(5)).expect("a healthy disk");
             (is_stored, store.contains(GROUP, &BlobId::of(b"small")).unwrap())
         };
         let writer = store.shared.engine.lock();
@@ -293,9 +272,7 @@ mod tests {
             };
             (PackedBlob::of(bytes, Packing::DecodedBase64), summary)
         });
-        store
-            .put_unsynced(GROUP, &kept, UnixSeconds(5))
-            .expect("free disk space");
+        store.put_unsynced(GROUP, &kept, UnixSeconds(5)).expect("free disk space");
         store.sync().expect("a healthy disk");
         std::mem::forget(store);
         disk.restart();
@@ -303,10 +280,7 @@ mod tests {
         for (bytes, (packed, summary)) in bytes.iter().zip(kept) {
             let read = store.read(GROUP, &packed.blob, 0..u64::MAX);
             assert_eq!(&read.expect("readable"), bytes);
-            assert_eq!(
-                store.summary(GROUP, &packed.blob).expect("readable"),
-                Some(summary)
-            );
+            assert_eq!(store.summary(GROUP, &packed.blob).expect("readable"), Some(summary));
         }
     }
 

@@ -98,19 +98,12 @@ impl Engine {
         }
         let mut keys = changes.iter().filter_map(Change::key);
         keys.try_for_each(|key| self.index.load(key))?;
-        let start = RecordAddress {
-            salt: self.salt,
-            segment: self.active.id,
-            offset: self.active.position,
-        };
+        let start = RecordAddress { salt: self.salt, segment: self.active.id, offset: self.active.position };
         let mut batch = Batch::new(start, self.active.durable);
         let outcomes = {
             let index = self.index.read();
             let mut admission = Admission::new(&index);
-            changes
-                .iter()
-                .map(|change| batch.add(admission.admit(change)))
-                .collect::<Vec<_>>()
+            changes.iter().map(|change| batch.add(admission.admit(change))).collect::<Vec<_>>()
         };
         self.write(&batch, mode)?;
         self.active.index.append(&batch.records);
@@ -186,9 +179,8 @@ impl Engine {
         if self.options.grow_bytes == 0 || needed <= self.active.allocated {
             return Ok(true);
         }
-        let target = (self.active.allocated + self.options.grow_bytes)
-            .min(self.options.segment_bytes)
-            .max(needed);
+        let target =
+            (self.active.allocated + self.options.grow_bytes).min(self.options.segment_bytes).max(needed);
         match write_zeros(&*self.active.file, self.active.allocated, target) {
             Err(disk::Error::NoSpace { .. }) => return Err(Error::NoSpace),
             written => self.poison_on_error(written)?,
@@ -217,17 +209,13 @@ impl Engine {
 
     pub(crate) fn register_active(&self) {
         let file = Arc::clone(&self.active.file);
-        self.segments
-            .lock()
-            .activate(self.active.id, file, self.active.position);
+        self.segments.lock().activate(self.active.id, file, self.active.position);
     }
 
     pub(crate) fn check_poison(&self) -> Result<()> {
         match &self.poison {
             None => self.index.check_intact(),
-            Some(cause) => Err(Error::Poisoned {
-                cause: Arc::clone(cause),
-            }),
+            Some(cause) => Err(Error::Poisoned { cause: Arc::clone(cause) }),
         }
     }
 

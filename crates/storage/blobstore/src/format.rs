@@ -149,10 +149,7 @@ impl RecordHeader {
     /// Encodes the header for the given location.
     #[must_use]
     pub(crate) fn encode(&self, address: RecordAddress) -> Vec<u8> {
-        let kind = KINDS
-            .iter()
-            .find(|(kind, _)| *kind == self.kind)
-            .map_or(0, |(_, code)| *code);
+        let kind = KINDS.iter().find(|(kind, _)| *kind == self.kind).map_or(0, |(_, code)| *code);
         let mut out = Vec::with_capacity(RECORD_HEADER_BYTES);
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&[0; 4]);
@@ -198,10 +195,7 @@ impl ChunkEntry {
     pub(crate) fn encode(self) -> [u8; CHUNK_ENTRY_BYTES] {
         let mut out = [0; CHUNK_ENTRY_BYTES];
         let fields = [flagged(self.stored_bytes, self.compressed), self.crc];
-        for (target, byte) in out
-            .iter_mut()
-            .zip(fields.iter().flat_map(|field| field.to_le_bytes()))
-        {
+        for (target, byte) in out.iter_mut().zip(fields.iter().flat_map(|field| field.to_le_bytes())) {
             *target = byte;
         }
         out
@@ -209,18 +203,12 @@ impl ChunkEntry {
 
     fn read(reader: &mut Reader<'_>) -> Option<Self> {
         let (stored_bytes, compressed) = unflagged(reader.u32()?);
-        Some(Self {
-            stored_bytes,
-            compressed,
-            crc: reader.u32()?,
-        })
+        Some(Self { stored_bytes, compressed, crc: reader.u32()? })
     }
 
     pub(crate) fn decode_table(bytes: &[u8]) -> Option<Vec<Self>> {
         let mut reader = Reader::new(bytes);
-        (0..bytes.len() / CHUNK_ENTRY_BYTES)
-            .map(|_| Self::read(&mut reader))
-            .collect()
+        (0..bytes.len() / CHUNK_ENTRY_BYTES).map(|_| Self::read(&mut reader)).collect()
     }
 }
 
@@ -249,11 +237,7 @@ impl ManifestEntry {
         let lines = (0..bytes.len() / MANIFEST_ENTRY_BYTES).map(|_| {
             let segment = SegmentId(reader.u64()?);
             let offset = reader.u64()?;
-            Some(Self {
-                segment,
-                offset,
-                line: ChunkEntry::read(&mut reader)?,
-            })
+            Some(Self { segment, offset, line: ChunkEntry::read(&mut reader)? })
         });
         lines.collect()
     }
@@ -265,11 +249,7 @@ impl ManifestEntry {
 }
 
 fn flagged(stored_bytes: u32, compressed: bool) -> u32 {
-    if compressed {
-        stored_bytes | COMPRESSED_BIT
-    } else {
-        stored_bytes
-    }
+    if compressed { stored_bytes | COMPRESSED_BIT } else { stored_bytes }
 }
 
 fn unflagged(field: u32) -> (u32, bool) {

@@ -31,10 +31,7 @@ impl Shared {
     /// entries of deleted blobs, and search the whole index for them.
     pub(crate) fn checkpoint_past(&self, segment: SegmentId) -> Result<()> {
         let position = self.index.writer().position();
-        match position
-            .filter(|(first, _)| *first <= segment)
-            .map(|_| self.save_index())
-        {
+        match position.filter(|(first, _)| *first <= segment).map(|_| self.save_index()) {
             // Removing the segment frees space, which matters more.
             None | Some(Err(Error::NoSpace)) => Ok(()),
             Some(saved) => saved,

@@ -18,10 +18,7 @@ impl BlobStore {
         let lacking = {
             let segments = self.shared.segments.lock();
             // The newest one is still being written.
-            let sealed = segments
-                .uses
-                .range(..segments.on_disk().next_back().unwrap_or_default())
-                .rev();
+            let sealed = segments.uses.range(..segments.on_disk().next_back().unwrap_or_default()).rev();
             let mut lacking = sealed.filter(|(_, used)| used.lacks_index);
             lacking.next().map(|(segment, _)| *segment)
         };
@@ -32,11 +29,7 @@ impl BlobStore {
 
 impl Shared {
     pub(crate) fn index_files(&self) -> IndexFiles<'_> {
-        IndexFiles {
-            disk: &*self.disk,
-            dir: &self.dir,
-            salt: self.salt,
-        }
+        IndexFiles { disk: &*self.disk, dir: &self.dir, salt: self.salt }
     }
 
     /// Writes the indexes of the segments sealed since the last call, without blocking writers.
@@ -73,9 +66,7 @@ impl Shared {
         let active = {
             let engine = self.engine.lock();
             let mut unsealed = engine.full.iter().chain([&engine.active]);
-            unsealed
-                .find(|active| active.id == segment)
-                .map(|active| active.index.clone())
+            unsealed.find(|active| active.id == segment).map(|active| active.index.clone())
         };
         if let Some(index) = active {
             return Ok(index.records(self.salt));

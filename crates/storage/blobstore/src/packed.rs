@@ -21,18 +21,9 @@ pub(crate) fn unpack(content: &Bytes, len: u64) -> impl Iterator<Item = Option<P
     let mut offset = count.saturating_mul(CHUNK_ENTRY_BYTES);
     let table = content.get(..offset).and_then(ChunkEntry::decode_table);
     (0..count).map(move |number| {
-        let ChunkEntry {
-            stored_bytes,
-            compressed,
-            crc,
-        } = *table.as_ref()?.get(number)?;
+        let ChunkEntry { stored_bytes, compressed, crc } = *table.as_ref()?.get(number)?;
         let bytes = content.get(offset..)?.get(..stored_bytes as usize)?;
         offset += bytes.len();
-        chunk::load(
-            content.slice_ref(bytes),
-            compressed,
-            crc,
-            chunk::len_of(len, number),
-        )
+        chunk::load(content.slice_ref(bytes), compressed, crc, chunk::len_of(len, number))
     })
 }

@@ -58,8 +58,7 @@ impl BlobStore {
         blobs: &[BlobWithSummary<'_>],
         now: UnixSeconds,
     ) -> Result<Vec<BlobId>> {
-        self.shared
-            .require_space(blobs.iter().map(|blob| blob.bytes.len()).sum())?;
+        self.shared.require_space(blobs.iter().map(|blob| blob.bytes.len()).sum())?;
         let (sender, receiver) = sync_channel(blobs.len());
         let mut jobs = Vec::new();
         for blob in blobs {
@@ -71,10 +70,7 @@ impl BlobStore {
         }
         drop(sender);
         self.shared.submit_all(jobs)?;
-        blobs
-            .iter()
-            .map(|_| receiver.recv().unwrap_or(Err(Error::Closed)))
-            .collect()
+        blobs.iter().map(|_| receiver.recv().unwrap_or(Err(Error::Closed))).collect()
     }
 }
 
@@ -88,19 +84,13 @@ impl Shared {
         done: Callback,
     ) -> Result<Vec<Job>> {
         let attach = self.summary_change(key, summary)?;
-        let put = Job {
-            change: put,
-            done: Box::new(move |result| done(result.map(|_| key.1))),
-        };
+        let put = Job { change: put, done: Box::new(move |result| done(result.map(|_| key.1))) };
         if self.has_summary(&key, summary.version)? {
             return Ok(vec![put]);
         }
         // The summary follows the blob in the same batch, so both become durable together. Its outcome is ignored,
         // since it can be recomputed.
-        let attach = Job {
-            change: attach,
-            done: Box::new(|_| {}),
-        };
+        let attach = Job { change: attach, done: Box::new(|_| {}) };
         Ok(vec![put, attach])
     }
 
@@ -108,17 +98,11 @@ impl Shared {
     pub(crate) fn summary_change(&self, key: Key, summary: &Summary) -> Result<Change> {
         let bytes_max = self.options.upload_buffer_bytes_max;
         if summary.bytes.len() > bytes_max {
-            return Err(Error::TooLarge {
-                bytes_max: bytes_max as u64,
-            });
+            return Err(Error::TooLarge { bytes_max: bytes_max as u64 });
         }
         let version = summary.version;
         let content = summary.bytes.clone();
-        Ok(Change::Summary {
-            key,
-            version,
-            content,
-        })
+        Ok(Change::Summary { key, version, content })
     }
 
     /// Builds the change that stores an in-memory blob.
@@ -135,13 +119,6 @@ impl Shared {
         self.require_space(bytes.len())?;
         let blob = BlobId::of(bytes);
         let key: Key = (group, blob);
-        Ok((
-            blob,
-            Change::Put {
-                key,
-                time,
-                body: Body::of(bytes, self.packing()),
-            },
-        ))
+        Ok((blob, Change::Put { key, time, body: Body::of(bytes, self.packing()) }))
     }
 }

@@ -61,10 +61,7 @@ struct State {
 
 impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("State")
-            .field("jobs", &self.jobs.len())
-            .field("bytes", &self.bytes)
-            .finish()
+        f.debug_struct("State").field("jobs", &self.jobs.len()).field("bytes", &self.bytes).finish()
     }
 }
 
@@ -72,13 +69,7 @@ impl Queue {
     pub(crate) fn new(changes_max: usize, bytes_max: usize) -> Self {
         let filled = Condvar::new();
         let drained = Condvar::new();
-        Self {
-            state: Mutex::default(),
-            filled,
-            drained,
-            changes_max,
-            bytes_max,
-        }
+        Self { state: Mutex::default(), filled, drained, changes_max, bytes_max }
     }
 
     /// Waits for capacity, then queues changes, which go into one batch.

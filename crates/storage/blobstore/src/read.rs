@@ -51,10 +51,7 @@ impl BlobReader {
                 return Ok(reader);
             }
         }
-        Err(Error::NotFound {
-            group: key.0,
-            blob: key.1,
-        })
+        Err(Error::NotFound { group: key.0, blob: key.1 })
     }
 
     /// Opens the blob of an index entry; `None` if compaction has since removed one of its segments.
@@ -73,14 +70,9 @@ impl BlobReader {
         let range = range.start.min(blob.len)..range.end.min(blob.len);
         let first = chunk::count(range.start - range.start % CHUNK_BYTES as u64);
         match resolve(shared, key, &blob, &file, first..chunk::count(range.end))? {
-            Resolved::Chunks(chunks) => Ok(Some(Self {
-                shared: Arc::clone(shared),
-                key,
-                blob,
-                chunks,
-                first,
-                range,
-            })),
+            Resolved::Chunks(chunks) => {
+                Ok(Some(Self { shared: Arc::clone(shared), key, blob, chunks, first, range }))
+            }
             Resolved::Moved => Ok(None),
             Resolved::Corrupt => {
                 shared.mark_corrupt(&key, blob.location)?;
@@ -114,10 +106,7 @@ impl BlobReader {
         let number = chunk::count(self.range.start);
         let is_whole = self.range.start.is_multiple_of(CHUNK_BYTES as u64)
             && self.remaining() == chunk::len_of(self.blob.len, number) as u64;
-        let chunk = self
-            .chunks
-            .get(number - self.first)
-            .filter(|chunk| is_whole && chunk.line.compressed);
+        let chunk = self.chunks.get(number - self.first).filter(|chunk| is_whole && chunk.line.compressed);
         chunk.map(|chunk| self.checked_chunk(chunk)).transpose()
     }
 
@@ -146,10 +135,7 @@ impl BlobReader {
             content.extend_from_slice(&self.checked_chunk(chunk)?);
         }
         self.range.start = self.blob.len.min(end as u64 * CHUNK_BYTES as u64);
-        Ok(PackedChunks {
-            len: self.range.start - start,
-            content: content.into(),
-        })
+        Ok(PackedChunks { len: self.range.start - start, content: content.into() })
     }
 
     /// Marks the blob corrupt, and fails.
@@ -186,18 +172,11 @@ impl Iterator for BlobReader {
 }
 
 fn corrupt(key: Key, blob: &Blob) -> Error {
-    Error::Corrupt {
-        group: key.0,
-        blob: key.1,
-        segment: blob.location.segment,
-    }
+    Error::Corrupt { group: key.0, blob: key.1, segment: blob.location.segment }
 }
 
 fn find(shared: &Shared, key: Key) -> Result<Blob> {
-    shared.index.get(&key)?.ok_or(Error::NotFound {
-        group: key.0,
-        blob: key.1,
-    })
+    shared.index.get(&key)?.ok_or(Error::NotFound { group: key.0, blob: key.1 })
 }
 
 /// The result of locating a blob's chunks.
@@ -216,11 +195,7 @@ fn resolve(
     wanted: Range<usize>,
 ) -> Result<Resolved> {
     let is_partial = wanted.len() < chunk::count(blob.len);
-    let cached = if is_partial {
-        shared.chunk_tables.lock().get(blob.location)
-    } else {
-        None
-    };
+    let cached = if is_partial { shared.chunk_tables.lock().get(blob.location) } else { None };
     let (table, only_chunk) = match cached {
         Some(table) => (table, None),
         None => {
@@ -260,20 +235,10 @@ fn read_table(
     blob: &Blob,
     file: &dyn DiskFile,
 ) -> Result<Option<(ChunkTable, Option<Bytes>)>> {
-    let kind = if blob.parts.is_none() {
-        RecordKind::Body
-    } else {
-        RecordKind::Manifest
-    };
-    let line_bytes = if blob.parts.is_none() {
-        CHUNK_ENTRY_BYTES
-    } else {
-        MANIFEST_ENTRY_BYTES
-    };
+    let kind = if blob.parts.is_none() { RecordKind::Body } else { RecordKind::Manifest };
+    let line_bytes = if blob.parts.is_none() { CHUNK_ENTRY_BYTES } else { MANIFEST_ENTRY_BYTES };
     let count = chunk::count(blob.len);
-    let Some(table_len) = count
-        .checked_mul(line_bytes)
-        .filter(|len| *len <= blob.location.len as usize)
+    let Some(table_len) = count.checked_mul(line_bytes).filter(|len| *len <= blob.location.len as usize)
     else {
         return Ok(None);
     };
@@ -286,9 +251,7 @@ fn read_table(
         return Ok(None);
     };
     let header = RecordHeader::decode(&bytes, record_address(shared, blob.location));
-    let table = bytes
-        .get(RECORD_HEADER_BYTES..RECORD_HEADER_BYTES + table_len)
-        .unwrap_or_default();
+    let table = bytes.get(RECORD_HEADER_BYTES..RECORD_HEADER_BYTES + table_len).unwrap_or_default();
     let expected = |header: &RecordHeader| {
         (header.kind, header.group, header.blob, header.blob_bytes) == (kind, key.0, key.1, blob.len)
             && header.content_crc == crc32c::crc32c(table)
@@ -300,20 +263,14 @@ fn read_table(
         None => ChunkEntry::decode_table(table).map(|lines| body_chunks(blob.location, &lines)),
         Some(_) => ManifestEntry::decode_table(table),
     };
-    let rest = bytes
-        .get(RECORD_HEADER_BYTES + table_len..)
-        .filter(|rest| !rest.is_empty());
+    let rest = bytes.get(RECORD_HEADER_BYTES + table_len..).filter(|rest| !rest.is_empty());
     Ok(entries.map(|entries| (entries.into(), rest.map(|rest| bytes.slice_ref(rest)))))
 }
 
 fn body_chunks(body: Location, lines: &[ChunkEntry]) -> Vec<ManifestEntry> {
     let mut offset = body.offset + (lines.len() * CHUNK_ENTRY_BYTES) as u64;
     let entries = lines.iter().map(|line| {
-        let entry = ManifestEntry {
-            segment: body.segment,
-            offset,
-            line: *line,
-        };
+        let entry = ManifestEntry { segment: body.segment, offset, line: *line };
         offset += u64::from(line.stored_bytes);
         entry
     });
@@ -321,11 +278,7 @@ fn body_chunks(body: Location, lines: &[ChunkEntry]) -> Vec<ManifestEntry> {
 }
 
 fn record_address(shared: &Shared, location: Location) -> RecordAddress {
-    RecordAddress {
-        salt: shared.salt,
-        segment: location.segment,
-        offset: location.offset,
-    }
+    RecordAddress { salt: shared.salt, segment: location.segment, offset: location.offset }
 }
 
 /// Reads and verifies a chunk; `None` if it is corrupt.

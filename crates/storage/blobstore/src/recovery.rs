@@ -79,19 +79,13 @@ impl Found {
         let mut stored = StoredCheckpoint::read(disk, dir)?;
         let listed = stored.as_ref().and_then(|stored| stored.checkpoint.as_ref());
         let mut candidates = read_candidates(disk, dir, names, listed)?;
-        let salt = known_salt(&candidates)
-            .or(stored.as_ref().map(|stored| stored.salt))
-            .unwrap_or(new_salt);
+        let salt = known_salt(&candidates).or(stored.as_ref().map(|stored| stored.salt)).unwrap_or(new_salt);
         if stored.take_if(|stored| stored.salt != salt).is_some() {
             tracing::warn!("the checkpoint belongs to another blob store; rebuilding the blob index");
             candidates = read_candidates(disk, dir, names, None)?;
         }
         let checkpoint = stored.and_then(|stored| stored.checkpoint);
-        Ok(Self {
-            candidates,
-            salt,
-            checkpoint,
-        })
+        Ok(Self { candidates, salt, checkpoint })
     }
 }
 
@@ -118,30 +112,15 @@ impl Engine {
     ) -> Result<(Self, OpenReport)> {
         disk.create_dir_all(dir)?;
         let names = disk.list(dir)?;
-        let Found {
-            mut candidates,
-            salt,
-            checkpoint,
-        } = Found::read(&**disk, dir, &names, options.salt)?;
-        let files = IndexFiles {
-            disk: &**disk,
-            dir,
-            salt,
-        };
+        let Found { mut candidates, salt, checkpoint } = Found::read(&**disk, dir, &names, options.salt)?;
+        let files = IndexFiles { disk: &**disk, dir, salt };
         let (missing, truncated) = missing::find(&files, &names, &candidates, checkpoint.as_ref())?;
         if !missing.is_empty() && !options.accepts_missing_segments {
             return Err(Error::MissingSegments(missing));
         }
         remove_unfinished(&**disk, dir, &mut candidates)?;
-        let creation = SegmentCreation {
-            disk: &**disk,
-            dir,
-            salt,
-        };
-        if let Some(last) = missing
-            .last()
-            .filter(|last| Some(*last) >= candidates.keys().next_back())
-        {
+        let creation = SegmentCreation { disk: &**disk, dir, salt };
+        if let Some(last) = missing.last().filter(|last| Some(*last) >= candidates.keys().next_back()) {
             // The missing segment may return, so its name is not used again.
             let next = creation.create(SegmentId(last.0 + 1), 0)?.id;
             let len = SEGMENT_HEADER_BYTES;
@@ -194,10 +173,7 @@ impl Engine {
 /// Returns whether a checkpoint reflects these segments, and they extend to its position.
 fn fits(checkpoint: &Checkpoint, candidates: &BTreeMap<SegmentId, SegmentFile>) -> bool {
     if let Some(returned) = candidates.keys().find(|segment| checkpoint.overlooks(**segment)) {
-        tracing::warn!(
-            segment = returned.0,
-            "a blob segment has returned; rebuilding the blob index"
-        );
+        tracing::warn!(segment = returned.0, "a blob segment has returned; rebuilding the blob index");
         return false;
     }
     let (segment, offset) = checkpoint.position;
@@ -218,16 +194,10 @@ fn replay_all(
     let total = candidates.range(start.0..).count();
     for (done, (segment, candidate)) in candidates.range(start.0..).enumerate() {
         replay.log_progress(done, total);
-        let from = if *segment == start.0 {
-            start.1
-        } else {
-            SEGMENT_HEADER_BYTES
-        };
+        let from = if *segment == start.0 { start.1 } else { SEGMENT_HEADER_BYTES };
         replay.checkpoint_if_due((*segment, from))?;
         let file = files.disk.open(&segment_path(files.dir, *segment)?)?;
-        let header = candidate
-            .header
-            .map_or_else(|| read_header(&*file, *segment), Ok)?;
+        let header = candidate.header.map_or_else(|| read_header(&*file, *segment), Ok)?;
         if header == HeaderScan::Invalid {
             replay.damage(*segment, 0, SEGMENT_HEADER_BYTES);
         }
@@ -331,10 +301,7 @@ fn read_candidates(
             }
         }
         let file = disk.open(&path)?;
-        let opened = SegmentFile {
-            len: file.len()?,
-            header: Some(read_header(&*file, segment)?),
-        };
+        let opened = SegmentFile { len: file.len()?, header: Some(read_header(&*file, segment)?) };
         candidates.insert(segment, opened);
     }
     Ok(candidates)
@@ -349,13 +316,10 @@ fn read_header(file: &dyn DiskFile, segment: SegmentId) -> Result<HeaderScan> {
 }
 
 fn known_salt(candidates: &BTreeMap<SegmentId, SegmentFile>) -> Option<u64> {
-    candidates
-        .values()
-        .rev()
-        .find_map(|candidate| match candidate.header? {
-            HeaderScan::Valid { salt } => Some(salt),
-            HeaderScan::Invalid | HeaderScan::UnknownVersion(_) => None,
-        })
+    candidates.values().rev().find_map(|candidate| match candidate.header? {
+        HeaderScan::Valid { salt } => Some(salt),
+        HeaderScan::Invalid | HeaderScan::UnknownVersion(_) => None,
+    })
 }
 
 /// Removes the newest segment if power was lost during its creation. The header is synced before anything else is
@@ -375,10 +339,7 @@ fn remove_unfinished(
     }
     disk.remove(&path)?;
     disk.sync_dir(dir)?;
-    tracing::info!(
-        segment = segment.0,
-        "deleted an empty blob segment whose creation was interrupted"
-    );
+    tracing::info!(segment = segment.0, "deleted an empty blob segment whose creation was interrupted");
     candidates.remove(&segment);
     Ok(())
 }

@@ -41,12 +41,7 @@ impl Record {
             offset: address.offset,
             len: u32::try_from(header.record_bytes()).unwrap_or(u32::MAX),
         };
-        Self {
-            header,
-            location,
-            table,
-            intact: true,
-        }
+        Self { header, location, table, intact: true }
     }
 
     /// Returns its start offset.
@@ -86,14 +81,7 @@ pub(crate) struct Scanner<'f> {
 
 impl<'f> Scanner<'f> {
     pub(crate) fn new(file: &'f dyn DiskFile, segment: SegmentId, salt: u64, len: u64) -> Self {
-        Self {
-            file,
-            segment,
-            salt,
-            len,
-            window: Vec::new(),
-            window_start: 0,
-        }
+        Self { file, segment, salt, len, window: Vec::new(), window_start: 0 }
     }
 
     /// Finds every record from an offset on. With `verify`, also reads and checks the contents.
@@ -103,11 +91,7 @@ impl<'f> Scanner<'f> {
         let mut garbage_start = None;
         while at + RECORD_HEADER_BYTES as u64 <= self.len {
             let bytes = self.header_bytes(at)?;
-            let address = RecordAddress {
-                salt: self.salt,
-                segment: self.segment,
-                offset: at,
-            };
+            let address = RecordAddress { salt: self.salt, segment: self.segment, offset: at };
             if let Some(header) = RecordHeader::decode(&bytes, address) {
                 if let Some(start) = garbage_start.take() {
                     found.garbage.push((start, at - start));
@@ -136,9 +120,7 @@ impl<'f> Scanner<'f> {
         let from = match inside(&self.window, self.window_start) {
             Some(from) => from,
             None => {
-                let len = usize::try_from(self.len - at)
-                    .unwrap_or(usize::MAX)
-                    .min(WINDOW_BYTES);
+                let len = usize::try_from(self.len - at).unwrap_or(usize::MAX).min(WINDOW_BYTES);
                 self.window.resize(len, 0);
                 self.file.read_exact_at(&mut self.window, at)?;
                 self.window_start = at;
@@ -188,11 +170,7 @@ impl<'f> Scanner<'f> {
         let mut chunk_at = at + table_len as u64;
         for line in ChunkEntry::decode_table(&table).unwrap_or_default() {
             let len = line.stored_bytes as usize;
-            let bytes = if len <= CHUNK_BYTES {
-                read_bytes(self.file, chunk_at, len)?
-            } else {
-                None
-            };
+            let bytes = if len <= CHUNK_BYTES { read_bytes(self.file, chunk_at, len)? } else { None };
             if bytes.is_none_or(|bytes| crc32c::crc32c(&bytes) != line.crc) {
                 return Ok(false);
             }

@@ -52,13 +52,7 @@ impl BlobStore {
     /// Starts a scrub after `after`, the [`Scrub::position`] of an earlier one.
     #[must_use]
     pub fn scrub(&self, after: Option<(SegmentId, u64)>) -> Scrub {
-        Scrub {
-            shared: Arc::clone(&self.shared),
-            after,
-            position: after,
-            window: None,
-            reading: None,
-        }
+        Scrub { shared: Arc::clone(&self.shared), after, position: after, window: None, reading: None }
     }
 
     /// Estimates the live bytes that a scrub has yet to read after this [`Scrub::position`].
@@ -105,9 +99,7 @@ impl Scrub {
     /// Opens the next blob, or goes on looking for it. Returns whether there may be one.
     fn advance(&mut self, step: &mut ScrubStep) -> Result<bool> {
         self.position = self.after;
-        let window = self
-            .window
-            .get_or_insert_with(|| Window::after(&self.shared, self.after));
+        let window = self.window.get_or_insert_with(|| Window::after(&self.shared, self.after));
         if !window.is_complete() {
             step.bytes += window.extend(&self.shared)?;
             return Ok(true);
@@ -134,11 +126,7 @@ impl Scrub {
             Some(reader) => reader,
             None => BlobReader::open(&self.shared, key, whole)?,
         };
-        Ok(Reading {
-            reader,
-            hasher: Box::default(),
-            summary: summary.map(|(_, at)| at),
-        })
+        Ok(Reading { reader, hasher: Box::default(), summary: summary.map(|(_, at)| at) })
     }
 
     /// Reports a blob that failed its check, unless it has been deleted or replaced since its entry was read.

@@ -68,11 +68,7 @@ impl RecordList {
         let mut reader = Reader::new(bytes);
         let mut records = Vec::new();
         while !reader.is_empty() {
-            let address = RecordAddress {
-                salt,
-                segment,
-                offset: reader.u64()?,
-            };
+            let address = RecordAddress { salt, segment, offset: reader.u64()? };
             let header = RecordHeader::decode(reader.bytes(RECORD_HEADER_BYTES)?, address)?;
             let table = match header.kind {
                 RecordKind::Manifest => Some(reader.bytes(header.content_bytes as usize)?.to_vec()),
@@ -124,15 +120,10 @@ impl SegmentIndex {
     pub(crate) fn append_found(&mut self, found: &ScanResult, salt: u64) {
         self.is_intact &= found.garbage.is_empty() && found.records.iter().all(|record| record.intact);
         for record in &found.records {
-            let address = RecordAddress {
-                salt,
-                segment: self.segment,
-                offset: record.offset(),
-            };
+            let address = RecordAddress { salt, segment: self.segment, offset: record.offset() };
             let header = record.header.encode(address);
             let table = record.table.as_deref().unwrap_or_default();
-            self.records
-                .add(record.header.kind, address.offset, &header, table);
+            self.records.add(record.header.kind, address.offset, &header, table);
         }
         self.advance_end(found.end());
     }
@@ -158,9 +149,7 @@ impl SegmentIndex {
         let segment = self.segment.0.to_le_bytes();
         let end = self.end.to_le_bytes();
         let fields = MAGIC.iter().chain(&crc).chain(&segment).chain(&end);
-        head.iter_mut()
-            .zip(fields)
-            .for_each(|(target, byte)| *target = *byte);
+        head.iter_mut().zip(fields).for_each(|(target, byte)| *target = *byte);
         head
     }
 
@@ -176,13 +165,8 @@ impl SegmentIndex {
             return None;
         }
         let found = RecordList::decode(records, salt, segment)?;
-        let index = Self {
-            segment,
-            end,
-            written: end,
-            records: RecordList(records.to_vec()),
-            is_intact: true,
-        };
+        let index =
+            Self { segment, end, written: end, records: RecordList(records.to_vec()), is_intact: true };
         Some((index, found))
     }
 }
@@ -255,11 +239,7 @@ impl IndexFiles<'_> {
         let Some(last) = records.last() else {
             return Ok(true);
         };
-        let address = RecordAddress {
-            salt: self.salt,
-            segment,
-            offset: last.offset(),
-        };
+        let address = RecordAddress { salt: self.salt, segment, offset: last.offset() };
         let bytes = read_bytes(file, address.offset, RECORD_HEADER_BYTES)?.unwrap_or_default();
         Ok(RecordHeader::decode(&bytes, address) == Some(last.header))
     }
@@ -318,10 +298,7 @@ impl IndexFiles<'_> {
     ) -> disk::Result<BTreeSet<SegmentId>> {
         let mut indexed = BTreeSet::new();
         for name in names {
-            match (
-                parse_index_name(name),
-                unfinished(name).and_then(parse_index_name),
-            ) {
+            match (parse_index_name(name), unfinished(name).and_then(parse_index_name)) {
                 (Some(segment), _) if is_there(&segment) => drop(indexed.insert(segment)),
                 (None, None) => {}
                 (Some(_), _) | (None, Some(_)) => remove_if_there(self.disk, &self.dir.join(name)?)?,

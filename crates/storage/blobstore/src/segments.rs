@@ -27,9 +27,7 @@ pub(crate) struct SegmentUse {
 /// Lists segments for a checkpoint.
 pub(crate) fn with_lengths(uses: &BTreeMap<SegmentId, SegmentUse>) -> SegmentList {
     let len = |used: &SegmentUse| used.bytes.next_multiple_of(SECTOR_BYTES as u64);
-    uses.iter()
-        .map(|(segment, used)| (*segment, Some(len(used))))
-        .collect()
+    uses.iter().map(|(segment, used)| (*segment, Some(len(used)))).collect()
 }
 
 /// The segments of a store.
@@ -83,41 +81,25 @@ impl Segments {
     /// Returns the path of a segment that something else has deleted. An open file would hide that until a restart.
     pub(crate) fn find_deleted(&self) -> Result<Option<DiskPath>> {
         let mut expected: BTreeSet<_> = self.lock().on_disk().collect();
-        for segment in self
-            .disk
-            .list(&self.dir)?
-            .iter()
-            .filter_map(|name| parse_segment_name(name))
-        {
+        for segment in self.disk.list(&self.dir)?.iter().filter_map(|name| parse_segment_name(name)) {
             expected.remove(&segment);
         }
-        let deleted = expected
-            .into_iter()
-            .find(|segment| self.lock().uses.contains_key(segment));
-        Ok(deleted
-            .map(|segment| segment_path(&self.dir, segment))
-            .transpose()?)
+        let deleted = expected.into_iter().find(|segment| self.lock().uses.contains_key(segment));
+        Ok(deleted.map(|segment| segment_path(&self.dir, segment)).transpose()?)
     }
 }
 
 impl SegmentTable {
     /// Makes a segment the active one. The write buffer of the previous one must be empty.
     pub(crate) fn activate(&mut self, segment: SegmentId, file: Arc<BufferedFile>, bytes: u64) {
-        let used = SegmentUse {
-            bytes,
-            pending_bytes: 0,
-            lacks_index: true,
-        };
+        let used = SegmentUse { bytes, pending_bytes: 0, lacks_index: true };
         self.uses.insert(segment, used);
         self.active = Some((segment, file));
     }
 
     /// Removes a sealed segment unless an upload pins it. Returns whether it was removed.
     pub(crate) fn retire(&mut self, segment: SegmentId) -> bool {
-        let is_unused = self
-            .uses
-            .get(&segment)
-            .is_some_and(|used| used.pending_bytes == 0);
+        let is_unused = self.uses.get(&segment).is_some_and(|used| used.pending_bytes == 0);
         if is_unused {
             self.uses.remove(&segment);
             self.open.pop(&segment);
@@ -141,15 +123,9 @@ impl SegmentTable {
 
     /// Returns the segments that have a file, oldest first.
     pub(crate) fn on_disk(&self) -> impl DoubleEndedIterator<Item = SegmentId> {
-        let in_memory = self
-            .active
-            .as_ref()
-            .filter(|(_, file)| !file.is_on_disk())
-            .map(|(segment, _)| segment);
-        self.uses
-            .keys()
-            .filter(move |segment| Some(*segment) != in_memory)
-            .copied()
+        let in_memory =
+            self.active.as_ref().filter(|(_, file)| !file.is_on_disk()).map(|(segment, _)| segment);
+        self.uses.keys().filter(move |segment| Some(*segment) != in_memory).copied()
     }
 
     fn open_file(&mut self, segment: SegmentId) -> Option<Arc<dyn DiskFile>> {

@@ -134,10 +134,7 @@ impl BlobStore {
     }
 
     fn new(owner: WriterGuard) -> Self {
-        Self {
-            shared: Arc::clone(&owner.shared),
-            _owner: Arc::new(owner),
-        }
+        Self { shared: Arc::clone(&owner.shared), _owner: Arc::new(owner) }
     }
 
     /// Starts a streaming upload, whose length need not be known and may exceed memory.
@@ -163,11 +160,7 @@ impl BlobStore {
         let key = (group, *blob);
         let len = self.shared.index.present(&key)?.map(|blob| blob.len);
         // A blob enters that set before the index, so the order of these lookups matters.
-        Ok(if self.shared.unconfirmed.lock().contains_key(&key) {
-            None
-        } else {
-            len
-        })
+        Ok(if self.shared.unconfirmed.lock().contains_key(&key) { None } else { len })
     }
 
     /// Returns a reader for a range of a blob, in chunks of at most 64 KiB. The range is clamped to the blob's length.
@@ -204,10 +197,7 @@ impl BlobStore {
     /// # Errors
     /// [`Error::NoSpace`] and disk errors.
     pub fn touch(&self, group: GroupId, blob: &BlobId, now: UnixSeconds) -> Result<bool> {
-        let outcome = self.shared.submit_and_wait(Change::Touch {
-            key: (group, *blob),
-            time: now,
-        })?;
+        let outcome = self.shared.submit_and_wait(Change::Touch { key: (group, *blob), time: now })?;
         Ok(outcome == Outcome::Renewed)
     }
 
@@ -217,8 +207,7 @@ impl BlobStore {
     /// # Errors
     /// [`Error::QueueFull`], [`Error::NoSpace`], [`Error::TooLarge`] and disk errors.
     pub fn put_summary(&self, group: GroupId, blob: &BlobId, summary: &Summary) -> Result<()> {
-        self.shared
-            .try_submit_all(vec![self.summary_job(group, blob, summary)?])
+        self.shared.try_submit_all(vec![self.summary_job(group, blob, summary)?])
     }
 
     /// Like [`put_summary`](Self::put_summary), but waits for room in the queue.
@@ -231,10 +220,7 @@ impl BlobStore {
 
     fn summary_job(&self, group: GroupId, blob: &BlobId, summary: &Summary) -> Result<Job> {
         self.shared.require_space(summary.bytes.len())?;
-        Ok(Job {
-            change: self.shared.summary_change((group, *blob), summary)?,
-            done: Box::new(|_| {}),
-        })
+        Ok(Job { change: self.shared.summary_change((group, *blob), summary)?, done: Box::new(|_| {}) })
     }
 
     /// Returns a blob's summary; `None` if it is missing or corrupt and must be recomputed.
@@ -338,19 +324,12 @@ impl BlobStore {
 impl WriterGuard {
     fn spawn(&mut self, name: &str, run: impl FnOnce(&Shared) + Send + 'static) -> std::io::Result<()> {
         let shared = Arc::clone(&self.shared);
-        self.threads.push(
-            std::thread::Builder::new()
-                .name(name.to_owned())
-                .spawn(move || run(&shared))?,
-        );
+        self.threads.push(std::thread::Builder::new().name(name.to_owned()).spawn(move || run(&shared))?);
         Ok(())
     }
 
     fn new(engine: Engine, wake_indexer: Option<SyncSender<()>>) -> Self {
-        Self {
-            shared: Arc::new(Shared::new(engine, wake_indexer)),
-            threads: Vec::new(),
-        }
+        Self { shared: Arc::new(Shared::new(engine, wake_indexer)), threads: Vec::new() }
     }
 }
 
@@ -398,11 +377,7 @@ impl Shared {
     }
 
     pub(crate) fn packing(&self) -> Packing {
-        if self.decodes_base64.load(Ordering::Relaxed) {
-            Packing::DecodedBase64
-        } else {
-            Packing::Zstd
-        }
+        if self.decodes_base64.load(Ordering::Relaxed) { Packing::DecodedBase64 } else { Packing::Zstd }
     }
 
     /// Returns whether the store has no threads.

@@ -84,10 +84,7 @@ impl BlobStore {
         let next = blobs.last().map(|last| last.blob);
         let removable = |info: &BlobInfo| info.touched < older_than && !live(&info.blob);
         let (dead, kept): (Vec<_>, Vec<_>) = blobs.into_iter().partition(removable);
-        let mut report = SweepReport {
-            kept: kept.len() as u64,
-            ..SweepReport::default()
-        };
+        let mut report = SweepReport { kept: kept.len() as u64, ..SweepReport::default() };
         for (info, outcome) in dead.iter().zip(self.remove_all(group, &dead, older_than)?) {
             if outcome.recv().unwrap_or(Err(Error::Closed))? == Outcome::Done {
                 report.removed += 1;
@@ -109,10 +106,7 @@ impl BlobStore {
         let (jobs, outcomes): (Vec<_>, Vec<_>) = dead
             .iter()
             .map(|info| {
-                let change = Change::Delete {
-                    key: (group, info.blob),
-                    unless_touched_since,
-                };
+                let change = Change::Delete { key: (group, info.blob), unless_touched_since };
                 Job::awaited(change)
             })
             .unzip();

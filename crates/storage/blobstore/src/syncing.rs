@@ -54,8 +54,7 @@ impl SyncRequests {
     /// Waits until a sync is due; `false` if none will be.
     fn wait(&self) -> bool {
         let mut state = self.state.lock();
-        self.requested
-            .wait_while(&mut state, |state| state.waiting.is_none() && !state.is_closed);
+        self.requested.wait_while(&mut state, |state| state.waiting.is_none() && !state.is_closed);
         state.waiting.is_some()
     }
 }
@@ -92,13 +91,7 @@ impl Shared {
         let engine = self.engine.lock();
         engine.check_poison()?;
         let newest = engine.full.as_ref().unwrap_or(&engine.active);
-        let ActiveSegment {
-            id,
-            position,
-            allocated,
-            unsynced,
-            ..
-        } = *newest;
+        let ActiveSegment { id, position, allocated, unsynced, .. } = *newest;
         let file = Arc::clone(&newest.file);
         drop(engine);
         if unsynced {
@@ -137,15 +130,9 @@ impl Shared {
             return Ok(());
         };
         self.sync_file()?;
-        let creation = SegmentCreation {
-            disk: &*self.disk,
-            dir: &self.dir,
-            salt: self.salt,
-        };
-        let created = creation.create(
-            SegmentId(full.0 + 1),
-            self.options.grow_bytes.min(self.options.segment_bytes),
-        );
+        let creation = SegmentCreation { disk: &*self.disk, dir: &self.dir, salt: self.salt };
+        let created =
+            creation.create(SegmentId(full.0 + 1), self.options.grow_bytes.min(self.options.segment_bytes));
         let mut engine = self.engine.lock();
         let created = match created {
             Err(disk::Error::NoSpace { .. }) => {

@@ -186,9 +186,7 @@ impl Upload {
         let options = &self.store.shared.options;
         let len = self.len + piece.raw().len() as u64;
         if len > options.blob_bytes_max {
-            return Err(Error::TooLarge {
-                bytes_max: options.blob_bytes_max,
-            });
+            return Err(Error::TooLarge { bytes_max: options.blob_bytes_max });
         }
         self.hasher.update(piece.raw());
         self.len = len;
@@ -212,33 +210,22 @@ impl Upload {
         while !self.in_flight.is_empty() {
             self.collect_oldest()?;
         }
-        Ok(Change::Manifest {
-            key,
-            time,
-            len: self.len,
-            lines: self.written.clone(),
-        })
+        Ok(Change::Manifest { key, time, len: self.len, lines: self.written.clone() })
     }
 
     /// Moves the held chunks of a long upload to the batch, and returns how many that has.
     fn gather(&mut self) -> usize {
         if self.streaming {
-            self.batch
-                .extend(self.held.drain(..).map(|piece| StoredChunk::of(&piece)));
+            self.batch.extend(self.held.drain(..).map(|piece| StoredChunk::of(&piece)));
         }
         self.batch.len()
     }
 
     /// Sends the batch to the writer. It stays here if that fails.
     fn send_batch(&mut self, submit: fn(&Shared, Vec<Job>) -> Result<()>) -> Result<()> {
-        self.store
-            .shared
-            .require_space(self.batch.iter().map(|chunk| chunk.bytes.len()).sum())?;
-        let (jobs, outcomes): (Vec<_>, Vec<_>) = self
-            .batch
-            .iter()
-            .map(|chunk| Job::awaited(Change::Chunk(chunk.clone())))
-            .unzip();
+        self.store.shared.require_space(self.batch.iter().map(|chunk| chunk.bytes.len()).sum())?;
+        let (jobs, outcomes): (Vec<_>, Vec<_>) =
+            self.batch.iter().map(|chunk| Job::awaited(Change::Chunk(chunk.clone()))).unzip();
         submit(&self.store.shared, jobs)?;
         self.batch.clear();
         self.in_flight.extend(outcomes);
@@ -292,11 +279,7 @@ fn discard(
         done: Box::new(move |_| discard(&again, Vec::new(), in_flight)),
     };
     // If this fails the store is closing, and a restart forgets unfinished uploads anyway.
-    let _ = if shared.is_inline() {
-        shared.submit(job)
-    } else {
-        shared.queue.push_empty(job)
-    };
+    let _ = if shared.is_inline() { shared.submit(job) } else { shared.queue.push_empty(job) };
 }
 
 #[cfg(test)]
@@ -309,10 +292,7 @@ mod tests {
 
     #[test]
     fn upload_is_offered_and_dropped_without_waiting_for_the_writer() {
-        let options = BlobStoreOptions {
-            reserve_bytes: 0,
-            ..BlobStoreOptions::default()
-        };
+        let options = BlobStoreOptions { reserve_bytes: 0, ..BlobStoreOptions::default() };
         let disk = Arc::new(SimDisk::new(1).mount());
         let (engine, _) = Engine::open(disk, DiskPath::new("blobs").unwrap(), options).unwrap();
         let store = BlobStore::spawn(engine).unwrap();

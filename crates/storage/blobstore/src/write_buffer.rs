@@ -44,9 +44,7 @@ impl WriteBuffer {
 
     /// Returns whether this many bytes fit, and follow the buffered ones with a gap of less than a sector.
     fn takes(&self, len: usize, offset: u64) -> bool {
-        let follows = offset
-            .checked_sub(self.end())
-            .is_some_and(|gap| gap < SECTOR_BYTES as u64);
+        let follows = offset.checked_sub(self.end()).is_some_and(|gap| gap < SECTOR_BYTES as u64);
         (follows || self.bytes.is_empty()) && self.bytes.len() + SECTOR_BYTES + len <= BUFFER_BYTES_MAX
     }
 
@@ -64,10 +62,7 @@ impl WriteBuffer {
 
 impl BufferedFile {
     pub(crate) fn new(file: Arc<dyn DiskFile>) -> Arc<Self> {
-        Arc::new(Self {
-            file: file.into(),
-            ..Self::default()
-        })
+        Arc::new(Self { file: file.into(), ..Self::default() })
     }
 
     /// Gives a segment that began in memory the file of `created`.
@@ -80,9 +75,7 @@ impl BufferedFile {
     }
 
     fn file(&self) -> &Arc<dyn DiskFile> {
-        self.file
-            .get()
-            .expect("invariant: only the buffer is used until the file exists")
+        self.file.get().expect("invariant: only the buffer is used until the file exists")
     }
 
     /// Like [`DiskFile::write_parts_at`], but may defer the write until the next sync.
@@ -117,11 +110,9 @@ impl BufferedFile {
         }
         let written = self.file().write_all_at(&buffer.bytes, buffer.start);
         written.map_err(|error| match error {
-            disk::Error::NoSpace { operation, path } => disk::Error::Io {
-                operation,
-                path,
-                source: io::ErrorKind::StorageFull.into(),
-            },
+            disk::Error::NoSpace { operation, path } => {
+                disk::Error::Io { operation, path, source: io::ErrorKind::StorageFull.into() }
+            }
             error => error,
         })?;
         buffer.bytes.clear();
@@ -139,11 +130,7 @@ impl DiskFile for BufferedFile {
             self.flush_locked(&mut buffer)?;
         }
         drop(buffer);
-        let past_end = || disk::Error::PastEnd {
-            path: DiskPath::root(),
-            offset,
-            len: buf.len(),
-        };
+        let past_end = || disk::Error::PastEnd { path: DiskPath::root(), offset, len: buf.len() };
         self.file.get().ok_or_else(past_end)?.read_exact_at(buf, offset)
     }
 
@@ -228,9 +215,7 @@ mod tests {
         above.write_buffered(&[b"old"], 0).expect("taken");
         above.write_all_at(b"written", 3).expect("written");
         above.write_buffered(&[b"new"], 0).expect("taken");
-        above
-            .write_buffered(&[&[b'l'; BUFFER_BYTES_MAX + 1]], 10)
-            .expect("written");
+        above.write_buffered(&[&[b'l'; BUFFER_BYTES_MAX + 1]], 10).expect("written");
         above.write_buffered(&[b"far"], 1 << 20).expect("taken");
         above.sync_data().expect("written");
         let mut read = [0; 11];

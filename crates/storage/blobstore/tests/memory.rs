@@ -18,10 +18,7 @@ const MEMORY_BYTES_MAX: u64 = 8 * 1024 * 1024;
 /// Returns the peak resident memory of the process.
 fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmHWM:"))
-        .unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
     line.trim().trim_end_matches(" kB").parse::<u64>().unwrap() * 1024
 }
 
@@ -29,10 +26,7 @@ fn peak_bytes() -> u64 {
 fn streaming_in_and_out_takes_less_than_eight_mebibytes() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
-    let options = BlobStoreOptions {
-        reserve_bytes: 0,
-        ..BlobStoreOptions::default()
-    };
+    let options = BlobStoreOptions { reserve_bytes: 0, ..BlobStoreOptions::default() };
     let (engine, _) = Engine::open(disk, support::dir(), options).unwrap();
     let store = BlobStore::spawn(engine).unwrap();
     let piece = noise(64 * 1024);

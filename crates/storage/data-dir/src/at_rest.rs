@@ -106,16 +106,9 @@ impl Encryption {
             Opener::Tool => DataKeys::read(below, &masters),
         };
         let keys = keys.map_err(|error| key_failure(settings, &error))?;
-        let scanned = keys
-            .as_ref()
-            .filter(|keys| opener == Opener::Server && keys.has_older());
-        let used_at_start = scanned
-            .and_then(|keys| used_keys(data, keys, masters))
-            .map(Arc::new);
-        Ok(keys.map(|keys| Self {
-            used_at_start,
-            ..Self::new(Arc::clone(disk), Arc::new(keys))
-        }))
+        let scanned = keys.as_ref().filter(|keys| opener == Opener::Server && keys.has_older());
+        let used_at_start = scanned.and_then(|keys| used_keys(data, keys, masters)).map(Arc::new);
+        Ok(keys.map(|keys| Self { used_at_start, ..Self::new(Arc::clone(disk), Arc::new(keys)) }))
     }
 
     /// Drops the data keys that neither these files of bodies nor any other file used at startup. Call it only after all replicas
@@ -242,12 +235,8 @@ fn masters(settings: &Settings) -> Result<Option<MasterKeys>, Failure> {
         fail(&problem, "correct the path or create the file")
     })?;
     let masters = MasterKeys::parse(&text);
-    let masters = masters.map_err(|error| {
-        fail(
-            &with_causes(&error),
-            "each line must hold one key or start with #",
-        )
-    })?;
+    let masters =
+        masters.map_err(|error| fail(&with_causes(&error), "each line must hold one key or start with #"))?;
     Ok(Some(masters))
 }
 
@@ -286,10 +275,7 @@ fn key_failure(settings: &Settings, error: &Error) -> Failure {
     match error {
         Error::WrongKeys { .. } | Error::NoKey | Error::NotAKey { .. } => {
             let hint = "add that key back to the file, on any line";
-            Failure::new(
-                Exit::Config,
-                file_diagnostics::line(SETTING, file, &with_causes(error), hint),
-            )
+            Failure::new(Exit::Config, file_diagnostics::line(SETTING, file, &with_causes(error), hint))
         }
         Error::Damaged => without_data_keys(with_causes(error)),
         Error::Disk(_) => Failure::new(Exit::Io, with_causes(error)),
@@ -341,17 +327,9 @@ mod tests {
 
     #[test]
     fn settings_must_match_data_directory() {
-        let (node, key, other) = (
-            TestNode::new(),
-            MasterKeys::generate_line(),
-            MasterKeys::generate_line(),
-        );
+        let (node, key, other) = (TestNode::new(), MasterKeys::generate_line(), MasterKeys::generate_line());
         let plain = Settings::default();
-        assert!(
-            node.open(&plain, Opener::Server)
-                .expect("not encrypted")
-                .is_none()
-        );
+        assert!(node.open(&plain, Opener::Server).expect("not encrypted").is_none());
         let tool = node.open(&node.settings(&[&key]), Opener::Tool);
         assert!(tool.expect("a tool does not enable encryption").is_none());
         assert!(!node.data().join(KEYS_FILE).exists());
@@ -359,10 +337,7 @@ mod tests {
         assert!(begun.expect("begun").is_some());
         for (settings, expected) in [
             (plain, "is not set, but the data directory is encrypted"),
-            (
-                node.settings(&[&other]),
-                "none of the keys decrypts the data directory",
-            ),
+            (node.settings(&[&other]), "none of the keys decrypts the data directory"),
         ] {
             for opener in [Opener::Server, Opener::Tool] {
                 let failure = node.open(&settings, opener).err().expect("refused");
@@ -373,20 +348,15 @@ mod tests {
         }
         let both = node.settings(&["# new", &other, &key]);
         assert_eq!(problems(&both, Some(&node.data())), Vec::<String>::new());
-        assert!(
-            node.open(&both, Opener::Tool)
-                .expect("one of them opens it")
-                .is_some()
-        );
+        assert!(node.open(&both, Opener::Tool).expect("one of them opens it").is_some());
     }
 
     #[test]
     fn malformed_keys_file_is_reported_before_enabling_encryption() {
         let node = TestNode::new();
-        for (lines, expected) in [
-            (&["# nothing"][..], "no key found"),
-            (&["", "secret"][..], "line 2 is not a key"),
-        ] {
+        for (lines, expected) in
+            [(&["# nothing"][..], "no key found"), (&["", "secret"][..], "line 2 is not a key")]
+        {
             let settings = node.settings(lines);
             let failure = node.open(&settings, Opener::Server).err().expect("refused");
             assert!(failure.lines()[0].contains(expected), "{:?}", failure.lines());
@@ -401,19 +371,12 @@ mod tests {
     fn data_key_is_dropped_once_no_part_can_need_it() {
         let (node, key) = (TestNode::new(), MasterKeys::generate_line());
         let settings = node.settings(&[&key]);
-        let open = || {
-            node.open(&settings, Opener::Server)
-                .expect("opened")
-                .expect("encrypted")
-        };
+        let open = || node.open(&settings, Opener::Server).expect("opened").expect("encrypted");
         let masters = MasterKeys::parse(&key).expect("a key");
         let first = open();
         let newest = first.keys.add(&masters).expect("added");
         for part in ["log", "snapshots"] {
-            first
-                .disk
-                .create_dir_all(&DiskPath::new(part).expect("a name"))
-                .expect("made");
+            first.disk.create_dir_all(&DiskPath::new(part).expect("a name")).expect("made");
             let file = DiskPath::new(&format!("{part}/1")).expect("a name");
             first.disk.create_new(&file).expect("made");
         }
@@ -437,11 +400,7 @@ mod tests {
         let node = TestNode::new();
         let key = MasterKeys::generate_line();
         let settings = node.settings(&[&key]);
-        let open = || {
-            node.open(&settings, Opener::Server)
-                .expect("opened")
-                .expect("encrypted")
-        };
+        let open = || node.open(&settings, Opener::Server).expect("opened").expect("encrypted");
         let masters = MasterKeys::parse(&key).expect("a key");
         open().keys.add(&masters).expect("added");
         for part in [inventory::LOG, inventory::BODIES] {
@@ -461,27 +420,17 @@ mod tests {
     fn lost_data_keys_are_not_regenerated() {
         let (node, key) = (TestNode::new(), MasterKeys::generate_line());
         let settings = node.settings(&[&key]);
-        let encryption = node
-            .open(&settings, Opener::Server)
-            .expect("begun")
-            .expect("encrypted");
+        let encryption = node.open(&settings, Opener::Server).expect("begun").expect("encrypted");
         let log = DiskPath::new("log").expect("a name");
         encryption.disk.create_dir_all(&log).expect("made");
-        encryption
-            .disk
-            .create_new(&log.join("1").expect("a name"))
-            .expect("made");
+        encryption.disk.create_new(&log.join("1").expect("a name")).expect("made");
         drop(encryption);
         for name in [KEYS_FILE, "keys.copy"] {
             fs::remove_file(node.data().join(name)).expect("lost");
         }
         for opener in [Opener::Server, Opener::Tool] {
             let failure = node.open(&settings, opener).err().expect("refused");
-            assert!(
-                failure.lines()[0].contains("`keys` is missing"),
-                "{:?}",
-                failure.lines()
-            );
+            assert!(failure.lines()[0].contains("`keys` is missing"), "{:?}", failure.lines());
             assert!(!node.data().join(KEYS_FILE).exists());
         }
     }

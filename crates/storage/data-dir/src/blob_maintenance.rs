@@ -66,9 +66,7 @@ pub fn compact_blobs(
                 }
                 _ = ticks.tick() => {}
             }
-            let pass = health
-                .watch(JobName::Compaction, compaction_pass(&blobs, &pacer, &stop))
-                .await?;
+            let pass = health.watch(JobName::Compaction, compaction_pass(&blobs, &pacer, &stop)).await?;
             health.record(JobName::Compaction, pass);
         }
     })
@@ -162,10 +160,7 @@ impl ScrubState {
         let number = u64::from_le_bytes(*number);
         match rest {
             [] => Some(Self::Finished(Timestamp(number))),
-            offset => Some(Self::After(
-                SegmentId(number),
-                u64::from_le_bytes(offset.try_into().ok()?),
-            )),
+            offset => Some(Self::After(SegmentId(number), u64::from_le_bytes(offset.try_into().ok()?))),
         }
     }
 }
@@ -178,10 +173,7 @@ pub(crate) fn pause_after(bytes: u64, bytes_per_second_max: u64) -> Duration {
 
 /// Returns the counter of corrupt blobs, initialized to zero so that the first increase is visible.
 pub fn damage_counter(metrics: Option<&Metrics>) -> Option<Counter<u64>> {
-    let counter = metrics?
-        .meter("server")
-        .u64_counter("facteur_blobs_damaged")
-        .build();
+    let counter = metrics?.meter("server").u64_counter("facteur_blobs_damaged").build();
     counter.add(0, &[]);
     Some(counter)
 }
@@ -229,18 +221,13 @@ pub async fn scrub_blobs(
             return Ok(());
         }
         let step = move || (disk.step(|| scrub.step(SCRUB_STEP_BYTES)), scrub);
-        let step = health
-            .watch(JobName::Scrub, tokio::task::spawn_blocking(step))
-            .await;
+        let step = health.watch(JobName::Scrub, tokio::task::spawn_blocking(step)).await;
         let (step, read_so_far) = step.or_exit(Exit::TemporaryFailure, "blob scrub")?;
         if let Err(error) = &step {
             tracing::warn!(error = with_causes(error), "failed to scrub blobs; will retry");
         }
         health.record(JobName::Scrub, step.as_ref().map(drop).map_err(RoundError::from));
-        let step = step.unwrap_or(ScrubStep {
-            bytes: SCRUB_STEP_BYTES,
-            ..ScrubStep::default()
-        });
+        let step = step.unwrap_or(ScrubStep { bytes: SCRUB_STEP_BYTES, ..ScrubStep::default() });
         log_corruption(&step, damaged.as_ref());
         for (group, blob) in &step.corrupt {
             if let Ok(group) = u32::try_from(group.0) {
@@ -311,47 +298,30 @@ mod tests {
                     JobHealth::default(),
                     CancellationToken::new(),
                 );
-                assert!(
-                    tokio::time::timeout(COMPACTION_INTERVAL * 2, compaction)
-                        .await
-                        .is_err()
-                );
+                assert!(tokio::time::timeout(COMPACTION_INTERVAL * 2, compaction).await.is_err());
                 blobs.usage()
             };
             let mut noise = blake3::Hasher::new().finalize_xof();
             let mut body = vec![0; size];
             for number in 0..count {
                 noise.fill(&mut body);
-                blobs
-                    .put(GroupId(number % 8), &body, UnixSeconds(1))
-                    .expect("stored");
+                blobs.put(GroupId(number % 8), &body, UnixSeconds(1)).expect("stored");
             }
-            blobs
-                .sweep(GroupId(0), &|_| false, UnixSeconds(2))
-                .expect("swept");
+            blobs.sweep(GroupId(0), &|_| false, UnixSeconds(2)).expect("swept");
             blobs.seal().expect("sealed");
             let roomy = compact().await;
             // The disk stays below its reserve, so compaction has to end by itself.
             disk.set_capacity_bytes(roomy.bytes + (3 << 20));
             let filling = compact().await;
-            assert!(
-                filling.live_bytes * 100 >= filling.bytes * 94,
-                "{size}: {filling:?}"
-            );
-            assert!(
-                size < 4096 || filling.bytes * 100 < roomy.bytes * 92,
-                "{size}: {roomy:?}, {filling:?}"
-            );
+            assert!(filling.live_bytes * 100 >= filling.bytes * 94, "{size}: {filling:?}");
+            assert!(size < 4096 || filling.bytes * 100 < roomy.bytes * 92, "{size}: {roomy:?}, {filling:?}");
             assert_eq!(blobs.filling_step().expect("a step"), CompactionStep::Idle);
         }
     }
 
     #[test]
     fn pauses_enforce_the_rate_limit() {
-        let pace = ScrubPace {
-            interval: Duration::ZERO,
-            bytes_per_second_max: 4 * SCRUB_STEP_BYTES,
-        };
+        let pace = ScrubPace { interval: Duration::ZERO, bytes_per_second_max: 4 * SCRUB_STEP_BYTES };
         assert_eq!(pace.pause_after(SCRUB_STEP_BYTES), Duration::from_millis(250));
         assert_eq!(pace.pause_after(0), Duration::ZERO);
     }
@@ -360,11 +330,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn scrub_reports_and_counts_corrupt_blobs() {
         let disk = SimDisk::new(7);
-        let opened = Engine::open(
-            Arc::new(disk.clone()),
-            disk_path("blobs"),
-            BlobStoreOptions::default(),
-        );
+        let opened = Engine::open(Arc::new(disk.clone()), disk_path("blobs"), BlobStoreOptions::default());
         let blobs = BlobStore::inline(opened.expect("opened").0);
         let mut body = vec![0; 65_537];
         let mut noise = blake3::Hasher::new().finalize_xof();
@@ -375,18 +341,11 @@ mod tests {
         let metrics = Metrics::new().expect("made");
         let damaged = damage_counter(Some(&metrics));
         let stop = CancellationToken::new();
-        let pace = ScrubPace {
-            interval: Duration::from_secs(3600),
-            bytes_per_second_max: 1,
-        };
+        let pace = ScrubPace { interval: Duration::from_secs(3600), bytes_per_second_max: 1 };
         let reported = parking_lot::Mutex::new(Vec::new());
         let report =
             |group: mailstore::GroupId, blob: mailstore::BlobId| reported.lock().push((group.0, blob.0));
-        let progress = ScrubProgress {
-            saved: Vec::new(),
-            save: Arc::new(|_| ()),
-            now: Timestamp(0),
-        };
+        let progress = ScrubProgress { saved: Vec::new(), save: Arc::new(|_| ()), now: Timestamp(0) };
         let rounds = scrub_blobs(
             blobs.clone(),
             pace,
@@ -414,11 +373,7 @@ mod tests {
         const BLOB_BYTES: u64 = SCRUB_STEP_BYTES * 3 / 4;
         let hours = |count: u64| Duration::from_secs(count * 3600);
         let disk = SimDisk::new(7);
-        let opened = Engine::open(
-            Arc::new(disk.clone()),
-            disk_path("blobs"),
-            BlobStoreOptions::default(),
-        );
+        let opened = Engine::open(Arc::new(disk.clone()), disk_path("blobs"), BlobStoreOptions::default());
         let blobs = BlobStore::inline(opened.expect("opened").0);
         let mut body = vec![0; BLOB_BYTES.try_into().expect("small")];
         blake3::Hasher::new().finalize_xof().fill(&mut body);
@@ -434,10 +389,7 @@ mod tests {
                 save: Arc::new(move |state| *target.lock() = state.to_vec()),
                 now: Timestamp(0).after(hours(start)),
             };
-            let pace = ScrubPace {
-                interval: hours(100),
-                bytes_per_second_max: 1024,
-            };
+            let pace = ScrubPace { interval: hours(100), bytes_per_second_max: 1024 };
             let found = parking_lot::Mutex::new(Vec::new());
             let report = |group: mailstore::GroupId, _| found.lock().push(group.0);
             let scrub = scrub_blobs(
@@ -445,10 +397,7 @@ mod tests {
                 pace,
                 DiskPacer::default(),
                 progress,
-                DamageReports {
-                    damaged: None,
-                    report,
-                },
+                DamageReports { damaged: None, report },
                 JobHealth::default(),
                 stop,
             );

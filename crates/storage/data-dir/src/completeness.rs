@@ -38,10 +38,7 @@ impl fmt::Display for MissingPart {
             Self::Watermark => "the file `log/synced` is missing, so the end of the log may be missing too",
             Self::Blobs => "`blobs/` is missing or empty",
             Self::Mount(part) => {
-                return write!(
-                    formatter,
-                    "`{part}/` was on another file system, which is not mounted"
-                );
+                return write!(formatter, "`{part}/` was on another file system, which is not mounted");
             }
         })
     }
@@ -65,9 +62,7 @@ pub fn missing_parts(data: &Path) -> Vec<MissingPart> {
         (MissingPart::Watermark, has_log, has("log", "synced")),
         (MissingPart::Blobs, has_replicas, has_blobs),
     ];
-    let broken = rules
-        .into_iter()
-        .filter(|(_, is_needed, exists)| *is_needed && !exists);
+    let broken = rules.into_iter().filter(|(_, is_needed, exists)| *is_needed && !exists);
     let unmounted = mounts::missing(data).map(MissingPart::Mount);
     broken.map(|(part, ..)| part).chain(unmounted).collect()
 }
@@ -101,11 +96,7 @@ pub fn check(data: &Path, tolerated: &[MissingPart]) -> Result<(), Failure> {
     if missing.is_empty() {
         return Ok(());
     }
-    let line = format!(
-        "{}: the data directory is incomplete: {}",
-        data.display(),
-        missing.join("; ")
-    );
+    let line = format!("{}: the data directory is incomplete: {}", data.display(), missing.join("; "));
     let remedy = remedy_for_mounts(data, &parts).unwrap_or_else(|| REMEDY.to_owned());
     Err(Failure::new(Exit::Gone, line).advise(remedy))
 }
@@ -127,10 +118,7 @@ mod tests {
 
     fn missing_among<'a>(files: impl IntoIterator<Item = &'a &'a str>) -> Vec<MissingPart> {
         let data = tempfile::tempdir().expect("a directory");
-        for file in files
-            .into_iter()
-            .chain(&["log/lost+found/x", "blobs/lost+found/x"])
-        {
+        for file in files.into_iter().chain(&["log/lost+found/x", "blobs/lost+found/x"]) {
             let path = data.path().join(file);
             fs::create_dir_all(path.parent().expect("a parent")).expect("made");
             fs::write(path, "").expect("written");

@@ -87,9 +87,7 @@ impl DataDir {
         }
         let disk: Arc<dyn Disk> = Arc::new(RealDisk::unlocked(path));
         let encryption = Encryption::open(path, &disk, settings, Opener::Tool)?;
-        Ok(Some(
-            encryption.map_or(disk, |encryption| Arc::new(encryption.disk)),
-        ))
+        Ok(Some(encryption.map_or(disk, |encryption| Arc::new(encryption.disk))))
     }
 
     /// Returns the directory.
@@ -110,20 +108,14 @@ impl DataDir {
     /// Returns a read-only view for the storage components: their disk writes stay in memory, and any other files go to
     /// `scratch`.
     pub fn read_only_view(&self, scratch: PathBuf) -> Self {
-        Self {
-            path: scratch,
-            disk: Arc::new(OverlayDisk::new(self.disk())),
-            encryption: None,
-        }
+        Self { path: scratch, disk: Arc::new(OverlayDisk::new(self.disk())), encryption: None }
     }
 
     /// Returns a check that the directory still exists.
     pub fn presence(&self) -> Presence {
         let known = PERMANENT_ENTRIES.iter().map(|name| self.path.join(name));
         let known = known.filter_map(|path| Some((identity(&path).ok()?, path)));
-        Presence {
-            known: known.collect(),
-        }
+        Presence { known: known.collect() }
     }
 
     /// Resolves a path relative to the directory; an absolute path is returned unchanged.
@@ -174,10 +166,8 @@ impl Presence {
             return failure;
         }
         // The disk may hang, and the process must still exit.
-        let checked = tokio::time::timeout(
-            PRESENCE_INTERVAL,
-            tokio::task::spawn_blocking(move || self.check()),
-        );
+        let checked =
+            tokio::time::timeout(PRESENCE_INTERVAL, tokio::task::spawn_blocking(move || self.check()));
         match checked.await {
             Ok(Ok(Err(gone))) => gone,
             Ok(Ok(Ok(())) | Err(_)) | Err(_) => failure,
@@ -224,10 +214,7 @@ fn open_failure(path: &Path, error: &disk::Error) -> Failure {
     match error {
         disk::Error::Locked => Failure::new(
             Exit::TemporaryFailure,
-            format!(
-                "{}: the data directory is in use by another process",
-                path.display()
-            ),
+            format!("{}: the data directory is in use by another process", path.display()),
         )
         .advise("stop that process, or choose another directory with --data-dir"),
         _ => Failure::new(
@@ -290,11 +277,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let settings = settings_in(directory.path());
         let failure = DataDir::existing(&settings).err().expect("refused");
-        assert!(
-            failure.lines()[0].contains("no data directory"),
-            "{:?}",
-            failure.lines()
-        );
+        assert!(failure.lines()[0].contains("no data directory"), "{:?}", failure.lines());
         assert!(!settings.server.data_dir.exists());
         drop(DataDir::open(&settings).expect("made"));
         DataDir::existing(&settings).expect("there");

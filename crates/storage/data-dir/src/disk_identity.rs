@@ -26,12 +26,8 @@ pub fn read(data: &DataDir) -> Result<Option<DiskId>, Failure> {
     match fs::read_to_string(&path) {
         Ok(text) => {
             let parsed = parse(text.trim());
-            let damaged = || {
-                Failure::new(
-                    Exit::Software,
-                    format!("{}: invalid data directory id", path.display()),
-                )
-            };
+            let damaged =
+                || Failure::new(Exit::Software, format!("{}: invalid data directory id", path.display()));
             Ok(Some(parsed.ok_or_else(damaged)?))
         }
         // A data directory from a version without ids.
@@ -45,9 +41,7 @@ pub fn read(data: &DataDir) -> Result<Option<DiskId>, Failure> {
 
 /// Returns whether no storage node has run in this directory, which need not exist.
 pub fn is_blank(directory: &Path) -> bool {
-    ![DISK_FILE, LAYOUT_FILE]
-        .iter()
-        .any(|name| directory.join(name).exists())
+    ![DISK_FILE, LAYOUT_FILE].iter().any(|name| directory.join(name).exists())
 }
 
 /// Assigns the data directory an id, which marks it as used by a storage node.
@@ -152,10 +146,6 @@ mod tests {
         settings.storage.groups = 32;
         let failure = keep_group_count(&settings, &data).expect_err("refused");
         assert_eq!(failure.exit(), Exit::Config);
-        assert!(
-            failure.lines()[0].ends_with("this cluster has 16"),
-            "{:?}",
-            failure.lines()
-        );
+        assert!(failure.lines()[0].ends_with("this cluster has 16"), "{:?}", failure.lines());
     }
 }

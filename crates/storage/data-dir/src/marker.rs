@@ -91,10 +91,7 @@ mod tests {
         let [problem, hint] = failure.lines() else {
             panic!("{:?}", failure.lines());
         };
-        assert!(
-            problem.ends_with(&format!("stored mail in {}", data.display())),
-            "{problem}"
-        );
+        assert!(problem.ends_with(&format!("stored mail in {}", data.display())), "{problem}");
         assert!(!data.exists(), "nothing blocks restoring the directory");
         fs::rename(&aside, &data).expect("moved back");
         marker.check().expect("the mail is there again");

@@ -70,11 +70,7 @@ fn place(data: &Path, part: &str) -> io::Result<Option<&'static str>> {
     }
     // The kernel resolves a link before `..`.
     let is_mount_point = device(&path.join("..")).is_ok_and(|parent| parent != own);
-    Ok(Some(if is_mount_point {
-        MOUNT_POINT
-    } else {
-        BELOW_MOUNT_POINT
-    }))
+    Ok(Some(if is_mount_point { MOUNT_POINT } else { BELOW_MOUNT_POINT }))
 }
 
 /// A part that cannot be read is reported by the engine that opens it.

@@ -146,11 +146,7 @@ impl Error {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Self::NoSpace { operation, path },
             io::ErrorKind::NotFound => Self::NotFound { path },
             io::ErrorKind::AlreadyExists => Self::AlreadyExists { path },
-            _ => Self::Io {
-                operation,
-                path,
-                source,
-            },
+            _ => Self::Io { operation, path, source },
         }
     }
 }

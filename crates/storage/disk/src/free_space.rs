@@ -65,22 +65,10 @@ mod tests {
         assert_eq!(free.bytes(&DiskPath::root(), NOW, || Ok(1000)).unwrap(), 1000);
         free.wrote(300);
         let soon = NOW + CACHE_TTL / 2;
-        assert_eq!(
-            free.bytes(&DiskPath::root(), soon, || panic!("the cache was bypassed"))
-                .unwrap(),
-            700
-        );
+        assert_eq!(free.bytes(&DiskPath::root(), soon, || panic!("the cache was bypassed")).unwrap(), 700);
         free.wrote(800);
-        assert_eq!(
-            free.bytes(&DiskPath::root(), soon, || panic!("the cache was bypassed"))
-                .unwrap(),
-            0
-        );
-        assert_eq!(
-            free.bytes(&DiskPath::root(), NOW + CACHE_TTL, || Ok(400))
-                .unwrap(),
-            400
-        );
+        assert_eq!(free.bytes(&DiskPath::root(), soon, || panic!("the cache was bypassed")).unwrap(), 0);
+        assert_eq!(free.bytes(&DiskPath::root(), NOW + CACHE_TTL, || Ok(400)).unwrap(), 400);
     }
 
     #[test]

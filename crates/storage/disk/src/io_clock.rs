@@ -33,10 +33,7 @@ impl IoClock {
     #[must_use]
     pub fn time(&self) -> Duration {
         let calls = self.0.lock();
-        calls.finished
-            + calls
-                .running_since
-                .map_or(Duration::ZERO, |since| since.elapsed())
+        calls.finished + calls.running_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Runs a read or a sync, and adds its time to the clock of the calling thread.

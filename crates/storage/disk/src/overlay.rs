@@ -29,10 +29,7 @@ impl OverlayDisk {
     /// Returns an overlay of `below`.
     #[must_use]
     pub fn new(below: Arc<dyn Disk>) -> Self {
-        Self {
-            below,
-            changed: Mutex::default(),
-        }
+        Self { below, changed: Mutex::default() }
     }
 
     fn find(&self, changed: &mut Changed, path: &DiskPath) -> Result<Arc<OverlayFile>> {
@@ -133,25 +130,13 @@ struct Content {
 
 impl OverlayFile {
     fn empty(path: &DiskPath) -> Self {
-        Self {
-            path: path.clone(),
-            below: None,
-            content: Mutex::default(),
-        }
+        Self { path: path.clone(), below: None, content: Mutex::default() }
     }
 
     fn over(path: &DiskPath, below: Arc<dyn DiskFile>) -> Result<Self> {
         let len = below.len()?;
-        let content = Content {
-            len,
-            below_len: len,
-            pages: BTreeMap::new(),
-        };
-        Ok(Self {
-            path: path.clone(),
-            below: Some(below),
-            content: Mutex::new(content),
-        })
+        let content = Content { len, below_len: len, pages: BTreeMap::new() };
+        Ok(Self { path: path.clone(), below: Some(below), content: Mutex::new(content) })
     }
 
     /// Fills `buffer` from the underlying file, and with zeros past its end.
@@ -192,20 +177,12 @@ impl DiskFile for OverlayFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
         let content = self.content.lock();
         if offset.saturating_add(buf.len() as u64) > content.len {
-            return Err(Error::PastEnd {
-                path: self.path.clone(),
-                offset,
-                len: buf.len(),
-            });
+            return Err(Error::PastEnd { path: self.path.clone(), offset, len: buf.len() });
         }
         let mut rest = buf;
         for (number, within, len) in in_pages(offset, rest.len()) {
             let (part, tail) = rest.split_at_mut(len);
-            match content
-                .pages
-                .get(&number)
-                .and_then(|page| page.get(within..within + len))
-            {
+            match content.pages.get(&number).and_then(|page| page.get(within..within + len)) {
                 Some(written) => part.copy_from_slice(written),
                 None => self.read_below(&content, part, number * PAGE_BYTES as u64 + within as u64)?,
             }
@@ -242,11 +219,7 @@ impl DiskFile for OverlayFile {
         let last = len / PAGE_BYTES as u64;
         let within = usize::try_from(len % PAGE_BYTES as u64).unwrap_or(0);
         content.pages.retain(|number, _| *number <= last);
-        if let Some(cut) = content
-            .pages
-            .get_mut(&last)
-            .and_then(|page| page.get_mut(within..))
-        {
+        if let Some(cut) = content.pages.get_mut(&last).and_then(|page| page.get_mut(within..)) {
             cut.fill(0);
         }
         content.below_len = content.below_len.min(len);
@@ -290,14 +263,8 @@ mod tests {
         overlay.remove(&path("log/1")).expect("removed");
         overlay.rename(&path("log/2"), &path("log/3")).expect("renamed");
         overlay.create_new(&path("log/1")).expect("recreated");
-        assert!(matches!(
-            overlay.create_new(&path("log/3")),
-            Err(Error::AlreadyExists { .. })
-        ));
-        assert!(matches!(
-            overlay.open(&path("log/2")),
-            Err(Error::NotFound { .. })
-        ));
+        assert!(matches!(overlay.create_new(&path("log/3")), Err(Error::AlreadyExists { .. })));
+        assert!(matches!(overlay.open(&path("log/2")), Err(Error::NotFound { .. })));
         assert_eq!(overlay.list(&path("log")).expect("listed"), ["1", "3"]);
         assert_eq!(below.list(&path("log")).expect("listed"), ["1", "2"]);
         assert!(overlay.list(&path("new/deep")).is_err());

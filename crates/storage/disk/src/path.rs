@@ -25,9 +25,7 @@ impl DiskPath {
         if path.split('/').all(is_plain_name) {
             Ok(Self(path.to_owned()))
         } else {
-            Err(Error::InvalidPath {
-                path: path.to_owned(),
-            })
+            Err(Error::InvalidPath { path: path.to_owned() })
         }
     }
 
@@ -37,23 +35,15 @@ impl DiskPath {
     /// [`Error::InvalidPath`] if `name` is not a single plain name.
     pub fn join(&self, name: &str) -> Result<Self> {
         if !is_plain_name(name) {
-            return Err(Error::InvalidPath {
-                path: name.to_owned(),
-            });
+            return Err(Error::InvalidPath { path: name.to_owned() });
         }
-        Ok(if self.0.is_empty() {
-            Self(name.to_owned())
-        } else {
-            Self(format!("{}/{name}", self.0))
-        })
+        Ok(if self.0.is_empty() { Self(name.to_owned()) } else { Self(format!("{}/{name}", self.0)) })
     }
 
     /// Returns the directory that holds this path; the root for a single name and for the root itself.
     #[must_use]
     pub fn parent(&self) -> Self {
-        self.0
-            .rsplit_once('/')
-            .map_or_else(Self::root, |(parent, _)| Self(parent.to_owned()))
+        self.0.rsplit_once('/').map_or_else(Self::root, |(parent, _)| Self(parent.to_owned()))
     }
 
     /// Returns the first name; the root for the root itself.
@@ -77,11 +67,7 @@ impl DiskPath {
 
 impl fmt::Display for DiskPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() {
-            f.write_str(".")
-        } else {
-            f.write_str(&self.0)
-        }
+        if self.0.is_empty() { f.write_str(".") } else { f.write_str(&self.0) }
     }
 }
 

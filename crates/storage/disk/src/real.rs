@@ -102,9 +102,7 @@ impl Disk for RealDisk {
 
     fn len_hint(&self, path: &DiskPath) -> Result<u64> {
         let metadata = std::fs::metadata(self.resolve(path));
-        Ok(metadata
-            .map_err(|source| Error::from_io(Operation::Length, path, source))?
-            .len())
+        Ok(metadata.map_err(|source| Error::from_io(Operation::Length, path, source))?.len())
     }
 
     fn rename(&self, from: &DiskPath, to: &DiskPath) -> Result<()> {
@@ -168,11 +166,7 @@ impl DiskFile for RealFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
         let len = buf.len();
         IoClock::measure(|| self.file.read_exact_at(buf, offset)).map_err(|source| match source.kind() {
-            io::ErrorKind::UnexpectedEof => Error::PastEnd {
-                path: self.path.clone(),
-                offset,
-                len,
-            },
+            io::ErrorKind::UnexpectedEof => Error::PastEnd { path: self.path.clone(), offset, len },
             _ => Error::from_io(Operation::Read, &self.path, source),
         })
     }
@@ -185,24 +179,17 @@ impl DiskFile for RealFile {
     }
 
     fn write_parts_at(&self, parts: &[&[u8]], offset: u64) -> Result<()> {
-        let written = self
-            .running
-            .track(|| write_vectored_at(&self.file, parts, offset));
+        let written = self.running.track(|| write_vectored_at(&self.file, parts, offset));
         self.free.wrote(parts.iter().map(|part| part.len()).sum());
         written.map_err(self.fail(Operation::Write))
     }
 
     fn sync_data(&self) -> Result<()> {
-        self.running
-            .track(|| IoClock::measure(|| self.file.sync_data()))
-            .map_err(self.fail(Operation::Sync))
+        self.running.track(|| IoClock::measure(|| self.file.sync_data())).map_err(self.fail(Operation::Sync))
     }
 
     fn len(&self) -> Result<u64> {
-        self.file
-            .metadata()
-            .map(|metadata| metadata.len())
-            .map_err(self.fail(Operation::Length))
+        self.file.metadata().map(|metadata| metadata.len()).map_err(self.fail(Operation::Length))
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
@@ -213,11 +200,8 @@ impl DiskFile for RealFile {
 }
 
 fn write_vectored_at(file: &File, parts: &[&[u8]], mut offset: u64) -> io::Result<()> {
-    let mut slices: Vec<_> = parts
-        .iter()
-        .filter(|part| !part.is_empty())
-        .map(|part| IoSlice::new(part))
-        .collect();
+    let mut slices: Vec<_> =
+        parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
     let mut rest = &mut slices[..];
     while !rest.is_empty() {
         let written = rustix::io::retry_on_intr(|| rustix::io::pwritev(file, rest, offset))?;
@@ -289,23 +273,14 @@ mod tests {
         let path = DiskPath::new("f").unwrap();
         let file = disk.create_new(&path).unwrap();
         file.write_all_at(b"abc", 1).unwrap();
-        let mode = std::fs::metadata(dir.path().join("f"))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = std::fs::metadata(dir.path().join("f")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
         assert!(matches!(disk.create_new(&path), Err(Error::AlreadyExists { .. })));
         let mut buf = [9; 4];
         file.read_exact_at(&mut buf, 0).unwrap();
         assert_eq!(&buf, b"\0abc");
-        assert!(matches!(
-            file.read_exact_at(&mut buf, 1),
-            Err(Error::PastEnd { .. })
-        ));
-        assert!(matches!(
-            disk.open(&DiskPath::new("g").unwrap()),
-            Err(Error::NotFound { .. })
-        ));
+        assert!(matches!(file.read_exact_at(&mut buf, 1), Err(Error::PastEnd { .. })));
+        assert!(matches!(disk.open(&DiskPath::new("g").unwrap()), Err(Error::NotFound { .. })));
         assert!(disk.free_bytes(&DiskPath::new("absent").unwrap()).unwrap() > 0);
         assert_eq!(disk.len_hint(&path).unwrap(), 4);
         assert_eq!(disk.list(&DiskPath::root()).unwrap(), ["f"]);
@@ -314,10 +289,8 @@ mod tests {
     #[test]
     fn more_parts_than_one_system_call_takes_are_written_in_order() {
         let directory = tempfile::tempdir().unwrap();
-        let file = RealDisk::open(directory.path())
-            .unwrap()
-            .create_new(&DiskPath::new("a").unwrap())
-            .unwrap();
+        let file =
+            RealDisk::open(directory.path()).unwrap().create_new(&DiskPath::new("a").unwrap()).unwrap();
         let bytes = Vec::from_iter((0..=250).cycle().take(9000));
         file.write_parts_at(&Vec::from_iter(bytes.chunks(3)), 5).unwrap();
         assert_eq!(std::fs::read(directory.path().join("a")).unwrap()[5..], bytes);

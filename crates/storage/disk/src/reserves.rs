@@ -50,19 +50,12 @@ impl Reserves {
     /// Returns the reserve of a disk with one file system.
     #[must_use]
     pub fn new(root_bytes: u64) -> Self {
-        Self {
-            root_bytes,
-            mounted: BTreeMap::new(),
-        }
+        Self { root_bytes, mounted: BTreeMap::new() }
     }
 
     /// Adds a directory of the root that is on another file system.
     pub fn add(&mut self, directory: DiskPath, bytes: u64) {
-        debug_assert_eq!(
-            directory,
-            directory.top(),
-            "only the root's directories are mounted"
-        );
+        debug_assert_eq!(directory, directory.top(), "only the root's directories are mounted");
         self.mounted.insert(directory, bytes);
     }
 
@@ -84,9 +77,7 @@ impl Reserves {
         let mounted = self.mounted.iter();
         Self {
             root_bytes: derive(self.root_bytes),
-            mounted: mounted
-                .map(|(path, bytes)| (path.clone(), derive(*bytes)))
-                .collect(),
+            mounted: mounted.map(|(path, bytes)| (path.clone(), derive(*bytes))).collect(),
         }
     }
 
@@ -95,10 +86,7 @@ impl Reserves {
     /// # Errors
     /// Those of [`Disk::free_bytes`].
     pub fn space(&self, disk: &dyn Disk, directory: &DiskPath) -> Result<Space> {
-        Ok(Space {
-            free_bytes: disk.free_bytes(directory)?,
-            reserve_bytes: self.of(directory),
-        })
+        Ok(Space { free_bytes: disk.free_bytes(directory)?, reserve_bytes: self.of(directory) })
     }
 
     /// Returns the file system with the smallest multiple of its reserve free. It is the first to fall below any share of that.
@@ -123,10 +111,7 @@ mod tests {
     use super::*;
 
     fn space(free_bytes: u64, reserve_bytes: u64) -> Space {
-        Space {
-            free_bytes,
-            reserve_bytes,
-        }
+        Space { free_bytes, reserve_bytes }
     }
 
     #[test]

@@ -23,10 +23,6 @@ impl RunningCalls {
 
     /// Returns the age of the oldest running call, or zero.
     pub(crate) fn oldest(&self) -> Duration {
-        self.0
-            .lock()
-            .iter()
-            .min()
-            .map_or(Duration::ZERO, Instant::elapsed)
+        self.0.lock().iter().min().map_or(Duration::ZERO, Instant::elapsed)
     }
 }

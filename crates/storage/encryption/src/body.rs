@@ -76,11 +76,7 @@ impl BodyHeader {
     pub fn stored_range(&self, range: &Range<u64>) -> Range<u64> {
         let Range { start, end } = self.within(range);
         let offset = |piece: u64| (Self::BYTES as u64 + piece * SEALED_PIECE).min(self.stored_bytes());
-        if start < end {
-            offset(start / PIECE)..offset(end.div_ceil(PIECE))
-        } else {
-            0..0
-        }
+        if start < end { offset(start / PIECE)..offset(end.div_ceil(PIECE)) } else { 0..0 }
     }
 
     fn within(&self, range: &Range<u64>) -> Range<u64> {
@@ -108,18 +104,8 @@ impl BodyCipher {
         size: u32,
     ) -> Self {
         let salt = derive("facteur salt of a body 1", &[secret, hash]);
-        let salt = *salt
-            .first_chunk()
-            .expect("invariant: a key is longer than a salt");
-        Self::of(
-            BodyHeader {
-                owner,
-                key,
-                size,
-                salt,
-            },
-            secret,
-        )
+        let salt = *salt.first_chunk().expect("invariant: a key is longer than a salt");
+        Self::of(BodyHeader { owner, key, size, salt }, secret)
     }
 
     /// Returns the cipher for the body with this header. `secret` must be the key that the header names.

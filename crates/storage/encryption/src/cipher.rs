@@ -22,18 +22,14 @@ pub(crate) struct Cipher(LessSafeKey);
 impl Cipher {
     pub(crate) fn new(key: &Key) -> Self {
         let key = UnboundKey::new(&AES_256_GCM_SIV, key.as_slice());
-        Self(LessSafeKey::new(
-            key.expect("invariant: the key length matches the algorithm"),
-        ))
+        Self(LessSafeKey::new(key.expect("invariant: the key length matches the algorithm")))
     }
 
     /// Encrypts in place and returns the tag. Decryption needs the tag and the same nonce and associated data
     /// (`context`).
     pub(crate) fn seal(&self, nonce: [u8; NONCE_BYTES], context: &[u8], bytes: &mut [u8]) -> [u8; TAG_BYTES] {
         let nonce = Nonce::assume_unique_for_key(nonce);
-        let tag = self
-            .0
-            .seal_in_place_separate_tag(nonce, Aad::from(context), bytes);
+        let tag = self.0.seal_in_place_separate_tag(nonce, Aad::from(context), bytes);
         let tag = tag.expect("invariant: the input is within the algorithm's length limit");
         let tag: &[u8] = tag.as_ref();
         tag.try_into().expect("invariant: a tag has 16 bytes")
@@ -90,9 +86,8 @@ mod tests {
         let mut text = [1, 0, 0, 0, 0, 0, 0, 0];
         let tag = cipher.seal(nonce, &[], &mut text);
         assert_eq!(text, [0xc2, 0xef, 0x32, 0x8e, 0x5c, 0x71, 0xc8, 0x3b]);
-        let expected = [
-            0x84, 0x31, 0x22, 0x13, 0x0f, 0x73, 0x64, 0xb7, 0x61, 0xe0, 0xb9, 0x74, 0x27, 0xe3, 0xdf, 0x28,
-        ];
+        let expected =
+            [0x84, 0x31, 0x22, 0x13, 0x0f, 0x73, 0x64, 0xb7, 0x61, 0xe0, 0xb9, 0x74, 0x27, 0xe3, 0xdf, 0x28];
         assert_eq!(tag, expected);
         let mut sealed = [&text[..], &tag].concat();
         let opened = cipher.open(nonce, &[], &mut sealed).expect("valid ciphertext");
@@ -109,11 +104,6 @@ mod tests {
         assert!(cipher.open(nonce, b"there", &mut sealed.clone()).is_none());
         assert!(cipher.open(other, b"here", &mut sealed.clone()).is_none());
         assert!(cipher.open(nonce, b"here", &mut []).is_none());
-        assert_eq!(
-            cipher
-                .open(nonce, b"here", &mut sealed)
-                .expect("valid ciphertext"),
-            b"text"
-        );
+        assert_eq!(cipher.open(nonce, b"here", &mut sealed).expect("valid ciphertext"), b"text");
     }
 }

@@ -53,9 +53,7 @@ impl EncryptedDisk {
             drafts: Mutex::default(),
             next_draft: AtomicU64::new(0),
         };
-        Self {
-            shared: Arc::new(shared),
-        }
+        Self { shared: Arc::new(shared) }
     }
 
     /// Re-encrypts a file with the newest data key, if necessary, while it stays readable and writable. A leftover
@@ -121,10 +119,7 @@ impl Shared {
         let header = FileHeader::new(number);
         file.write_all_at(&header.encode(), 0)?;
         let pages = Pages::new(&header.file_key(&key));
-        Ok(BackingFile {
-            file,
-            sealed: Some((number, pages)),
-        })
+        Ok(BackingFile { file, sealed: Some((number, pages)) })
     }
 
     /// Removes a temporary file. If that fails, [`EncryptedDisk::reencrypt`] removes it later.
@@ -135,11 +130,7 @@ impl Shared {
 
     fn remove_left_behind(&self, path: &DiskPath) -> Result<()> {
         let drafts = self.drafts.lock();
-        if drafts.contains(path) {
-            Ok(())
-        } else {
-            remove_if_there(&*self.inner, path)
-        }
+        if drafts.contains(path) { Ok(()) } else { remove_if_there(&*self.inner, path) }
     }
 
     fn reencrypt(&self, file: &Arc<OpenFile>) -> Result<()> {
@@ -149,9 +140,7 @@ impl Shared {
         }
         let path = file.path.lock().clone();
         let (draft, body) = self.draft(&path)?;
-        let renewed = file
-            .copy_to(&body)
-            .and_then(|()| self.replace(file, body, &draft, &path));
+        let renewed = file.copy_to(&body).and_then(|()| self.replace(file, body, &draft, &path));
         self.discard_temp(&draft);
         renewed
     }
@@ -179,11 +168,7 @@ fn unknown_key(path: &DiskPath, header: &FileHeader) -> Error {
         "the file is encrypted with data key {}, which is not among the keys of the data directory",
         header.key()
     );
-    Error::Io {
-        operation: Operation::Open,
-        path: path.clone(),
-        source: io::Error::other(reason),
-    }
+    Error::Io { operation: Operation::Open, path: path.clone(), source: io::Error::other(reason) }
 }
 
 fn remove_if_there(disk: &dyn Disk, path: &DiskPath) -> Result<()> {
@@ -265,10 +250,7 @@ impl Disk for EncryptedDisk {
 
 impl EncryptedDisk {
     fn handle(&self, file: Arc<OpenFile>) -> Arc<dyn DiskFile> {
-        Arc::new(EncryptedFile {
-            shared: Arc::clone(&self.shared),
-            file,
-        })
+        Arc::new(EncryptedFile { shared: Arc::clone(&self.shared), file })
     }
 }
 
@@ -298,8 +280,7 @@ impl DiskFile for EncryptedFile {
         if buf.is_empty() {
             return Ok(());
         }
-        self.ensure_encrypted()?
-            .change(offset, |pages, file| pages.write(file, buf, offset))
+        self.ensure_encrypted()?.change(offset, |pages, file| pages.write(file, buf, offset))
     }
 
     fn sync_data(&self) -> Result<()> {
@@ -311,7 +292,6 @@ impl DiskFile for EncryptedFile {
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        self.ensure_encrypted()?
-            .change(len, |pages, file| pages.set_len(file, len))
+        self.ensure_encrypted()?.change(len, |pages, file| pages.set_len(file, len))
     }
 }

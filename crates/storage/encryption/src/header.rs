@@ -65,19 +65,13 @@ impl FileHeader {
             return None;
         }
         let (key, salt) = fields.strip_prefix(&MAGIC)?.split_first_chunk()?;
-        Some(Self {
-            key: DataKeyNumber(u32::from_le_bytes(*key)),
-            salt: salt.try_into().ok()?,
-        })
+        Some(Self { key: DataKeyNumber(u32::from_le_bytes(*key)), salt: salt.try_into().ok()? })
     }
 }
 
 fn checksum(fields: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let hash = blake3::hash(fields);
-    let (beginning, _) = hash
-        .as_bytes()
-        .split_first_chunk()
-        .expect("invariant: a hash is longer");
+    let (beginning, _) = hash.as_bytes().split_first_chunk().expect("invariant: a hash is longer");
     *beginning
 }
 

@@ -112,10 +112,7 @@ impl DataKeys {
         let keys = BTreeMap::from([(DataKeyNumber(1), Zeroizing::new(random()))]);
         let ring = Ring::encrypt(keys, masters);
         ring.write(&*disk)?;
-        Ok(Self {
-            disk,
-            ring: RwLock::new(ring),
-        })
+        Ok(Self { disk, ring: RwLock::new(ring) })
     }
 
     /// Ensures that the data keys are wrapped with the first master key and that both files are intact. Returns whether
@@ -226,11 +223,7 @@ impl Ring {
             let _ = writeln!(text, "{number} {line}");
         }
         let checksum = checksum(&text);
-        Self {
-            text: text + &checksum,
-            encrypted_by: masters.first(),
-            keys,
-        }
+        Self { text: text + &checksum, encrypted_by: masters.first(), keys }
     }
 
     fn write(&self, disk: &dyn Disk) -> Result<()> {
@@ -294,11 +287,7 @@ impl KeyFile {
         if keys.is_empty() {
             return Err(Error::Damaged);
         }
-        Ok(Ring {
-            text: self.text,
-            encrypted_by: wanted,
-            keys,
-        })
+        Ok(Ring { text: self.text, encrypted_by: wanted, keys })
     }
 }
 
@@ -335,11 +324,7 @@ mod tests {
 
     #[test]
     fn data_keys_survive_master_key_rotation() {
-        let (disk, old, new) = (
-            SimDisk::new(1),
-            MasterKeys::generate_line(),
-            MasterKeys::generate_line(),
-        );
+        let (disk, old, new) = (SimDisk::new(1), MasterKeys::generate_line(), MasterKeys::generate_line());
         assert!(!DataKeys::exist_on(&disk).expect("read"));
         let keys = opened(&disk, &masters(&[&old])).expect("begun");
         assert_eq!(keys.newest(), DataKeyNumber(1));
@@ -383,11 +368,7 @@ mod tests {
             keys.add(&masters).expect("added");
         }
         let used = std::collections::BTreeSet::from([DataKeyNumber(2)]);
-        assert_eq!(
-            keys.remove_unused(|key| used.contains(&key), &masters)
-                .expect("written"),
-            2
-        );
+        assert_eq!(keys.remove_unused(|key| used.contains(&key), &masters).expect("written"), 2);
         let keys = opened(&disk, &masters).expect("read");
         let left = (1..=4).filter(|number| keys.get(DataKeyNumber(*number)).is_some());
         assert_eq!(left.collect::<Vec<_>>(), [2, 4]);

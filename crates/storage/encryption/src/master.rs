@@ -45,10 +45,7 @@ impl MasterKeys {
         let keys =
             lines.map(|(number, line)| MasterKey::parse(line).ok_or(Error::NotAKey { line: number + 1 }));
         let mut keys = keys.collect::<Result<Vec<_>>>()?.into_iter();
-        Ok(Self {
-            first: keys.next().ok_or(Error::NoKey)?,
-            others: keys.collect(),
-        })
+        Ok(Self { first: keys.next().ok_or(Error::NoKey)?, others: keys.collect() })
     }
 
     /// Generates a key, formatted as a line of the key file.
@@ -81,10 +78,7 @@ impl MasterKey {
         let secret: Key = Zeroizing::new(bytes.as_slice().try_into().ok()?);
         let id = derive(ID_CONTEXT, &[secret.as_slice()]);
         let id = id.first_chunk().copied()?;
-        Some(Self {
-            id: MasterKeyId(id),
-            secret,
-        })
+        Some(Self { id: MasterKeyId(id), secret })
     }
 
     fn wrapping(&self) -> Cipher {

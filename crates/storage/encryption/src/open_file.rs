@@ -112,11 +112,9 @@ impl OpenFile {
         }
         match found {
             ReadOutcome::Intact | ReadOutcome::Unreadable => Ok(()),
-            ReadOutcome::PastEnd => Err(Error::PastEnd {
-                path: self.path.lock().clone(),
-                offset,
-                len: bytes.len(),
-            }),
+            ReadOutcome::PastEnd => {
+                Err(Error::PastEnd { path: self.path.lock().clone(), offset, len: bytes.len() })
+            }
         }
     }
 

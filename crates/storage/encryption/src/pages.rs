@@ -224,9 +224,7 @@ mod tests {
     }
 
     fn file(disk: &SimDisk) -> Arc<dyn DiskFile> {
-        let file = disk
-            .create_new(&DiskPath::new("f").expect("a name"))
-            .expect("made");
+        let file = disk.create_new(&DiskPath::new("f").expect("a name")).expect("made");
         file.set_len(HEADER_BYTES as u64).expect("a header");
         file
     }
@@ -244,10 +242,7 @@ mod tests {
         }
         // A torn last page does not affect the pages before it.
         for torn in 0..SLOT_BYTES as u64 {
-            assert!(
-                (512..1024).contains(&plaintext_len(stored_len(512) + torn)),
-                "{torn}"
-            );
+            assert!((512..1024).contains(&plaintext_len(stored_len(512) + torn)), "{torn}");
         }
     }
 
@@ -255,9 +250,7 @@ mod tests {
     fn page_format_is_stable() {
         let (disk, pages) = (SimDisk::new(1), Pages::new(&crate::cipher::Key::new([7; 32])));
         let file = file(&disk);
-        pages
-            .write(&*file, b"Subject: known answer\0\0", 512)
-            .expect("written");
+        pages.write(&*file, b"Subject: known answer\0\0", 512).expect("written");
         let stored = stored(&*file);
         assert_eq!(stored.get(HEADER_BYTES + SLOT_BYTES..), Some(&KNOWN_PAGE[..]));
     }
@@ -269,10 +262,7 @@ mod tests {
         pages.write(&*file, &[5; 1300], 100).expect("written");
         let before = stored(&*file);
         let mut bytes = vec![0; 1200];
-        assert_eq!(
-            pages.read(&*file, &mut bytes, 150).expect("read"),
-            ReadOutcome::Intact
-        );
+        assert_eq!(pages.read(&*file, &mut bytes, 150).expect("read"), ReadOutcome::Intact);
         pages.write(&*file, &bytes, 150).expect("written");
         assert_eq!(stored(&*file), before);
         assert!(before.windows(8).all(|bytes| bytes != [5; 8]));
@@ -301,9 +291,7 @@ mod tests {
         }
         check(&|_, file| {
             let first = stored(file);
-            let first = first
-                .get(HEADER_BYTES..HEADER_BYTES + SLOT_BYTES)
-                .expect("a page");
+            let first = first.get(HEADER_BYTES..HEADER_BYTES + SLOT_BYTES).expect("a page");
             file.write_all_at(first, second).expect("written");
         });
     }

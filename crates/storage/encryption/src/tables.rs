@@ -10,10 +10,8 @@ use crate::cipher::{Cipher, Key, NONCE_BYTES, TAG_BYTES, derive, random};
 const VALUE_CONTEXT: &str = "facteur 2026-12 encryption of values in a table";
 const TEXT_CONTEXT: &str = "facteur 2026-12 encryption of texts in keys of a table";
 
-const _: () = assert!(
-    KEY_TEXT_OVERHEAD_BYTES == TAG_BYTES,
-    "the overhead of encrypted text in a key must be one tag"
-);
+const _: () =
+    assert!(KEY_TEXT_OVERHEAD_BYTES == TAG_BYTES, "the overhead of encrypted text in a key must be one tag");
 
 /// Derives separate ciphers for each table from one data key.
 pub struct TableCiphers(Key);
@@ -33,10 +31,7 @@ impl Ciphers for TableCiphers {
     fn cipher(&self, table: TableId) -> Arc<dyn RowCipher> {
         let number = table.get().to_le_bytes();
         let cipher = |context| Cipher::new(&derive(context, &[self.0.as_slice(), &number]));
-        Arc::new(TableCipher {
-            values: cipher(VALUE_CONTEXT),
-            texts: cipher(TEXT_CONTEXT),
-        })
+        Arc::new(TableCipher { values: cipher(VALUE_CONTEXT), texts: cipher(TEXT_CONTEXT) })
     }
 }
 

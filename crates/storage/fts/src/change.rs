@@ -42,12 +42,7 @@ impl TextIndex {
         let mut policy = LogMergePolicy::default();
         policy.set_del_docs_ratio_before_merge(f32::MIN_POSITIVE);
         writer.set_merge_policy(Box::new(policy));
-        Ok(Change {
-            index: self,
-            writer,
-            unwritten_bytes: 0,
-            _one_at_a_time: one_at_a_time,
-        })
+        Ok(Change { index: self, writer, unwritten_bytes: 0, _one_at_a_time: one_at_a_time })
     }
 }
 
@@ -70,10 +65,9 @@ impl Change<'_> {
         message.add_bytes(fields.owner, &owner.0);
         message.add_u64(fields.content_high, high);
         message.add_u64(fields.content_low, low);
-        for (text, grams, words) in [
-            (header, fields.header, fields.header_words),
-            (body, fields.body, fields.body_words),
-        ] {
+        for (text, grams, words) in
+            [(header, fields.header, fields.header_words), (body, fields.body, fields.body_words)]
+        {
             message.add_text(grams, &text.grams);
             self.unwritten_bytes += text.grams.len();
             for word in &text.words {

@@ -62,10 +62,7 @@ impl Directory for DiskDirectory {
         let removed = self.path_of(path).and_then(|path| self.disk.remove(&path));
         removed.map_err(|error| match error {
             disk::Error::NotFound { .. } => DeleteError::FileDoesNotExist(path.to_owned()),
-            error => DeleteError::IoError {
-                io_error: Arc::new(io_error(error)),
-                filepath: path.to_owned(),
-            },
+            error => DeleteError::IoError { io_error: Arc::new(io_error(error)), filepath: path.to_owned() },
         })
     }
 
@@ -127,9 +124,7 @@ impl HasLen for StoredFile {
 impl FileHandle for StoredFile {
     fn read_bytes(&self, range: Range<usize>) -> io::Result<OwnedBytes> {
         let mut bytes = vec![0; range.len()];
-        self.file
-            .read_exact_at(&mut bytes, range.start as u64)
-            .map_err(io_error)?;
+        self.file.read_exact_at(&mut bytes, range.start as u64).map_err(io_error)?;
         Ok(OwnedBytes::new(bytes))
     }
 }

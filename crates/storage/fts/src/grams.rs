@@ -111,10 +111,7 @@ impl Grams {
         let words = if words.len() > WORDS_MAX {
             BTreeSet::from([ALL.to_owned()])
         } else {
-            words
-                .into_iter()
-                .map(|(word, is_found)| word_term(word, is_found))
-                .collect()
+            words.into_iter().map(|(word, is_found)| word_term(word, is_found)).collect()
         };
         MessageText { grams: terms, words }
     }
@@ -201,10 +198,7 @@ impl Tokenizer for Terms {
 
     fn token_stream<'a>(&'a mut self, text: &'a str) -> TermsOf<'a> {
         self.token.reset();
-        TermsOf {
-            rest: text,
-            token: &mut self.token,
-        }
+        TermsOf { rest: text, token: &mut self.token }
     }
 }
 

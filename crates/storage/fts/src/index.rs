@@ -96,10 +96,7 @@ impl TextIndex {
         directory: &Path,
         text_version: &str,
     ) -> Result<Self, Error> {
-        let files = DiskDirectory {
-            disk: Arc::clone(disk),
-            path: path.clone(),
-        };
+        let files = DiskDirectory { disk: Arc::clone(disk), path: path.clone() };
         Self::open_with(directory, Some(files), text_version)
     }
 
@@ -119,10 +116,7 @@ impl TextIndex {
             }
         }
         Self::remove(directory)?;
-        NEXT_NUMBER.fetch_max(
-            newest.map_or(0, |newest| newest.saturating_add(1)),
-            Ordering::Relaxed,
-        );
+        NEXT_NUMBER.fetch_max(newest.map_or(0, |newest| newest.saturating_add(1)), Ordering::Relaxed);
         let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("{prefix}{number}");
         let index_dir = directory.join(&name);
@@ -151,14 +145,7 @@ impl TextIndex {
         let terms = TextAnalyzer::from(Terms::default());
         index.tokenizers().register(TERMS, terms);
         let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual);
-        Ok(Self {
-            index_dir,
-            origin,
-            fields,
-            reader: reader.try_into()?,
-            index,
-            changing: Mutex::default(),
-        })
+        Ok(Self { index_dir, origin, fields, reader: reader.try_into()?, index, changing: Mutex::default() })
     }
 
     /// Returns whether a directory contains an index, readable or not.
@@ -233,10 +220,7 @@ fn subdirectory(files: &Option<DiskDirectory>, name: &str) -> Result<Option<Disk
     let Some(DiskDirectory { disk, path }) = files else {
         return Ok(None);
     };
-    Ok(Some(DiskDirectory {
-        disk: Arc::clone(disk),
-        path: path.join(name).map_err(io::Error::other)?,
-    }))
+    Ok(Some(DiskDirectory { disk: Arc::clone(disk), path: path.join(name).map_err(io::Error::other)? }))
 }
 
 /// Returns the indexes of a directory, of any version.

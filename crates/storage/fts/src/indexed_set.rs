@@ -61,10 +61,7 @@ impl IndexedSet {
         messages.sort_unstable();
         messages.dedup();
         let bits = messages.len().max(2).next_power_of_two().trailing_zeros();
-        let mut indexed = Self {
-            shift: u128::BITS - bits,
-            ..Self::default()
-        };
+        let mut indexed = Self { shift: u128::BITS - bits, ..Self::default() };
         let mut bucket_starts = Vec::with_capacity((1 << bits) + 1);
         for (position, message) in messages.iter().enumerate() {
             // Unused prefixes share the offset of the next one.

@@ -96,21 +96,13 @@ impl IndexQuery {
     fn or_word(self, text: &[u8]) -> Self {
         let text = std::str::from_utf8(text).ok();
         let word = text.filter(|text| text.chars().all(char::is_alphanumeric));
-        Self {
-            word: word.map(str::to_owned),
-            ..self
-        }
+        Self { word: word.map(str::to_owned), ..self }
     }
 
     /// Queries the [recorded](crate::Grams::word) words of the header, the body or both.
     #[must_use]
     pub fn word(test: Arc<dyn WordTest>, in_header: bool, in_body: bool) -> Self {
-        Self {
-            in_header,
-            in_body,
-            wanted: Wanted::Word(test),
-            word: None,
-        }
+        Self { in_header, in_body, wanted: Wanted::Word(test), word: None }
     }
 
     /// Returns whether the index can answer the query; it cannot for fewer than three bytes.
@@ -234,21 +226,13 @@ impl TextIndex {
         let queries = queries.iter().take(QUERIES_MAX).enumerate();
         let queries = queries.filter(|(_, query)| query.is_answerable());
         let queries: Vec<(u32, &IndexQuery)> = queries.map(|(at, query)| (bit(at), query)).collect();
-        let asked = Hint {
-            ruled_out: queries.iter().fold(0, |asked, (bit, _)| asked | bit),
-            certain: 0,
-        };
+        let asked = Hint { ruled_out: queries.iter().fold(0, |asked, (bit, _)| asked | bit), certain: 0 };
         let mut hints = vec![asked; indexed.messages().len()];
         for segment in searcher.segment_readers() {
             let Some(Part { documents, positions }) = indexed.part(segment) else {
                 continue;
             };
-            let lists = Lists {
-                index: self,
-                segment,
-                owner,
-                documents,
-            };
+            let lists = Lists { index: self, segment, owner, documents };
             for (bit, query) in &queries {
                 // A message indexed twice is a candidate if either document is.
                 for found in lists.possible(query)? {
@@ -307,10 +291,7 @@ impl Lists<'_> {
     /// Returns the positions of the documents that contain the text as a word, possibly with duplicates.
     fn certain(&self, query: &IndexQuery) -> Result<Vec<usize>, Error> {
         let fields = self.index.fields;
-        let positions = [
-            (query.in_header, fields.header_words),
-            (query.in_body, fields.body_words),
-        ];
+        let positions = [(query.in_header, fields.header_words), (query.in_body, fields.body_words)];
         let mut found = Vec::new();
         for (_, field) in positions.into_iter().filter(|(is_asked, _)| *is_asked) {
             if let Wanted::Word(test) = &query.wanted

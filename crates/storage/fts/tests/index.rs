@@ -30,9 +30,7 @@ fn key(number: usize) -> ContentKey {
 fn add(index: &TextIndex, owner: OwnerKey, messages: &[(usize, &str, &str)]) {
     let mut change = index.change().unwrap();
     for (number, header, body) in messages {
-        change
-            .add(owner, key(*number), &text(header), &text(body))
-            .unwrap();
+        change.add(owner, key(*number), &text(header), &text(body)).unwrap();
     }
     change.commit().unwrap();
 }
@@ -57,14 +55,7 @@ fn ruled_out(lookup: &IndexLookup, query: usize, numbers: std::ops::Range<usize>
 fn matching_message_is_never_ruled_out() {
     let directory = tempfile::tempdir().unwrap();
     let index = TextIndex::open(directory.path(), "a").unwrap();
-    add(
-        &index,
-        ANNA,
-        &[
-            (0, "SUBJECT: HELLO", "GOOD DAY"),
-            (1, "SUBJECT: 会議", "明日の会議は"),
-        ],
-    );
+    add(&index, ANNA, &[(0, "SUBJECT: HELLO", "GOOD DAY"), (1, "SUBJECT: 会議", "明日の会議は")]);
     add(&index, ANNA, &[(2, "SUBJECT: DAY", "NOTHING")]);
     add(&index, BERT, &[(3, "SUBJECT: HELLO", "GOOD DAY")]);
     let queries = [
@@ -303,33 +294,17 @@ fn a_flipped_bit_is_found() {
 fn index_agrees_with_full_scan() {
     let mut state = 42_u64;
     let mut below = move |bound: usize| {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(state >> 33).unwrap() % bound
     };
-    let words = [
-        "LORE",
-        "IPSUM",
-        "DOLOR",
-        " ",
-        "SIT",
-        "AMET",
-        "ÄÖ",
-        "本日は",
-        "\0",
-        "XYZZY",
-    ];
-    let texts: Vec<String> = (0..400)
-        .map(|_| (0..below(40)).map(|_| words[below(words.len())]).collect())
-        .collect();
+    let words = ["LORE", "IPSUM", "DOLOR", " ", "SIT", "AMET", "ÄÖ", "本日は", "\0", "XYZZY"];
+    let texts: Vec<String> =
+        (0..400).map(|_| (0..below(40)).map(|_| words[below(words.len())]).collect()).collect();
     let directory = tempfile::tempdir().unwrap();
     let index = TextIndex::open(directory.path(), "a").unwrap();
     for (batch, texts) in texts.chunks(100).enumerate() {
         let numbered = texts.iter().enumerate();
-        let messages: Vec<_> = numbered
-            .map(|(at, text)| (batch * 100 + at, "", text.as_str()))
-            .collect();
+        let messages: Vec<_> = numbered.map(|(at, text)| (batch * 100 + at, "", text.as_str())).collect();
         add(&index, ANNA, &messages);
     }
     let (mut lookup, mut spared) = (IndexLookup::default(), 0);

@@ -41,10 +41,7 @@ impl Batch {
 
     /// Returns an empty batch for the rows of one that was already validated.
     pub(crate) fn of_checked() -> Self {
-        Self {
-            is_checked: true,
-            ..Self::default()
-        }
+        Self { is_checked: true, ..Self::default() }
     }
 
     /// Sets `key` to `value`.
@@ -60,10 +57,8 @@ impl Batch {
     /// Removes every key that starts with `prefix`, in the table and among the earlier changes.
     pub fn delete_prefix(&mut self, prefix: impl Into<Bytes>) {
         let prefix = prefix.into();
-        let covered: Vec<Bytes> = self
-            .changes_in(&KeyRange::prefix(&prefix))
-            .map(|(key, _)| key.clone())
-            .collect();
+        let covered: Vec<Bytes> =
+            self.changes_in(&KeyRange::prefix(&prefix)).map(|(key, _)| key.clone()).collect();
         for key in covered {
             self.forget(&key);
         }
@@ -79,10 +74,7 @@ impl Batch {
     /// Like [`append`](Self::append), but borrows `later`.
     pub(crate) fn append_from(&mut self, later: &Batch) {
         let changes = later.changes.iter();
-        self.extend(
-            later.cleared.iter().cloned(),
-            changes.map(|(key, value)| (key.clone(), value.clone())),
-        );
+        self.extend(later.cleared.iter().cloned(), changes.map(|(key, value)| (key.clone(), value.clone())));
     }
 
     fn extend(
@@ -189,10 +181,7 @@ impl Batch {
         range: &KeyRange,
     ) -> impl DoubleEndedIterator<Item = (&'a Bytes, Option<&'a Bytes>)> + use<'a> {
         let found = range.bounds().map(|bounds| self.changes.range::<[u8], _>(bounds));
-        found
-            .into_iter()
-            .flatten()
-            .map(|(key, value)| (key, value.as_ref()))
+        found.into_iter().flatten().map(|(key, value)| (key, value.as_ref()))
     }
 }
 

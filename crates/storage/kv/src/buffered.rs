@@ -45,11 +45,7 @@ const BACKPRESSURE_FACTOR: usize = 4;
 
 impl Default for BufferOptions {
     fn default() -> Self {
-        Self {
-            interval: Duration::from_secs(1),
-            table_bytes_max: 4 * 1024 * 1024,
-            table_rows_max: 2_000,
-        }
+        Self { interval: Duration::from_secs(1), table_bytes_max: 4 * 1024 * 1024, table_rows_max: 2_000 }
     }
 }
 
@@ -94,13 +90,9 @@ impl BufferedEngine {
             has_space: Box::new(has_space),
         });
         let writing = Arc::clone(&shared);
-        let writer = thread::Builder::new()
-            .name("table-writer".to_owned())
-            .spawn(move || writing.flush_loop())?;
-        Ok(Self {
-            shared,
-            writer: Mutex::new(Some(writer)),
-        })
+        let writer =
+            thread::Builder::new().name("table-writer".to_owned()).spawn(move || writing.flush_loop())?;
+        Ok(Self { shared, writer: Mutex::new(Some(writer)) })
     }
 
     fn stop(&self) {
@@ -144,12 +136,8 @@ impl Engine for BufferedEngine {
     }
 
     fn wipe_shard(&self, shard: ShardId) -> Result<(), KvError> {
-        let tables: Vec<_> = self
-            .shared
-            .tables()
-            .into_iter()
-            .filter(|table| table.shard() == shard)
-            .collect();
+        let tables: Vec<_> =
+            self.shared.tables().into_iter().filter(|table| table.shard() == shard).collect();
         let _flush_guard: Vec<_> = tables.iter().map(|table| table.flush_lock.lock()).collect();
         self.shared.engine.wipe_shard(shard)?;
         for table in &tables {
@@ -165,9 +153,7 @@ impl Engine for BufferedEngine {
         let mut outcome = Ok(());
         for table in self.shared.tables() {
             // A lost shard has nothing to flush; the engine marks it as lost.
-            let written = table
-                .flush()
-                .or_else(|error| error.lost_shard().map(|_| ()).ok_or(error));
+            let written = table.flush().or_else(|error| error.lost_shard().map(|_| ()).ok_or(error));
             outcome = outcome.and(written);
             table.buffer.write().failure = Some(KvError::Closed);
         }
@@ -236,8 +222,7 @@ impl Signal {
     /// Waits for work, and then for more to accumulate. Returns `false` when the engine stops.
     fn wait(&self, interval: Duration) -> bool {
         let mut state = self.state.lock();
-        self.changed
-            .wait_while(&mut state, |state| !state.has_work && !state.is_stopped);
+        self.changed.wait_while(&mut state, |state| !state.has_work && !state.is_stopped);
         let keeps_waiting = |state: &mut SignalState| !state.is_stopped && !state.is_urgent;
         self.changed.wait_while_for(&mut state, keeps_waiting, interval);
         state.has_work = false;
@@ -440,8 +425,6 @@ impl View for BufferedView<'_> {
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
-        Ok(self
-            .buffer
-            .over(range, direction, self.inner.range(range, direction)?))
+        Ok(self.buffer.over(range, direction, self.inner.range(range, direction)?))
     }
 }

@@ -58,12 +58,7 @@ pub struct EncryptedEngine {
 impl EncryptedEngine {
     /// Wraps `engine`, which must hold only rows encrypted with these ciphers.
     pub fn new(engine: Arc<dyn Engine>, ciphers: Arc<dyn Ciphers>, text_in: KeyTextLocator) -> Self {
-        Self {
-            inner: engine,
-            ciphers,
-            text_in,
-            lost: Arc::default(),
-        }
+        Self { inner: engine, ciphers, text_in, lost: Arc::default() }
     }
 }
 
@@ -83,10 +78,7 @@ impl Engine for EncryptedEngine {
     fn report(&self, shard: ShardId) -> Result<ShardReport, KvError> {
         let report = self.inner.report(shard)?;
         Ok(match self.lost.check(shard) {
-            Err(KvError::ShardLost { cause, .. }) => ShardReport {
-                state: ShardState::Lost(cause),
-                ..report
-            },
+            Err(KvError::ShardLost { cause, .. }) => ShardReport { state: ShardState::Lost(cause), ..report },
             Ok(()) | Err(_) => report,
         })
     }
@@ -186,10 +178,7 @@ impl Table for EncryptedTable {
 
     fn view(&self) -> Result<Box<dyn View + '_>, KvError> {
         self.lost.check(self.shard())?;
-        Ok(Box::new(EncryptedView {
-            inner: self.inner.view()?,
-            table: self,
-        }))
+        Ok(Box::new(EncryptedView { inner: self.inner.view()?, table: self }))
     }
 
     fn checkpoint(&self) -> Result<(), KvError> {
@@ -213,7 +202,6 @@ impl View for EncryptedView<'_> {
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
-        self.table
-            .rows(range, direction, |stored| self.inner.range(stored, direction))
+        self.table.rows(range, direction, |stored| self.inner.range(stored, direction))
     }
 }

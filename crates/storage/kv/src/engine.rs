@@ -73,10 +73,7 @@ impl ShardCount {
     /// Rejects zero and counts above 64 with [`KvError::ShardCount`].
     pub fn new(count: u16) -> Result<Self, KvError> {
         if count == 0 || count > SHARDS_MAX {
-            return Err(KvError::ShardCount {
-                count,
-                max: SHARDS_MAX,
-            });
+            return Err(KvError::ShardCount { count, max: SHARDS_MAX });
         }
         Ok(Self(count))
     }
@@ -238,9 +235,8 @@ mod tests {
         let shards = ShardCount::new(8).expect("eight shards are allowed");
         // A replica id consists of its group's number and, in the low half, its node's.
         for low in [0, 1, 7] {
-            let used: BTreeSet<_> = (1..=64_u64)
-                .map(|group| TableId::new((group << 32) | low).shard(shards).get())
-                .collect();
+            let used: BTreeSet<_> =
+                (1..=64_u64).map(|group| TableId::new((group << 32) | low).shard(shards).get()).collect();
             assert_eq!(used.len(), 8, "{low}");
         }
         assert_eq!(shards.shards().count(), 8);

@@ -125,30 +125,9 @@ mod tests {
         let shard = ShardId::new(3);
         let detail = || "x".to_owned();
         let table = [
-            (
-                KvError::ShardLost {
-                    shard,
-                    cause: LossCause::Failed(detail()),
-                },
-                ErrorKind::Fault,
-                Some(shard),
-            ),
-            (
-                KvError::Unavailable {
-                    shard,
-                    detail: detail(),
-                },
-                ErrorKind::Transient,
-                None,
-            ),
-            (
-                KvError::Open {
-                    shard,
-                    detail: detail(),
-                },
-                ErrorKind::Fault,
-                None,
-            ),
+            (KvError::ShardLost { shard, cause: LossCause::Failed(detail()) }, ErrorKind::Fault, Some(shard)),
+            (KvError::Unavailable { shard, detail: detail() }, ErrorKind::Transient, None),
+            (KvError::Open { shard, detail: detail() }, ErrorKind::Fault, None),
             (KvError::InUse { shard }, ErrorKind::Transient, None),
             (KvError::Closed, ErrorKind::Fault, None),
             (KvError::KeyTooLong { bytes: 9 }, ErrorKind::Caller, None),

@@ -54,27 +54,20 @@ impl FjallEngine {
     /// # Errors
     /// Fails with [`KvError::Open`] if even an empty database cannot be opened, for example on a full disk.
     pub fn open(options: &FjallOptions) -> Result<Self, KvError> {
-        shard::remove_other_shards(&options.directory, SHARD).map_err(|error| KvError::Open {
-            shard: SHARD,
-            detail: error.to_string(),
-        })?;
+        shard::remove_other_shards(&options.directory, SHARD)
+            .map_err(|error| KvError::Open { shard: SHARD, detail: error.to_string() })?;
         let owned = options.clone();
         let create = move |directory: &Path, generation| recovery::create(directory, generation, &owned);
         let reopen = |directory: &Path| recovery::reopen(directory, options);
         let shard = Shard::open(SHARD, &options.directory, reopen, Box::new(create))?;
-        Ok(Self {
-            shard: Arc::new(shard),
-        })
+        Ok(Self { shard: Arc::new(shard) })
     }
 
     fn shard(&self, shard: ShardId) -> Result<&Shard<Store>, KvError> {
         if shard == SHARD {
             Ok(&self.shard)
         } else {
-            Err(KvError::Open {
-                shard,
-                detail: "no such shard".to_owned(),
-            })
+            Err(KvError::Open { shard, detail: "no such shard".to_owned() })
         }
     }
 }

@@ -36,12 +36,8 @@ impl<'a> Layers<'a> {
     /// the same order.
     pub fn over<'r>(&self, range: &KeyRange, direction: Direction, rows: Rows<'r>) -> Rows<'r> {
         let changes = self.changes(range, direction);
-        let cleared: Vec<Bytes> = self
-            .newest_first
-            .iter()
-            .flat_map(|batch| batch.cleared())
-            .cloned()
-            .collect();
+        let cleared: Vec<Bytes> =
+            self.newest_first.iter().flat_map(|batch| batch.cleared()).cloned().collect();
         if changes.is_empty() && cleared.is_empty() {
             return rows;
         }
@@ -130,11 +126,8 @@ mod tests {
 
     fn batch(puts: &[(&str, &str)], deletes: &[&str], clears: &[&str]) -> Batch {
         let mut batch = Batch::new();
-        clears
-            .iter()
-            .for_each(|prefix| batch.delete_prefix(prefix.to_string()));
-        puts.iter()
-            .for_each(|(key, value)| batch.put(key.to_string(), value.to_string()));
+        clears.iter().for_each(|prefix| batch.delete_prefix(prefix.to_string()));
+        puts.iter().for_each(|(key, value)| batch.put(key.to_string(), value.to_string()));
         deletes.iter().for_each(|key| batch.delete(key.to_string()));
         batch
     }
@@ -176,10 +169,7 @@ mod tests {
             ["p2=new", "q1=old", "q2=t"]
         );
         assert_eq!(Layers::new(&layers).lookup(b"p1"), Pending::Deleted);
-        assert_eq!(
-            Layers::new(&layers).lookup(b"q1"),
-            Pending::Put(Bytes::from("old"))
-        );
+        assert_eq!(Layers::new(&layers).lookup(b"q1"), Pending::Put(Bytes::from("old")));
         assert_eq!(Layers::new(&layers).lookup(b"r"), Pending::Untouched);
     }
 

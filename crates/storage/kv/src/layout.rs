@@ -79,11 +79,8 @@ mod tests {
             fs::write(directory.join("shelf-00/marker"), [0xff; 9]).expect("damaged");
             assert_eq!(found(), Some(Layout::Sled(shards)), "from another shard");
         }
-        let options = FjallOptions {
-            directory: directory.clone(),
-            cache_bytes: 1 << 20,
-            memtable_bytes: 1 << 20,
-        };
+        let options =
+            FjallOptions { directory: directory.clone(), cache_bytes: 1 << 20, memtable_bytes: 1 << 20 };
         let _fjall = FjallEngine::open(&options).expect("opened");
         assert_eq!(found(), Some(Layout::Fjall));
     }

@@ -25,11 +25,7 @@ pub struct MemoryEngine {
 impl MemoryEngine {
     /// Returns an engine whose shards are all new.
     pub fn new(shards: ShardCount) -> Self {
-        Self {
-            shards,
-            tables: Mutex::default(),
-            state: Mutex::default(),
-        }
+        Self { shards, tables: Mutex::default(), state: Mutex::default() }
     }
 }
 
@@ -40,27 +36,13 @@ impl Engine for MemoryEngine {
 
     fn table(&self, id: TableId) -> Arc<dyn Table> {
         let shard = id.shard(self.shards);
-        let new = || {
-            Arc::new(MemoryTable {
-                shard,
-                rows: RwLock::default(),
-            })
-        };
+        let new = || Arc::new(MemoryTable { shard, rows: RwLock::default() });
         Arc::clone(self.tables.lock().entry(id).or_insert_with(new)) as Arc<dyn Table>
     }
 
     fn report(&self, shard: ShardId) -> Result<ShardReport, KvError> {
-        let reason = self
-            .state
-            .lock()
-            .get(&shard)
-            .cloned()
-            .unwrap_or(RebuildReason::New);
-        Ok(ShardReport {
-            shard,
-            state: ShardState::Rebuild(reason),
-            bytes_on_disk: 0,
-        })
+        let reason = self.state.lock().get(&shard).cloned().unwrap_or(RebuildReason::New);
+        Ok(ShardReport { shard, state: ShardState::Rebuild(reason), bytes_on_disk: 0 })
     }
 
     fn wipe_shard(&self, shard: ShardId) -> Result<(), KvError> {
@@ -86,9 +68,7 @@ struct MemoryTable {
 
 impl MemoryTable {
     fn snapshot(&self) -> MemoryView {
-        MemoryView {
-            rows: Arc::clone(&self.rows.read()),
-        }
+        MemoryView { rows: Arc::clone(&self.rows.read()) }
     }
 }
 
@@ -122,11 +102,7 @@ impl Table for MemoryTable {
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
-        Ok(Box::new(Cursor {
-            rows: self.snapshot().rows,
-            rest: range.clone(),
-            direction,
-        }))
+        Ok(Box::new(Cursor { rows: self.snapshot().rows, rest: range.clone(), direction }))
     }
 
     fn view(&self) -> Result<Box<dyn View + '_>, KvError> {
@@ -153,11 +129,7 @@ impl View for MemoryView {
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
-        Ok(Box::new(Cursor {
-            rows: Arc::clone(&self.rows),
-            rest: range.clone(),
-            direction,
-        }))
+        Ok(Box::new(Cursor { rows: Arc::clone(&self.rows), rest: range.clone(), direction }))
     }
 }
 
@@ -177,10 +149,7 @@ impl Iterator for Cursor {
             Direction::Forward => rows.next()?,
             Direction::Reverse => rows.next_back()?,
         };
-        let row = Row {
-            key: key.clone(),
-            value: value.clone(),
-        };
+        let row = Row { key: key.clone(), value: value.clone() };
         drop(rows);
         self.rest = match self.direction {
             Direction::Forward => KeyRange::between(Bound::Excluded(&row.key), self.rest.to()),
@@ -194,9 +163,5 @@ fn select<'a>(
     rows: &'a Map,
     range: &KeyRange,
 ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a Bytes)> + use<'a> {
-    range
-        .bounds()
-        .map(|bounds| rows.range::<[u8], _>(bounds))
-        .into_iter()
-        .flatten()
+    range.bounds().map(|bounds| rows.range::<[u8], _>(bounds)).into_iter().flatten()
 }

@@ -40,26 +40,17 @@ pub struct KeyRange {
 impl KeyRange {
     /// Returns the range of all keys.
     pub fn all() -> Self {
-        Self {
-            from: Bound::Unbounded,
-            to: Bound::Unbounded,
-        }
+        Self { from: Bound::Unbounded, to: Bound::Unbounded }
     }
 
     /// Returns the range of the keys that start with `prefix`.
     pub fn prefix(prefix: &[u8]) -> Self {
-        Self {
-            from: Bound::Included(prefix.to_vec()),
-            to: prefix_end(prefix),
-        }
+        Self { from: Bound::Included(prefix.to_vec()), to: prefix_end(prefix) }
     }
 
     /// Returns the range between two bounds. It is empty if `from` is greater than `to`.
     pub fn between(from: Bound<&[u8]>, to: Bound<&[u8]>) -> Self {
-        Self {
-            from: from.map(<[u8]>::to_vec),
-            to: to.map(<[u8]>::to_vec),
-        }
+        Self { from: from.map(<[u8]>::to_vec), to: to.map(<[u8]>::to_vec) }
     }
 
     /// Returns the lower bound.

@@ -50,14 +50,8 @@ pub(crate) struct Shard<D> {
 type Create<D> = Box<dyn Fn(&Path, u64) -> Result<D, LossCause> + Send + Sync>;
 
 enum Slot<D> {
-    Open {
-        instance: Arc<Instance<D>>,
-        state: ShardState,
-    },
-    Lost {
-        cause: LossCause,
-        generation: u64,
-    },
+    Open { instance: Arc<Instance<D>>, state: ShardState },
+    Lost { cause: LossCause, generation: u64 },
     Closed,
 }
 
@@ -79,22 +73,11 @@ impl<D: Database> Shard<D> {
         create: Create<D>,
     ) -> Result<Self, KvError> {
         let directory = shard_directory(root, id);
-        let failed = |error: io::Error| KvError::Open {
-            shard: id,
-            detail: error.to_string(),
-        };
+        let failed = |error: io::Error| KvError::Open { shard: id, detail: error.to_string() };
         fs::create_dir_all(&directory).map_err(failed)?;
-        let mut shard = Self {
-            id,
-            directory,
-            create,
-            slot: RwLock::new(Slot::Closed),
-        };
+        let mut shard = Self { id, directory, create, slot: RwLock::new(Slot::Closed) };
         *shard.slot.get_mut() = match reopen(&shard.directory).map_err(failed)? {
-            Ok(instance) => Slot::Open {
-                instance: Arc::new(instance),
-                state: ShardState::Trusted,
-            },
+            Ok(instance) => Slot::Open { instance: Arc::new(instance), state: ShardState::Trusted },
             Err(reason) => shard.open_empty(newest_generation(&shard.directory).map_err(failed)?, reason)?,
         };
         Ok(shard)
@@ -112,10 +95,7 @@ impl<D: Database> Shard<D> {
     pub(crate) fn instance(&self) -> Result<Arc<Instance<D>>, KvError> {
         match &*self.slot.read() {
             Slot::Open { instance, .. } => Ok(Arc::clone(instance)),
-            Slot::Lost { cause, .. } => Err(KvError::ShardLost {
-                shard: self.id,
-                cause: cause.clone(),
-            }),
+            Slot::Lost { cause, .. } => Err(KvError::ShardLost { shard: self.id, cause: cause.clone() }),
             Slot::Closed => Err(KvError::Closed),
         }
     }
@@ -147,11 +127,7 @@ impl<D: Database> Shard<D> {
             Slot::Lost { cause, .. } => ShardState::Lost(cause.clone()),
             Slot::Closed => return Err(KvError::Closed),
         };
-        Ok(ShardReport {
-            shard: self.id,
-            state,
-            bytes_on_disk: bytes_below(&self.directory),
-        })
+        Ok(ShardReport { shard: self.id, state, bytes_on_disk: bytes_below(&self.directory) })
     }
 
     /// Advances the shard to a new, empty generation of files. On a full disk it fails and keeps the old ones: a rebuild
@@ -163,10 +139,8 @@ impl<D: Database> Shard<D> {
             Slot::Lost { generation, .. } => *generation,
             Slot::Closed => return Err(KvError::Closed),
         };
-        require_space(&self.directory).map_err(|error| KvError::Open {
-            shard: self.id,
-            detail: error.to_string(),
-        })?;
+        require_space(&self.directory)
+            .map_err(|error| KvError::Open { shard: self.id, detail: error.to_string() })?;
         let fresh = self.open_empty(generation, RebuildReason::Wiped)?;
         drop_in_background(std::mem::replace(&mut *slot, fresh));
         Ok(())
@@ -184,19 +158,13 @@ impl<D: Database> Shard<D> {
     pub(crate) fn lose(&self, failed: u64, cause: LossCause) -> KvError {
         let mut slot = self.slot.write();
         if matches!(&*slot, Slot::Open { instance, .. } if instance.generation == failed) {
-            let lost = Slot::Lost {
-                cause: cause.clone(),
-                generation: failed,
-            };
+            let lost = Slot::Lost { cause: cause.clone(), generation: failed };
             match std::mem::replace(&mut *slot, lost) {
                 failed if D::IS_DROPPED_AFTER_FAILURE => drop_in_background(failed),
                 failed => std::mem::forget(failed),
             }
         }
-        KvError::ShardLost {
-            shard: self.id,
-            cause,
-        }
+        KvError::ShardLost { shard: self.id, cause }
     }
 
     /// Opens the generation after `last` and removes all others.
@@ -208,14 +176,9 @@ impl<D: Database> Shard<D> {
         for (_, old) in generations(&self.directory).unwrap_or_default() {
             drop(fs::remove_dir_all(old));
         }
-        let db = (self.create)(&self.directory, generation).map_err(|cause| KvError::Open {
-            shard: self.id,
-            detail: cause.to_string(),
-        })?;
-        Ok(Slot::Open {
-            instance: Arc::new(Instance { db, generation }),
-            state: ShardState::Rebuild(reason),
-        })
+        let db = (self.create)(&self.directory, generation)
+            .map_err(|cause| KvError::Open { shard: self.id, detail: cause.to_string() })?;
+        Ok(Slot::Open { instance: Arc::new(Instance { db, generation }), state: ShardState::Rebuild(reason) })
     }
 }
 
@@ -231,12 +194,7 @@ pub(crate) fn require_space(directory: &Path) -> io::Result<()> {
     // A leftover is overwritten by the next check.
     drop(fs::remove_file(probe));
     match written {
-        Err(error)
-            if matches!(
-                error.kind(),
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
-            ) =>
-        {
+        Err(error) if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) => {
             Err(error)
         }
         _ => Ok(()),
@@ -249,9 +207,8 @@ fn drop_in_background<D: Send + Sync + 'static>(slot: Slot<D>) {
     let Slot::Open { instance, .. } = slot else {
         return;
     };
-    let dropper = thread::Builder::new()
-        .name("bury-partition".to_owned())
-        .spawn(|| guarded(|| drop(instance)));
+    let dropper =
+        thread::Builder::new().name("bury-partition".to_owned()).spawn(|| guarded(|| drop(instance)));
     // If spawning failed, the closure and with it the instance were dropped on this thread.
     drop(dropper);
 }

@@ -85,11 +85,7 @@ impl SledEngine {
             });
             opened.collect::<Result<_, KvError>>()
         })?;
-        Ok(Self {
-            options,
-            shards,
-            tables: Mutex::default(),
-        })
+        Ok(Self { options, shards, tables: Mutex::default() })
     }
 
     /// Returns whether [`open`](Self::open) would discard a shard because it was in use when an earlier boot ended. Changes nothing.
@@ -106,10 +102,7 @@ impl SledEngine {
     }
 
     fn shard(&self, id: ShardId) -> Result<&Arc<SledShard>, KvError> {
-        let no_such = || KvError::Open {
-            shard: id,
-            detail: "no such shard".to_owned(),
-        };
+        let no_such = || KvError::Open { shard: id, detail: "no such shard".to_owned() };
         self.shards.get(&id).ok_or_else(no_such)
     }
 }

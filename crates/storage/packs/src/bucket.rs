@@ -96,11 +96,7 @@ impl ObjectBucket {
     /// Returns a cluster's part of a location.
     #[must_use]
     pub fn new(location: Location, cluster: impl Fn() -> Option<ClusterId> + Send + Sync + 'static) -> Self {
-        Self {
-            location,
-            cluster: Box::new(cluster),
-            store: OnceCell::new(),
-        }
+        Self { location, cluster: Box::new(cluster), store: OnceCell::new() }
     }
 
     async fn open(&self) -> Result<(&dyn ObjectStore, ClusterId), BucketError> {
@@ -110,9 +106,9 @@ impl ObjectBucket {
             let bulkhead = location.bulkhead();
             let opened = bulkhead.run_blocking(move || match &location {
                 // Otherwise mail would go to the mount point of an absent share.
-                Location::Directory(directory) if !directory.is_dir() => Err(failed(&format_args!(
-                    "there is no directory {location}; create or mount it"
-                ))),
+                Location::Directory(directory) if !directory.is_dir() => {
+                    Err(failed(&format_args!("there is no directory {location}; create or mount it")))
+                }
                 location => location.open().map_err(|error| failed(&error)),
             });
             opened.await.map_err(|error| failed(&error))?
@@ -166,11 +162,7 @@ impl Bucket for ObjectBucket {
 
     async fn delete(&self, name: ObjectName) -> Result<(), BucketError> {
         let (store, cluster) = self.open().await?;
-        match store
-            .delete(&path(cluster, name))
-            .await
-            .map_err(BucketError::from)
-        {
+        match store.delete(&path(cluster, name)).await.map_err(BucketError::from) {
             Err(BucketError::Missing) => Ok(()),
             deleted => deleted,
         }
@@ -180,9 +172,7 @@ impl Bucket for ObjectBucket {
         let listing = self.open().map_ok(|(store, cluster)| {
             let objects = store.list(Some(&folder(cluster))).map_err(BucketError::from);
             objects.try_filter_map(move |object| {
-                let written = u64::try_from(object.last_modified.timestamp_millis())
-                    .ok()
-                    .map(Timestamp);
+                let written = u64::try_from(object.last_modified.timestamp_millis()).ok().map(Timestamp);
                 std::future::ready(Ok(pack_at(cluster, &object.location).zip(written)))
             })
         });
@@ -191,19 +181,10 @@ impl Bucket for ObjectBucket {
 
     async fn other_cluster(&self) -> Result<Option<ClusterId>, BucketError> {
         let (store, own) = self.open().await?;
-        let folders = store
-            .list_with_delimiter(Some(&Path::from(CLUSTERS)))
-            .await?
-            .common_prefixes;
-        let clusters = folders
-            .iter()
-            .filter_map(|folder| ClusterId::from_hex(folder.filename()?));
+        let folders = store.list_with_delimiter(Some(&Path::from(CLUSTERS))).await?.common_prefixes;
+        let clusters = folders.iter().filter_map(|folder| ClusterId::from_hex(folder.filename()?));
         for other in clusters.filter(|cluster| *cluster != own).collect::<Vec<_>>() {
-            match store
-                .head(&path(other, ObjectName::Claim))
-                .await
-                .map_err(BucketError::from)
-            {
+            match store.head(&path(other, ObjectName::Claim)).await.map_err(BucketError::from) {
                 Err(BucketError::Missing) => {}
                 claim => return claim.map(|_| Some(other)),
             }

@@ -115,9 +115,7 @@ fn payload(bytes: Bytes) -> GetResultPayload {
 }
 
 fn unsupported(reason: &'static str) -> Error {
-    Error::NotSupported {
-        source: reason.into(),
-    }
+    Error::NotSupported { source: reason.into() }
 }
 
 #[cfg(test)]
@@ -136,25 +134,16 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         mkfifoat(CWD, directory.path().join("hung"), Mode::RUSR).expect("a FIFO");
         let mut builder = tokio::runtime::Builder::new_current_thread();
-        builder
-            .max_blocking_threads(Location::THREADS_MAX + 1)
-            .enable_time();
+        builder.max_blocking_threads(Location::THREADS_MAX + 1).enable_time();
         let runtime = builder.build().expect("a runtime");
         let read = || async {
-            let files = Location::Directory(directory.path().to_owned())
-                .open()
-                .expect("opened");
-            tokio::time::timeout(Duration::from_millis(1), files.get(&Path::from("hung")))
-                .await
-                .is_err()
+            let files = Location::Directory(directory.path().to_owned()).open().expect("opened");
+            tokio::time::timeout(Duration::from_millis(1), files.get(&Path::from("hung"))).await.is_err()
         };
         let (timed_out, other) = runtime.block_on(async {
             let timed_out = join_all((0..4 * Location::THREADS_MAX).map(|_| read())).await;
             let other = tokio::task::spawn_blocking(|| ());
-            (
-                timed_out,
-                tokio::time::timeout(Duration::from_secs(30), other).await,
-            )
+            (timed_out, tokio::time::timeout(Duration::from_secs(30), other).await)
         });
         runtime.shutdown_background();
         assert!(timed_out.into_iter().all(|timed_out| timed_out) && other.is_ok());

@@ -36,10 +36,7 @@ impl Error {
     pub fn io(path: &std::path::Path, source: std::io::Error) -> Self {
         Self::Unreachable {
             object: path.display().to_string(),
-            source: object_store::Error::Generic {
-                store: "file system",
-                source: source.into(),
-            },
+            source: object_store::Error::Generic { store: "file system", source: source.into() },
         }
     }
 

@@ -89,11 +89,7 @@ impl FileWriter {
     #[must_use]
     pub fn new(key: Option<&SealKey>, kind: Kind, id: FileId) -> Self {
         let header = header(kind, key.is_some(), id);
-        Self {
-            data: header.to_vec(),
-            seal: Seal::new(key, &header),
-            frames: 0,
-        }
+        Self { data: header.to_vec(), seal: Seal::new(key, &header), frames: 0 }
     }
 
     /// Adds a frame and returns its size, including the length prefix.
@@ -112,10 +108,7 @@ impl FileWriter {
 
     fn close(&mut self, content: &[u8], is_last: bool) -> u32 {
         let mut frame = encoded(content);
-        let number = FrameNumber {
-            number: self.frames,
-            is_last,
-        };
+        let number = FrameNumber { number: self.frames, is_last };
         self.seal.close(number, &mut frame);
         self.frames += 1;
         let length = u32::try_from(frame.len()).expect("invariant: a message is smaller than 1 GiB");
@@ -146,9 +139,7 @@ impl FrameReader {
     #[must_use]
     pub fn new(key: Option<&SealKey>, kind: Kind, id: FileId) -> Self {
         let header = header(kind, key.is_some(), id);
-        Self {
-            seal: Seal::new(key, &header),
-        }
+        Self { seal: Seal::new(key, &header) }
     }
 
     /// Returns the content of a length-prefixed frame, or `None` if it is damaged.
@@ -199,12 +190,7 @@ impl Frames {
             return None;
         }
         data.advance(HEADER_BYTES);
-        Some(Self {
-            id,
-            reader: FrameReader::new(key, kind, id),
-            rest: Some(data),
-            number: 0,
-        })
+        Some(Self { id, reader: FrameReader::new(key, kind, id), rest: Some(data), number: 0 })
     }
 }
 
@@ -214,9 +200,7 @@ impl Iterator for Frames {
     fn next(&mut self) -> Option<Option<Bytes>> {
         let mut rest = self.rest.take()?;
         let length = rest.get(..LENGTH_BYTES).and_then(|length| length.try_into().ok());
-        let Some(length) = length
-            .map(u32::from_be_bytes)
-            .and_then(|length| usize::try_from(length).ok())
+        let Some(length) = length.map(u32::from_be_bytes).and_then(|length| usize::try_from(length).ok())
         else {
             return Some(None);
         };
@@ -262,10 +246,7 @@ fn decoded(mut encoded: Bytes) -> Option<Bytes> {
     match encoded.try_get_u8().ok()? {
         UNCOMPRESSED => Some(encoded),
         COMPRESSED => {
-            let length = encoded
-                .try_get_u32()
-                .ok()
-                .filter(|length| *length <= CONTENT_BYTES_MAX)?;
+            let length = encoded.try_get_u32().ok().filter(|length| *length <= CONTENT_BYTES_MAX)?;
             let length = usize::try_from(length).ok()?;
             let content = DECOMPRESSOR
                 .with_borrow_mut(|decompressor| decompressor.as_mut()?.decompress(&encoded, length).ok())?;
@@ -315,20 +296,10 @@ mod tests {
     fn a_damaged_frame_does_not_hide_the_others() {
         let whole = file(None, &[b"first", b"second", b"third"]);
         let mut damaged = whole.to_vec();
-        let at = damaged
-            .windows(6)
-            .position(|part| part == b"second")
-            .expect("exists");
+        let at = damaged.windows(6).position(|part| part == b"second").expect("exists");
         damaged[at] = b'S';
         let frames = Frames::begin(None, Kind::Log, damaged.into()).expect("a file");
         let read: Vec<_> = frames.collect();
-        assert_eq!(
-            read,
-            [
-                Some(Bytes::from_static(b"first")),
-                None,
-                Some(Bytes::from_static(b"third"))
-            ]
-        );
+        assert_eq!(read, [Some(Bytes::from_static(b"first")), None, Some(Bytes::from_static(b"third"))]);
     }
 }

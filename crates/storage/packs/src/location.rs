@@ -66,16 +66,12 @@ impl Location {
                     object: directory.display().to_string(),
                     source,
                 })?;
-                Ok(Arc::new(Directory {
-                    files: store.with_fsync(true),
-                    bulkhead: self.bulkhead(),
-                }))
+                Ok(Arc::new(Directory { files: store.with_fsync(true), bulkhead: self.bulkhead() }))
             }
             Self::S3(location) => location.open(),
-            Self::Memory(memory) if memory.is_away.load(Ordering::Relaxed) => Err(Error::io(
-                Path::new("memory"),
-                std::io::ErrorKind::NotConnected.into(),
-            )),
+            Self::Memory(memory) if memory.is_away.load(Ordering::Relaxed) => {
+                Err(Error::io(Path::new("memory"), std::io::ErrorKind::NotConnected.into()))
+            }
             Self::Memory(memory) => Ok(Arc::clone(&memory.files) as _),
         }
     }

@@ -19,11 +19,7 @@ impl PackWriter {
     /// Starts a pack.
     #[must_use]
     pub fn new(id: PackId, key: &PackKey) -> Self {
-        Self(FileWriter::new(
-            Some(&SealKey::from_secret(&key.0)),
-            Kind::Mail,
-            id.0,
-        ))
+        Self(FileWriter::new(Some(&SealKey::from_secret(&key.0)), Kind::Mail, id.0))
     }
 
     /// Adds a body, and returns the size of its frame.
@@ -96,10 +92,7 @@ mod tests {
             assert_eq!(count(ID, &KEY, damaged.into()), 2, "{at}");
             assert!(count(ID, &KEY, frames.slice(..at)) < 3, "{at}");
         }
-        let renamed = [PackedBody {
-            name: rows[1].name,
-            ..rows[0]
-        }];
+        let renamed = [PackedBody { name: rows[1].name, ..rows[0] }];
         assert_eq!(open(ID, &KEY, 0, &renamed, frames).next(), Some(None));
     }
 }

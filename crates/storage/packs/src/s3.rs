@@ -151,31 +151,14 @@ mod tests {
             url: "http://127.0.0.1:9/credentials".to_owned(),
             token_file: token_file.to_owned(),
         };
-        let instance = S3Identity::Instance {
-            endpoint: "127.0.0.1:9".to_owned(),
-        };
+        let instance = S3Identity::Instance { endpoint: "127.0.0.1:9".to_owned() };
         for (error, cause) in [
-            (
-                with(&|location| location.bucket = "my mail".to_owned()),
-                "bucket name",
-            ),
+            (with(&|location| location.bucket = "my mail".to_owned()), "bucket name"),
             (with(&|location| location.region = "eu\n".to_owned()), "region"),
-            (
-                with(&|location| location.ca_pem = Some(b"-----BEGIN CERTIFICATE-----\n".to_vec())),
-                "PEM",
-            ),
-            (
-                with(&|location| location.identity = instance.clone()),
-                "credentials endpoint",
-            ),
-            (
-                with(&|location| location.identity = container(&token_file)),
-                "line break",
-            ),
-            (
-                with(&|location| location.identity = container(&directory.path().join("absent"))),
-                "absent",
-            ),
+            (with(&|location| location.ca_pem = Some(b"-----BEGIN CERTIFICATE-----\n".to_vec())), "PEM"),
+            (with(&|location| location.identity = instance.clone()), "credentials endpoint"),
+            (with(&|location| location.identity = container(&token_file)), "line break"),
+            (with(&|location| location.identity = container(&directory.path().join("absent"))), "absent"),
         ] {
             assert!(error.contains(cause), "{error}");
         }
@@ -185,10 +168,7 @@ mod tests {
     fn error_response_is_reduced_to_code_and_message() {
         let response = "403 Forbidden: <?xml version=\"1.0\"?>\n<Error><Code>SignatureDoesNotMatch</Code>\
             <Message>Check your\nkey.</Message><CanonicalRequest>x-amz-security-token:abc</CanonicalRequest></Error>";
-        let error = object_store::Error::Generic {
-            store: "S3",
-            source: response.into(),
-        };
+        let error = object_store::Error::Generic { store: "S3", source: response.into() };
         assert_eq!(
             describe(&error),
             "Generic S3 error: 403 Forbidden: SignatureDoesNotMatch: Check your key."

@@ -146,10 +146,7 @@ mod tests {
     fn frame_opens_only_with_its_key_header_and_number() {
         let secret = key("0123456789abcdef0123456789abcdef\n").expect("a key");
         let other = key("0123456789abcdef0123456789abcdee").expect("a key");
-        let first = FrameNumber {
-            number: 0,
-            is_last: false,
-        };
+        let first = FrameNumber { number: 0, is_last: false };
         for key in [None, Some(&secret)] {
             let mut closed = b"some mail".to_vec();
             Seal::new(key, b"header").close(first, &mut closed);
@@ -162,10 +159,7 @@ mod tests {
             assert_eq!(open(key, b"headed", first), None);
             let second = FrameNumber { number: 1, ..first };
             assert_eq!(open(key, b"header", second), None);
-            let last = FrameNumber {
-                is_last: true,
-                ..first
-            };
+            let last = FrameNumber { is_last: true, ..first };
             assert_eq!(open(key, b"header", last), None);
             assert_eq!(open(Some(&other), b"header", first), None);
         }

@@ -12,15 +12,8 @@ use wal::{Entry, GroupId, Log, LogIndex, LogPosition, Term, Wal, WalOptions};
 
 fn entry(index: u64) -> Entry {
     let id = Bytes::from_static(b"12345678");
-    let position = LogPosition {
-        term: Term(1),
-        index: LogIndex(index),
-        id,
-    };
-    Entry {
-        position,
-        payload: Bytes::from(vec![7; 300]),
-    }
+    let position = LogPosition { term: Term(1), index: LogIndex(index), id };
+    Entry { position, payload: Bytes::from(vec![7; 300]) }
 }
 
 /// Each writer appends `count` entries to its own group and waits for each.
@@ -49,10 +42,7 @@ fn append(criterion: &mut Criterion) {
     let dir = tempfile::tempdir().expect("temporary directory");
     let disk = Arc::new(RealDisk::open(dir.path()).expect("disk"));
     let path = DiskPath::new("wal").expect("path");
-    let options = WalOptions {
-        reserve_bytes: 0,
-        ..WalOptions::default()
-    };
+    let options = WalOptions { reserve_bytes: 0, ..WalOptions::default() };
     let log = Log::spawn(Wal::open(disk, path, options).expect("log")).expect("thread");
     let mut group = criterion.benchmark_group("append 300 B");
     let mut next_group = 0;

@@ -34,11 +34,7 @@ impl Wal {
             let Some((oldest, segment)) = index.segments.first_key_value() else {
                 return Ok(CompactionStep::Idle);
             };
-            (
-                *oldest,
-                segment.live_bytes,
-                bytes > 2 * live + 2 * self.store.options.segment_bytes,
-            )
+            (*oldest, segment.live_bytes, bytes > 2 * live + 2 * self.store.options.segment_bytes)
         };
         if oldest == self.active.id {
             return Ok(CompactionStep::Idle);
@@ -47,11 +43,7 @@ impl Wal {
             self.remove_segment(oldest)?;
             return Ok(CompactionStep::Removed(oldest));
         }
-        if worthwhile {
-            self.carry(oldest).map(CompactionStep::Carried)
-        } else {
-            Ok(CompactionStep::Idle)
-        }
+        if worthwhile { self.carry(oldest).map(CompactionStep::Carried) } else { Ok(CompactionStep::Idle) }
     }
 
     /// Copies up to one step's worth of the segment's live entries to the end of the log.
@@ -69,9 +61,7 @@ impl Wal {
         self.builder.clear();
         let placed: Vec<_> = {
             let index = index.read();
-            let frames = entries
-                .iter()
-                .map(|(group, entry)| sequences.carry(&index, *group, entry));
+            let frames = entries.iter().map(|(group, entry)| sequences.carry(&index, *group, entry));
             frames.map(|frame| (frame, self.builder.push(&frame))).collect()
         };
         self.write_frames(&placed)?;
@@ -102,10 +92,7 @@ impl Wal {
             .and_then(|path| self.store.disk.remove(&path))
             .and_then(|()| self.store.disk.sync_dir(&self.store.dir));
         self.poison_on_error(removed)?;
-        tracing::info!(
-            segment = segment.0,
-            "deleted a log segment that holds nothing live"
-        );
+        tracing::info!(segment = segment.0, "deleted a log segment that holds nothing live");
         Ok(())
     }
 }

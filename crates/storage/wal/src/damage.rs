@@ -86,11 +86,7 @@ impl fmt::Display for DamageReport {
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} at byte {}, {} bytes: ",
-            self.segment, self.offset, self.len
-        )?;
+        write!(f, "{} at byte {}, {} bytes: ", self.segment, self.offset, self.len)?;
         match self.reason {
             DamageReason::SegmentHeader => f.write_str("unreadable segment header"),
             DamageReason::BeforeValidData => f.write_str("unreadable bytes before valid batches"),

@@ -109,9 +109,7 @@ impl From<disk::Error> for Error {
     fn from(source: disk::Error) -> Self {
         match source {
             disk::Error::NoSpace { .. } => Self::NoSpace,
-            source => Self::Disk {
-                source: Arc::new(source),
-            },
+            source => Self::Disk { source: Arc::new(source) },
         }
     }
 }

@@ -207,10 +207,7 @@ impl Index {
         let Some(state) = self.groups.get_mut(&group) else {
             return;
         };
-        let position = index
-            .0
-            .checked_sub(state.first.0)
-            .and_then(|position| usize::try_from(position).ok());
+        let position = index.0.checked_sub(state.first.0).and_then(|position| usize::try_from(position).ok());
         let Some(slot) = position.and_then(|position| state.entries.get_mut(position)) else {
             return;
         };
@@ -234,17 +231,11 @@ impl Index {
         let Some(state) = self.groups.get_mut(&group) else {
             return;
         };
-        if state
-            .purged
-            .as_ref()
-            .is_some_and(|purged| purged.index >= upto.index)
-        {
+        if state.purged.as_ref().is_some_and(|purged| purged.index >= upto.index) {
             return;
         }
         let drop = upto.index.next().0.saturating_sub(state.first.0);
-        let drop = usize::try_from(drop)
-            .unwrap_or(usize::MAX)
-            .min(state.entries.len());
+        let drop = usize::try_from(drop).unwrap_or(usize::MAX).min(state.entries.len());
         let kept = state.entries.split_off(drop);
         let dropped = std::mem::replace(&mut state.entries, kept);
         state.first = state.first.max(upto.index.next());
@@ -265,26 +256,19 @@ impl Index {
     }
 
     fn count(&mut self, group: GroupId, location: Location, live: bool) {
-        let segment = self
-            .segments
-            .get_mut(&location.segment)
-            .map(|segment| &mut segment.live_bytes);
+        let segment = self.segments.get_mut(&location.segment).map(|segment| &mut segment.live_bytes);
         let group = self.groups.get_mut(&group).map(|group| &mut group.bytes);
         let len = u64::from(location.len);
         for bytes in segment.into_iter().chain(group) {
-            *bytes = if live {
-                *bytes + len
-            } else {
-                bytes.saturating_sub(len)
-            };
+            *bytes = if live { *bytes + len } else { bytes.saturating_sub(len) };
         }
     }
 
     /// Returns (bytes of all segments, bytes of live entries).
     pub(crate) fn totals(&self) -> (u64, u64) {
-        self.segments.values().fold((0, 0), |(bytes, live), segment| {
-            (bytes + segment.bytes, live + segment.live_bytes)
-        })
+        self.segments
+            .values()
+            .fold((0, 0), |(bytes, live), segment| (bytes + segment.bytes, live + segment.live_bytes))
     }
 }
 
@@ -301,10 +285,7 @@ impl LogEnd {
         let Some(group) = group else {
             return Self::default();
         };
-        Self {
-            next: group.next(),
-            purged: group.purged.as_ref().map(|purged| purged.index),
-        }
+        Self { next: group.next(), purged: group.purged.as_ref().map(|purged| purged.index) }
     }
 
     /// Advances the end as `operation` will.
@@ -313,20 +294,12 @@ impl LogEnd {
             Operation::Append(Entry { position, .. }) | Operation::Purge(position)
                 if position.index > INDEX_MAX =>
             {
-                return Err(Error::NotContiguous {
-                    group,
-                    index: position.index,
-                    expected: INDEX_MAX,
-                });
+                return Err(Error::NotContiguous { group, index: position.index, expected: INDEX_MAX });
             }
             Operation::Append(entry) => {
                 let index = entry.position.index;
                 if let Some(expected) = self.next.filter(|expected| *expected != index) {
-                    return Err(Error::NotContiguous {
-                        group,
-                        index,
-                        expected,
-                    });
+                    return Err(Error::NotContiguous { group, index, expected });
                 }
                 self.next = Some(index.next());
             }

@@ -61,12 +61,7 @@ impl Wal {
         previous: Option<(SegmentId, u64)>,
     ) -> Result<Self> {
         let active = store.begin_segment(id, previous)?;
-        Ok(Self {
-            store,
-            active,
-            poison: None,
-            builder: BatchBuilder::default(),
-        })
+        Ok(Self { store, active, poison: None, builder: BatchBuilder::default() })
     }
 
     pub(crate) fn store(&self) -> &SegmentStore {
@@ -117,9 +112,7 @@ impl Wal {
         let index = self.store.index.read();
         let mut ends: BTreeMap<GroupId, LogEnd> = BTreeMap::new();
         for Record { group, operation } in records {
-            let end = ends
-                .entry(*group)
-                .or_insert_with(|| LogEnd::of(index.groups.get(group)));
+            let end = ends.entry(*group).or_insert_with(|| LogEnd::of(index.groups.get(group)));
             if let Operation::Append(entry) = operation {
                 check_size(entry, self.store.options.record_bytes_max)?;
             }
@@ -140,9 +133,7 @@ impl Wal {
                 len: u32::try_from(*len).unwrap_or(u32::MAX),
                 term: frame.term,
             };
-            index
-                .apply(frame, location)
-                .expect("invariant: records are checked before they are written");
+            index.apply(frame, location).expect("invariant: records are checked before they are written");
         }
         if let Some(segment) = index.segments.get_mut(&self.active.id) {
             segment.bytes = self.active.position;
@@ -155,10 +146,7 @@ impl Wal {
         let start = self.active.position;
         let len = self.builder.padded_bytes();
         let bytes = self.builder.finish(self.active.id, start, self.store.next_batch);
-        let synced = Synced {
-            batch: self.store.next_batch,
-            segment: self.active.id,
-        };
+        let synced = Synced { batch: self.store.next_batch, segment: self.active.id };
         let file = &self.active.file;
         let written = file
             .write_all_at(bytes, start)
@@ -210,9 +198,7 @@ impl Wal {
     pub(crate) fn check_poison(&self) -> Result<()> {
         match &self.poison {
             None => Ok(()),
-            Some(cause) => Err(Error::Poisoned {
-                cause: Arc::clone(cause),
-            }),
+            Some(cause) => Err(Error::Poisoned { cause: Arc::clone(cause) }),
         }
     }
 
@@ -243,11 +229,7 @@ impl SegmentStore {
             tracing::debug!(segment = ?id, "removed an unfinished log segment, because the disk is full");
         }
         let active = created?;
-        let used = SegmentUse {
-            file: Arc::clone(&active.file),
-            bytes: active.position,
-            live_bytes: 0,
-        };
+        let used = SegmentUse { file: Arc::clone(&active.file), bytes: active.position, live_bytes: 0 };
         self.index.write().segments.insert(id, used);
         self.next_batch = BatchNumber(self.next_batch.0 + 1);
         Ok(active)
@@ -258,17 +240,10 @@ impl SegmentStore {
         id: SegmentId,
         previous: Option<(SegmentId, u64)>,
     ) -> disk::Result<ActiveSegment> {
-        let header = SegmentHeader {
-            segment: id,
-            first_batch: self.next_batch,
-            previous,
-            repair: self.repair,
-        };
+        let header =
+            SegmentHeader { segment: id, first_batch: self.next_batch, previous, repair: self.repair };
         let mut bytes = header.encode();
-        bytes.extend_from_slice(
-            self.checkpoint()
-                .finish(id, SEGMENT_HEADER_BYTES, self.next_batch),
-        );
+        bytes.extend_from_slice(self.checkpoint().finish(id, SEGMENT_HEADER_BYTES, self.next_batch));
         let file = self.disk.create_new(&segment_path(&self.dir, id)?)?;
         file.write_all_at(&bytes, 0)?;
         let position = bytes.len() as u64;
@@ -276,18 +251,9 @@ impl SegmentStore {
         write_zeros(&*file, position, allocated)?;
         file.sync_data()?;
         self.disk.sync_dir(&self.dir)?;
-        self.watermark.record(Synced {
-            batch: self.next_batch,
-            segment: id,
-        })?;
+        self.watermark.record(Synced { batch: self.next_batch, segment: id })?;
         self.watermark.sync()?;
-        Ok(ActiveSegment {
-            id,
-            file,
-            position,
-            allocated,
-            start: position,
-        })
+        Ok(ActiveSegment { id, file, position, allocated, start: position })
     }
 
     fn checkpoint(&self) -> BatchBuilder {
@@ -381,12 +347,7 @@ pub(crate) fn read_entry(
     index: LogIndex,
     location: Location,
 ) -> Result<Entry> {
-    let corrupt = || Error::CorruptEntry {
-        group,
-        index,
-        segment: location.segment,
-        offset: location.offset,
-    };
+    let corrupt = || Error::CorruptEntry { group, index, segment: location.segment, offset: location.offset };
     let mut bytes = vec![0; location.len as usize];
     match file.read_exact_at(&mut bytes, location.offset) {
         Err(disk::Error::PastEnd { .. }) => return Err(corrupt()),
@@ -395,9 +356,5 @@ pub(crate) fn read_entry(
     let (frame, len) = decode_frame(&bytes).map_err(|_| corrupt())?;
     let is_entry = matches!(frame.kind, FrameKind::Append | FrameKind::Carry);
     let expected = (frame.group, frame.index, frame.term) == (group, index, location.term);
-    if is_entry && expected && len == bytes.len() {
-        Ok(frame.entry())
-    } else {
-        Err(corrupt())
-    }
+    if is_entry && expected && len == bytes.len() { Ok(frame.entry()) } else { Err(corrupt()) }
 }

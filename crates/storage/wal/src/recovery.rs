@@ -86,12 +86,7 @@ impl RecoveryScan {
         bases.sort_unstable();
         let mut ids: Vec<_> = names.iter().filter_map(|name| parse_segment_name(name)).collect();
         ids.sort_unstable();
-        let next_segment = SegmentId(
-            ids.last()
-                .map_or(0, |id| id.0)
-                .max(newest(synced))
-                .saturating_add(1),
-        );
+        let next_segment = SegmentId(ids.last().map_or(0, |id| id.0).max(newest(synced)).saturating_add(1));
         let mut candidates = Vec::with_capacity(ids.len());
         for id in ids {
             candidates.push(read_candidate(disk, dir, id)?);
@@ -100,11 +95,7 @@ impl RecoveryScan {
         let mut obsolete = Vec::new();
         let mut kept = Vec::new();
         for candidate in candidates {
-            if is_obsolete(&candidate, base) {
-                obsolete.push(candidate.id)
-            } else {
-                kept.push(candidate)
-            }
+            if is_obsolete(&candidate, base) { obsolete.push(candidate.id) } else { kept.push(candidate) }
         }
         if let Some(last) = kept.last()
             && is_unfinished(last, synced)?
@@ -164,11 +155,7 @@ impl RecoveryScan {
 
     /// Registers a segment and checks that its header continues the batch sequence.
     fn enter(&mut self, candidate: &SegmentFile, len: u64) {
-        let used = SegmentUse {
-            file: Arc::clone(&candidate.file),
-            bytes: len,
-            live_bytes: 0,
-        };
+        let used = SegmentUse { file: Arc::clone(&candidate.file), bytes: len, live_bytes: 0 };
         self.replay.index.segments.insert(candidate.id, used);
         let Some(header) = candidate.header() else {
             self.damage(candidate.id, 0, SEGMENT_HEADER_BYTES, DamageReason::SegmentHeader);
@@ -176,12 +163,7 @@ impl RecoveryScan {
         };
         let found = header.first_batch;
         if let Some(expected) = self.replay.expected.filter(|expected| *expected != found) {
-            self.damage(
-                candidate.id,
-                0,
-                0,
-                DamageReason::MissingBatches { expected, found },
-            );
+            self.damage(candidate.id, 0, 0, DamageReason::MissingBatches { expected, found });
         }
         self.replay.expected = Some(found);
     }
@@ -189,9 +171,7 @@ impl RecoveryScan {
     /// Replays the batches of one segment and returns where the last valid one ends.
     fn replay_batches(&mut self, segment: SegmentId, bytes: &[u8], sealed_end: Option<u64>) -> u64 {
         let limit = sealed_end.unwrap_or(u64::MAX).min(bytes.len() as u64);
-        let bytes = bytes
-            .get(..usize::try_from(limit).unwrap_or(usize::MAX))
-            .unwrap_or(bytes);
+        let bytes = bytes.get(..usize::try_from(limit).unwrap_or(usize::MAX)).unwrap_or(bytes);
         let mut at = SEGMENT_HEADER_BYTES;
         let mut end = SEGMENT_HEADER_BYTES;
         self.last_batch = at;
@@ -241,24 +221,14 @@ impl RecoveryScan {
         }
         let (segment, offset) = self.end.unwrap_or((synced.segment, 0));
         let len = last_segment.map_or(0, |bytes| (bytes.len() as u64).saturating_sub(offset));
-        self.damage(
-            segment,
-            offset,
-            len,
-            DamageReason::MissingSynced { synced: synced.batch },
-        );
+        self.damage(segment, offset, len, DamageReason::MissingSynced { synced: synced.batch });
         if let Some(bytes) = last_segment {
             self.salvage(segment, bytes, offset);
         }
     }
 
     fn damage(&mut self, segment: SegmentId, offset: u64, len: u64, reason: DamageReason) {
-        self.replay.damages.push(Damage {
-            segment,
-            offset,
-            len,
-            reason,
-        });
+        self.replay.damages.push(Damage { segment, offset, len, reason });
     }
 
     /// Returns the corruption found, if any.
@@ -266,10 +236,7 @@ impl RecoveryScan {
         if self.replay.damages.is_empty() {
             return None;
         }
-        Some(DamageReport {
-            damages: self.replay.damages.clone(),
-            groups: self.replay.group_damages(),
-        })
+        Some(DamageReport { damages: self.replay.damages.clone(), groups: self.replay.group_damages() })
     }
 
     /// Removes segments that a repair has superseded or never completed, and a segment whose creation was interrupted.
@@ -321,19 +288,8 @@ impl RecoveryScan {
         let watermark = Watermark::open(&*disk, &dir)?;
         let newest = self.replay.newest.max(self.synced.map(|synced| synced.batch));
         let next_batch = BatchNumber(newest.map_or(0, |newest| newest.0).saturating_add(1));
-        let index = Arc::new(RwLock::new(Index {
-            last_batch: next_batch.0 - 1,
-            ..self.replay.index
-        }));
-        Ok(SegmentStore {
-            disk,
-            dir,
-            options,
-            index,
-            next_batch,
-            watermark,
-            repair: None,
-        })
+        let index = Arc::new(RwLock::new(Index { last_batch: next_batch.0 - 1, ..self.replay.index }));
+        Ok(SegmentStore { disk, dir, options, index, next_batch, watermark, repair: None })
     }
 }
 
@@ -383,12 +339,7 @@ fn is_unfinished(last: &SegmentFile, synced: Option<Synced>) -> Result<bool> {
     // The checkpoint batch is part of the segment's creation; any later batch is not.
     let first = next_header(&bytes, last.id, 0, None);
     let second = first.and_then(|first| {
-        next_header(
-            &bytes,
-            last.id,
-            first.offset + first.padded_bytes(),
-            Some(first.number),
-        )
+        next_header(&bytes, last.id, first.offset + first.padded_bytes(), Some(first.number))
     });
     Ok(first.is_none_or(|first| first.offset == SEGMENT_HEADER_BYTES) && second.is_none())
 }

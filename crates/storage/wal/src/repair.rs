@@ -39,13 +39,7 @@ impl RepairPlan {
     pub fn prepare(disk: Arc<dyn Disk>, dir: DiskPath, options: WalOptions) -> Result<Option<Self>> {
         let scan = RecoveryScan::take(&*disk, &dir)?;
         let report = scan.report();
-        Ok(report.map(|report| Self {
-            disk,
-            dir,
-            options,
-            scan,
-            report,
-        }))
+        Ok(report.map(|report| Self { disk, dir, options, scan, report }))
     }
 
     /// Returns the corruption report.
@@ -58,13 +52,11 @@ impl RepairPlan {
     #[must_use]
     pub fn outcome(&self, policy: RepairPolicy) -> Vec<(GroupId, Option<LogIndex>)> {
         let groups = &self.scan.replay.index.groups;
-        let kept = groups
-            .iter()
-            .filter_map(|(group, state)| match (self.damage_of(*group), policy) {
-                (None, _) => Some((*group, state.last())),
-                (Some(_), RepairPolicy::DropAffected) => None,
-                (Some(damage), RepairPolicy::KeepPrefix) => Some((*group, damage.last_before)),
-            });
+        let kept = groups.iter().filter_map(|(group, state)| match (self.damage_of(*group), policy) {
+            (None, _) => Some((*group, state.last())),
+            (Some(_), RepairPolicy::DropAffected) => None,
+            (Some(damage), RepairPolicy::KeepPrefix) => Some((*group, damage.last_before)),
+        });
         kept.collect()
     }
 
@@ -96,9 +88,7 @@ impl RepairPlan {
         }
         let first = self.scan.next_segment;
         let old_base = self.scan.bases.last().copied();
-        let mut store = self
-            .scan
-            .into_store(Arc::clone(&self.disk), self.dir.clone(), self.options)?;
+        let mut store = self.scan.into_store(Arc::clone(&self.disk), self.dir.clone(), self.options)?;
         store.repair = Some(first);
         let old: Vec<_> = store.index.read().segments.keys().copied().collect();
         let mut wal = Wal::start(store, first, None)?;
@@ -110,10 +100,7 @@ impl RepairPlan {
         self.disk.sync_dir(&self.dir)?;
         for segment in old {
             self.disk.remove(&segment_path(&self.dir, segment)?)?;
-            tracing::info!(
-                segment = segment.0,
-                "deleted a log segment that the repair has replaced"
-            );
+            tracing::info!(segment = segment.0, "deleted a log segment that the repair has replaced");
         }
         if let Some(base) = old_base {
             self.disk.remove(&base_path(&self.dir, base)?)?;

@@ -39,13 +39,7 @@ impl SegmentHeader {
         fields.extend_from_slice(&VERSION.to_le_bytes());
         let (previous, previous_end) = self.previous.unwrap_or((SegmentId(0), 0));
         let repair = self.repair.unwrap_or(SegmentId(0));
-        for number in [
-            self.segment.0,
-            self.first_batch.0,
-            previous.0,
-            previous_end,
-            repair.0,
-        ] {
+        for number in [self.segment.0, self.first_batch.0, previous.0, previous_end, repair.0] {
             fields.extend_from_slice(&number.to_le_bytes());
         }
         fields.push(u8::from(self.previous.is_some()));
@@ -81,15 +75,7 @@ impl SegmentHeader {
         let previous = (SegmentId(reader.u64()?), reader.u64()?);
         let repair = Some(SegmentId(reader.u64()?)).filter(|first| first.0 != 0);
         let previous = (reader.u8()? == 1).then_some(previous);
-        Some((
-            version,
-            Self {
-                segment,
-                first_batch,
-                previous,
-                repair,
-            },
-        ))
+        Some((version, Self { segment, first_batch, previous, repair }))
     }
 }
 

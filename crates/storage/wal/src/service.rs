@@ -75,24 +75,16 @@ impl Log {
             let shared = Arc::clone(&shared);
             let mut writer = writer.expect("invariant: a threaded log hands out its writer");
             let run = move || writer.run(&shared);
-            std::thread::Builder::new()
-                .name("wal-writer".to_owned())
-                .spawn(run)?
+            std::thread::Builder::new().name("wal-writer".to_owned()).spawn(run)?
         };
-        Ok(Self {
-            shared,
-            thread: Some(thread),
-        })
+        Ok(Self { shared, thread: Some(thread) })
     }
 
     /// Drives the log without a thread: an operation is durable, and its callback has run, when the submitting call
     /// returns. For simulation.
     #[must_use]
     pub fn inline(wal: Wal) -> Self {
-        Self {
-            shared: Arc::new(Shared::new(wal, true, None).0),
-            thread: None,
-        }
+        Self { shared: Arc::new(Shared::new(wal, true, None).0), thread: None }
     }
 
     /// Drives the log without a thread, simulating a slow disk: operations wait until [`step`](Self::step) is called,
@@ -100,10 +92,7 @@ impl Log {
     #[must_use]
     pub fn stepped(wal: Wal, waiting: impl Fn() + Send + Sync + 'static) -> Self {
         let waiting = Some(Waiting(Box::new(waiting)));
-        Self {
-            shared: Arc::new(Shared::new(wal, true, waiting).0),
-            thread: None,
-        }
+        Self { shared: Arc::new(Shared::new(wal, true, waiting).0), thread: None }
     }
 
     /// Durably writes all pending operations as one batch and runs their callbacks, unless the log has a writer thread.
@@ -116,10 +105,7 @@ impl Log {
     /// Returns a group's part of the log. A group exists once something has been written to it.
     #[must_use]
     pub fn group(&self, group: GroupId) -> GroupLog {
-        GroupLog {
-            group,
-            shared: Arc::clone(&self.shared),
-        }
+        GroupLog { group, shared: Arc::clone(&self.shared) }
     }
 
     /// Returns the groups that have durable state, in ascending order.
@@ -206,11 +192,7 @@ impl GroupLog {
     /// # Errors
     /// [`Error::Poisoned`] and [`Error::Closed`].
     pub fn save_committed(&self, marker: Bytes) -> Result<()> {
-        self.submit(
-            vec![Operation::Committed(marker)],
-            Urgency::Lazy,
-            Box::new(|_| ()),
-        )
+        self.submit(vec![Operation::Committed(marker)], Urgency::Lazy, Box::new(|_| ()))
     }
 
     /// Removes every entry after `keep`; all of them if it is `None`.
@@ -259,20 +241,13 @@ impl GroupLog {
                 return Ok(entries);
             }
             if view.first().is_none_or(|first| range.start < first) {
-                return Err(Error::NotInLog {
-                    group: self.group,
-                    index: range.start,
-                });
+                return Err(Error::NotInLog { group: self.group, index: range.start });
             }
             let cached_first = view.cached_first().unwrap_or(end).min(end);
-            let on_disk = self
-                .shared
-                .locations(self.group, range.start..cached_first, bytes_max)?;
+            let on_disk = self.shared.locations(self.group, range.start..cached_first, bytes_max)?;
             let from = cached_first.max(range.start);
             let fits = |entry: &&Entry| fits(&mut bytes, size(entry), bytes_max);
-            let wanted = view
-                .cached_from(from)
-                .take_while(|entry| entry.position.index < end);
+            let wanted = view.cached_from(from).take_while(|entry| entry.position.index < end);
             let cached: Vec<_> = wanted.take_while(fits).cloned().collect();
             (on_disk, cached)
         };
@@ -284,11 +259,7 @@ impl GroupLog {
             entries.push(entry);
         }
         if complete {
-            entries.extend(
-                cached
-                    .into_iter()
-                    .take_while(|entry| fits(&mut bytes, size(entry), bytes_max)),
-            );
+            entries.extend(cached.into_iter().take_while(|entry| fits(&mut bytes, size(entry), bytes_max)));
         }
         Ok(entries)
     }
@@ -302,15 +273,8 @@ impl GroupLog {
             return None;
         }
         let mut bytes = 0;
-        let wanted = view
-            .cached_from(range.start)
-            .take_while(|entry| entry.position.index < end);
-        Some(
-            wanted
-                .take_while(|entry| fits(&mut bytes, size(entry), bytes_max))
-                .cloned()
-                .collect(),
-        )
+        let wanted = view.cached_from(range.start).take_while(|entry| entry.position.index < end);
+        Some(wanted.take_while(|entry| fits(&mut bytes, size(entry), bytes_max)).cloned().collect())
     }
 
     /// Returns the number of entries. Does not block.
@@ -346,11 +310,7 @@ impl GroupLog {
         };
         let Some(last) = last else { return Ok(state) };
         let entries = self.read(last..last.next(), usize::MAX)?;
-        let last = entries
-            .into_iter()
-            .next()
-            .map(|entry| entry.position)
-            .or_else(|| state.last.clone());
+        let last = entries.into_iter().next().map(|entry| entry.position).or_else(|| state.last.clone());
         Ok(LogState { last, ..state })
     }
 
@@ -361,15 +321,7 @@ impl GroupLog {
             }
         }
         let view = self.shared.view(self.group);
-        self.shared.queue.push(
-            &view,
-            Request {
-                group: self.group,
-                operations,
-                urgency,
-                done,
-            },
-        )?;
+        self.shared.queue.push(&view, Request { group: self.group, operations, urgency, done })?;
         let Some(inline) = &self.shared.inline else {
             return Ok(());
         };
@@ -407,24 +359,8 @@ impl Shared {
         let index = Arc::clone(&store.index);
         let queue = Queue::new(options.queue_operations_max, options.queue_bytes_max);
         let writer = Writer::new(wal);
-        let (inline, writer) = if inline {
-            (Some(Mutex::new(writer)), None)
-        } else {
-            (None, Some(writer))
-        };
-        (
-            Self {
-                disk,
-                dir,
-                options,
-                index,
-                views: Mutex::default(),
-                queue,
-                inline,
-                waiting,
-            },
-            writer,
-        )
+        let (inline, writer) = if inline { (Some(Mutex::new(writer)), None) } else { (None, Some(writer)) };
+        (Self { disk, dir, options, index, views: Mutex::default(), queue, inline, waiting }, writer)
     }
 
     fn view(&self, group: GroupId) -> Arc<Mutex<PendingView>> {
@@ -448,17 +384,11 @@ impl Shared {
             let found = locate(&index, group, entry);
             let (location, file) = found.ok_or(Error::NotInLog { group, index: entry })?;
             if !fits(&mut bytes, location.len as usize, bytes_max) {
-                return Ok(DiskLocations {
-                    locations,
-                    complete: false,
-                });
+                return Ok(DiskLocations { locations, complete: false });
             }
             locations.push((entry, location, file));
         }
-        Ok(DiskLocations {
-            locations,
-            complete: true,
-        })
+        Ok(DiskLocations { locations, complete: true })
     }
 }
 

@@ -30,10 +30,7 @@ struct Cached {
 impl PendingView {
     /// Returns the view of a group with nothing queued.
     pub(crate) fn of(state: Option<&GroupIndex>) -> Self {
-        let mut view = Self {
-            end: LogEnd::of(state),
-            ..Self::default()
-        };
+        let mut view = Self { end: LogEnd::of(state), ..Self::default() };
         if let Some(state) = state {
             view.first = state.first();
             view.vote.clone_from(&state.vote);
@@ -56,22 +53,14 @@ impl PendingView {
     /// durable.
     pub(crate) fn accept(&mut self, group: GroupId, operation: &Operation, ticket: u64) {
         let followed = self.end.advance(group, operation);
-        debug_assert!(
-            followed.is_ok(),
-            "operations are checked before they are accepted"
-        );
+        debug_assert!(followed.is_ok(), "operations are checked before they are accepted");
         match operation {
             Operation::Vote(vote) => self.vote = Some(vote.clone()),
             Operation::Committed(marker) => self.committed = marker.clone(),
             Operation::Append(entry) => self.push(entry.clone(), ticket),
             Operation::TruncateFrom(from) => self.truncate_from(*from),
             Operation::Purge(upto) => self.purge(upto),
-            Operation::Remove => {
-                *self = Self {
-                    durable_ticket: self.durable_ticket,
-                    ..Self::default()
-                }
-            }
+            Operation::Remove => *self = Self { durable_ticket: self.durable_ticket, ..Self::default() },
         }
     }
 
@@ -82,27 +71,17 @@ impl PendingView {
     }
 
     fn truncate_from(&mut self, from: LogIndex) {
-        while let Some(cached) = self
-            .cache
-            .pop_back_if(|cached| cached.entry.position.index >= from)
-        {
+        while let Some(cached) = self.cache.pop_back_if(|cached| cached.entry.position.index >= from) {
             self.cache_bytes -= size(&cached.entry);
         }
         self.first = self.first.filter(|first| *first < from);
     }
 
     fn purge(&mut self, upto: &LogPosition) {
-        if self
-            .purged
-            .as_ref()
-            .is_some_and(|purged| purged.index >= upto.index)
-        {
+        if self.purged.as_ref().is_some_and(|purged| purged.index >= upto.index) {
             return;
         }
-        while let Some(cached) = self
-            .cache
-            .pop_front_if(|cached| cached.entry.position.index <= upto.index)
-        {
+        while let Some(cached) = self.cache.pop_front_if(|cached| cached.entry.position.index <= upto.index) {
             self.cache_bytes -= size(&cached.entry);
         }
         self.purged = Some(upto.clone());
@@ -136,14 +115,9 @@ impl PendingView {
 
     /// Returns the cached entries at or after `from`, oldest first.
     pub(crate) fn cached_from(&self, from: LogIndex) -> impl Iterator<Item = &Entry> {
-        let first = self
-            .cache
-            .front()
-            .map_or(from, |cached| cached.entry.position.index);
+        let first = self.cache.front().map_or(from, |cached| cached.entry.position.index);
         let skip = usize::try_from(from.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
-        self.cache
-            .range(skip.min(self.cache.len())..)
-            .map(|cached| &cached.entry)
+        self.cache.range(skip.min(self.cache.len())..).map(|cached| &cached.entry)
     }
 
     /// Returns the index of the oldest cached entry.
@@ -153,11 +127,7 @@ impl PendingView {
 
     /// Returns the first entry that is not durable yet.
     pub(crate) fn first_pending(&self) -> Option<LogIndex> {
-        let pending = self
-            .cache
-            .iter()
-            .rev()
-            .take_while(|cached| cached.ticket > self.durable_ticket);
+        let pending = self.cache.iter().rev().take_while(|cached| cached.ticket > self.durable_ticket);
         pending.last().map(|cached| cached.entry.position.index)
     }
 }

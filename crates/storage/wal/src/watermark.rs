@@ -64,8 +64,7 @@ impl Watermark {
 
     /// Records a synced batch, without syncing the watermark file.
     pub(crate) fn record(&mut self, synced: Synced) -> disk::Result<()> {
-        self.file
-            .write_all_at(&encode(synced), self.next_slot * SECTOR_BYTES as u64)?;
+        self.file.write_all_at(&encode(synced), self.next_slot * SECTOR_BYTES as u64)?;
         self.next_slot ^= 1;
         Ok(())
     }
@@ -95,10 +94,7 @@ fn decode(bytes: &[u8]) -> Option<Synced> {
     if crc32c::crc32c(fields) != crc || reader.take(MAGIC.len())? != MAGIC {
         return None;
     }
-    Some(Synced {
-        batch: BatchNumber(reader.u64()?),
-        segment: SegmentId(reader.u64()?),
-    })
+    Some(Synced { batch: BatchNumber(reader.u64()?), segment: SegmentId(reader.u64()?) })
 }
 
 #[cfg(test)]
@@ -114,20 +110,10 @@ mod tests {
         let mut mark = Watermark::open(&disk, &dir).unwrap();
         assert_eq!(Watermark::read(&disk, &dir).unwrap(), None);
         for batch in 1..=3 {
-            mark.record(Synced {
-                batch: BatchNumber(batch),
-                segment: SegmentId(7),
-            })
-            .unwrap();
+            mark.record(Synced { batch: BatchNumber(batch), segment: SegmentId(7) }).unwrap();
         }
-        assert_eq!(
-            Watermark::read(&disk, &dir).unwrap().unwrap().batch,
-            BatchNumber(3)
-        );
+        assert_eq!(Watermark::read(&disk, &dir).unwrap().unwrap().batch, BatchNumber(3));
         assert!(disk.flip_bits(&dir.join(FILE_NAME).unwrap(), 9, 1));
-        assert_eq!(
-            Watermark::read(&disk, &dir).unwrap().unwrap().batch,
-            BatchNumber(2)
-        );
+        assert_eq!(Watermark::read(&disk, &dir).unwrap().unwrap().batch, BatchNumber(2));
     }
 }

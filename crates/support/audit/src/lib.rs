@@ -21,11 +21,7 @@ pub fn escape_controls(text: &str) -> Cow<'_, str> {
         return text.into();
     }
     let escape = |c: char| {
-        if is_control(c) {
-            format!("\\u{:04x}", u32::from(c))
-        } else {
-            c.to_string()
-        }
+        if is_control(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }
     };
     text.chars().map(escape).collect()
 }
@@ -111,14 +107,7 @@ pub struct Entry {
 impl Entry {
     /// Begins an action.
     pub fn new(actor: &Actor, action: &'static str) -> Self {
-        Self {
-            actor: actor.clone(),
-            action,
-            account: None,
-            domain: None,
-            detail: None,
-            is_finished: false,
-        }
+        Self { actor: actor.clone(), action, account: None, domain: None, detail: None, is_finished: false }
     }
 
     /// Names the account acted on.

@@ -57,13 +57,11 @@ fn join_or_start(
     }
     let (sender, lookup) = watch::channel(None);
     let name = host.to_owned();
-    std::thread::Builder::new()
-        .name("dns".to_owned())
-        .spawn(move || {
-            let found = look_up(&name);
-            RUNNING.lock().remove(&name);
-            sender.send_replace(Some(found));
-        })?;
+    std::thread::Builder::new().name("dns".to_owned()).spawn(move || {
+        let found = look_up(&name);
+        RUNNING.lock().remove(&name);
+        sender.send_replace(Some(found));
+    })?;
     running.insert(host.to_owned(), lookup.clone());
     Ok(lookup)
 }

@@ -20,18 +20,14 @@ impl Bulkhead {
     /// Creates a bulkhead for this many concurrent calls.
     #[must_use]
     pub fn new(calls_max: usize) -> Self {
-        Self {
-            permits: Arc::new(Semaphore::new(calls_max)),
-        }
+        Self { permits: Arc::new(Semaphore::new(calls_max)) }
     }
 
     /// Returns this process's bulkhead for a configured path, however often that is opened. The first call sets the limit.
     #[must_use]
     pub fn of_path(path: &Path, calls_max: usize) -> Self {
         let mut all = BY_PATH.lock();
-        all.entry(path.to_owned())
-            .or_insert_with(|| Self::new(calls_max))
-            .clone()
+        all.entry(path.to_owned()).or_insert_with(|| Self::new(calls_max)).clone()
     }
 
     /// Waits for a permit, and runs a future that blocks one thread at a time. If the caller is cancelled, a call that has
@@ -61,8 +57,7 @@ impl Bulkhead {
         &self,
         call: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, JoinError> {
-        self.run(async { tokio::task::spawn_blocking(call).await })
-            .await?
+        self.run(async { tokio::task::spawn_blocking(call).await }).await?
     }
 }
 
@@ -78,22 +73,13 @@ mod tests {
     async fn abandoned_call_keeps_its_permit_until_it_returns() {
         let bulkhead = || Bulkhead::of_path(Path::new("/share"), 1);
         let (release, hung) = sync_channel::<()>(1);
-        assert!(
-            bulkhead()
-                .run_blocking(move || hung.recv())
-                .now_or_never()
-                .is_none()
-        );
+        assert!(bulkhead().run_blocking(move || hung.recv()).now_or_never().is_none());
         assert_eq!(bulkhead().permits.available_permits(), 0);
 
         let queued = Arc::new(());
         let held = Arc::clone(&queued);
         assert!(bulkhead().run_blocking(move || held).now_or_never().is_none());
-        assert_eq!(
-            Arc::strong_count(&queued),
-            1,
-            "a call that has not started is dropped"
-        );
+        assert_eq!(Arc::strong_count(&queued), 1, "a call that has not started is dropped");
 
         let other = Bulkhead::of_path(Path::new("/other"), 1);
         assert_eq!(other.run_blocking(|| 1).await.ok(), Some(1));

@@ -7,10 +7,7 @@ use rustix::process::{DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpabl
 /// Disables core dumps for this process.
 pub fn forbid() {
     let limit = getrlimit(Resource::Core);
-    let none = Rlimit {
-        current: Some(0),
-        maximum: limit.maximum,
-    };
+    let none = Rlimit { current: Some(0), maximum: limit.maximum };
     // The limit does not apply to dumps piped to a handler such as systemd-coredump or apport. The dumpable flag does,
     // and also stops other processes of the same user from reading this one's memory.
     let forbidden = setrlimit(Resource::Core, none).and(set_dumpable_behavior(DumpableBehavior::NotDumpable));
@@ -30,10 +27,7 @@ pub fn allow() -> io::Result<()> {
         let reason = "the hard core file size limit is 0 (see LimitCORE= in systemd)";
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
     }
-    let raised = Rlimit {
-        current: limit.maximum,
-        maximum: limit.maximum,
-    };
+    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     Ok(setrlimit(Resource::Core, raised)?)
 }
 

@@ -45,11 +45,7 @@ pub fn create(path: &Path, content: &[u8]) -> io::Result<()> {
 
 fn write_temporary(temporary: &Path, content: &[u8]) -> io::Result<()> {
     let mut options = OpenOptions::new();
-    let mut file = options
-        .write(true)
-        .create_new(true)
-        .mode(FILE_MODE)
-        .open(temporary)?;
+    let mut file = options.write(true).create_new(true).mode(FILE_MODE).open(temporary)?;
     file.write_all(content)?;
     file.sync_all()
 }
@@ -76,9 +72,7 @@ mod tests {
     fn names(directory: &Path) -> Vec<String> {
         let entries = fs::read_dir(directory).expect("a list");
         let name = |entry: io::Result<fs::DirEntry>| entry.expect("an entry").file_name();
-        let mut names: Vec<_> = entries
-            .map(|entry| name(entry).to_string_lossy().into_owned())
-            .collect();
+        let mut names: Vec<_> = entries.map(|entry| name(entry).to_string_lossy().into_owned()).collect();
         names.sort();
         names
     }

@@ -56,19 +56,12 @@ impl Failure {
 
     /// Creates a failure with one message per problem.
     pub fn of_lines(exit: Exit, lines: Vec<String>) -> Self {
-        Self {
-            exit,
-            lines,
-            restarts: false,
-        }
+        Self { exit, lines, restarts: false }
     }
 
     /// Creates the reason for which a server replaces its process with a new one.
     pub fn restart(line: impl Into<String>) -> Self {
-        Self {
-            restarts: true,
-            ..Self::new(Exit::TemporaryFailure, line)
-        }
+        Self { restarts: true, ..Self::new(Exit::TemporaryFailure, line) }
     }
 
     /// Returns whether it was created by [`restart`](Self::restart).
@@ -124,9 +117,6 @@ mod tests {
     fn failure_names_the_operation() {
         let failed: Result<(), _> = Err(std::io::Error::other("no such file"));
         let failure = failed.or_exit(Exit::Io, "blobs").expect_err("a failure");
-        assert_eq!(
-            (failure.exit(), failure.lines()),
-            (Exit::Io, &["blobs: no such file".to_owned()][..])
-        );
+        assert_eq!((failure.exit(), failure.lines()), (Exit::Io, &["blobs: no such file".to_owned()][..]));
     }
 }

@@ -32,19 +32,14 @@ impl ListenerStatus {
     fn record(&self, purpose: &'static str, endpoint: impl Display, refusal: Option<String>) -> bool {
         let name = endpoint.to_string();
         let mut listener_status = self.0.lock();
-        let known = listener_status
-            .iter_mut()
-            .find(|endpoint| endpoint.purpose == purpose && endpoint.name == name);
+        let known =
+            listener_status.iter_mut().find(|endpoint| endpoint.purpose == purpose && endpoint.name == name);
         if let Some(known) = known {
             let changed = known.refusal != refusal;
             known.refusal = refusal;
             return changed;
         }
-        listener_status.push(Endpoint {
-            purpose,
-            name,
-            refusal,
-        });
+        listener_status.push(Endpoint { purpose, name, refusal });
         true
     }
 
@@ -53,16 +48,11 @@ impl ListenerStatus {
     /// address makes the process unready.
     pub fn state(&self) -> State {
         let listener_status = self.0.lock();
-        let served = listener_status
-            .iter()
-            .filter(|endpoint| endpoint.refusal.is_none());
+        let served = listener_status.iter().filter(|endpoint| endpoint.refusal.is_none());
         let served: BTreeSet<&str> = served.map(|endpoint| endpoint.purpose).collect();
         let missing = listener_status.iter().filter_map(|endpoint| {
             let reason = endpoint.refusal.as_ref()?;
-            let line = format!(
-                "not listening on {} for {}: {reason}",
-                endpoint.name, endpoint.purpose
-            );
+            let line = format!("not listening on {} for {}: {reason}", endpoint.name, endpoint.purpose);
             Some((served.contains(endpoint.purpose), line))
         });
         let (elsewhere, lines): (Vec<bool>, Vec<String>) = missing.unzip();
@@ -85,10 +75,7 @@ mod tests {
         listener_status.open("imap", "127.0.0.1:143");
         assert_eq!(listener_status.state(), State::Good);
         assert!(listener_status.refused("imap", "192.0.2.1:143", "no such address yet"));
-        assert!(
-            !listener_status.refused("imap", "192.0.2.1:143", "no such address yet"),
-            "reported once"
-        );
+        assert!(!listener_status.refused("imap", "192.0.2.1:143", "no such address yet"), "reported once");
         let warning = "not listening on 192.0.2.1:143 for imap: no such address yet";
         assert_eq!(listener_status.state(), State::Impaired(warning.to_owned()));
         listener_status.refused("imaps", "192.0.2.1:993", "in use");

@@ -20,10 +20,7 @@ pub fn limits() -> MemoryLimits {
         let machine_bytes = (machine.totalram as u64).saturating_mul(machine.mem_unit.into());
         let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let cgroup_bytes = cgroup_limit(Path::new("/sys/fs/cgroup"), &groups);
-        MemoryLimits {
-            machine_bytes,
-            cgroup_bytes: cgroup_bytes.filter(|bytes| *bytes < machine_bytes),
-        }
+        MemoryLimits { machine_bytes, cgroup_bytes: cgroup_bytes.filter(|bytes| *bytes < machine_bytes) }
     });
     *LIMITS
 }
@@ -47,11 +44,7 @@ fn cgroup_limit(mounts: &Path, groups: &str) -> Option<u64> {
             _ => continue,
         };
         for ancestor in Path::new(group).ancestors() {
-            files.extend(
-                names
-                    .iter()
-                    .map(|name| mounts.join(mount).join(ancestor).join(name)),
-            );
+            files.extend(names.iter().map(|name| mounts.join(mount).join(ancestor).join(name)));
         }
     }
     // Version 2 writes `max` for no limit, and version 1 a huge number.
@@ -70,27 +63,15 @@ mod tests {
             fs::create_dir_all(file.parent().expect("a parent")).expect("created");
             fs::write(file, format!("{text}\n")).expect("written");
         }
-        assert_eq!(
-            cgroup_limit(mounts.path(), groups),
-            expected,
-            "{groups} {files:?}"
-        );
+        assert_eq!(cgroup_limit(mounts.path(), groups), expected, "{groups} {files:?}");
     }
 
     #[test]
     fn lowest_limit_of_a_cgroup_and_its_ancestors_applies() {
         check("0::/\n", &[("memory.max", "500")], Some(500));
         check("0::/\n", &[("memory.max", "max"), ("memory.high", "max")], None);
-        check(
-            "0::/a/b\n",
-            &[("a/b/memory.max", "900"), ("a/memory.max", "700")],
-            Some(700),
-        );
-        check(
-            "0::/a\n",
-            &[("a/memory.max", "900"), ("a/memory.high", "800")],
-            Some(800),
-        );
+        check("0::/a/b\n", &[("a/b/memory.max", "900"), ("a/memory.max", "700")], Some(700));
+        check("0::/a\n", &[("a/memory.max", "900"), ("a/memory.high", "800")], Some(800));
         check("0::/a\n", &[("other/memory.max", "1")], None);
         let version_1 = "5:cpu,cpuacct:/other\n4:memory:/a:b\n0::/\n";
         let limits = [

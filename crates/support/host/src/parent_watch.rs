@@ -27,18 +27,13 @@ impl ParentWatch {
         let file = File::open(lock_file).or_exit(Exit::Io, lock_file.display())?;
         let (sender, receiver) = oneshot::channel();
         // Not a runtime thread, because runtime shutdown would wait for it.
-        let waiting = std::thread::Builder::new()
-            .name("owner".to_owned())
-            .spawn(move || {
-                let locked = wait_for_lock(&file).map(|()| file);
-                // The receiver may be gone.
-                let _ = sender.send(locked);
-            });
+        let waiting = std::thread::Builder::new().name("owner".to_owned()).spawn(move || {
+            let locked = wait_for_lock(&file).map(|()| file);
+            // The receiver may be gone.
+            let _ = sender.send(locked);
+        });
         waiting.or_exit(Exit::TemporaryFailure, "failed to spawn the parent watch thread")?;
-        Ok(Self {
-            lock: Some(receiver),
-            _held: None,
-        })
+        Ok(Self { lock: Some(receiver), _held: None })
     }
 
     /// Waits for the parent to exit. Completes only once. Cancel-safe.
@@ -87,19 +82,14 @@ mod tests {
         parent.exited().await;
         assert!(is_pending(parent.exited()));
         let next = File::open(&path).expect("opened");
-        assert!(
-            next.try_lock().is_err(),
-            "children of the previous parent are still running"
-        );
+        assert!(next.try_lock().is_err(), "children of the previous parent are still running");
         drop(parent);
         next.try_lock().expect("free");
     }
 
     #[test]
     fn missing_lock_file_is_an_error() {
-        let failure = ParentWatch::watch(Path::new("/nonexistent/LOCK"))
-            .err()
-            .expect("refused");
+        let failure = ParentWatch::watch(Path::new("/nonexistent/LOCK")).err().expect("refused");
         assert_eq!(failure.exit(), Exit::Io);
     }
 }

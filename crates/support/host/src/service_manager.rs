@@ -72,11 +72,7 @@ mod tests {
         send(path.as_os_str(), State::Stopping).expect("sent");
         send(path.as_os_str(), State::Progressing(Duration::from_secs(90))).expect("sent");
         let mut heard = [0; 64];
-        for expected in [
-            &b"READY=1\n"[..],
-            b"STOPPING=1\n",
-            b"EXTEND_TIMEOUT_USEC=90000000\n",
-        ] {
+        for expected in [&b"READY=1\n"[..], b"STOPPING=1\n", b"EXTEND_TIMEOUT_USEC=90000000\n"] {
             let length = manager.recv(&mut heard).expect("a message");
             assert_eq!(&heard[..length], expected);
         }

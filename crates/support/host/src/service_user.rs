@@ -39,10 +39,7 @@ impl ServiceUser {
             return None;
         }
         let read = |path| fs::read_to_string(path).unwrap_or_default();
-        let accounts = UserDatabase {
-            users: read("/etc/passwd"),
-            groups: read("/etc/group"),
-        };
+        let accounts = UserDatabase { users: read("/etc/passwd"), groups: read("/etc/group") };
         match fs::metadata(data_directory) {
             Ok(metadata) if metadata.uid() == 0 => None,
             Ok(metadata) => Some(accounts.user(metadata.uid(), metadata.gid())),
@@ -90,10 +87,7 @@ pub fn group_number(group: &str) -> io::Result<u32> {
     if let Ok(number) = group.parse() {
         return Ok(number);
     }
-    let accounts = UserDatabase {
-        users: String::new(),
-        groups: fs::read_to_string("/etc/group")?,
-    };
+    let accounts = UserDatabase { users: String::new(), groups: fs::read_to_string("/etc/group")? };
     let unknown = || io::Error::new(io::ErrorKind::NotFound, format!("group {group} does not exist"));
     accounts.group(group).ok_or_else(unknown)
 }
@@ -106,12 +100,7 @@ impl UserDatabase {
 
     fn user(&self, user: u32, group: u32) -> ServiceUser {
         let known = self.entries().find(|entry| entry.user == user);
-        known.unwrap_or(ServiceUser {
-            name: user.to_string(),
-            user,
-            group,
-            groups: Vec::new(),
-        })
+        known.unwrap_or(ServiceUser { name: user.to_string(), user, group, groups: Vec::new() })
     }
 
     fn named(&self, name: &str) -> Option<ServiceUser> {
@@ -124,12 +113,7 @@ impl UserDatabase {
             let name = fields.next()?;
             let user = fields.nth(1)?.parse().ok()?;
             let group = fields.next()?.parse().ok()?;
-            Some(ServiceUser {
-                name: name.to_owned(),
-                user,
-                group,
-                groups: self.groups_of(name),
-            })
+            Some(ServiceUser { name: name.to_owned(), user, group, groups: self.groups_of(name) })
         })
     }
 
@@ -161,19 +145,11 @@ mod tests {
 
     #[test]
     fn user_includes_supplementary_groups() {
-        let facteur = ServiceUser {
-            name: "facteur".to_owned(),
-            user: 990,
-            group: 989,
-            groups: vec![110],
-        };
+        let facteur = ServiceUser { name: "facteur".to_owned(), user: 990, group: 989, groups: vec![110] };
         assert_eq!(accounts().named("facteur"), Some(facteur.clone()));
         assert_eq!(accounts().user(990, 7), facteur);
         let unknown = accounts().user(65_532, 65_532);
-        assert_eq!(
-            (unknown.description().as_str(), unknown.group),
-            ("the user 65532", 65_532)
-        );
+        assert_eq!((unknown.description().as_str(), unknown.group), ("the user 65532", 65_532));
     }
 
     #[test]
@@ -195,11 +171,7 @@ mod tests {
         fs::set_permissions(directory.path(), open).expect("set");
         let service = accounts().named("facteur").expect("known");
         if !geteuid().is_root() {
-            assert_eq!(
-                ServiceUser::find(directory.path(), None),
-                None,
-                "only root can switch credentials"
-            );
+            assert_eq!(ServiceUser::find(directory.path(), None), None, "only root can switch credentials");
             assert!(service.run_as(|| ()).is_err());
             return;
         }

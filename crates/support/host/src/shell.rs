@@ -10,11 +10,7 @@ pub fn quoted(word: &str) -> String {
 #[must_use]
 pub fn word(word: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-=:@%+,".contains(letter);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        quoted(word)
-    }
+    if !word.is_empty() && word.chars().all(is_plain) { word.to_owned() } else { quoted(word) }
 }
 
 #[cfg(test)]
@@ -24,9 +20,6 @@ mod tests {
     #[test]
     fn only_plain_words_are_left_unquoted() {
         let words = ["/etc/a-b.toml", "", "a b", "$HOME", "~", "it's"].map(word);
-        assert_eq!(
-            words,
-            ["/etc/a-b.toml", "''", "'a b'", "'$HOME'", "'~'", r"'it'\''s'"]
-        );
+        assert_eq!(words, ["/etc/a-b.toml", "''", "'a b'", "'$HOME'", "'~'", r"'it'\''s'"]);
     }
 }

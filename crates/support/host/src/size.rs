@@ -1,12 +1,7 @@
 //! Formats sizes for people.
 
 /// The units, largest first.
-pub const UNITS: [(&str, u64); 4] = [
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-];
+pub const UNITS: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 /// Formats a size with at most one decimal, rounding down.
 #[must_use]

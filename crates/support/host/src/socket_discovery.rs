@@ -67,10 +67,7 @@ fn is_explicit(settings: &Settings) -> bool {
     let keys = ["server.data_dir", "listen.admin_socket"];
     let mut options = settings.effective().iter();
     options.any(|option| {
-        let explicit = matches!(
-            option.origin,
-            Origin::Argument { .. } | Origin::Environment { .. }
-        );
+        let explicit = matches!(option.origin, Origin::Argument { .. } | Origin::Environment { .. });
         explicit && keys.contains(&option.key)
     })
 }
@@ -82,10 +79,7 @@ mod tests {
     use super::*;
 
     fn settings(overrides: Vec<Override>) -> Settings {
-        let sources = Sources {
-            overrides,
-            ..Sources::default()
-        };
+        let sources = Sources { overrides, ..Sources::default() };
         Settings::from_sources(&sources).expect("valid")
     }
 
@@ -99,28 +93,17 @@ mod tests {
         fs::write(&file, "").expect("written");
         fs::write(&other, "").expect("written");
         let unnamed = settings(Vec::new());
-        let (service, own) = (
-            Path::new("/srv/mail/admin.sock"),
-            Path::new("facteur-data/admin.sock"),
-        );
+        let (service, own) = (Path::new("/srv/mail/admin.sock"), Path::new("facteur-data/admin.sock"));
         assert_eq!(socket(&run, Some(&file), &unnamed), own, "no service is running");
         for _start in 0..2 {
             publish_in(&run, &file, service).expect("told");
         }
         assert_eq!(socket(&run, Some(&file), &unnamed), service);
         assert_eq!(settings_file(&run), Some(file.clone()));
-        assert_eq!(
-            socket(&run, Some(&other), &unnamed),
-            own,
-            "that is another server"
-        );
+        assert_eq!(socket(&run, Some(&other), &unnamed), own, "that is another server");
         assert_eq!(socket(&run, None, &unnamed), own);
         let named = settings(vec![Override::new("server.data_dir", "/srv/other", "--data-dir")]);
         let expected = Path::new("/srv/other/admin.sock");
-        assert_eq!(
-            socket(&run, Some(&file), &named),
-            expected,
-            "an explicit location wins"
-        );
+        assert_eq!(socket(&run, Some(&file), &named), expected, "an explicit location wins");
     }
 }

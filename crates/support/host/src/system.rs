@@ -10,10 +10,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
 /// Returns the wall-clock time.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "this is the driver that reads the clock for all other code"
-)]
+#[expect(clippy::disallowed_methods, reason = "this is the driver that reads the clock for all other code")]
 pub fn now() -> SystemTime {
     SystemTime::now()
 }
@@ -28,9 +25,7 @@ pub fn uptime() -> Duration {
 
 /// Returns the CPU time that the calling thread has used.
 pub fn thread_cpu_time() -> Duration {
-    clock_gettime(ClockId::ThreadCPUTime)
-        .try_into()
-        .unwrap_or_default()
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 /// Returns that time, plus the time for which the thread was ready to run but was preempted or throttled, if the kernel records it.
@@ -85,10 +80,7 @@ pub fn namespace() -> Option<String> {
 /// for programs that use select(2).
 pub fn raise_open_files() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit {
-        current: limit.maximum,
-        maximum: limit.maximum,
-    };
+    let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         tracing::warn!(%error, "failed to raise the open file limit");
     }

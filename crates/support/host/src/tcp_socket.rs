@@ -49,12 +49,7 @@ pub fn bind_all(
     backlog: u32,
     listener_status: &ListenerStatus,
 ) -> Result<Vec<Socket>, Failure> {
-    bind_with(
-        purpose,
-        addresses,
-        &(Arc::new(move |address| bind(address, backlog)) as _),
-        listener_status,
-    )
+    bind_with(purpose, addresses, &(Arc::new(move |address| bind(address, backlog)) as _), listener_status)
 }
 
 fn bind_with<T>(
@@ -164,9 +159,8 @@ fn refused(purpose: &str, address: SocketAddr, error: &io::Error) -> Failure {
             "ports below 1024 need the CAP_NET_BIND_SERVICE capability; or choose another port in \
              `listen.{purpose}`"
         )),
-        io::ErrorKind::AddrInUse => failure.advise(format!(
-            "another process is listening there; choose another port in `listen.{purpose}`"
-        )),
+        io::ErrorKind::AddrInUse => failure
+            .advise(format!("another process is listening there; choose another port in `listen.{purpose}`")),
         _ => failure,
     }
 }
@@ -196,11 +190,7 @@ mod tests {
             assert!(failure.lines()[0].starts_with("cannot listen on 0.0.0.0:143 for imap: "));
             assert!(failure.lines()[1].contains(advice), "{:?}", failure.lines());
         };
-        check(
-            io::ErrorKind::PermissionDenied,
-            Exit::NoPermission,
-            "CAP_NET_BIND_SERVICE",
-        );
+        check(io::ErrorKind::PermissionDenied, Exit::NoPermission, "CAP_NET_BIND_SERVICE");
         check(io::ErrorKind::AddrInUse, Exit::Unavailable, "`listen.imap`");
     }
 
@@ -249,10 +239,7 @@ mod tests {
         let (listener_status, stop) = (ListenerStatus::default(), CancellationToken::new());
         let sockets =
             bind_with("imap", &[address("192.0.2.1:143")], &bind, &listener_status).expect("waited for");
-        assert!(
-            matches!(listener_status.state(), State::Bad(_)),
-            "no client is served"
-        );
+        assert!(matches!(listener_status.state(), State::Bad(_)), "no client is served");
         stop.cancel();
         for socket in sockets {
             assert_eq!(socket.listener(&stop).await, None);

@@ -23,10 +23,7 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     // A byte order mark overrides the detected encoding.
     match detect_utf16(bytes).unwrap_or(UTF_8).decode(bytes) {
         (text, _, false) => Ok(with_line_feeds(&text)),
-        _ => Err(io::Error::new(
-            io::ErrorKind::InvalidData,
-            "not valid UTF-8 or UTF-16",
-        )),
+        _ => Err(io::Error::new(io::ErrorKind::InvalidData, "not valid UTF-8 or UTF-16")),
     }
 }
 
@@ -46,9 +43,5 @@ pub fn detect_utf16(bytes: &[u8]) -> Option<&'static Encoding> {
         let alternate = bytes.iter().skip(offset).step_by(2);
         alternate.filter(|byte| **byte == 0).count() > bytes.len() / 4
     };
-    if has_zeros(1) {
-        Some(UTF_16LE)
-    } else {
-        has_zeros(0).then_some(UTF_16BE)
-    }
+    if has_zeros(1) { Some(UTF_16LE) } else { has_zeros(0).then_some(UTF_16BE) }
 }

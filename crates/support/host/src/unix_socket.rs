@@ -50,10 +50,7 @@ fn clear(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         // `WouldBlock` means a live listener with a full backlog.
         Err(error) if error.kind() != io::ErrorKind::WouldBlock => Err(error),
-        Ok(()) | Err(_) => taken(
-            io::ErrorKind::AddrInUse,
-            "another process is listening on this socket",
-        ),
+        Ok(()) | Err(_) => taken(io::ErrorKind::AddrInUse, "another process is listening on this socket"),
     }
 }
 

@@ -143,29 +143,19 @@ impl JobState {
             return Duration::ZERO;
         };
         // A retry that takes hours may yet succeed, so the failure does not age while a long round runs.
-        let retry = self
-            .running
-            .values()
-            .next()
-            .filter(|_| job.progress() != Progress::Short);
+        let retry = self.running.values().next().filter(|_| job.progress() != Progress::Short);
         let until = retry.map_or_else(Instant::now, |retry| retry.began.max(failures.last));
         until.duration_since(failures.first)
     }
 
     fn hung_for(&self, job: JobName) -> Option<Duration> {
-        let idle = self
-            .running
-            .values()
-            .map(|round| round.progressed.elapsed())
-            .max();
+        let idle = self.running.values().map(|round| round.progressed.elapsed()).max();
         idle.filter(|idle| *idle >= job.progress().hung_after())
     }
 
     fn log_change(&mut self, job: JobName) {
         let is_hung = self.hung_for(job).is_some();
-        let JobStatus {
-            failing_for, error, ..
-        } = self.status(job);
+        let JobStatus { failing_for, error, .. } = self.status(job);
         let job = job.as_str();
         let Some(error) = error else {
             if self.warned.take().is_some() {
@@ -174,9 +164,7 @@ impl JobState {
             return;
         };
         if failing_for < FAILING_AFTER
-            || self
-                .warned
-                .is_some_and(|warned| warned.elapsed() < WARNING_INTERVAL)
+            || self.warned.is_some_and(|warned| warned.elapsed() < WARNING_INTERVAL)
         {
             return;
         }
@@ -196,25 +184,13 @@ impl<'a> WatchedRound<'a> {
         let number = state.rounds_begun;
         state.rounds_begun += 1;
         let began = Instant::now();
-        state.running.insert(
-            number,
-            RoundTimes {
-                began,
-                progressed: began,
-            },
-        );
+        state.running.insert(number, RoundTimes { began, progressed: began });
         Self { health, job, number }
     }
 }
 
 impl Drop for WatchedRound<'_> {
     fn drop(&mut self) {
-        self.health
-            .0
-            .lock()
-            .entry(self.job)
-            .or_default()
-            .running
-            .remove(&self.number);
+        self.health.0.lock().entry(self.job).or_default().running.remove(&self.number);
     }
 }

@@ -28,10 +28,7 @@ impl RoundError {
     }
 
     pub(crate) fn hung(idle: Duration) -> Self {
-        Self(format!(
-            "its round hangs, and has made no progress for {} minutes",
-            idle.as_secs() / 60
-        ))
+        Self(format!("its round hangs, and has made no progress for {} minutes", idle.as_secs() / 60))
     }
 }
 

@@ -19,10 +19,7 @@ impl Runner {
     /// Returns a runner without jobs, which records their outcomes in `health`.
     #[must_use]
     pub fn new(health: &JobHealth) -> Self {
-        Self {
-            health: health.clone(),
-            tasks: JoinSet::new(),
-        }
+        Self { health: health.clone(), tasks: JoinSet::new() }
     }
 
     /// Starts a job in a task of its own, so that its rounds delay no other job.
@@ -31,8 +28,7 @@ impl Runner {
     }
 
     fn spawn_boxed(&mut self, schedule: Schedule, job: Box<dyn Job>) {
-        self.tasks
-            .spawn(self.health.drive(schedule, job).in_current_span());
+        self.tasks.spawn(self.health.drive(schedule, job).in_current_span());
     }
 
     /// Waits until the token is cancelled, and then until all jobs have been dropped. It passes the panic of a job on, so that no process

@@ -40,12 +40,8 @@ impl Job for Scripted {
 }
 
 fn start(schedule: Schedule, script: &'static str) -> (Runner, JobHealth, Scripted) {
-    let job = Scripted {
-        script,
-        began: tokio::time::Instant::now(),
-        rounds: Arc::default(),
-        wake: Arc::default(),
-    };
+    let job =
+        Scripted { script, began: tokio::time::Instant::now(), rounds: Arc::default(), wake: Arc::default() };
     let health = JobHealth::default();
     let mut runner = Runner::new(&health);
     runner.spawn(schedule, job.clone());
@@ -84,10 +80,7 @@ async fn status_has_the_last_error_and_the_age_of_the_first_until_a_success() {
     let (_runner, health, _) = start(SCHEDULE, "xxxx");
     let status = || {
         let status = health.statuses().pop().expect("a job");
-        (
-            status.failing_for.as_secs(),
-            status.error.map(|error| error.to_string()),
-        )
+        (status.failing_for.as_secs(), status.error.map(|error| error.to_string()))
     };
     pass(9).await;
     assert_eq!(status(), (9, Some("round: 1".to_owned())));
@@ -118,9 +111,7 @@ async fn round_that_hangs_delays_no_other_job_and_is_dropped_at_the_stop() {
 #[should_panic(expected = "a broken invariant")]
 async fn panic_of_a_job_reaches_the_owner() {
     let mut runner = Runner::new(&JobHealth::default());
-    runner.spawn(SCHEDULE, || async {
-        None::<Round>.filter(Result::is_ok).expect("a broken invariant")
-    });
+    runner.spawn(SCHEDULE, || async { None::<Round>.filter(Result::is_ok).expect("a broken invariant") });
     runner.run(CancellationToken::new()).await;
 }
 
@@ -131,10 +122,7 @@ fn failing(health: &JobHealth) -> Option<(u64, String)> {
 }
 
 fn hung(minutes: u64) -> Option<(u64, String)> {
-    Some((
-        minutes,
-        format!("its round hangs, and has made no progress for {minutes} minutes"),
-    ))
+    Some((minutes, format!("its round hangs, and has made no progress for {minutes} minutes")))
 }
 
 async fn take_steps(count: u32) -> Round {
@@ -170,11 +158,9 @@ async fn round_that_hangs_is_reported_until_it_goes_on() {
 
 #[tokio::test(start_paused = true)]
 async fn endless_round_is_reported_only_if_its_steps_are_no_progress() {
-    for (job, minutes) in [
-        (JobName::BackupRuns, None),
-        (JobName::Leaders, Some(1_440)),
-        (JobName::CatchUp, Some(1_440)),
-    ] {
+    for (job, minutes) in
+        [(JobName::BackupRuns, None), (JobName::Leaders, Some(1_440)), (JobName::CatchUp, Some(1_440))]
+    {
         let health = JobHealth::default();
         let mut runner = Runner::new(&health);
         runner.spawn(Schedule::new(job, SECOND, SECOND), || take_steps(1_000));

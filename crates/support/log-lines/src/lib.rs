@@ -12,15 +12,9 @@ pub use throttle::{LogPermit, LogRate, LogThrottle};
 /// Formats an error with its causes, omitting any cause whose text is already included.
 pub fn with_causes(error: &dyn Error) -> String {
     let causes = std::iter::successors(error.source(), |cause| (*cause).source());
-    causes
-        .map(ToString::to_string)
-        .fold(error.to_string(), |text, cause| {
-            if text.contains(&cause) {
-                text
-            } else {
-                format!("{text}: {cause}")
-            }
-        })
+    causes.map(ToString::to_string).fold(error.to_string(), |text, cause| {
+        if text.contains(&cause) { text } else { format!("{text}: {cause}") }
+    })
 }
 
 #[cfg(test)]
@@ -53,10 +47,7 @@ mod tests {
     #[test]
     fn each_cause_appears_once() {
         assert_eq!(with_causes(&layered(&["cannot start"])), "cannot start");
-        assert_eq!(
-            with_causes(&layered(&["cannot start", "disk full"])),
-            "cannot start: disk full"
-        );
+        assert_eq!(with_causes(&layered(&["cannot start", "disk full"])), "cannot start: disk full");
         assert_eq!(
             with_causes(&layered(&["cannot start: disk full", "disk full", "errno 28"])),
             "cannot start: disk full: errno 28"

@@ -52,10 +52,7 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
     /// which may then be logged more often.
     #[must_use]
     pub fn new(keys_max: usize) -> Self {
-        Self {
-            windows: Mutex::default(),
-            keys_max,
-        }
+        Self { windows: Mutex::default(), keys_max }
     }
 
     /// Records an occurrence, and returns `Some` if it should be logged.
@@ -65,11 +62,8 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
         if !windows.contains_key(&key) {
             self.evict_if_full(&mut windows, now);
         }
-        let window = windows.entry(key).or_insert(Window {
-            ends: now + pace.window,
-            lines: 0,
-            suppressed: 0,
-        });
+        let window =
+            windows.entry(key).or_insert(Window { ends: now + pace.window, lines: 0, suppressed: 0 });
         if now >= window.ends {
             window.ends = now + pace.window;
             window.lines = 0;
@@ -79,10 +73,7 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
             return None;
         }
         window.lines += 1;
-        Some(LogPermit {
-            is_first: window.lines == 1,
-            suppressed: std::mem::take(&mut window.suppressed),
-        })
+        Some(LogPermit { is_first: window.lines == 1, suppressed: std::mem::take(&mut window.suppressed) })
     }
 
     /// Returns whether `key` can be recorded without evicting another key's active window.
@@ -111,10 +102,7 @@ impl<T: Clone + Eq + Hash> LogThrottle<T> {
 mod tests {
     use super::*;
 
-    const PACE: LogRate = LogRate {
-        window: Duration::from_secs(60),
-        lines_max: 2,
-    };
+    const PACE: LogRate = LogRate { window: Duration::from_secs(60), lines_max: 2 };
 
     #[tokio::test(start_paused = true)]
     async fn flood_is_throttled_and_counted() {
@@ -122,15 +110,8 @@ mod tests {
         let line = |is_first, suppressed| Some(LogPermit { is_first, suppressed });
         let logged: Vec<_> = (0..1000).filter_map(|_| lines.record("flood", PACE)).collect();
         assert_eq!(logged.len(), 2);
-        assert_eq!(
-            (Some(logged[0]), Some(logged[1])),
-            (line(true, 0), line(false, 0))
-        );
-        assert_eq!(
-            lines.record("drought", PACE),
-            line(true, 0),
-            "keys are throttled separately"
-        );
+        assert_eq!((Some(logged[0]), Some(logged[1])), (line(true, 0), line(false, 0)));
+        assert_eq!(lines.record("drought", PACE), line(true, 0), "keys are throttled separately");
         tokio::time::advance(PACE.window).await;
         assert_eq!(lines.record("flood", PACE), line(true, 998));
     }
@@ -144,10 +125,7 @@ mod tests {
             tokio::time::advance(Duration::from_secs(1)).await;
         }
         assert_eq!(lines.windows.lock().len(), 10);
-        assert!(
-            lines.has_capacity_for(&19) && !lines.has_capacity_for(&0),
-            "the oldest key was evicted"
-        );
+        assert!(lines.has_capacity_for(&19) && !lines.has_capacity_for(&0), "the oldest key was evicted");
         tokio::time::advance(PACE.window).await;
         assert!(lines.has_capacity_for(&0));
     }

@@ -76,11 +76,7 @@ impl Metric {
             "By" => "_bytes",
             _ => "",
         };
-        let suffix = if self.kind == MetricKind::Counter {
-            "_total"
-        } else {
-            ""
-        };
+        let suffix = if self.kind == MetricKind::Counter { "_total" } else { "" };
         format!("{}{unit}{suffix}", self.name)
     }
 }
@@ -91,33 +87,15 @@ pub fn find(name: &str) -> Option<&'static Metric> {
 }
 
 const fn counter(name: &'static str, labels: &'static [Label], help: &'static str) -> Metric {
-    Metric {
-        name,
-        kind: MetricKind::Counter,
-        unit: "",
-        labels,
-        help,
-    }
+    Metric { name, kind: MetricKind::Counter, unit: "", labels, help }
 }
 
 const fn gauge(name: &'static str, labels: &'static [Label], help: &'static str) -> Metric {
-    Metric {
-        name,
-        kind: MetricKind::Gauge,
-        unit: "",
-        labels,
-        help,
-    }
+    Metric { name, kind: MetricKind::Gauge, unit: "", labels, help }
 }
 
 const fn seconds(name: &'static str, labels: &'static [Label], help: &'static str) -> Metric {
-    Metric {
-        name,
-        kind: MetricKind::Histogram,
-        unit: "s",
-        labels,
-        help,
-    }
+    Metric { name, kind: MetricKind::Histogram, unit: "s", labels, help }
 }
 
 const fn in_bytes(metric: Metric) -> Metric {
@@ -130,42 +108,22 @@ const fn in_seconds(metric: Metric) -> Metric {
 
 /// Every metric, in documentation order.
 pub const METRICS: &[Metric] = &[
-    gauge(
-        "facteur_connections",
-        &[PROTOCOL, STATE],
-        "Open client connections.",
-    ),
-    counter(
-        "facteur_connections_refused",
-        &[PROTOCOL, ADMISSION],
-        "Connections rejected by a limit.",
-    ),
+    gauge("facteur_connections", &[PROTOCOL, STATE], "Open client connections."),
+    counter("facteur_connections_refused", &[PROTOCOL, ADMISSION], "Connections rejected by a limit."),
     in_bytes(counter(
         "facteur_traffic",
         &[PROTOCOL, DIRECTION],
         "Mail protocol traffic, before compression and TLS.",
     )),
-    counter(
-        "facteur_logins",
-        &[LOGIN_PROTOCOL, MECHANISM, LOGIN],
-        "Login attempts.",
-    ),
+    counter("facteur_logins", &[LOGIN_PROTOCOL, MECHANISM, LOGIN], "Login attempts."),
     counter("facteur_api_requests", &[API_RESULT], "Requests to the REST API."),
     counter(
         "facteur_jmap_view_loads",
         &[],
         "Accounts that a storage node has loaded whole for JMAP. A steady rate means that the active ones exceed its cache.",
     ),
-    counter(
-        "facteur_jmap_calls",
-        &[JMAP_METHOD, JMAP_RESULT],
-        "JMAP method calls, uploads and downloads.",
-    ),
-    seconds(
-        "facteur_jmap_call_duration",
-        &[JMAP_METHOD],
-        "Duration of JMAP method calls.",
-    ),
+    counter("facteur_jmap_calls", &[JMAP_METHOD, JMAP_RESULT], "JMAP method calls, uploads and downloads."),
+    seconds("facteur_jmap_call_duration", &[JMAP_METHOD], "Duration of JMAP method calls."),
     counter(
         "facteur_audit_lost_lines",
         &[],
@@ -191,11 +149,7 @@ pub const METRICS: &[Metric] = &[
         &[SOURCE],
         "1 if the user source answered this storage node's last lookup, otherwise 0.",
     ),
-    counter(
-        "facteur_imap_commands",
-        &[COMMAND, OUTCOME],
-        "Completed IMAP commands.",
-    ),
+    counter("facteur_imap_commands", &[COMMAND, OUTCOME], "Completed IMAP commands."),
     seconds(
         "facteur_imap_command_duration",
         &[COMMAND],
@@ -206,16 +160,8 @@ pub const METRICS: &[Metric] = &[
         &[],
         "IMAP commands in flight, excluding IDLE. An APPEND counts while its message is being received.",
     ),
-    counter(
-        "facteur_imap_leniencies",
-        &[],
-        "IMAP commands accepted despite minor syntax errors.",
-    ),
-    counter(
-        "facteur_limits_reached",
-        &[LIMIT],
-        "Times that a client hit a limit.",
-    ),
+    counter("facteur_imap_leniencies", &[], "IMAP commands accepted despite minor syntax errors."),
+    counter("facteur_limits_reached", &[LIMIT], "Times that a client hit a limit."),
     in_bytes(gauge(
         "facteur_spool",
         &[],
@@ -246,11 +192,7 @@ pub const METRICS: &[Metric] = &[
         &[NODE],
         "Duration of this process's requests to a storage node, including requests that were abandoned.",
     ),
-    counter(
-        "facteur_lmtp_recipients",
-        &[DELIVERY],
-        "LMTP recipients, by outcome.",
-    ),
+    counter("facteur_lmtp_recipients", &[DELIVERY], "LMTP recipients, by outcome."),
     seconds(
         "facteur_lmtp_delivery_duration",
         &[],
@@ -261,11 +203,7 @@ pub const METRICS: &[Metric] = &[
         &[PATH, ANSWERED, ANSWER_OUTCOME],
         "Answers to clients and MTAs, except logins. `refused`: the request was at fault, or found nothing. `failed`: the server was.",
     ),
-    counter(
-        "facteur_lookups",
-        &[LOOKUP],
-        "Recipient lookups answered for MTAs.",
-    ),
+    counter("facteur_lookups", &[LOOKUP], "Recipient lookups answered for MTAs."),
     gauge(
         "facteur_outgoing_waiting",
         &[],
@@ -306,11 +244,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Events of the groups led here that the webhook's receiver has not accepted.",
     ),
-    in_seconds(gauge(
-        "facteur_webhook_age",
-        &[],
-        "Age of the oldest of those events; 0 if there is none.",
-    )),
+    in_seconds(gauge("facteur_webhook_age", &[], "Age of the oldest of those events; 0 if there is none.")),
     counter(
         "facteur_webhook_dropped",
         &[],
@@ -326,36 +260,20 @@ pub const METRICS: &[Metric] = &[
         &[ACCOUNT_LIMIT],
         "Requests and script runs that were refused or delayed because an account reached one of its limits.",
     ),
-    counter(
-        "facteur_messages_expired",
-        &[],
-        "Messages auto-expunged from Trash or Junk.",
-    ),
-    counter(
-        "facteur_messages_restored",
-        &[],
-        "Deleted messages restored by administrators.",
-    ),
+    counter("facteur_messages_expired", &[], "Messages auto-expunged from Trash or Junk."),
+    counter("facteur_messages_restored", &[], "Deleted messages restored by administrators."),
     in_bytes(gauge(
         "facteur_deleted_mail",
         &[],
         "Size of restorable deleted mail in groups that this node leads. Updated once a day.",
     )),
-    counter(
-        "facteur_quota_warnings",
-        &[],
-        "Quota warning messages sent to users.",
-    ),
+    counter("facteur_quota_warnings", &[], "Quota warning messages sent to users."),
     counter(
         "facteur_spam_lessons",
         &[SPAM_CLASS, TRAINING_OUTCOME],
         "Messages moved into or out of Junk, by the outcome of training the spam filter with them.",
     ),
-    gauge(
-        "facteur_groups",
-        &[REPLICA],
-        "Replicas on this node, by Raft role.",
-    ),
+    gauge("facteur_groups", &[REPLICA], "Replicas on this node, by Raft role."),
     gauge(
         "facteur_groups_without_leader",
         &[],
@@ -444,31 +362,15 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Disk space that this node's replicas could take: theirs, the garbage, and the free space above the reserve.",
     )),
-    counter(
-        "facteur_leader_changes",
-        &[],
-        "Times that a replica on this node became its group's leader.",
-    ),
-    seconds(
-        "facteur_commit_duration",
-        &[],
-        "Time from proposing a change on this node to applying it.",
-    ),
+    counter("facteur_leader_changes", &[], "Times that a replica on this node became its group's leader."),
+    seconds("facteur_commit_duration", &[], "Time from proposing a change on this node to applying it."),
     seconds(
         "facteur_wal_sync_duration",
         &[],
         "Time from proposing a change on this node until it is durable in the local log.",
     ),
-    in_bytes(gauge(
-        "facteur_wal_size",
-        &[],
-        "Size of the write-ahead log on disk.",
-    )),
-    in_bytes(gauge(
-        "facteur_blob_size",
-        &[],
-        "Size of the message bodies on disk.",
-    )),
+    in_bytes(gauge("facteur_wal_size", &[], "Size of the write-ahead log on disk.")),
+    in_bytes(gauge("facteur_blob_size", &[], "Size of the message bodies on disk.")),
     in_bytes(gauge(
         "facteur_encryption_waiting",
         &[],
@@ -479,11 +381,7 @@ pub const METRICS: &[Metric] = &[
         &[CONTENT],
         "Reads of a piece of a body, of one message's summary, or of a page of summaries, from the disk or the kernel's cache.",
     ),
-    in_seconds(counter(
-        "facteur_content_read_time",
-        &[CONTENT],
-        "Time that those reads have taken.",
-    )),
+    in_seconds(counter("facteur_content_read_time", &[CONTENT], "Time that those reads have taken.")),
     counter(
         "facteur_content_disk_reads",
         &[],
@@ -504,11 +402,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Summaries that were found in a page, and so needed no read of their own.",
     ),
-    counter(
-        "facteur_blobs_damaged",
-        &[],
-        "Corrupt message bodies found by scrubbing.",
-    ),
+    counter("facteur_blobs_damaged", &[], "Corrupt message bodies found by scrubbing."),
     counter(
         "facteur_snapshots_damaged",
         &[],
@@ -548,41 +442,21 @@ pub const METRICS: &[Metric] = &[
         "Duration of extracting the text of one attached document. `unreadable`: it is damaged, encrypted or beyond a limit. \
          `interrupted`: the extractor did not start or was killed.",
     ),
-    gauge(
-        "facteur_text_index_waiting",
-        &[],
-        "Messages waiting for full-text indexing on this node.",
-    ),
-    in_bytes(gauge(
-        "facteur_text_index_size",
-        &[],
-        "Size of the full-text indexes on disk.",
-    )),
+    gauge("facteur_text_index_waiting", &[], "Messages waiting for full-text indexing on this node."),
+    in_bytes(gauge("facteur_text_index_size", &[], "Size of the full-text indexes on disk.")),
     counter(
         "facteur_text_index_builds",
         &[],
         "Full-text index builds started: on a group's first search, after corruption, or on request.",
     ),
-    counter(
-        "facteur_text_index_failures",
-        &[],
-        "Full-text indexes discarded after a read or write error.",
-    ),
+    counter("facteur_text_index_failures", &[], "Full-text indexes discarded after a read or write error."),
     in_seconds(gauge(
         "facteur_backup_age",
         &[SAVED],
         "Time since the last backup; the maximum over all groups that this node leads.",
     )),
-    in_seconds(gauge(
-        "facteur_backup_interval",
-        &[SAVED],
-        "Configured interval between backups.",
-    )),
-    in_bytes(gauge(
-        "facteur_backup_size",
-        &[],
-        "Size of the backups of the groups that this node leads.",
-    )),
+    in_seconds(gauge("facteur_backup_interval", &[SAVED], "Configured interval between backups.")),
+    in_bytes(gauge("facteur_backup_size", &[], "Size of the backups of the groups that this node leads.")),
     in_bytes(counter(
         "facteur_backup_written",
         &[],
@@ -604,11 +478,7 @@ pub const METRICS: &[Metric] = &[
         &[],
         "1 while a catch-up or a restore of all accounts is unfinished, or a catch-up has conflicts that nobody has seen.",
     ),
-    counter(
-        "facteur_backup_failures",
-        &[],
-        "Failed attempts to back up a group. Each is retried.",
-    ),
+    counter("facteur_backup_failures", &[], "Failed attempts to back up a group. Each is retried."),
     in_bytes(gauge(
         "facteur_offload_size",
         &[],
@@ -631,10 +501,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "facteur_offload_reads",
-        &[Label {
-            name: "outcome",
-            values: Values::Listed(&["ok", "failed"]),
-        }],
+        &[Label { name: "outcome", values: Values::Listed(&["ok", "failed"]) }],
         "Reads of offloaded bodies that missed the cache. Clients get a temporary error for a failed one.",
     ),
     in_bytes(gauge(
@@ -693,26 +560,14 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Handshakes within the cluster in which this process or its peer rejected the other's certificate.",
     ),
-    gauge(
-        "facteur_node_info",
-        &[NAME],
-        "Always 1; the label holds the name of this storage node or proxy.",
-    ),
-    gauge(
-        "facteur_build_info",
-        &[VERSION],
-        "Always 1; the label holds the running version.",
-    ),
+    gauge("facteur_node_info", &[NAME], "Always 1; the label holds the name of this storage node or proxy."),
+    gauge("facteur_build_info", &[VERSION], "Always 1; the label holds the running version."),
     gauge(
         "facteur_feature_level",
         &[LEVEL],
         "The cluster's feature level, and the newest that this version supports.",
     ),
-    in_bytes(gauge(
-        "facteur_process_resident",
-        &[],
-        "Resident memory of the process.",
-    )),
+    in_bytes(gauge("facteur_process_resident", &[], "Resident memory of the process.")),
     in_bytes(gauge(
         "facteur_process_anonymous",
         &[],
@@ -738,16 +593,8 @@ pub const METRICS: &[Metric] = &[
         &[],
         "CPU time that the process has used, in user and kernel mode.",
     )),
-    gauge(
-        "facteur_process_open_files",
-        &[],
-        "Open file descriptors of the process.",
-    ),
-    in_seconds(gauge(
-        "facteur_process_start",
-        &[],
-        "Unix time at which the process started.",
-    )),
+    gauge("facteur_process_open_files", &[], "Open file descriptors of the process."),
+    in_seconds(gauge("facteur_process_start", &[], "Unix time at which the process started.")),
 ];
 
 /// Returns the reference of all metrics, in Markdown.
@@ -759,18 +606,10 @@ pub fn reference() -> String {
          mailbox names or addresses.\n\n| Metric | Type | Labels | Description |\n|---|---|---|---|\n",
     );
     for metric in METRICS {
-        let labels: Vec<String> = metric
-            .labels
-            .iter()
-            .map(|label| format!("`{}`", label.name))
-            .collect();
+        let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{}`", label.name)).collect();
         let kind = format!("{:?}", metric.kind).to_lowercase();
-        let row = format!(
-            "| `{}` | {kind} | {} | {} |\n",
-            metric.exported_name(),
-            labels.join(", "),
-            metric.help
-        );
+        let row =
+            format!("| `{}` | {kind} | {} | {} |\n", metric.exported_name(), labels.join(", "), metric.help);
         text.push_str(&row);
     }
     text.push_str("\n## Labels\n\n| Metric | Label | Values |\n|---|---|---|\n");

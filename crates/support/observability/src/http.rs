@@ -83,11 +83,7 @@ fn state_response(state: State) -> Response {
 
 async fn status_page(Shared(sources): Shared<Sources>) -> Response {
     let Some(page) = sources.health.status_page else {
-        return (
-            StatusCode::NOT_FOUND,
-            "only storage nodes serve the status page\n",
-        )
-            .into_response();
+        return (StatusCode::NOT_FOUND, "only storage nodes serve the status page\n").into_response();
     };
     let headers = [
         (CONTENT_SECURITY_POLICY, STATUS_PAGE_POLICY),

@@ -18,21 +18,12 @@ use crate::log::sink::Sink;
 use crate::traces::kind_of;
 
 /// The targets under which an export itself logs, by prefix. Exporting those events would create a feedback loop.
-const EXPORTER_TARGETS: &[&str] = &[
-    "h2",
-    "hyper",
-    "tonic",
-    "tower",
-    "opentelemetry",
-    "rustls",
-    "observability::otlp",
-];
+const EXPORTER_TARGETS: &[&str] =
+    &["h2", "hyper", "tonic", "tower", "opentelemetry", "rustls", "observability::otlp"];
 
 /// Returns whether an event may have been caused by an export.
 pub fn is_from_exporter(metadata: &Metadata<'_>) -> bool {
-    EXPORTER_TARGETS
-        .iter()
-        .any(|prefix| metadata.target().starts_with(prefix))
+    EXPORTER_TARGETS.iter().any(|prefix| metadata.target().starts_with(prefix))
 }
 
 /// Returns whether an event is attached to its span, if that is sampled. Those of openraft are too numerous.
@@ -66,11 +57,7 @@ impl GlobalFilter {
 
 impl<S: Subscriber> Layer<S> for GlobalFilter {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if self.wants(metadata) {
-            Interest::always()
-        } else {
-            Interest::never()
-        }
+        if self.wants(metadata) { Interest::always() } else { Interest::never() }
     }
 
     fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
@@ -86,11 +73,8 @@ pub struct LogLayer<S> {
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> LogLayer<S> {
     pub fn new(level: LevelControl, format: LineFormat, sink: Sink) -> Self {
-        let lines = fmt::layer()
-            .fmt_fields(SpanFields)
-            .event_format(format)
-            .with_writer(sink)
-            .with_ansi(false);
+        let lines =
+            fmt::layer().fmt_fields(SpanFields).event_format(format).with_writer(sink).with_ansi(false);
         Self { level, lines }
     }
 }
@@ -103,10 +87,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogLayer<S> {
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
-        if context
-            .metadata(id)
-            .is_some_and(|metadata| self.level.wants(metadata))
-        {
+        if context.metadata(id).is_some_and(|metadata| self.level.wants(metadata)) {
             self.lines.on_record(id, values, context);
         }
     }

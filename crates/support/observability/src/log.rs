@@ -63,9 +63,6 @@ pub struct SideLogOptions {
 
 impl Default for SideLogOptions {
     fn default() -> Self {
-        Self {
-            enabled: true,
-            file: None,
-        }
+        Self { enabled: true, file: None }
     }
 }

@@ -52,11 +52,7 @@ impl Metrics {
             .with_reader(exporter)
             .with_view(move |instrument: &Instrument| stream(instrument, &recorded))
             .build();
-        let metrics = Self {
-            provider,
-            registry,
-            unknown,
-        };
+        let metrics = Self { provider, registry, unknown };
         process::observe(&metrics.meter("process"));
         Ok(metrics)
     }
@@ -99,10 +95,7 @@ fn stream(instrument: &Instrument, unknown: &Mutex<Vec<String>>) -> Option<Strea
         }
         return Stream::builder().with_aggregation(Aggregation::Drop).build().ok();
     };
-    let keys = metric
-        .labels
-        .iter()
-        .map(|label| opentelemetry::Key::from_static_str(label.name));
+    let keys = metric.labels.iter().map(|label| opentelemetry::Key::from_static_str(label.name));
     let builder = Stream::builder()
         .with_allowed_attribute_keys(keys)
         .with_description(metric.help)

@@ -54,26 +54,13 @@ macro_rules! build_exporter {
         let transport = Transport::new($collector)?;
         let inner = if $collector.is_grpc {
             let builder = builder.with_tonic().with_timeout($collector.timeout);
-            builder
-                .with_channel(transport.channel())
-                .with_interceptor(transport.clone())
-                .build()?
+            builder.with_channel(transport.channel()).with_interceptor(transport.clone()).build()?
         } else {
-            let builder = builder
-                .with_http()
-                .with_timeout($collector.timeout)
-                .with_protocol(Protocol::HttpBinary);
-            builder
-                .with_endpoint(&$collector.url)
-                .with_http_client(transport.clone())
-                .build()?
+            let builder =
+                builder.with_http().with_timeout($collector.timeout).with_protocol(Protocol::HttpBinary);
+            builder.with_endpoint(&$collector.url).with_http_client(transport.clone()).build()?
         };
-        ReportingExporter {
-            inner,
-            signal: $signal,
-            transport,
-            failures: Arc::clone($failures),
-        }
+        ReportingExporter { inner, signal: $signal, transport, failures: Arc::clone($failures) }
     }};
 }
 
@@ -93,9 +80,7 @@ impl OtlpOptions {
             batches = batches.with_max_queue_size(spans);
         }
         let exporter = build_exporter!(SpanExporter, "traces", collector, failures);
-        let mut processor = BatchSpanProcessor::builder(exporter)
-            .with_batch_config(batches.build())
-            .build();
+        let mut processor = BatchSpanProcessor::builder(exporter).with_batch_config(batches.build()).build();
         processor.set_resource(&self.resource());
         Ok(Some(processor))
     }
@@ -119,9 +104,7 @@ impl OtlpOptions {
         };
         let reader = PeriodicReader::builder(build_exporter!(MetricExporter, "metrics", collector, failures))
             .with_interval(self.metrics_interval);
-        Ok(provider
-            .with_resource(self.resource())
-            .with_reader(reader.build()))
+        Ok(provider.with_resource(self.resource()).with_reader(reader.build()))
     }
 
     /// Reports the interval between exports, from which alerts tell that a process has gone silent.
@@ -136,11 +119,7 @@ impl OtlpOptions {
     }
 
     fn resource(&self) -> Resource {
-        let attributes = self
-            .resource
-            .iter()
-            .cloned()
-            .map(|(name, value)| KeyValue::new(name, value));
+        let attributes = self.resource.iter().cloned().map(|(name, value)| KeyValue::new(name, value));
         let resource = Resource::builder_empty().with_detector(Box::new(TelemetryResourceDetector));
         resource.with_attributes(attributes).build()
     }

@@ -22,10 +22,7 @@ fn is_private_word(word: &str) -> bool {
             | "salt"
             | "verifier"
     );
-    let is_content = matches!(
-        word,
-        "body" | "content" | "literal" | "subject" | "preview" | "payload"
-    );
+    let is_content = matches!(word, "body" | "content" | "literal" | "subject" | "preview" | "payload");
     let is_personal = matches!(
         word,
         "user"

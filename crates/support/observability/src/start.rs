@@ -82,9 +82,8 @@ impl Observability {
         let failures = Arc::<Failures>::default();
         let spans = options.otlp.span_processor(&failures)?.map(Arc::new);
         let logs = options.otlp.logger_provider(&failures)?;
-        let metrics = options
-            .metrics
-            .then(|| Metrics::with_provider(options.otlp.meter_provider(&failures)?));
+        let metrics =
+            options.metrics.then(|| Metrics::with_provider(options.otlp.meter_provider(&failures)?));
         let metrics = metrics.transpose()?;
         let answers = Arc::<Answers>::default();
         if let Some(metrics) = &metrics {
@@ -96,10 +95,7 @@ impl Observability {
         }
         let auth_log = options.auth_log.enabled;
         let mail_addresses = options.log.mail_addresses;
-        let lines = LineFormat {
-            format: options.log.format,
-            mail_addresses,
-        };
+        let lines = LineFormat { format: options.log.format, mail_addresses };
         let subscriber = Registry::default()
             .with(GlobalFilter {
                 log: level.clone(),
@@ -124,14 +120,7 @@ impl Observability {
                 answers,
                 mail_addresses,
             });
-        Ok(Self {
-            dispatch: Dispatch::new(subscriber),
-            level,
-            spans,
-            logs,
-            metrics,
-            sinks,
-        })
+        Ok(Self { dispatch: Dispatch::new(subscriber), level, spans, logs, metrics, sinks })
     }
 
     /// Returns the metrics, if they are collected.

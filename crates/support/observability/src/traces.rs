@@ -100,17 +100,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
         };
         let (parent, command) = if is_local_root {
             fields.record(&mut attributes);
-            let command = Command {
-                stages: Stages::default(),
-                tail: Tail::new(),
-            };
+            let command = Command { stages: Stages::default(), tail: Tail::new() };
             (attributes.remote_parent, Arc::new(command))
         } else {
             let enclosing = span.scope().find_map(|span| {
                 let extensions = span.extensions();
-                extensions
-                    .get::<OpenSpan>()
-                    .map(|open| (open.context, Arc::clone(&open.command)))
+                extensions.get::<OpenSpan>().map(|open| (open.context, Arc::clone(&open.command)))
             });
             // Background work starts no trace.
             let Some((parent, command)) = enclosing else {
@@ -118,11 +113,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             };
             command.stages.enter(conventions::stage(span.name()), started);
             if self.processor.is_none() {
-                return span.extensions_mut().insert(OpenSpan {
-                    command,
-                    context: parent,
-                    record: None,
-                });
+                return span.extensions_mut().insert(OpenSpan { command, context: parent, record: None });
             }
             fields.record(&mut attributes);
             (Some(parent), command)
@@ -135,29 +126,15 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
         if name == conventions::RPC {
             extensions.insert(Arc::clone(&command));
         }
-        let record = SpanRecord {
-            name,
-            kind,
-            context,
-            parent,
-            started,
-            attributes,
-            events,
-        };
-        extensions.insert(OpenSpan {
-            command,
-            context,
-            record: Some(Box::new(record)),
-        });
+        let record = SpanRecord { name, kind, context, parent, started, attributes, events };
+        extensions.insert(OpenSpan { command, context, record: Some(Box::new(record)) });
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
         let needs_attributes = self.processor.is_some() || kind_of(span.metadata()) == Some(SpanKind::Server);
         if needs_attributes
-            && let Some(OpenSpan {
-                record: Some(record), ..
-            }) = span.extensions_mut().get_mut()
+            && let Some(OpenSpan { record: Some(record), .. }) = span.extensions_mut().get_mut()
         {
             values.record(&mut record.attributes);
         }
@@ -173,11 +150,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
             return;
         };
         let mut extensions = span.extensions_mut();
-        let Some(OpenSpan {
-            record: Some(open), ..
-        }) = extensions
-            .get_mut::<OpenSpan>()
-            .filter(|_| self.processor.is_some())
+        let Some(OpenSpan { record: Some(open), .. }) =
+            extensions.get_mut::<OpenSpan>().filter(|_| self.processor.is_some())
         else {
             return;
         };
@@ -234,9 +208,7 @@ impl TraceLayer {
             return;
         };
         let Some(mut record) = record.map(|record| *record) else {
-            return command
-                .stages
-                .leave(conventions::stage(span.name()), Instant::now());
+            return command.stages.leave(conventions::stage(span.name()), Instant::now());
         };
         let now = Instant::now();
         let is_sampled = record.context.is_sampled;
@@ -246,11 +218,7 @@ impl TraceLayer {
                 && now - record.started < WAIT_MIN
                 && record.error().is_none();
             if !is_trivial {
-                let ended = if is_sampled {
-                    Some((record, now))
-                } else {
-                    command.tail.add((record, now))
-                };
+                let ended = if is_sampled { Some((record, now)) } else { command.tail.add((record, now)) };
                 self.export(ended);
             }
             return;
@@ -267,19 +235,14 @@ impl TraceLayer {
         self.export(command.tail.decide(is_exported));
         if is_exported {
             let waited = i64::try_from(command.stages.client_time(now).as_millis()).unwrap_or(i64::MAX);
-            record
-                .attributes
-                .pairs
-                .push(KeyValue::new("facteur.client_wait_ms", waited));
+            record.attributes.pairs.push(KeyValue::new("facteur.client_wait_ms", waited));
             self.export([(record, now)]);
         }
     }
 
     fn export(&self, spans: impl IntoIterator<Item = (SpanRecord, Instant)>) {
         if let Some(processor) = &self.processor {
-            spans
-                .into_iter()
-                .for_each(|(span, ended)| processor.on_end(span.into_data(ended)));
+            spans.into_iter().for_each(|(span, ended)| processor.on_end(span.into_data(ended)));
         }
     }
 
@@ -345,16 +308,12 @@ impl SpanRecord {
                 false,
                 TraceState::default(),
             ),
-            parent_span_id: self
-                .parent
-                .map_or(SpanId::INVALID, |parent| SpanId::from(parent.span_id)),
+            parent_span_id: self.parent.map_or(SpanId::INVALID, |parent| SpanId::from(parent.span_id)),
             parent_span_is_remote: self.kind == SpanKind::Server && self.parent.is_some(),
             name: conventions::exported_name(self.name, &self.attributes),
             start_time: end_time - (ended - self.started),
             end_time,
-            status: self
-                .error()
-                .map_or(Status::Unset, |error| Status::error(error.to_owned())),
+            status: self.error().map_or(Status::Unset, |error| Status::error(error.to_owned())),
             attributes: conventions::complete(self.name, &self.kind, self.attributes),
             span_kind: self.kind,
             dropped_attributes_count: 0,

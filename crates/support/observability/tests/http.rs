@@ -22,11 +22,7 @@ fn health(ready: Arc<AtomicBool>) -> Health {
         leader,
         writable: leader.is_some(),
     };
-    Health::new(
-        || State::Good,
-        readiness,
-        move || vec![group(1, Some(2)), group(2, None)],
-    )
+    Health::new(|| State::Good, readiness, move || vec![group(1, Some(2)), group(2, None)])
 }
 
 async fn get(metrics: Option<Metrics>, ready: bool, path: &str) -> (StatusCode, String) {
@@ -40,18 +36,9 @@ async fn get(metrics: Option<Metrics>, ready: bool, path: &str) -> (StatusCode, 
 
 #[tokio::test]
 async fn liveness_and_readiness_are_independent() {
-    assert_eq!(
-        get(None, false, "/livez").await,
-        (StatusCode::OK, "ok\n".to_owned())
-    );
-    assert_eq!(
-        get(None, true, "/readyz").await,
-        (StatusCode::OK, "ok\n".to_owned())
-    );
-    let refused = (
-        StatusCode::SERVICE_UNAVAILABLE,
-        "tables are being rebuilt\n".to_owned(),
-    );
+    assert_eq!(get(None, false, "/livez").await, (StatusCode::OK, "ok\n".to_owned()));
+    assert_eq!(get(None, true, "/readyz").await, (StatusCode::OK, "ok\n".to_owned()));
+    let refused = (StatusCode::SERVICE_UNAVAILABLE, "tables are being rebuilt\n".to_owned());
     assert_eq!(get(None, false, "/readyz").await, refused);
 }
 
@@ -79,17 +66,10 @@ async fn groupz_lists_each_group_with_status_200() {
 #[tokio::test]
 async fn metrics_are_served_when_enabled() {
     let metrics = Metrics::new().expect("made");
-    metrics
-        .meter("lmtp")
-        .u64_counter("facteur_imap_leniencies")
-        .build()
-        .add(1, &[]);
+    metrics.meter("lmtp").u64_counter("facteur_imap_leniencies").build().add(1, &[]);
     let (status, body) = get(Some(metrics), true, "/metrics").await;
     assert_eq!(status, StatusCode::OK);
-    assert!(
-        body.contains("# TYPE facteur_imap_leniencies_total counter"),
-        "{body}"
-    );
+    assert!(body.contains("# TYPE facteur_imap_leniencies_total counter"), "{body}");
     assert_eq!(get(None, true, "/metrics").await.0, StatusCode::NOT_FOUND);
     assert_eq!(get(None, true, "/").await.0, StatusCode::NOT_FOUND);
 }

@@ -44,19 +44,12 @@ fn set_up(format: LogFormat, filter: Option<&str>, auth_log: bool) -> Fixture {
             filter: filter.map(str::to_owned),
             ..LogOptions::default()
         },
-        auth_log: SideLogOptions {
-            enabled: auth_log,
-            file: None,
-        },
+        auth_log: SideLogOptions { enabled: auth_log, file: None },
         ..Options::default()
     };
     let sink = |memory: &Memory| Sink::new(memory.clone()).expect("a thread");
     let observability = Observability::with_sinks(&options, sink(&log), sink(&auth)).expect("valid");
-    Fixture {
-        log,
-        auth,
-        observability,
-    }
+    Fixture { log, auth, observability }
 }
 
 /// Runs `emit` with the fixture's subscriber and returns the general log.
@@ -119,9 +112,7 @@ fn json_line_has_the_same_fields() {
 #[test]
 fn event_is_always_one_line() {
     let fixture = set_up(LogFormat::Text, None, true);
-    let text = logged(&fixture, || {
-        tracing::info!(cause = "x\r\ny", "a\n2026 ERROR forged")
-    });
+    let text = logged(&fixture, || tracing::info!(cause = "x\r\ny", "a\n2026 ERROR forged"));
     assert_eq!(text.matches('\n').count(), 1, "{text}");
 }
 
@@ -147,13 +138,8 @@ fn mail_addresses_are_logged_only_if_enabled() {
     };
     let allowed = |mail_addresses| {
         let log = Memory::default();
-        let options = Options {
-            log: LogOptions {
-                mail_addresses,
-                ..LogOptions::default()
-            },
-            ..Options::default()
-        };
+        let options =
+            Options { log: LogOptions { mail_addresses, ..LogOptions::default() }, ..Options::default() };
         let sink = || Sink::new(log.clone()).expect("a thread");
         let observability = Observability::with_sinks(&options, sink(), sink()).expect("valid");
         tracing::dispatcher::with_default(observability.dispatch(), emit);
@@ -172,20 +158,10 @@ fn level_changes_at_run_time() {
     let text = logged(&fixture, || {
         tracing::debug!("one");
         tracing::warn!(target: "quiet", "two");
-        fixture
-            .observability
-            .level()
-            .set(Level::DEBUG, None)
-            .expect("valid");
+        fixture.observability.level().set(Level::DEBUG, None).expect("valid");
         tracing::debug!("three");
         tracing::warn!(target: "quiet", "four");
-        assert!(
-            fixture
-                .observability
-                .level()
-                .set(Level::INFO, Some("a=loud"))
-                .is_err()
-        );
+        assert!(fixture.observability.level().set(Level::INFO, Some("a=loud")).is_err());
         tracing::debug!("five");
     });
     assert_eq!(messages(&text), ["three", "four", "five"]);
@@ -235,10 +211,7 @@ fn files_are_appended_and_not_world_readable() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("facteur.log");
     let options = Options {
-        log: LogOptions {
-            file: Some(path.clone()),
-            ..LogOptions::default()
-        },
+        log: LogOptions { file: Some(path.clone()), ..LogOptions::default() },
         ..Options::default()
     };
     for message in ["one", "two"] {
@@ -255,14 +228,8 @@ fn files_are_appended_and_not_world_readable() {
 /// Returns options that write both logs to files in `folder`.
 fn in_files(folder: &Path) -> Options {
     Options {
-        log: LogOptions {
-            file: Some(folder.join("facteur.log")),
-            ..LogOptions::default()
-        },
-        auth_log: SideLogOptions {
-            file: Some(folder.join("auth.log")),
-            ..SideLogOptions::default()
-        },
+        log: LogOptions { file: Some(folder.join("facteur.log")), ..LogOptions::default() },
+        auth_log: SideLogOptions { file: Some(folder.join("auth.log")), ..SideLogOptions::default() },
         ..Options::default()
     }
 }
@@ -290,12 +257,7 @@ fn rotation_loses_no_lines() {
     });
     tracing::dispatcher::with_default(observability.dispatch(), emit);
     observability.flush();
-    let lines = |name: &str| {
-        std::fs::read_to_string(path(name))
-            .expect("readable")
-            .lines()
-            .count()
-    };
+    let lines = |name: &str| std::fs::read_to_string(path(name)).expect("readable").lines().count();
     assert!(lines("facteur.log") >= LINES, "the new file is written to");
     assert_eq!(lines("facteur.log") + lines("facteur.log.1"), 3 * LINES);
     assert!(lines("auth.log") >= 1, "the new file is written to");
@@ -321,10 +283,7 @@ fn failed_reopen_is_reported_and_keeps_the_old_file() {
 #[test]
 fn unopenable_file_is_named_in_the_error() {
     let options = Options {
-        log: LogOptions {
-            file: Some("/nonexistent/facteur.log".into()),
-            ..LogOptions::default()
-        },
+        log: LogOptions { file: Some("/nonexistent/facteur.log".into()), ..LogOptions::default() },
         ..Options::default()
     };
     let error = Observability::start(&options).err().expect("refused");
@@ -365,10 +324,7 @@ fn stalled_reader_blocks_no_caller_and_drops_are_counted() {
     let text = log.text();
     let missing = text.lines().find(|line| line.contains("dropped log lines"));
     let missing = missing.and_then(|line| line.rsplit_once("lines=")?.1.parse().ok());
-    assert_eq!(
-        missing.map(|missing: usize| missing + text.lines().count()),
-        Some(LINES + 1)
-    );
+    assert_eq!(missing.map(|missing: usize| missing + text.lines().count()), Some(LINES + 1));
 }
 
 #[test]

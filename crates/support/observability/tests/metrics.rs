@@ -6,10 +6,7 @@ use opentelemetry::KeyValue;
 
 fn lines(metrics: &Metrics, name: &str) -> Vec<String> {
     let text = metrics.text().expect("written");
-    text.lines()
-        .filter(|line| line.starts_with(name))
-        .map(str::to_owned)
-        .collect()
+    text.lines().filter(|line| line.starts_with(name)).map(str::to_owned).collect()
 }
 
 #[test]
@@ -18,14 +15,8 @@ fn exported_names_have_unit_and_type_suffixes() {
     let meter = metrics.meter("proxy");
     meter.u64_counter("facteur_imap_leniencies").build().add(3, &[]);
     let labels = [KeyValue::new("command", "fetch")];
-    meter
-        .f64_histogram("facteur_imap_command_duration")
-        .build()
-        .record(0.002, &labels);
-    assert_eq!(
-        lines(&metrics, "facteur_imap_leniencies"),
-        ["facteur_imap_leniencies_total 3"]
-    );
+    meter.f64_histogram("facteur_imap_command_duration").build().record(0.002, &labels);
+    assert_eq!(lines(&metrics, "facteur_imap_leniencies"), ["facteur_imap_leniencies_total 3"]);
     let buckets = lines(&metrics, "facteur_imap_command_duration_seconds_bucket");
     let bucket = "facteur_imap_command_duration_seconds_bucket{command=\"fetch\",le=\"0.0025\"} 1";
     assert!(buckets.iter().any(|line| line == bucket), "{buckets:?}");
@@ -35,11 +26,7 @@ fn exported_names_have_unit_and_type_suffixes() {
 #[test]
 fn unknown_metric_is_dropped_and_reported() {
     let metrics = Metrics::new().expect("made");
-    metrics
-        .meter("proxy")
-        .u64_counter("facteur_invented")
-        .build()
-        .add(1, &[]);
+    metrics.meter("proxy").u64_counter("facteur_invented").build().add(1, &[]);
     assert!(lines(&metrics, "facteur_invented").is_empty());
     let shown: Vec<String> = metrics.violations().iter().map(ToString::to_string).collect();
     assert_eq!(shown, ["facteur_invented: the metric is not in the catalog"]);
@@ -48,17 +35,8 @@ fn unknown_metric_is_dropped_and_reported() {
 #[test]
 fn unknown_label_is_stripped() {
     let metrics = Metrics::new().expect("made");
-    let counter = metrics
-        .meter("proxy")
-        .u64_counter("facteur_limits_reached")
-        .build();
-    counter.add(
-        1,
-        &[
-            KeyValue::new("limit", "preauth-timeout"),
-            KeyValue::new("user", "alice"),
-        ],
-    );
+    let counter = metrics.meter("proxy").u64_counter("facteur_limits_reached").build();
+    counter.add(1, &[KeyValue::new("limit", "preauth-timeout"), KeyValue::new("user", "alice")]);
     assert_eq!(
         lines(&metrics, "facteur_limits_reached"),
         ["facteur_limits_reached_total{limit=\"preauth-timeout\"} 1"]
@@ -68,17 +46,11 @@ fn unknown_label_is_stripped() {
 #[test]
 fn unlisted_label_value_is_not_exported() {
     let metrics = Metrics::new().expect("made");
-    let counter = metrics
-        .meter("proxy")
-        .u64_counter("facteur_limits_reached")
-        .build();
+    let counter = metrics.meter("proxy").u64_counter("facteur_limits_reached").build();
     counter.add(1, &[KeyValue::new("limit", "preauth-timeout")]);
     counter.add(1, &[KeyValue::new("limit", "alice@example.org")]);
     let text = metrics.text().expect("written");
-    assert!(
-        text.contains("facteur_limits_reached_total{limit=\"preauth-timeout\"} 1"),
-        "{text}"
-    );
+    assert!(text.contains("facteur_limits_reached_total{limit=\"preauth-timeout\"} 1"), "{text}");
     assert!(!text.contains("alice"), "{text}");
     let violations = metrics.violations();
     assert_eq!(violations.len(), 1);
@@ -88,29 +60,20 @@ fn unlisted_label_value_is_not_exported() {
 #[test]
 fn node_label_accepts_only_node_names() {
     let metrics = Metrics::new().expect("made");
-    let lag = metrics
-        .meter("server")
-        .u64_gauge("facteur_replication_lag")
-        .build();
+    let lag = metrics.meter("server").u64_gauge("facteur_replication_lag").build();
     for peer in ["node-3", "alice@example.org", "alice", "node-3.example.org"] {
         lag.record(7, &[KeyValue::new("peer", peer)]);
     }
     let lines = lines(&metrics, "facteur_replication_lag");
     assert_eq!(lines, ["facteur_replication_lag{peer=\"node-3\"} 7"]);
     let shown: Vec<String> = metrics.violations().iter().map(ToString::to_string).collect();
-    assert_eq!(
-        shown,
-        ["facteur_replication_lag: a value of the label peer is not in the catalog"]
-    );
+    assert_eq!(shown, ["facteur_replication_lag: a value of the label peer is not in the catalog"]);
 }
 
 #[test]
 fn timestamps_are_exported_in_seconds() {
     let metrics = Metrics::new().expect("made");
-    let expiry = metrics
-        .meter("server")
-        .u64_gauge("facteur_certificate_expiry")
-        .build();
+    let expiry = metrics.meter("server").u64_gauge("facteur_certificate_expiry").build();
     expiry.record(1_900_000_000, &[KeyValue::new("use", "mail")]);
     assert_eq!(
         lines(&metrics, "facteur_certificate_expiry"),
@@ -121,10 +84,7 @@ fn timestamps_are_exported_in_seconds() {
 #[test]
 fn span_durations_are_recorded() {
     let sink = || Sink::new(std::io::sink()).expect("a thread");
-    let options = Options {
-        metrics: true,
-        ..Options::default()
-    };
+    let options = Options { metrics: true, ..Options::default() };
     let observability = Observability::with_sinks(&options, sink(), sink()).expect("valid");
     let metrics = observability.metrics().expect("enabled");
     let work = || {
@@ -179,16 +139,8 @@ fn cpu_time_grows_with_work() {
 #[test]
 fn catalog_is_well_formed() {
     for (at, metric) in METRICS.iter().enumerate() {
-        assert!(
-            METRICS.iter().skip(at + 1).all(|other| other.name != metric.name),
-            "{} twice",
-            metric.name
-        );
-        assert!(
-            metric.name.starts_with("facteur_") && !metric.name.ends_with("_total"),
-            "{}",
-            metric.name
-        );
+        assert!(METRICS.iter().skip(at + 1).all(|other| other.name != metric.name), "{} twice", metric.name);
+        assert!(metric.name.starts_with("facteur_") && !metric.name.ends_with("_total"), "{}", metric.name);
         assert!(metric.help.ends_with('.'), "{}", metric.name);
         let values = metric.labels.iter().map(|label| match label.values {
             Values::Listed(values) => values.len(),

@@ -33,9 +33,7 @@ pub fn primary_key(key: &str) -> String {
     };
     let renamed = SECTIONS.iter().find(|(released, _)| *released == section);
     let section = renamed.map_or(section, |(_, primary)| *primary);
-    let renamed = OPTIONS
-        .iter()
-        .find(|(within, released, _)| (*within, *released) == (section, name));
+    let renamed = OPTIONS.iter().find(|(within, released, _)| (*within, *released) == (section, name));
     let name = renamed.map_or(name, |(_, _, primary)| *primary);
     format!("{section}.{name}")
 }
@@ -43,9 +41,7 @@ pub fn primary_key(key: &str) -> String {
 /// Returns the released section and option name for the primary ones.
 pub fn released<'a>(section: &'a str, name: &'a str) -> (&'a str, &'a str) {
     let renamed_section = SECTIONS.iter().find(|(_, primary)| *primary == section);
-    let renamed_option = OPTIONS
-        .iter()
-        .find(|(within, _, primary)| (*within, *primary) == (section, name));
+    let renamed_option = OPTIONS.iter().find(|(within, _, primary)| (*within, *primary) == (section, name));
     (
         renamed_section.map_or(section, |(released, _)| *released),
         renamed_option.map_or(name, |(_, released, _)| *released),

@@ -18,11 +18,7 @@ pub fn check(settings: &Settings) -> Vec<Problem> {
     check_oauth(settings, &mut found);
     check_identity(settings, &mut found);
     require(
-        settings
-            .quota
-            .warnings
-            .iter()
-            .all(|percent| (1..=100).contains(percent)),
+        settings.quota.warnings.iter().all(|percent| (1..=100).contains(percent)),
         "quota.warnings must be percentages from 1 to 100",
         &mut found,
     );
@@ -40,10 +36,7 @@ pub fn check(settings: &Settings) -> Vec<Problem> {
     for destination in settings.destinations() {
         check_s3_login(&destination, &mut found);
     }
-    found
-        .into_iter()
-        .map(|message| Problem::new(Origin::Combination, Fault::Conflict { message }))
-        .collect()
+    found.into_iter().map(|message| Problem::new(Origin::Combination, Fault::Conflict { message })).collect()
 }
 
 fn check_s3_login(destination: &DestinationSettings<'_>, found: &mut Vec<String>) {
@@ -122,17 +115,9 @@ fn check_tls(settings: &Settings, found: &mut Vec<String>) {
 
 fn check_roles(settings: &Settings, found: &mut Vec<String>) {
     let roles = &settings.server.roles;
-    require(
-        !roles.is_empty(),
-        "server.roles is empty: the process would do nothing",
-        found,
-    );
+    require(!roles.is_empty(), "server.roles is empty: the process would do nothing", found);
     let distinct: BTreeSet<Role> = roles.iter().copied().collect();
-    require(
-        distinct.len() == roles.len(),
-        "server.roles lists a role twice",
-        found,
-    );
+    require(distinct.len() == roles.len(), "server.roles lists a role twice", found);
     let listen = &settings.listen;
     let for_users = [
         &listen.imap,
@@ -158,11 +143,7 @@ fn check_roles(settings: &Settings, found: &mut Vec<String>) {
 fn check_cluster(settings: &Settings, found: &mut Vec<String>) {
     let cluster = &settings.cluster;
     let ids: BTreeSet<u64> = cluster.nodes.iter().map(|node| node.id).collect();
-    require(
-        ids.len() == cluster.nodes.len(),
-        "cluster.nodes lists a node id twice",
-        found,
-    );
+    require(ids.len() == cluster.nodes.len(), "cluster.nodes lists a node id twice", found);
     require(cluster.voters % 2 == 1, "cluster.voters must be odd", found);
     let is_name = |site: &String| {
         let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-');
@@ -175,11 +156,7 @@ fn check_cluster(settings: &Settings, found: &mut Vec<String>) {
     );
     let stores = settings.server.roles.is_empty() || settings.server.roles.contains(&Role::Storage);
     if cluster.nodes.is_empty() && cluster.seeds.is_empty() {
-        require(
-            stores,
-            "a process without the storage role needs cluster.nodes or cluster.seeds",
-            found,
-        );
+        require(stores, "a process without the storage role needs cluster.nodes or cluster.seeds", found);
         return;
     }
     if stores {
@@ -237,9 +214,7 @@ fn check_oauth(settings: &Settings, found: &mut Vec<String>) {
         found,
     );
     require(
-        others
-            .iter()
-            .all(|other| domains.iter().any(|domain| domain.value == other.name)),
+        others.iter().all(|other| domains.iter().any(|domain| domain.value == other.name)),
         "oauth.issuer_domains must list a domain for each of oauth.other_issuers",
         found,
     );

@@ -33,10 +33,7 @@ macro_rules! destination_of {
             destination: section.destination.as_deref(),
             s3_endpoint: section.s3_endpoint.as_deref(),
             s3_region: &section.s3_region,
-            s3_ca_file: (
-                concat!(stringify!($section), ".s3_ca_file"),
-                section.s3_ca_file.as_ref(),
-            ),
+            s3_ca_file: (concat!(stringify!($section), ".s3_ca_file"), section.s3_ca_file.as_ref()),
             s3_credentials: section.s3_credentials,
             s3_credentials_endpoint: section.s3_credentials_endpoint.as_deref(),
             s3_key_id: section.s3_key_id.as_deref(),

@@ -77,18 +77,8 @@ fn write_section(text: &mut String, section: &SectionInfo) {
     let _ = write!(text, "\n## `[{}]`\n\n{}\n\n", section.name, prose(section.docs));
     text.push_str("| Option | Default | Description |\n|---|---|---|\n");
     for option in &section.options {
-        let about = format!(
-            "{} {}{}",
-            prose(option.docs),
-            sentence(&option.form),
-            range(option)
-        );
-        let row = format!(
-            "`{}` | `{}` | {}",
-            option.name,
-            option.default,
-            about.replace('|', "\\|")
-        );
+        let about = format!("{} {}{}", prose(option.docs), sentence(&option.form), range(option));
+        let row = format!("`{}` | `{}` | {}", option.name, option.default, about.replace('|', "\\|"));
         let _ = writeln!(text, "| {row} |");
     }
 }
@@ -109,8 +99,5 @@ fn sentence(form: &str) -> String {
 }
 
 fn range(option: &OptionInfo) -> String {
-    option
-        .range
-        .map(|(min, max)| format!(" From {min} to {max}."))
-        .unwrap_or_default()
+    option.range.map(|(min, max)| format!(" From {min} to {max}.")).unwrap_or_default()
 }

@@ -2,13 +2,7 @@
 
 use std::time::Duration;
 
-const UNITS: &[(&str, u64)] = &[
-    ("d", 86_400_000),
-    ("h", 3_600_000),
-    ("m", 60_000),
-    ("s", 1000),
-    ("ms", 1),
-];
+const UNITS: &[(&str, u64)] = &[("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
 
 /// Parses `500ms`, `30s`, `5m`, `24h`, `30d` or `0`. A bare number other than zero is rejected.
 pub fn parse(text: &str) -> Result<Duration, String> {
@@ -21,22 +15,14 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     }
     let (_, millis) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(refused)?;
-    number
-        .checked_mul(*millis)
-        .map(Duration::from_millis)
-        .ok_or_else(|| format!("`{text}` is too long"))
+    number.checked_mul(*millis).map(Duration::from_millis).ok_or_else(|| format!("`{text}` is too long"))
 }
 
 /// Formats a duration with the largest unit that divides it, truncated to milliseconds.
 pub fn format(duration: Duration) -> String {
     let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let exact = UNITS
-        .iter()
-        .find(|(_, factor)| millis != 0 && millis.is_multiple_of(*factor));
-    exact.map_or_else(
-        || "0".to_owned(),
-        |(unit, factor)| format!("{}{unit}", millis / factor),
-    )
+    let exact = UNITS.iter().find(|(_, factor)| millis != 0 && millis.is_multiple_of(*factor));
+    exact.map_or_else(|| "0".to_owned(), |(unit, factor)| format!("{}{unit}", millis / factor))
 }
 
 #[cfg(test)]
@@ -45,29 +31,16 @@ mod tests {
 
     #[test]
     fn durations_are_parsed_with_units() {
-        for (text, millis) in [
-            ("0", 0),
-            ("250ms", 250),
-            ("30s", 30_000),
-            ("5 m", 300_000),
-            ("1d", 86_400_000),
-        ] {
+        for (text, millis) in
+            [("0", 0), ("250ms", 250), ("30s", 30_000), ("5 m", 300_000), ("1d", 86_400_000)]
+        {
             assert_eq!(parse(text), Ok(Duration::from_millis(millis)), "{text}");
         }
     }
 
     #[test]
     fn invalid_durations_are_rejected() {
-        for text in [
-            "",
-            "30",
-            "30sec",
-            "1.5s",
-            "-1s",
-            "s",
-            "99999999999999999999s",
-            "999999999999999d",
-        ] {
+        for text in ["", "30", "30sec", "1.5s", "-1s", "s", "99999999999999999999s", "999999999999999d"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }

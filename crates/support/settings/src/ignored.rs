@@ -17,23 +17,16 @@ pub fn ignored_variables() -> Vec<String> {
 
 /// Only a name that resembles a setting gets one: scripts, Compose files and Kubernetes define others with the same prefix.
 fn warning(variable: &str) -> Option<String> {
-    let written = variable
-        .strip_prefix(PREFIX)
-        .filter(|rest| !rest.contains("__"))?;
+    let written = variable.strip_prefix(PREFIX).filter(|rest| !rest.contains("__"))?;
     if variable == ADMIN_SOCKET || SHORT_VARIABLES.iter().any(|(name, _)| *name == variable) {
         return None;
     }
-    let keys: Vec<_> = options()
-        .iter()
-        .map(|option| option.key().to_uppercase())
-        .collect();
+    let keys: Vec<_> = options().iter().map(|option| option.key().to_uppercase()).collect();
     let flat: Vec<_> = keys.iter().map(|key| key.replace('.', "_")).collect();
     let similar = nearest(written, flat.iter().map(String::as_str));
     let with_section = flat.iter().position(|key| Some(key.as_str()) == similar);
     let without_section = || keys.iter().position(|key| key.ends_with(&format!(".{written}")));
-    let meant = keys
-        .get(with_section.or_else(without_section)?)?
-        .replace('.', "__");
+    let meant = keys.get(with_section.or_else(without_section)?)?.replace('.', "__");
     Some(format!(
         "{variable} is ignored; a setting has two underscores after its section, as in {PREFIX}{meant}"
     ))
@@ -50,10 +43,7 @@ mod tests {
             ("FACTEUR_BACKUP_DESTINATIONS", "FACTEUR_BACKUP__DESTINATION"),
             ("FACTEUR_ROLES", "FACTEUR_SERVER__ROLES"),
         ] {
-            assert!(
-                warning(variable).is_some_and(|warning| warning.ends_with(meant)),
-                "{variable}"
-            );
+            assert!(warning(variable).is_some_and(|warning| warning.ends_with(meant)), "{variable}");
         }
         for name in [
             "LOG__LEVEL",

@@ -23,11 +23,7 @@ pub struct Override {
 impl Override {
     /// Creates an override of `key` that comes from `argument`.
     pub fn new(key: impl Into<String>, value: impl Into<String>, argument: impl Into<String>) -> Self {
-        Self {
-            key: key.into(),
-            value: value.into(),
-            argument: argument.into(),
-        }
+        Self { key: key.into(), value: value.into(), argument: argument.into() }
     }
 }
 
@@ -67,22 +63,13 @@ pub fn collect(sources: &Sources, problems: &mut Vec<Problem>) -> Layers {
     }
     for (variable, value) in &sources.environment {
         if let Some(key) = key_of_variable(variable) {
-            let origin = Origin::Environment {
-                variable: variable.clone(),
-            };
+            let origin = Origin::Environment { variable: variable.clone() };
             push(&mut layers, key, Raw::Unquoted(value.clone()), origin);
         }
     }
     for item in &sources.overrides {
-        let origin = Origin::Argument {
-            name: item.argument.clone(),
-        };
-        push(
-            &mut layers,
-            item.key.clone(),
-            Raw::Unquoted(item.value.clone()),
-            origin,
-        );
+        let origin = Origin::Argument { name: item.argument.clone() };
+        push(&mut layers, item.key.clone(), Raw::Unquoted(item.value.clone()), origin);
     }
     layers
 }
@@ -121,12 +108,7 @@ impl File<'_> {
         for (section, value) in document.get_ref() {
             let Some(table) = value.get_ref().as_table() else {
                 let origin = self.origin(section.span().start);
-                push(
-                    layers,
-                    section.get_ref().to_string(),
-                    raw(value.get_ref()),
-                    origin,
-                );
+                push(layers, section.get_ref().to_string(), raw(value.get_ref()), origin);
                 continue;
             };
             for (name, value) in table {
@@ -136,12 +118,7 @@ impl File<'_> {
             if table.is_empty() {
                 // Recorded so that a misspelled empty section is detected; it sets nothing.
                 let key = format!("{}.", section.get_ref());
-                push(
-                    layers,
-                    key,
-                    Raw::Other("table"),
-                    self.origin(section.span().start),
-                );
+                push(layers, key, Raw::Other("table"), self.origin(section.span().start));
             }
         }
     }
@@ -150,11 +127,7 @@ impl File<'_> {
         let before = self.text.get(..offset).unwrap_or_default();
         let line_start = before.rfind('\n').map_or(0, |at| at + 1);
         let column = before.get(line_start..).unwrap_or_default().chars().count() + 1;
-        Origin::File {
-            path: self.path.to_owned(),
-            line: before.matches('\n').count() + 1,
-            column,
-        }
+        Origin::File { path: self.path.to_owned(), line: before.matches('\n').count() + 1, column }
     }
 }
 

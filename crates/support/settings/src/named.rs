@@ -25,15 +25,9 @@ impl Value for NamedValue {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        let pair = words
-            .trim()
-            .split_once('=')
-            .filter(|(name, _)| !name.trim().is_empty());
+        let pair = words.trim().split_once('=').filter(|(name, _)| !name.trim().is_empty());
         let (name, value) = pair.ok_or_else(|| format!("`{words}` is not name=value"))?;
-        Ok(Self {
-            name: name.trim().to_owned(),
-            value: value.trim().to_owned(),
-        })
+        Ok(Self { name: name.trim().to_owned(), value: value.trim().to_owned() })
     }
 
     fn to_toml(&self) -> String {
@@ -48,10 +42,7 @@ mod tests {
     #[test]
     fn pairs_are_split_at_the_first_equals_sign() {
         let pair = NamedValue::from_unquoted("support-url = https://example.org/?a=b").expect("valid");
-        assert_eq!(
-            (pair.name.as_str(), pair.value.as_str()),
-            ("support-url", "https://example.org/?a=b")
-        );
+        assert_eq!((pair.name.as_str(), pair.value.as_str()), ("support-url", "https://example.org/?a=b"));
         assert!(NamedValue::from_unquoted("=x").is_err());
         assert!(NamedValue::from_unquoted("x").is_err());
     }

@@ -3,13 +3,8 @@
 /// Returns the candidate closest to `word`, if it is close enough for `word` to be a typo.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let tolerance = (word.chars().count() / 3).clamp(1, 4);
-    let ranked = candidates
-        .into_iter()
-        .map(|candidate| (strsim::osa_distance(word, candidate), candidate));
-    ranked
-        .filter(|(distance, _)| *distance <= tolerance)
-        .min()
-        .map(|(_, candidate)| candidate)
+    let ranked = candidates.into_iter().map(|candidate| (strsim::osa_distance(word, candidate), candidate));
+    ranked.filter(|(distance, _)| *distance <= tolerance).min().map(|(_, candidate)| candidate)
 }
 
 #[cfg(test)]

@@ -23,11 +23,7 @@ impl Value for IpNet {
 
     fn to_toml(&self) -> String {
         let alone = self.prefix_len() == self.max_prefix_len();
-        quoted(&if alone {
-            self.addr().to_string()
-        } else {
-            self.to_string()
-        })
+        quoted(&if alone { self.addr().to_string() } else { self.to_string() })
     }
 }
 

@@ -32,10 +32,7 @@ impl Value for NodeAddress {
         if host.is_empty() || port.parse::<u16>().is_err() {
             return Err(refused());
         }
-        Ok(Self {
-            id,
-            address: address.trim().to_owned(),
-        })
+        Ok(Self { id, address: address.trim().to_owned() })
     }
 
     fn to_toml(&self) -> String {
@@ -50,13 +47,7 @@ mod tests {
     #[test]
     fn node_needs_id_host_and_port() {
         let node = NodeAddress::from_unquoted(" 2=[::1]:7700 ").expect("valid");
-        assert_eq!(
-            node,
-            NodeAddress {
-                id: 2,
-                address: "[::1]:7700".to_owned()
-            }
-        );
+        assert_eq!(node, NodeAddress { id: 2, address: "[::1]:7700".to_owned() });
         assert_eq!(node.to_string(), "2=[::1]:7700");
         for bad in ["", "a:1", "0=a:1", "1=a", "1=:1", "1=a:70000", "x=a:1"] {
             assert!(NodeAddress::from_unquoted(bad).is_err(), "{bad}");

@@ -24,11 +24,7 @@ pub fn default<T: Value>(words: &str) -> T {
 
 impl<'a> Reader<'a> {
     pub fn new(layers: &'a Layers) -> Self {
-        Self {
-            layers,
-            problems: Vec::new(),
-            effective: Vec::new(),
-        }
+        Self { layers, problems: Vec::new(), effective: Vec::new() }
     }
 
     /// Returns an option's value: the last valid one, or else the default.
@@ -60,17 +56,9 @@ impl<'a> Reader<'a> {
         fault_of: impl Fn(&str, &T) -> Option<Fault>,
     ) -> T {
         let mut chosen = (default::<T>(words), Origin::Default, key);
-        for Located {
-            key: written,
-            raw,
-            origin,
-        } in self.layers.get(key).into_iter().flatten()
-        {
+        for Located { key: written, raw, origin } in self.layers.get(key).into_iter().flatten() {
             let value = T::from_raw(raw);
-            let value = value.map_err(|message| Fault::Invalid {
-                key: written.clone(),
-                message,
-            });
+            let value = value.map_err(|message| Fault::Invalid { key: written.clone(), message });
             match value.and_then(|value| fault_of(written, &value).map_or(Ok(value), Err)) {
                 Ok(value) => chosen = (value, origin.clone(), written.as_str()),
                 Err(fault) => self.problems.push(Problem::new(origin.clone(), fault)),

@@ -131,10 +131,7 @@ pub fn sections() -> Vec<SectionInfo> {
 
 /// Returns the metadata of every option, in the order of the sample file.
 pub fn options() -> Vec<crate::OptionInfo> {
-    sections()
-        .into_iter()
-        .flat_map(|section| section.options)
-        .collect()
+    sections().into_iter().flat_map(|section| section.options).collect()
 }
 
 impl Settings {
@@ -147,11 +144,7 @@ impl Settings {
         let mut problems = Vec::new();
         let file = file.and_then(|path| read_file(path, &mut problems));
         let environment = read_environment(&mut problems);
-        match Self::from_sources(&Sources {
-            file,
-            environment,
-            overrides,
-        }) {
+        match Self::from_sources(&Sources { file, environment, overrides }) {
             Ok(settings) if problems.is_empty() => Ok(settings),
             Ok(_) => Err(problems),
             Err(more) => Err(problems.into_iter().chain(more).collect()),
@@ -172,20 +165,13 @@ impl Settings {
         let mut settings = Self::read(&mut reader);
         problems.append(&mut reader.problems);
         settings.effective = reader.effective;
-        let otel = sources
-            .environment
-            .iter()
-            .filter(|(name, _)| name.starts_with(OTEL_PREFIX));
+        let otel = sources.environment.iter().filter(|(name, _)| name.starts_with(OTEL_PREFIX));
         settings.otel_variables = otel.cloned().collect();
         // Invalid values were replaced by defaults, so cross-checking them would mislead.
         if problems.is_empty() {
             problems = checks::check(&settings);
         }
-        if problems.is_empty() {
-            Ok(settings)
-        } else {
-            Err(problems)
-        }
+        if problems.is_empty() { Ok(settings) } else { Err(problems) }
     }
 
     fn read(reader: &mut Reader<'_>) -> Self {
@@ -234,9 +220,7 @@ impl Settings {
 
     /// Returns whether the operator has set the option with primary key `key`, even if to its default.
     pub fn is_set(&self, key: &str) -> bool {
-        self.effective
-            .iter()
-            .any(|option| option.key == key && option.origin != Origin::Default)
+        self.effective.iter().any(|option| option.key == key && option.origin != Origin::Default)
     }
 
     /// Returns one of OpenTelemetry's environment variables, unless it is empty.
@@ -267,11 +251,7 @@ fn read_file(path: &Path, problems: &mut Vec<Problem>) -> Option<(PathBuf, Strin
     match std::fs::read_to_string(path) {
         Ok(text) => Some((path.to_owned(), text)),
         Err(error) => {
-            let origin = Origin::File {
-                path: path.to_owned(),
-                line: 0,
-                column: 0,
-            };
+            let origin = Origin::File { path: path.to_owned(), line: 0, column: 0 };
             problems.push(Problem::new(
                 origin,
                 Fault::Unreadable {
@@ -297,17 +277,9 @@ fn read_environment(problems: &mut Vec<Problem>) -> Vec<(String, String)> {
         match value.into_string() {
             Ok(value) => variables.push((name.to_owned(), value)),
             Err(_) => {
-                let origin = Origin::Environment {
-                    variable: name.to_owned(),
-                };
+                let origin = Origin::Environment { variable: name.to_owned() };
                 let message = "is not UTF-8".to_owned();
-                problems.push(Problem::new(
-                    origin,
-                    Fault::Invalid {
-                        key: name.to_owned(),
-                        message,
-                    },
-                ));
+                problems.push(Problem::new(origin, Fault::Invalid { key: name.to_owned(), message }));
             }
         }
     }
@@ -316,9 +288,7 @@ fn read_environment(problems: &mut Vec<Problem>) -> Vec<(String, String)> {
 }
 
 fn is_setting(variable: &str) -> bool {
-    let long = variable
-        .strip_prefix("FACTEUR_")
-        .is_some_and(|rest| rest.contains("__"));
+    let long = variable.strip_prefix("FACTEUR_").is_some_and(|rest| rest.contains("__"));
     long || variable.starts_with(OTEL_PREFIX) || SHORT_VARIABLES.iter().any(|(name, _)| *name == variable)
 }
 
@@ -348,10 +318,8 @@ fn find_unknown(layers: &Layers, problems: &mut Vec<Problem>) {
             continue;
         };
         for value in values {
-            let fault = Fault::Unknown {
-                key: value.key.trim_end_matches('.').to_owned(),
-                nearest: nearest.clone(),
-            };
+            let fault =
+                Fault::Unknown { key: value.key.trim_end_matches('.').to_owned(), nearest: nearest.clone() };
             problems.push(Problem::new(value.origin.clone(), fault));
         }
     }
@@ -371,9 +339,7 @@ fn unknown(key: &str, sections: &[SectionInfo]) -> Option<Option<String>> {
     let near = nearest(name, known.options.iter().map(|option| option.name));
     let elsewhere = || {
         let mut options = sections.iter().flat_map(|section| &section.options);
-        options
-            .find(|option| option.name == name)
-            .map(crate::OptionInfo::key)
+        options.find(|option| option.name == name).map(crate::OptionInfo::key)
     };
     Some(near.map(|near| format!("{section}.{near}")).or_else(elsewhere))
 }

@@ -71,18 +71,14 @@ impl Settings {
     pub fn shared(&self) -> Vec<(&'static str, String)> {
         let options = self.effective().iter().filter(|option| {
             USER_LOOKUP_KEYS.contains(&option.key)
-                || SHARED_PREFIXES
-                    .iter()
-                    .any(|prefix| option.key.starts_with(prefix))
+                || SHARED_PREFIXES.iter().any(|prefix| option.key.starts_with(prefix))
         });
         let values = options.map(|option| (option.key, option.value.clone()));
         let enabled = [
             ("submission.smarthost", self.submission.smarthost.is_some()),
             ("rspamd.url", self.rspamd.url.is_some()),
         ];
-        values
-            .chain(enabled.map(|(key, is_set)| (key, is_set.to_string())))
-            .collect()
+        values.chain(enabled.map(|(key, is_set)| (key, is_set.to_string()))).collect()
     }
 }
 

@@ -57,10 +57,7 @@ mod tests {
     #[test]
     fn token_in_the_webhook_url_is_not_shown() {
         for (url, shown) in [
-            (
-                "https://example.org/hook?token=x",
-                "https://example.org/[withheld]",
-            ),
+            ("https://example.org/hook?token=x", "https://example.org/[withheld]"),
             ("https://example.org?token=x", "https://example.org/[withheld]"),
             ("https://ada:x@example.org:8443/", "https://example.org:8443/"),
             ("example.org/token", "example.org/[withheld]"),

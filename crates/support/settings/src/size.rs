@@ -9,13 +9,8 @@ use std::str::FromStr;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ByteSize(u64);
 
-const UNITS: &[(&str, u64)] = &[
-    ("TiB", 1 << 40),
-    ("GiB", 1 << 30),
-    ("MiB", 1 << 20),
-    ("KiB", 1 << 10),
-    ("B", 1),
-];
+const UNITS: &[(&str, u64)] =
+    &[("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
 impl ByteSize {
     /// Returns the size of this many bytes.
@@ -48,19 +43,14 @@ impl FromStr for ByteSize {
             return Ok(Self(0));
         }
         let (_, factor) = UNITS.iter().find(|(name, _)| *name == unit).ok_or_else(refused)?;
-        number
-            .checked_mul(*factor)
-            .map(Self)
-            .ok_or_else(|| format!("`{text}` is too large"))
+        number.checked_mul(*factor).map(Self).ok_or_else(|| format!("`{text}` is too large"))
     }
 }
 
 impl fmt::Display for ByteSize {
     /// Formats the size with the largest unit that divides it, so that it round-trips.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let exact = UNITS
-            .iter()
-            .find(|(_, factor)| self.0 != 0 && self.0.is_multiple_of(*factor));
+        let exact = UNITS.iter().find(|(_, factor)| self.0 != 0 && self.0.is_multiple_of(*factor));
         match exact {
             Some((unit, factor)) => write!(f, "{}{unit}", self.0 / factor),
             None => f.write_str("0"),
@@ -74,30 +64,17 @@ mod tests {
 
     #[test]
     fn sizes_are_parsed_with_units() {
-        for (text, bytes) in [
-            ("0", 0),
-            ("1B", 1),
-            ("64KiB", 65_536),
-            ("150 MiB", 157_286_400),
-            ("2TiB", 2 << 40),
-        ] {
+        for (text, bytes) in
+            [("0", 0), ("1B", 1), ("64KiB", 65_536), ("150 MiB", 157_286_400), ("2TiB", 2 << 40)]
+        {
             assert_eq!(text.parse(), Ok(ByteSize(bytes)), "{text}");
         }
     }
 
     #[test]
     fn invalid_sizes_are_rejected() {
-        for text in [
-            "",
-            "64",
-            "64kb",
-            "64KB",
-            "-1B",
-            "1.5MiB",
-            "MiB",
-            "99999999999999999999B",
-            "20000000TiB",
-        ] {
+        for text in ["", "64", "64kb", "64KB", "-1B", "1.5MiB", "MiB", "99999999999999999999B", "20000000TiB"]
+        {
             assert!(text.parse::<ByteSize>().is_err(), "{text}");
         }
     }

@@ -75,10 +75,7 @@ impl Value for bool {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        words
-            .trim()
-            .parse()
-            .map_err(|_| refuse::<Self>(&Raw::Unquoted(words.to_owned())))
+        words.trim().parse().map_err(|_| refuse::<Self>(&Raw::Unquoted(words.to_owned())))
     }
 
     fn from_raw(raw: &Raw) -> Result<Self, String> {
@@ -129,20 +126,14 @@ impl Value for f64 {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        let number = words
-            .trim()
-            .parse()
-            .ok()
-            .filter(|number: &f64| number.is_finite());
+        let number = words.trim().parse().ok().filter(|number: &f64| number.is_finite());
         number.ok_or_else(|| refuse::<Self>(&Raw::Unquoted(words.to_owned())))
     }
 
     fn from_raw(raw: &Raw) -> Result<Self, String> {
         match raw {
             Raw::Float(number) if number.is_finite() => Ok(*number),
-            Raw::Integer(number) => i32::try_from(*number)
-                .map(Self::from)
-                .map_err(|_| refuse::<Self>(raw)),
+            Raw::Integer(number) => i32::try_from(*number).map(Self::from).map_err(|_| refuse::<Self>(raw)),
             Raw::Unquoted(words) => Self::from_unquoted(words),
             other => Err(refuse::<Self>(other)),
         }
@@ -173,11 +164,7 @@ impl Value for PathBuf {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        if words.is_empty() {
-            Err("the path must not be empty".to_owned())
-        } else {
-            Ok(Self::from(words))
-        }
+        if words.is_empty() { Err("the path must not be empty".to_owned()) } else { Ok(Self::from(words)) }
     }
 
     fn to_toml(&self) -> String {
@@ -191,10 +178,7 @@ impl Value for SocketAddr {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        words
-            .trim()
-            .parse()
-            .map_err(|_| refuse::<Self>(&Raw::Unquoted(words.to_owned())))
+        words.trim().parse().map_err(|_| refuse::<Self>(&Raw::Unquoted(words.to_owned())))
     }
 
     fn to_toml(&self) -> String {
@@ -253,11 +237,7 @@ impl<T: Value> Value for Option<T> {
     }
 
     fn from_unquoted(words: &str) -> Result<Self, String> {
-        if words.is_empty() {
-            Ok(None)
-        } else {
-            T::from_unquoted(words).map(Some)
-        }
+        if words.is_empty() { Ok(None) } else { T::from_unquoted(words).map(Some) }
     }
 
     fn from_raw(raw: &Raw) -> Result<Self, String> {

@@ -17,10 +17,7 @@ const RELEASED: &[(&str, &str)] = &[
     ("forwarding.mail_protocol", "passthrough.mail_protocol"),
     ("forwarding.mail_tls", "passthrough.mail_tls"),
     ("forwarding.managesieve_port", "passthrough.managesieve_port"),
-    (
-        "forwarding.master_password_file",
-        "passthrough.master_password_file",
-    ),
+    ("forwarding.master_password_file", "passthrough.master_password_file"),
     ("forwarding.master_separator", "passthrough.master_separator"),
     ("forwarding.master_user", "passthrough.master_user"),
     ("forwarding.pop3_port", "passthrough.pop3_port"),
@@ -135,22 +132,13 @@ fn both_names_in_one_layer_are_rejected() {
     for (alias, option) in aliases() {
         let key = option.key();
         for layer in LAYERS {
-            let both = [
-                (layer, alias.as_str(), option.default.as_str()),
-                (layer, &key, &option.default),
-            ];
+            let both = [(layer, alias.as_str(), option.default.as_str()), (layer, &key, &option.default)];
             let errors = load(&both).expect_err(&alias);
             assert_eq!(errors.len(), 1, "{errors:?}");
-            assert!(
-                errors[0].contains(&alias) && errors[0].contains(&key),
-                "{errors:?}"
-            );
+            assert!(errors[0].contains(&alias) && errors[0].contains(&key), "{errors:?}");
         }
     }
-    let both = [
-        (Layer::CommandLine, "backup.place", "/a"),
-        (Layer::CommandLine, "backup.destination", "/b"),
-    ];
+    let both = [(Layer::CommandLine, "backup.place", "/a"), (Layer::CommandLine, "backup.destination", "/b")];
     assert_eq!(
         load(&both).expect_err("ambiguous"),
         [
@@ -167,14 +155,10 @@ fn repeated_argument_overrides_the_earlier_one() {
 
 #[test]
 fn both_section_names_may_appear_in_one_file() {
-    for text in [
-        "[forwarding]\n[passthrough]\n",
-        "[forwarding]\nimap_port = 1\n[passthrough]\npop3_port = 2\n",
-    ] {
-        let sources = Sources {
-            file: Some(("facteur.toml".into(), text.to_owned())),
-            ..Sources::default()
-        };
+    for text in
+        ["[forwarding]\n[passthrough]\n", "[forwarding]\nimap_port = 1\n[passthrough]\npop3_port = 2\n"]
+    {
+        let sources = Sources { file: Some(("facteur.toml".into(), text.to_owned())), ..Sources::default() };
         Settings::from_sources(&sources).expect(text);
     }
 }
@@ -185,16 +169,8 @@ fn errors_name_the_key_as_written() {
         ("storage.shelves", "65", "`storage.shelves`: 65 "),
         ("storage.kv_shards", "65", "`storage.kv_shards`: 65 "),
         ("storage.text_index", "7", "`storage.text_index`: "),
-        (
-            "forwarding.master_user",
-            "\"chief\"",
-            "forwarding.master_user and ",
-        ),
-        (
-            "forwarding.server",
-            "1",
-            "`forwarding.server`; did you mean `passthrough.servers`?",
-        ),
+        ("forwarding.master_user", "\"chief\"", "forwarding.master_user and "),
+        ("forwarding.server", "1", "`forwarding.server`; did you mean `passthrough.servers`?"),
     ] {
         for layer in LAYERS {
             let errors = load(&[(layer, key, value)]).expect_err(key);

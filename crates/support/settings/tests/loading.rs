@@ -5,20 +5,12 @@ use std::time::Duration;
 use settings::{ByteSize, Override, ProblemKind, Role, Settings, Sources, sample};
 
 fn file(text: &str) -> Sources {
-    Sources {
-        file: Some(("facteur.toml".into(), text.to_owned())),
-        ..Sources::default()
-    }
+    Sources { file: Some(("facteur.toml".into(), text.to_owned())), ..Sources::default() }
 }
 
 fn environment(variables: &[(&str, &str)]) -> Sources {
-    let owned = variables
-        .iter()
-        .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Sources {
-        environment: owned.collect(),
-        ..Sources::default()
-    }
+    let owned = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    Sources { environment: owned.collect(), ..Sources::default() }
 }
 
 /// Asserts the error messages for a file.
@@ -75,10 +67,7 @@ fn later_sources_take_precedence() {
         "log.level = \"debug\"  # environment variable FACTEUR_LOG__LEVEL",
         "log.format = \"text\"  # default",
     ] {
-        assert!(
-            shown.iter().any(|shown| shown == line),
-            "{line} is not in {shown:#?}"
-        );
+        assert!(shown.iter().any(|shown| shown == line), "{line} is not in {shown:#?}");
     }
 }
 
@@ -117,10 +106,7 @@ fn all_problems_are_reported_with_positions() {
 
 #[test]
 fn unknown_keys_are_rejected_in_every_source() {
-    check(
-        "[sever]\n",
-        &["facteur.toml:1:2: unknown setting `sever`; did you mean `server`?"],
-    );
+    check("[sever]\n", &["facteur.toml:1:2: unknown setting `sever`; did you mean `server`?"]);
     check("level = \"info\"", &["facteur.toml:1:1: unknown setting `level`"]);
     check(
         "[imap]\nappend_bytes_max = \"1MiB\"",
@@ -141,74 +127,39 @@ fn overridden_invalid_value_is_still_reported() {
     let mut sources = file("[log]\nlevel = \"loud\"\n");
     sources.overrides = vec![Override::new("log.level", "debug", "--log-level")];
     let problems = Settings::from_sources(&sources).expect_err("the file is wrong");
-    assert!(
-        problems[0]
-            .to_string()
-            .contains("`loud` is not one of \"error\", \"warn\""),
-        "{problems:?}"
-    );
+    assert!(problems[0].to_string().contains("`loud` is not one of \"error\", \"warn\""), "{problems:?}");
 }
 
 #[test]
 fn syntax_error_suppresses_other_problems() {
     let problems = Settings::from_sources(&file("[server]\ndata_dir = \n[what]\n")).expect_err("broken");
     assert!(
-        problems
-            .iter()
-            .all(|problem| problem.to_string().starts_with("facteur.toml:2:")),
+        problems.iter().all(|problem| problem.to_string().starts_with("facteur.toml:2:")),
         "{problems:?}"
     );
-    assert!(
-        problems
-            .iter()
-            .all(|problem| problem.kind() == ProblemKind::Input && !problem.is_retryable())
-    );
+    assert!(problems.iter().all(|problem| problem.kind() == ProblemKind::Input && !problem.is_retryable()));
 }
 
 #[test]
 fn conflicting_values_are_rejected() {
     for (text, message) in [
-        (
-            "[limits]\npreauth_literal_bytes_max = \"32KiB\"",
-            "limits.preauth_literal_bytes_max exceeds",
-        ),
+        ("[limits]\npreauth_literal_bytes_max = \"32KiB\"", "limits.preauth_literal_bytes_max exceeds"),
         ("[tls]\ncert_file = \"a.pem\"", "tls.cert_file and tls.key_file"),
         ("[server]\nroles = []", "server.roles is empty"),
-        (
-            "[server]\nroles = [\"proxy\", \"proxy\", \"storage\"]",
-            "lists a role twice",
-        ),
-        (
-            "[listen]\nimap = []\nimaps = []",
-            "the proxy role needs an address",
-        ),
+        ("[server]\nroles = [\"proxy\", \"proxy\", \"storage\"]", "lists a role twice"),
+        ("[listen]\nimap = []\nimaps = []", "the proxy role needs an address"),
         ("[listen]\nlmtp = []", "the lmtp role needs an address"),
         ("[cluster]\nnodes = [\"2=a:1\"]", "an address in listen.rpc"),
-        (
-            "[cluster]\nnodes = [\"1=a:1\", \"2=a:1\"]",
-            "an address in listen.rpc",
-        ),
-        (
-            "[server]\nroles = [\"proxy\"]",
-            "needs cluster.nodes or cluster.seeds",
-        ),
-        (
-            "[auth]\nargon2_memory = \"64KiB\"\nargon2_parallelism = 64",
-            "RFC 9106",
-        ),
+        ("[cluster]\nnodes = [\"1=a:1\", \"2=a:1\"]", "an address in listen.rpc"),
+        ("[server]\nroles = [\"proxy\"]", "needs cluster.nodes or cluster.seeds"),
+        ("[auth]\nargon2_memory = \"64KiB\"\nargon2_parallelism = 64", "RFC 9106"),
         ("[auth]\nmaster_separator = \".\"", "auth.master_separator must"),
         ("[auth]\nmaster_separator = \"-\"", "auth.master_separator must"),
         ("[quota]\nwarnings = [80, 101]", "quota.warnings"),
-        (
-            "[identity]\nsources = [\"accounts\", \"accounts\"]",
-            "each source once",
-        ),
+        ("[identity]\nsources = [\"accounts\", \"accounts\"]", "each source once"),
         ("[identity]\nsources = [\"ldap\"]", "needs ldap.urls"),
         ("[identity]\nsources = [\"sql\"]", "needs sql.url"),
-        (
-            "[identity]\nsources = [\"passwd-file\"]",
-            "needs identity.passwd_file",
-        ),
+        ("[identity]\nsources = [\"passwd-file\"]", "needs identity.passwd_file"),
         ("[identity]\naccounts_by_token = true", "needs oauth.issuer"),
         ("[ldap]\nbind_dn = \"cn=mail\"", "ldap.password_file"),
     ] {
@@ -223,30 +174,17 @@ fn unreadable_file_is_an_environment_problem() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let missing = folder.path().join("none.toml");
     let problems = Settings::load(Some(&missing), Vec::new()).expect_err("missing");
-    assert!(
-        problems
-            .iter()
-            .any(|problem| problem.kind() == ProblemKind::Environment),
-        "{problems:?}"
-    );
+    assert!(problems.iter().any(|problem| problem.kind() == ProblemKind::Environment), "{problems:?}");
 }
 
 #[test]
 fn non_utf8_file_is_reported() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("facteur.toml");
-    let wide: Vec<u8> = "\u{feff}[server]\r\n"
-        .encode_utf16()
-        .flat_map(u16::to_le_bytes)
-        .collect();
+    let wide: Vec<u8> = "\u{feff}[server]\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     std::fs::write(&path, wide).expect("writable");
     let problems = Settings::load(Some(&path), Vec::new()).expect_err("not UTF-8");
-    assert!(
-        problems[0]
-            .to_string()
-            .ends_with("it is not UTF-8; save it in that encoding"),
-        "{problems:?}"
-    );
+    assert!(problems[0].to_string().ends_with("it is not UTF-8; save it in that encoding"), "{problems:?}");
 }
 
 #[test]
@@ -268,10 +206,9 @@ fn derived_option_is_auto_or_within_its_range() {
     };
     assert_eq!(views("'auto'"), Ok(None));
     assert_eq!(views("20000"), Ok(Some(20_000)));
-    for (value, message) in [
-        ("5", "outside the range 10000 to"),
-        ("'automatic'", "whole number; or \"auto\""),
-    ] {
+    for (value, message) in
+        [("5", "outside the range 10000 to"), ("'automatic'", "whole number; or \"auto\"")]
+    {
         let problem = views(value).expect_err(value);
         assert!(problem.contains(message), "{problem}");
     }

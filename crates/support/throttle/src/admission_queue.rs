@@ -74,11 +74,7 @@ impl AdmissionQueue {
         let permit = self.0.wait().await.ok_or_else(|| self.0.shed())?;
         // The place returns it.
         permit.forget();
-        Ok(Place {
-            queue: Arc::clone(&self.0),
-            taken: Instant::now(),
-            distance: Duration::ZERO,
-        })
+        Ok(Place { queue: Arc::clone(&self.0), taken: Instant::now(), distance: Duration::ZERO })
     }
 
     /// Returns whether a request was shed in the last few seconds.
@@ -137,11 +133,9 @@ impl Shared {
             let places = places.checked_add_signed(by);
             places.filter(|places| (ADAPTIVE_PLACES_MIN..=ADAPTIVE_PLACES_MAX).contains(places))
         };
-        self.adaptive_places.as_ref().is_some_and(|places| {
-            places
-                .try_update(Ordering::Relaxed, Ordering::Relaxed, resized)
-                .is_ok()
-        })
+        self.adaptive_places
+            .as_ref()
+            .is_some_and(|places| places.try_update(Ordering::Relaxed, Ordering::Relaxed, resized).is_ok())
     }
 }
 

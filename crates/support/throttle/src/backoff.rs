@@ -20,9 +20,7 @@ impl Backoff {
     /// Returns the pause that follows this many earlier ones.
     #[must_use]
     pub fn pause(self, earlier: u32) -> Duration {
-        self.min
-            .saturating_mul(2_u32.saturating_pow(earlier))
-            .min(self.max)
+        self.min.saturating_mul(2_u32.saturating_pow(earlier)).min(self.max)
     }
 }
 
@@ -33,9 +31,6 @@ mod tests {
     #[test]
     fn pause_doubles_up_to_the_maximum() {
         let backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
-        assert_eq!(
-            [0, 1, 2, 3, u32::MAX].map(|earlier| backoff.pause(earlier).as_secs()),
-            [1, 2, 4, 5, 5]
-        );
+        assert_eq!([0, 1, 2, 3, u32::MAX].map(|earlier| backoff.pause(earlier).as_secs()), [1, 2, 4, 5, 5]);
     }
 }

@@ -162,11 +162,7 @@ impl State {
             (*other == DiskJob::LeaderScan) == is_scan
                 && is_within(self.jobs[*other as usize].stepped, 2 * PAUSE_MAX)
         };
-        let weights: u32 = DiskJob::ALL
-            .into_iter()
-            .filter(shares_time)
-            .map(DiskJob::weight)
-            .sum();
+        let weights: u32 = DiskJob::ALL.into_iter().filter(shares_time).map(DiskJob::weight).sum();
         let cost = now.duration_since(began) * TIME_DIVISOR * weights / job.weight();
         let own = &mut self.jobs[job as usize];
         let before = own.resumes.map_or(began, |resumes| resumes.max(began));
@@ -266,10 +262,7 @@ mod tests {
                     pacer.0.lock().charge(job, began);
                     worked += step;
                 }
-                (
-                    number,
-                    (worked.as_millis() * 100 + RUN.as_millis() / 2) / RUN.as_millis(),
-                )
+                (number, (worked.as_millis() * 100 + RUN.as_millis() / 2) / RUN.as_millis())
             });
         }
         let mut shares = workers.join_all().await;
@@ -286,24 +279,14 @@ mod tests {
     async fn jobs_share_a_quarter_of_the_time_and_a_refill_gets_most() {
         use DiskJob::{Backup, Refill, Scrub};
         assert_eq!(shares(SLOW_READ, STEP, &[Backup]).await, [25]);
-        assert_eq!(
-            shares(SLOW_READ, STEP, &[Refill; 4]).await,
-            [25; 4],
-            "concurrent steps"
-        );
-        assert_eq!(
-            shares(SLOW_READ, STEP, &[Backup, Refill, Scrub]).await,
-            [3, 19, 3]
-        );
+        assert_eq!(shares(SLOW_READ, STEP, &[Refill; 4]).await, [25; 4], "concurrent steps");
+        assert_eq!(shares(SLOW_READ, STEP, &[Backup, Refill, Scrub]).await, [3, 19, 3]);
     }
 
     #[tokio::test(start_paused = true)]
     async fn leader_scan_keeps_its_quarter_beside_other_jobs() {
         use DiskJob::{Backup, LeaderScan, Refill, Scrub};
-        assert_eq!(
-            shares(SLOW_READ, STEP, &[Backup, LeaderScan, Refill, Scrub]).await,
-            [3, 25, 19, 3]
-        );
+        assert_eq!(shares(SLOW_READ, STEP, &[Backup, LeaderScan, Refill, Scrub]).await, [3, 25, 19, 3]);
     }
 
     #[tokio::test(start_paused = true)]

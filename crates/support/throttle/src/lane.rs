@@ -75,13 +75,7 @@ impl<P> Default for Lane<P> {
     fn default() -> Self {
         let now = Instant::now();
         Self(Arc::new(Mutex::new(State {
-            limit: Limit {
-                places: PLACES_MAX,
-                floor: 1,
-                stepped: now,
-                busy_until: now,
-                balance: None,
-            },
+            limit: Limit { places: PLACES_MAX, floor: 1, stepped: now, busy_until: now, balance: None },
             next_ticket: 0,
             running: BTreeMap::new(),
             used: 0,
@@ -120,11 +114,7 @@ impl<P: Ord + Copy> Lane<P> {
     /// At the deadline.
     pub async fn enter(&self, party: P, bypass_max: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
         if self.0.lock().bypass(party, bypass_max) {
-            return Ok(LanePlace {
-                lane: Arc::clone(&self.0),
-                party,
-                ticket: None,
-            });
+            return Ok(LanePlace { lane: Arc::clone(&self.0), party, ticket: None });
         }
         self.take(party, 1, deadline).await
     }
@@ -136,16 +126,9 @@ impl<P: Ord + Copy> Lane<P> {
     pub async fn take(&self, party: P, places: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
         let (ticket, admitted) = self.0.lock().join(party, places);
         // It exists during the wait, so that a cancelled request leaves the queue.
-        let place = LanePlace {
-            lane: Arc::clone(&self.0),
-            party,
-            ticket: Some(ticket),
-        };
+        let place = LanePlace { lane: Arc::clone(&self.0), party, ticket: Some(ticket) };
         if let Some(mut admitted) = admitted {
-            while timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), &mut admitted)
-                .await
-                .is_err()
-            {
+            while timeout_at(deadline.min(Instant::now() + POLL_INTERVAL), &mut admitted).await.is_err() {
                 if Instant::now() >= deadline {
                     return Err(Shed);
                 }
@@ -166,13 +149,7 @@ impl<P: Ord + Copy> State<P> {
     }
 
     fn start(&mut self, ticket: u64, places: usize) {
-        self.running.insert(
-            ticket,
-            Running {
-                began: Instant::now(),
-                places,
-            },
-        );
+        self.running.insert(ticket, Running { began: Instant::now(), places });
         self.used += places;
     }
 
@@ -189,10 +166,7 @@ impl<P: Ord + Copy> State<P> {
             self.turns.push_back(party);
         }
         let (admit, admitted) = oneshot::channel();
-        self.waiting
-            .entry(party)
-            .or_default()
-            .insert(ticket, Waiting { admit, places });
+        self.waiting.entry(party).or_default().insert(ticket, Waiting { admit, places });
         (ticket, Some(admitted))
     }
 
@@ -200,8 +174,7 @@ impl<P: Ord + Copy> State<P> {
     fn dispatch(&mut self) {
         let now = Instant::now();
         if now >= self.limit.stepped + STEP {
-            self.running
-                .retain(|_, running| now < running.began + PLACE_TIME_MAX);
+            self.running.retain(|_, running| now < running.began + PLACE_TIME_MAX);
             self.used = self.running.values().map(|running| running.places).sum();
             self.limit.step(now, self.used);
         }

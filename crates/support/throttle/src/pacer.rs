@@ -24,11 +24,7 @@ impl Pacer {
     /// Creates a pacer with a rate in bytes per second.
     #[must_use]
     pub fn new(bytes_per_second: NonZeroU64) -> Self {
-        Self {
-            bytes_per_second,
-            created: Instant::now(),
-            bucket: Mutex::default(),
-        }
+        Self { bytes_per_second, created: Instant::now(), bucket: Mutex::default() }
     }
 
     /// Counts `bytes`, and sleeps until they are within the rate.
@@ -59,10 +55,7 @@ impl Pacer {
         let now = self.created.elapsed();
         let mut bucket = self.bucket.lock();
         let before = bucket.refill_time(now);
-        bucket.take(
-            Cost::of(bytes, self.bytes_per_second.get(), Duration::from_secs(1)),
-            now,
-        );
+        bucket.take(Cost::of(bytes, self.bytes_per_second.get(), Duration::from_secs(1)), now);
         [before, bucket.refill_time(now)]
     }
 }
@@ -79,10 +72,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn small_reads_reach_the_full_rate() {
-        let (pace, began) = (
-            Pacer::new(NonZeroU64::new(100_000_000).expect("not zero")),
-            tokio::time::Instant::now(),
-        );
+        let (pace, began) =
+            (Pacer::new(NonZeroU64::new(100_000_000).expect("not zero")), tokio::time::Instant::now());
         for _ in 0..10_000 {
             pace.consume(10_000).await;
         }
@@ -95,16 +86,8 @@ mod tests {
         let pace = Pacer::new(NonZeroU64::new(1000).expect("not zero"));
         let second = Duration::from_secs(1);
         assert_eq!(pace.reserve(500), [Duration::ZERO, second / 2]);
-        assert_eq!(
-            pace.reserve(1500),
-            [second / 2, second * 2],
-            "queued after the earlier reservation"
-        );
+        assert_eq!(pace.reserve(1500), [second / 2, second * 2], "queued after the earlier reservation");
         tokio::time::advance(second * 5).await;
-        assert_eq!(
-            pace.reserve(1000),
-            [Duration::ZERO, second],
-            "idle time gives no burst credit"
-        );
+        assert_eq!(pace.reserve(1000), [Duration::ZERO, second], "idle time gives no burst credit");
     }
 }

@@ -37,9 +37,7 @@ impl TokenBucket {
     /// Returns the time until the bucket holds this much; zero if it does now.
     #[must_use]
     pub fn wait(self, cost: Cost, now: Duration) -> Duration {
-        self.refill_time(now)
-            .saturating_add(cost.time)
-            .saturating_sub(cost.period)
+        self.refill_time(now).saturating_add(cost.time).saturating_sub(cost.period)
     }
 
     /// Takes from the bucket if it holds enough, and returns whether it did.

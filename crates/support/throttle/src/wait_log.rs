@@ -113,11 +113,7 @@ mod tests {
     use super::*;
 
     fn counts(long: u64, timed_out: u64, shed: u64) -> WaitCounts {
-        WaitCounts {
-            long,
-            timed_out,
-            shed,
-        }
+        WaitCounts { long, timed_out, shed }
     }
 
     #[tokio::test(start_paused = true)]

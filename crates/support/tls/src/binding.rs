@@ -28,9 +28,7 @@ pub(crate) fn exporter<S: SideData>(connection: &ConnectionCommon<S>) -> Option<
         return None;
     }
     // RFC 9266 §4.2: zero-length context, 32 bytes.
-    connection
-        .export_keying_material([0; 32], EXPORTER_LABEL, Some(b""))
-        .ok()
+    connection.export_keying_material([0; 32], EXPORTER_LABEL, Some(b"")).ok()
 }
 
 /// Returns the `tls-server-end-point` binding of a certificate, given parsed and as DER.

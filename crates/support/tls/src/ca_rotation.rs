@@ -35,10 +35,7 @@ impl LocalCa {
             return Err(TlsError::PredecessorTrusted);
         }
         // A successor whose certificate is not in `ca.pem` was never distributed, so it can be overwritten.
-        let validity = Validity {
-            issued: now,
-            lasts: CA_VALIDITY,
-        };
+        let validity = Validity { issued: now, lasts: CA_VALIDITY };
         let next = CertificateAuthority::create(CA_NAME, validity)?.to_pem();
         files::replace(&next_key(directory), next.key.as_bytes(), Visibility::Owner)?;
         let own = CertificateAuthority::from_pem(&current)?;

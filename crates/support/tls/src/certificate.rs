@@ -49,9 +49,7 @@ pub struct CertificatePem {
 
 impl fmt::Debug for CertificatePem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("CertificatePem")
-            .field("chain", &self.chain)
-            .finish_non_exhaustive()
+        f.debug_struct("CertificatePem").field("chain", &self.chain).finish_non_exhaustive()
     }
 }
 
@@ -124,9 +122,7 @@ impl ServedCertificate {
 /// RFC 9525 §6.3: a wildcard stands for exactly the left-most label.
 fn matches_name(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.") {
-        Some(parent) => host
-            .split_once('.')
-            .is_some_and(|(label, rest)| !label.is_empty() && rest == parent),
+        Some(parent) => host.split_once('.').is_some_and(|(label, rest)| !label.is_empty() && rest == parent),
         None => name == host,
     }
 }
@@ -140,12 +136,9 @@ struct LeafFacts {
 impl LeafFacts {
     fn parse(der: &CertificateDer<'_>) -> Result<Self, TlsError> {
         let (_, certificate) = X509Certificate::from_der(der).map_err(|_| TlsError::MalformedCertificate)?;
-        let alternative = certificate
-            .subject_alternative_name()
-            .map_err(|_| TlsError::MalformedCertificate)?;
-        let names = alternative
-            .iter()
-            .flat_map(|extension| &extension.value.general_names);
+        let alternative =
+            certificate.subject_alternative_name().map_err(|_| TlsError::MalformedCertificate)?;
+        let names = alternative.iter().flat_map(|extension| &extension.value.general_names);
         let names = names.filter_map(|name| match name {
             GeneralName::DNSName(dns) => Some(dns.to_ascii_lowercase()),
             _ => None,
@@ -173,20 +166,18 @@ pub(crate) fn host_names(chain: &[u8]) -> Result<Vec<String>, TlsError> {
     let chain = parse_certificates(chain)?;
     let leaf = chain.first().ok_or(TlsError::NoCertificate)?;
     let (_, leaf) = X509Certificate::from_der(leaf).map_err(|_| TlsError::MalformedCertificate)?;
-    let alternative = leaf
-        .subject_alternative_name()
-        .map_err(|_| TlsError::MalformedCertificate)?;
-    let names = alternative
-        .iter()
-        .flat_map(|extension| &extension.value.general_names)
-        .filter_map(|name| match *name {
-            GeneralName::DNSName(dns) => Some(dns.to_owned()),
-            GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
-            GeneralName::IPAddress(octets) => {
-                Some(IpAddr::from(<[u8; 16]>::try_from(octets).ok()?).to_string())
-            }
-            _ => None,
-        });
+    let alternative = leaf.subject_alternative_name().map_err(|_| TlsError::MalformedCertificate)?;
+    let names =
+        alternative.iter().flat_map(|extension| &extension.value.general_names).filter_map(
+            |name| match *name {
+                GeneralName::DNSName(dns) => Some(dns.to_owned()),
+                GeneralName::IPAddress(&[a, b, c, d]) => Some(IpAddr::from([a, b, c, d]).to_string()),
+                GeneralName::IPAddress(octets) => {
+                    Some(IpAddr::from(<[u8; 16]>::try_from(octets).ok()?).to_string())
+                }
+                _ => None,
+            },
+        );
     Ok(names.collect())
 }
 
@@ -201,24 +192,19 @@ pub(crate) fn earliest_expiring(authorities: &[CertificateDer<'_>]) -> Result<Li
 /// Returns whether a CA issued a certificate, judging by key identifiers (RFC 5280 §4.2.1.1). Does not verify the
 /// signature.
 pub(crate) fn is_issued_by(certificate: &[u8], authority: &[u8]) -> bool {
-    let (Ok((_, certificate)), Ok((_, authority))) = (
-        X509Certificate::from_der(certificate),
-        X509Certificate::from_der(authority),
-    ) else {
+    let (Ok((_, certificate)), Ok((_, authority))) =
+        (X509Certificate::from_der(certificate), X509Certificate::from_der(authority))
+    else {
         return false;
     };
-    let signer = certificate
-        .iter_extensions()
-        .find_map(|extension| match extension.parsed_extension() {
-            ParsedExtension::AuthorityKeyIdentifier(named) => named.key_identifier.as_ref(),
-            _ => None,
-        });
-    let own = authority
-        .iter_extensions()
-        .find_map(|extension| match extension.parsed_extension() {
-            ParsedExtension::SubjectKeyIdentifier(named) => Some(named),
-            _ => None,
-        });
+    let signer = certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::AuthorityKeyIdentifier(named) => named.key_identifier.as_ref(),
+        _ => None,
+    });
+    let own = authority.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(named) => Some(named),
+        _ => None,
+    });
     match (signer, own) {
         (Some(signer), Some(own)) => signer == own,
         _ => certificate.issuer().as_raw() == authority.subject().as_raw(),
@@ -227,8 +213,7 @@ pub(crate) fn is_issued_by(certificate: &[u8], authority: &[u8]) -> bool {
 
 /// Returns the certificate sections of a PEM text, verbatim.
 pub(crate) fn sections(pem: &str) -> impl Iterator<Item = &str> {
-    pem.split_inclusive(SECTION_END)
-        .filter(|section| section.ends_with(SECTION_END))
+    pem.split_inclusive(SECTION_END).filter(|section| section.ends_with(SECTION_END))
 }
 
 /// Returns whether the first certificate in a PEM text has this public key, given as DER SubjectPublicKeyInfo.
@@ -250,14 +235,9 @@ pub(crate) fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertS
 }
 
 pub(crate) fn parse_certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let chain: Vec<_> = CertificateDer::pem_slice_iter(pem)
-        .collect::<Result<_, _>>()
-        .map_err(TlsError::Pem)?;
-    if chain.is_empty() {
-        Err(TlsError::NoCertificate)
-    } else {
-        Ok(chain)
-    }
+    let chain: Vec<_> =
+        CertificateDer::pem_slice_iter(pem).collect::<Result<_, _>>().map_err(TlsError::Pem)?;
+    if chain.is_empty() { Err(TlsError::NoCertificate) } else { Ok(chain) }
 }
 
 /// Dates before 1970 only occur in certificates that are long expired, so they collapse to 1970.

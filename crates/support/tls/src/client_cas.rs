@@ -72,11 +72,7 @@ impl ClientCas {
     pub fn load(file: &Path, clock: Clock) -> Result<Self, TlsError> {
         let stamps = Stamp::of_all([file])?;
         let verifier = verifier(&files::read(file)?)?;
-        Ok(Self {
-            file: file.to_owned(),
-            clock,
-            current: Mutex::new((stamps, verifier)),
-        })
+        Ok(Self { file: file.to_owned(), clock, current: Mutex::new((stamps, verifier)) })
     }
 
     /// Returns the current verifier, or the previous one if the changed file is unusable.
@@ -137,20 +133,13 @@ impl ClientCas {
 
 fn names(der: &CertificateDer<'_>) -> Result<CertifiedNames, TlsError> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| TlsError::MalformedCertificate)?;
-    let alternative = certificate
-        .subject_alternative_name()
-        .map_err(|_| TlsError::MalformedCertificate)?;
-    let names = alternative
-        .iter()
-        .flat_map(|extension| &extension.value.general_names);
+    let alternative = certificate.subject_alternative_name().map_err(|_| TlsError::MalformedCertificate)?;
+    let names = alternative.iter().flat_map(|extension| &extension.value.general_names);
     let addresses = names.filter_map(|name| match name {
         GeneralName::RFC822Name(address) => Some((*address).to_owned()),
         _ => None,
     });
     let mut common_names = certificate.subject().iter_common_name();
     let common_name = common_names.next().and_then(|name| name.as_str().ok());
-    Ok(CertifiedNames {
-        addresses: addresses.collect(),
-        common_name: common_name.map(str::to_owned),
-    })
+    Ok(CertifiedNames { addresses: addresses.collect(), common_name: common_name.map(str::to_owned) })
 }

@@ -48,10 +48,7 @@ pub(crate) async fn observed<T>(handshake: impl Future<Output = T>) -> (T, Optio
     PRESENTED
         .scope(RefCell::default(), async {
             let done = handshake.await;
-            (
-                done,
-                PRESENTED.with(|presented| presented.borrow_mut().proof.take()),
-            )
+            (done, PRESENTED.with(|presented| presented.borrow_mut().proof.take()))
         })
         .await
 }
@@ -154,11 +151,7 @@ impl ProducesTickets for TicketsUnlessClientCertificate {
 
     fn encrypt(&self, plain: &[u8]) -> Option<Vec<u8>> {
         let has_proof = PRESENTED.try_with(|presented| presented.borrow().proof.is_some());
-        if has_proof.unwrap_or(false) {
-            None
-        } else {
-            self.0.encrypt(plain)
-        }
+        if has_proof.unwrap_or(false) { None } else { self.0.encrypt(plain) }
     }
 
     fn decrypt(&self, cipher: &[u8]) -> Option<Vec<u8>> {

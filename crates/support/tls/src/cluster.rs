@@ -132,28 +132,18 @@ impl ClusterTls {
         let new = Snapshot::load(files)?;
         let current = self.current.load_full();
         if new.identity != current.identity {
-            return Err(TlsError::OtherIdentity {
-                expected: current.identity.clone(),
-                found: new.identity,
-            });
+            return Err(TlsError::OtherIdentity { expected: current.identity.clone(), found: new.identity });
         }
         new.own.check_can_replace(&current.own, self.clock.now())?;
         new.check_accepts(&new.own, self.clock.now())?;
-        if !new
-            .authorities
-            .iter()
-            .any(|one| current.authorities.contains(one))
-        {
+        if !new.authorities.iter().any(|one| current.authorities.contains(one)) {
             // Every step of a rotation keeps a CA. Without one, the peers probably trust only the current CAs.
             let accepted = current.check_accepts(&new.own, self.clock.now());
             accepted.map_err(|_| TlsError::UnrelatedAuthority)?;
         }
         *known = stamps;
         let same_authorities = new.authorities.len() == current.authorities.len()
-            && new
-                .authorities
-                .iter()
-                .all(|one| current.authorities.contains(one));
+            && new.authorities.iter().all(|one| current.authorities.contains(one));
         if same_authorities && new.own.certified.cert == current.own.certified.cert {
             return Ok(Reload::Unchanged);
         }
@@ -209,8 +199,7 @@ impl ClusterTls {
 
     /// Closes the open connections to matching peers, and returns their number.
     pub fn end_connections(&self, with: impl Fn(&PeerIdentity) -> bool) -> usize {
-        self.connections
-            .close_untrusted(|admitted| !with(&admitted.identity))
+        self.connections.close_untrusted(|admitted| !with(&admitted.identity))
     }
 
     /// Returns the log of failed handshakes.
@@ -236,9 +225,7 @@ impl ClusterTls {
             let handshake = TlsAcceptor::from(Arc::new(config)).accept(io);
             self.admit(within(deadline, handshake).await?.into(), Side::Server, &current)
         };
-        let accepted = accepted
-            .await
-            .map_err(|error| error.with_certificate(refused.take()));
+        let accepted = accepted.await.map_err(|error| error.with_certificate(refused.take()));
         accepted.inspect_err(|error| self.handshake_failures.log_failure(Peer::Incoming(from), error))
     }
 
@@ -266,20 +253,15 @@ impl ClusterTls {
                 Some(found) if expected.accepts(found) => Ok(stream),
                 found => Err(TlsError::UnexpectedPeer {
                     expected: expected.to_string(),
-                    found: found
-                        .map(|found| (**found).clone())
-                        .ok_or(IdentityError::Missing)?,
+                    found: found.map(|found| (**found).clone()).ok_or(IdentityError::Missing)?,
                 }),
             }
         };
-        let connected = connected
-            .await
-            .map_err(|error| error.with_certificate(refused.take()));
+        let connected = connected.await.map_err(|error| error.with_certificate(refused.take()));
         let stream = connected.inspect_err(|error| {
             // An unreachable node is not a certificate problem; peer health monitoring reports it.
             if !error.is_retryable() {
-                self.handshake_failures
-                    .log_failure(Peer::Outgoing(address, expected), error);
+                self.handshake_failures.log_failure(Peer::Outgoing(address, expected), error);
             }
         })?;
         Ok(stream.with_alerts(AlertContext {
@@ -373,9 +355,7 @@ impl Snapshot {
         };
         match peer.side {
             Side::Server => {
-                let verdict = self
-                    .client_verifier
-                    .verify_client_cert(leaf, intermediates, peer.at);
+                let verdict = self.client_verifier.verify_client_cert(leaf, intermediates, peer.at);
                 verdict.is_ok()
             }
             Side::Client => self.server_verifier.verify(leaf, intermediates, peer.at).is_ok(),
@@ -384,10 +364,7 @@ impl Snapshot {
 
     /// Returns the configuration for one incoming handshake.
     fn server(&self, clock: &Clock, refused: Refused) -> Result<ServerConfig, TlsError> {
-        let verifier = RecordingVerifier {
-            verifier: Arc::clone(&self.client_verifier),
-            refused,
-        };
+        let verifier = RecordingVerifier { verifier: Arc::clone(&self.client_verifier), refused };
         let mut config = ServerConfig::builder_with_details(provider(), Arc::new(clock.clone()))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::Policy)?
@@ -401,10 +378,7 @@ impl Snapshot {
 
     /// Returns the configuration for one outgoing handshake.
     fn client(&self, clock: &Clock, refused: Refused) -> Result<ClientConfig, TlsError> {
-        let verifier = RecordingVerifier {
-            verifier: Arc::clone(&self.server_verifier),
-            refused,
-        };
+        let verifier = RecordingVerifier { verifier: Arc::clone(&self.server_verifier), refused };
         let mut config = ClientConfig::builder_with_details(provider(), Arc::new(clock.clone()))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(TlsError::Policy)?

@@ -59,20 +59,11 @@ impl OpenConnections {
         at: UnixTime,
     ) -> Registration {
         let ended = CancellationToken::new();
-        let admitted = Arc::new(AdmittedPeer {
-            side,
-            identity,
-            chain,
-            at,
-            ended: ended.clone(),
-        });
+        let admitted = Arc::new(AdmittedPeer { side, identity, chain, at, ended: ended.clone() });
         let mut open = self.0.lock();
         open.retain(|known| known.strong_count() > 0);
         open.push(Arc::downgrade(&admitted));
-        Registration {
-            admitted,
-            ended: Box::pin(ended.cancelled_owned()),
-        }
+        Registration { admitted, ended: Box::pin(ended.cancelled_owned()) }
     }
 
     /// Closes the connections whose peers fail `is_good`, and returns their number.
@@ -93,10 +84,9 @@ impl Registration {
     pub(crate) fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
         match self.ended.as_mut().poll(context) {
             Poll::Pending => Ok(()),
-            Poll::Ready(()) => Err(io::Error::new(
-                io::ErrorKind::ConnectionAborted,
-                "the peer is no longer trusted",
-            )),
+            Poll::Ready(()) => {
+                Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the peer is no longer trusted"))
+            }
         }
     }
 }

@@ -78,9 +78,7 @@ impl CertificateFiles {
             }
         };
         let problem = match ServedCertificate::from_pem(&chain, &key) {
-            Ok(served) => served
-                .validity_problem(now)
-                .map(|problem| (CertificateFile::Chain, problem)),
+            Ok(served) => served.validity_problem(now).map(|problem| (CertificateFile::Chain, problem)),
             Err(TlsError::Policy(rustls::Error::InconsistentKeys(_))) => {
                 Some((CertificateFile::Key, CertificateProblem::OtherKey))
             }
@@ -128,21 +126,14 @@ fn readable(path: &Path) -> Result<Zeroizing<Vec<u8>>, CertificateProblem> {
         let head = content.get(..content.len().min(8)).unwrap_or_default();
         let version = head.windows(PKCS_12_VERSION.len());
         let is_archive = version.into_iter().any(|window| window == PKCS_12_VERSION);
-        return Err(if is_archive {
-            CertificateProblem::Archive
-        } else {
-            CertificateProblem::Der
-        });
+        return Err(if is_archive { CertificateProblem::Archive } else { CertificateProblem::Der });
     }
     Ok(content)
 }
 
 /// Returns whether a key is encrypted, in PKCS #8 or the legacy PEM format.
 fn is_encrypted(key: &[u8]) -> bool {
-    let marks: [&[u8]; 2] = [
-        b"-----BEGIN ENCRYPTED PRIVATE KEY-----",
-        b"Proc-Type: 4,ENCRYPTED",
-    ];
+    let marks: [&[u8]; 2] = [b"-----BEGIN ENCRYPTED PRIVATE KEY-----", b"Proc-Type: 4,ENCRYPTED"];
     let holds = |mark: &[u8]| key.windows(mark.len()).any(|window| window == mark);
     marks.into_iter().any(holds)
 }

@@ -128,10 +128,9 @@ impl TlsError {
     /// Attaches the refused certificate, if any, to a handshake error.
     pub(crate) fn with_certificate(self, certificate: Option<PeerCertificate>) -> Self {
         match (self, certificate) {
-            (Self::Handshake(source), Some(certificate)) => Self::Refused {
-                certificate: Box::new(certificate),
-                source,
-            },
+            (Self::Handshake(source), Some(certificate)) => {
+                Self::Refused { certificate: Box::new(certificate), source }
+            }
             (error, _) => error,
         }
     }

@@ -20,12 +20,7 @@ pub(crate) enum Visibility {
 
 /// Reads a whole file into a buffer that is zeroized on drop.
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {
-    fs::read(path)
-        .map(Zeroizing::new)
-        .map_err(|source| TlsError::ReadFile {
-            path: path.to_owned(),
-            source,
-        })
+    fs::read(path).map(Zeroizing::new).map_err(|source| TlsError::ReadFile { path: path.to_owned(), source })
 }
 
 /// Returns the whole file, or `None` when there is none.
@@ -33,20 +28,15 @@ pub(crate) fn read_if_present(path: &Path) -> Result<Option<Vec<u8>>, TlsError> 
     match fs::read(path) {
         Ok(content) => Ok(Some(content)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(source) => Err(TlsError::ReadFile {
-            path: path.to_owned(),
-            source,
-        }),
+        Err(source) => Err(TlsError::ReadFile { path: path.to_owned(), source }),
     }
 }
 
 /// Replaces `path` atomically and durably: a reader, or a restart after power loss, sees either the old or the new
 /// content.
 pub(crate) fn replace(path: &Path, content: &[u8], visibility: Visibility) -> Result<(), TlsError> {
-    write_and_rename(path, content, visibility).map_err(|source| TlsError::WriteFile {
-        path: path.to_owned(),
-        source,
-    })
+    write_and_rename(path, content, visibility)
+        .map_err(|source| TlsError::WriteFile { path: path.to_owned(), source })
 }
 
 fn write_and_rename(path: &Path, content: &[u8], visibility: Visibility) -> io::Result<()> {
@@ -60,11 +50,7 @@ fn write_and_rename(path: &Path, content: &[u8], visibility: Visibility) -> io::
         Visibility::Owner => 0o600,
         Visibility::World => 0o644,
     };
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(mode)
-        .open(&temporary)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
     file.write_all(content)?;
     file.sync_all()?;
     fs::rename(&temporary, path)?;
@@ -84,11 +70,7 @@ pub(crate) fn lock_directory(directory: &Path) -> Option<File> {
 
 /// Fsyncs a directory.
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    let directory = if directory.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        directory
-    };
+    let directory = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
     File::open(directory)?.sync_all()
 }
 

@@ -49,10 +49,7 @@ pub struct HandshakeFailures {
 
 impl Default for HandshakeFailures {
     fn default() -> Self {
-        Self {
-            throttle: LogThrottle::new(TRACKED_MAX),
-            rejections: Mutex::default(),
-        }
+        Self { throttle: LogThrottle::new(TRACKED_MAX), rejections: Mutex::default() }
     }
 }
 
@@ -69,9 +66,7 @@ impl HandshakeFailures {
     /// Records a failure. If it should be logged now, returns the number of occurrences since it was last logged;
     /// otherwise `None`.
     pub fn record(&self, peer: &str, reason: &str) -> Option<u64> {
-        let line = self
-            .throttle
-            .record((peer.to_owned(), reason.to_owned()), LOG_RATE)?;
+        let line = self.throttle.record((peer.to_owned(), reason.to_owned()), LOG_RATE)?;
         Some(line.suppressed + 1)
     }
 
@@ -83,10 +78,7 @@ impl HandshakeFailures {
     /// Describes the last rejection, if they keep occurring.
     pub fn persistent_rejection(&self) -> Option<String> {
         let rejections = self.rejections.lock();
-        rejections
-            .recent()
-            .filter(|_| rejections.in_a_row >= PERSISTENT_REJECTIONS)
-            .cloned()
+        rejections.recent().filter(|_| rejections.in_a_row >= PERSISTENT_REJECTIONS).cloned()
     }
 
     fn count_rejection(
@@ -214,11 +206,7 @@ mod tests {
             assert_eq!(handshake_failures.record("a", "expired"), None);
         }
         assert_eq!(handshake_failures.record("b", "expired"), Some(1), "another peer");
-        assert_eq!(
-            handshake_failures.record("a", "unknown"),
-            Some(1),
-            "another reason"
-        );
+        assert_eq!(handshake_failures.record("a", "unknown"), Some(1), "another reason");
         tokio::time::advance(LOG_RATE.window).await;
         assert_eq!(handshake_failures.record("a", "expired"), Some(40));
         assert_eq!(handshake_failures.record("a", "expired"), None);

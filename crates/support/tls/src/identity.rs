@@ -49,10 +49,7 @@ impl FromStr for Role {
     type Err = IdentityError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Self::ALL
-            .into_iter()
-            .find(|role| role.as_str() == text)
-            .ok_or(IdentityError::UnknownRole)
+        Self::ALL.into_iter().find(|role| role.as_str() == text).ok_or(IdentityError::UnknownRole)
     }
 }
 
@@ -78,9 +75,7 @@ impl FromStr for NodeName {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let allowed = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.';
-        let labels_filled = text
-            .split('.')
-            .all(|label| !label.is_empty() && label.len() <= 63);
+        let labels_filled = text.split('.').all(|label| !label.is_empty() && label.len() <= 63);
         if text.len() > NODE_NAME_BYTES_MAX || !text.bytes().all(allowed) || !labels_filled {
             return Err(IdentityError::NodeName);
         }
@@ -134,10 +129,7 @@ impl FromStr for PeerIdentity {
             .strip_prefix(URI_PREFIX)
             .and_then(|rest| rest.split_once('/'))
             .ok_or(IdentityError::Malformed)?;
-        Ok(Self {
-            role: role.parse()?,
-            node: node.parse()?,
-        })
+        Ok(Self { role: role.parse()?, node: node.parse()? })
     }
 }
 
@@ -168,10 +160,7 @@ mod tests {
     #[test]
     fn identities_round_trip() {
         for role in Role::ALL {
-            let identity = PeerIdentity {
-                role,
-                node: "node-1.zone-a".parse().unwrap(),
-            };
+            let identity = PeerIdentity { role, node: "node-1.zone-a".parse().unwrap() };
             assert_eq!(identity.to_string().parse(), Ok(identity));
         }
     }
@@ -188,9 +177,6 @@ mod tests {
         check("facteur://proxy/a/b", IdentityError::NodeName);
         check("facteur://proxy/a..b", IdentityError::NodeName);
         check("facteur://proxy/A", IdentityError::NodeName);
-        check(
-            &format!("facteur://proxy/{}", "a".repeat(64)),
-            IdentityError::NodeName,
-        );
+        check(&format!("facteur://proxy/{}", "a".repeat(64)), IdentityError::NodeName);
     }
 }

@@ -51,10 +51,7 @@ mod tests {
     #[test]
     fn renewal_becomes_overdue_before_expiry() {
         let check = |days: u32, left: u32, overdue: bool| {
-            let lifetime = Lifetime {
-                begins: UNIX_EPOCH,
-                ends: UNIX_EPOCH + DAY * days,
-            };
+            let lifetime = Lifetime { begins: UNIX_EPOCH, ends: UNIX_EPOCH + DAY * days };
             let now = UNIX_EPOCH + DAY * (days - left);
             assert_eq!(lifetime.is_overdue(now), overdue, "{left} of {days} days left");
             assert_eq!(lifetime.left(now), DAY * left);
@@ -72,10 +69,7 @@ mod tests {
 
     #[test]
     fn expired_certificate_has_no_time_left() {
-        let lifetime = Lifetime {
-            begins: UNIX_EPOCH + DAY,
-            ends: UNIX_EPOCH + DAY * 2,
-        };
+        let lifetime = Lifetime { begins: UNIX_EPOCH + DAY, ends: UNIX_EPOCH + DAY * 2 };
         assert_eq!(lifetime.left(UNIX_EPOCH + DAY * 3), Duration::ZERO);
         let contained = [0, 1, 2, 3].map(|day| lifetime.contains(UNIX_EPOCH + DAY * day));
         assert_eq!(contained, [false, true, true, false]);

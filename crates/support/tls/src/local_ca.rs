@@ -58,21 +58,12 @@ impl LocalCa {
         let authority = if made_before {
             CertificateAuthority::from_pem(&read_pem(&paths)?)?
         } else {
-            let authority = CertificateAuthority::create(
-                CA_NAME,
-                Validity {
-                    issued: now,
-                    lasts: CA_VALIDITY,
-                },
-            )?;
+            let authority =
+                CertificateAuthority::create(CA_NAME, Validity { issued: now, lasts: CA_VALIDITY })?;
             write_pem(&paths, &authority.to_pem())?;
             authority
         };
-        Ok(Self {
-            directory: directory.to_owned(),
-            issued: directory.to_owned(),
-            authority,
-        })
+        Ok(Self { directory: directory.to_owned(), issued: directory.to_owned(), authority })
     }
 
     /// Reloads the CA, which may have been rotated, keeping the same output directory. Never generates a new CA.
@@ -122,9 +113,7 @@ impl LocalCa {
     ) -> Result<StoredCertificate, TlsError> {
         let names = server_names(names);
         let fits = |stored: &ServedCertificate| covers(stored, &names);
-        self.ensure_certificate("server", now, fits, |validity| {
-            self.authority.issue_server(&names, validity)
-        })
+        self.ensure_certificate("server", now, fits, |validity| self.authority.issue_server(&names, validity))
     }
 
     /// Returns the mail server's certificate for one of several hosts that may share the directory. That is `server.pem`,
@@ -139,12 +128,7 @@ impl LocalCa {
             return Ok(StoredCertificate { renewed, ..shared });
         }
         let is_unsafe = |character: char| !character.is_ascii_alphanumeric() && !".-".contains(character);
-        self.ensure_certificate(
-            &format!("server-{}", host.replace(is_unsafe, "_")),
-            now,
-            fits,
-            issue,
-        )
+        self.ensure_certificate(&format!("server-{}", host.replace(is_unsafe, "_")), now, fits, issue)
     }
 
     /// Returns the certificate of one cluster process. It is reissued if it is missing, expires within 60 days, or
@@ -156,13 +140,9 @@ impl LocalCa {
     ) -> Result<StoredCertificate, TlsError> {
         let name = format!("{}-{}", identity.role, identity.node);
         let fits = |stored: &ServedCertificate| {
-            stored
-                .leaf()
-                .is_some_and(|der| PeerIdentity::from_certificate(der).as_ref() == Ok(identity))
+            stored.leaf().is_some_and(|der| PeerIdentity::from_certificate(der).as_ref() == Ok(identity))
         };
-        self.ensure_certificate(&name, now, fits, |validity| {
-            self.authority.issue_role(identity, validity)
-        })
+        self.ensure_certificate(&name, now, fits, |validity| self.authority.issue_role(identity, validity))
     }
 
     /// Renews the due certificates of processes and mail servers, under the names that they have. Returns the outcome for each file stem.
@@ -174,10 +154,7 @@ impl LocalCa {
         &self,
         now: SystemTime,
     ) -> Result<BTreeMap<String, Result<StoredCertificate, TlsError>>, TlsError> {
-        let unreadable = |source| TlsError::ReadFile {
-            path: self.directory.clone(),
-            source,
-        };
+        let unreadable = |source| TlsError::ReadFile { path: self.directory.clone(), source };
         let mut outcomes = BTreeMap::new();
         for entry in fs::read_dir(&self.directory).map_err(unreadable)? {
             let file = entry.map_err(unreadable)?.file_name();
@@ -212,12 +189,7 @@ impl LocalCa {
 
     fn renew_server(&self, stem: &str, now: SystemTime) -> Result<StoredCertificate, TlsError> {
         let names = crate::certificate::host_names(&files::read(&paths(&self.directory, stem).chain)?)?;
-        self.ensure_certificate(
-            stem,
-            now,
-            |_| true,
-            |validity| self.authority.issue_server(&names, validity),
-        )
+        self.ensure_certificate(stem, now, |_| true, |validity| self.authority.issue_server(&names, validity))
     }
 
     fn ensure_certificate(
@@ -251,10 +223,7 @@ impl LocalCa {
     ) -> Option<StoredCertificate> {
         let kept = [&self.directory, &self.issued].map(|directory| paths(directory, name));
         let files = kept.into_iter().find(|files| self.is_usable(files, now, fits))?;
-        Some(StoredCertificate {
-            files,
-            renewed: false,
-        })
+        Some(StoredCertificate { files, renewed: false })
     }
 
     /// Returns false for a file that is missing, incomplete or from another CA, so that it is reissued.
@@ -293,9 +262,7 @@ fn server_names(names: &[String]) -> Vec<String> {
 
 /// Returns whether a certificate has all DNS names among `names`.
 fn covers(stored: &ServedCertificate, names: &[String]) -> bool {
-    let mut dns = names
-        .iter()
-        .filter(|name| name.parse::<std::net::IpAddr>().is_err());
+    let mut dns = names.iter().filter(|name| name.parse::<std::net::IpAddr>().is_err());
     dns.all(|name| stored.covers(&name.to_ascii_lowercase()))
 }
 
@@ -308,42 +275,27 @@ pub(crate) fn paths(directory: &Path, name: &str) -> CertificateFiles {
 
 /// Creates the directory if it is missing, and fsyncs its parents so that its contents cannot be lost with it.
 fn create_directory(directory: &Path) -> Result<(), TlsError> {
-    let missing: Vec<&Path> = directory
-        .ancestors()
-        .take_while(|path| !path.as_os_str().is_empty() && !path.exists())
-        .collect();
-    let created = fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(directory);
+    let missing: Vec<&Path> =
+        directory.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
+    let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
     let durable = created.and_then(|()| {
         let mut parents = missing.iter().filter_map(|path| path.parent());
         parents.try_for_each(files::sync_directory)
     });
-    durable.map_err(|source| TlsError::WriteFile {
-        path: directory.to_owned(),
-        source,
-    })
+    durable.map_err(|source| TlsError::WriteFile { path: directory.to_owned(), source })
 }
 
 /// Returns whether the directory holds any certificate, possibly from a CA whose own certificate is missing.
 fn has_certificates(directory: &Path) -> Result<bool, TlsError> {
     let certified = || -> std::io::Result<bool> {
         for entry in fs::read_dir(directory)? {
-            if entry?
-                .path()
-                .extension()
-                .is_some_and(|extension| extension == "pem")
-            {
+            if entry?.path().extension().is_some_and(|extension| extension == "pem") {
                 return Ok(true);
             }
         }
         Ok(false)
     };
-    certified().map_err(|source| TlsError::ReadFile {
-        path: directory.to_owned(),
-        source,
-    })
+    certified().map_err(|source| TlsError::ReadFile { path: directory.to_owned(), source })
 }
 
 pub(crate) fn read_pem(files: &CertificateFiles) -> Result<CertificatePem, TlsError> {

@@ -18,13 +18,7 @@ mod tests {
         for host in ["localhost", "127.0.0.2", "::1", "[::1]", "::ffff:127.0.0.1"] {
             assert!(is_loopback_host(host), "{host}");
         }
-        for host in [
-            "",
-            "localhost.example.org",
-            "127.0.0.1.example.org",
-            "0.0.0.0",
-            "192.0.2.1",
-        ] {
+        for host in ["", "localhost.example.org", "127.0.0.1.example.org", "0.0.0.0", "192.0.2.1"] {
             assert!(!is_loopback_host(host), "{host}");
         }
     }

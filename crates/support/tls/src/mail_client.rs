@@ -46,9 +46,7 @@ impl MailClient {
     ) -> Result<Self, TlsError> {
         let roots = roots(&parse_certificates(authorities_pem)?)?;
         let config = builder(roots, versions, clock)?.with_no_client_auth();
-        Ok(Self {
-            config: Arc::new(config),
-        })
+        Ok(Self { config: Arc::new(config) })
     }
 
     /// Returns a client that trusts the CAs in a file, or none, and that offers `protocol` by ALPN.
@@ -65,15 +63,11 @@ impl MailClient {
             Some(CertificateFiles { chain, key }) => {
                 let chain = parse_certificates(&files::read(chain)?)?;
                 let key = PrivateKeyDer::from_pem_slice(&files::read(key)?).map_err(TlsError::Pem)?;
-                builder
-                    .with_client_auth_cert(chain, key)
-                    .map_err(TlsError::Policy)?
+                builder.with_client_auth_cert(chain, key).map_err(TlsError::Policy)?
             }
         };
         config.alpn_protocols = vec![protocol.into()];
-        Ok(Self {
-            config: Arc::new(config),
-        })
+        Ok(Self { config: Arc::new(config) })
     }
 
     /// Returns a client that trusts the certificates in a file both as CAs and as pinned server certificates. Legacy
@@ -82,9 +76,7 @@ impl MailClient {
         let verifier = PinnedCertificateVerifier::new(parse_certificates(&files::read(certificates)?)?)?;
         let config = versioned(OfferedVersions::All, clock)?.dangerous();
         let config = config.with_custom_certificate_verifier(Arc::new(verifier));
-        Ok(Self {
-            config: Arc::new(config.with_no_client_auth()),
-        })
+        Ok(Self { config: Arc::new(config.with_no_client_auth()) })
     }
 
     /// Returns a client that trusts the CAs in a PEM text and presents a client certificate on request.
@@ -98,9 +90,7 @@ impl MailClient {
         let chain = parse_certificates(certificate.chain.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(certificate.key.as_bytes()).map_err(TlsError::Pem)?;
         let config = builder(roots, versions, clock)?.with_client_auth_cert(chain, key);
-        Ok(Self {
-            config: Arc::new(config.map_err(TlsError::Policy)?),
-        })
+        Ok(Self { config: Arc::new(config.map_err(TlsError::Policy)?) })
     }
 
     /// Returns the rustls configuration, for libraries that perform the handshake themselves.

@@ -164,30 +164,17 @@ impl MailServer {
     pub fn lifetime(&self) -> Option<Lifetime> {
         let current = self.current.load();
         let lifetimes = current.certificates.list.iter();
-        lifetimes
-            .map(|certificate| certificate.lifetime)
-            .min_by_key(|lifetime| lifetime.ends)
+        lifetimes.map(|certificate| certificate.lifetime).min_by_key(|lifetime| lifetime.ends)
     }
 
     #[cfg(test)]
     pub(crate) fn stapled(&self) -> Option<Vec<u8>> {
-        self.current
-            .load()
-            .certificates
-            .list
-            .first()?
-            .certified
-            .ocsp
-            .clone()
+        self.current.load().certificates.list.first()?.certified.ocsp.clone()
     }
 
     #[cfg(test)]
     pub(crate) fn end_point_for(&self, server_name: Option<&str>) -> Option<Arc<[u8]>> {
-        self.current
-            .load()
-            .certificates
-            .select(server_name)
-            .and_then(|c| c.end_point.clone())
+        self.current.load().certificates.select(server_name).and_then(|c| c.end_point.clone())
     }
 
     /// Performs the server's side of the handshake on `io`, within `deadline`.
@@ -200,14 +187,11 @@ impl MailServer {
         let handshake = Box::pin(async {
             let start = LazyConfigAcceptor::new(Acceptor::default(), io).await?;
             let config = snapshot.config_for(&start.client_hello());
-            start
-                .into_stream_with(config, |connection| connection.set_buffer_limit(Some(limit)))
-                .await
+            start.into_stream_with(config, |connection| connection.set_buffer_limit(Some(limit))).await
         });
         let (accepted, client) = observed(tokio::time::timeout(deadline, handshake)).await;
-        let stream = accepted
-            .map_err(|_| TlsError::HandshakeTimeout(deadline))?
-            .map_err(TlsError::Handshake)?;
+        let stream =
+            accepted.map_err(|_| TlsError::HandshakeTimeout(deadline))?.map_err(TlsError::Handshake)?;
         let connection = stream.get_ref().1;
         let certificate = snapshot.certificates.select(connection.server_name());
         let bindings = ChannelBindings {
@@ -225,15 +209,9 @@ impl Snapshot {
         let client_ca = client_ca.transpose()?.map(|pem| pem.to_vec());
         let config = server_config(options, provider(), &certificates, client_ca.as_deref())?;
         let mut fast = CryptoProvider::clone(&provider());
-        fast.kx_groups
-            .retain(|group| group.name() != NamedGroup::secp384r1);
+        fast.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
         let fast_config = server_config(options, Arc::new(fast), &certificates, client_ca.as_deref())?;
-        Ok(Self {
-            config: Arc::new(config),
-            fast_config: Arc::new(fast_config),
-            certificates,
-            client_ca,
-        })
+        Ok(Self { config: Arc::new(config), fast_config: Arc::new(fast_config), certificates, client_ca })
     }
 
     /// rustls ranks P-384 above X25519 and P-256, whichever key share the client has sent. That would cost most clients a second
@@ -267,22 +245,16 @@ fn server_config(
         .with_protocol_versions(options.oldest_version.versions())
         .map_err(TlsError::Policy)?;
     let builder = match client_ca {
-        Some(pem) => builder.with_client_cert_verifier(Arc::new(CertificateRequest {
-            verifier: client_cas::verifier(pem)?,
-        })),
+        Some(pem) => builder
+            .with_client_cert_verifier(Arc::new(CertificateRequest { verifier: client_cas::verifier(pem)? })),
         None => builder.with_no_client_auth(),
     };
     let mut config = builder.with_cert_resolver(Arc::<Certificates>::clone(certificates));
-    config.alpn_protocols = options
-        .application_protocols
-        .iter()
-        .map(|name| name.as_bytes().to_vec())
-        .collect();
+    config.alpn_protocols =
+        options.application_protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
     // Stateless tickets under keys that rotate (RFC 5077 §5.5): resuming costs no server memory.
     config.session_storage = Arc::new(NoServerSessionStorage {});
-    config.ticketer = Arc::new(TicketsUnlessClientCertificate(
-        Ticketer::new().map_err(TlsError::Policy)?,
-    ));
+    config.ticketer = Arc::new(TicketsUnlessClientCertificate(Ticketer::new().map_err(TlsError::Policy)?));
     // Clients that open several connections at once use a ticket for each (RFC 8446 §C.4).
     config.send_tls13_tickets = 2;
     Ok(config)
@@ -303,9 +275,7 @@ impl Certificates {
             let served = ServedCertificate::from_pem(&files::read(&pair.chain)?, &files::read(&pair.key)?)?;
             Ok::<_, TlsError>(served.with_ocsp(files::read_if_present(&pair.ocsp())?))
         };
-        Ok(Self {
-            list: files.iter().map(load).collect::<Result<_, _>>()?,
-        })
+        Ok(Self { list: files.iter().map(load).collect::<Result<_, _>>()? })
     }
 
     /// Returns the certificate for a server name, or the first if none matches. A client that cares verifies the name
@@ -326,7 +296,6 @@ impl Certificates {
 
 impl ResolvesServerCert for Certificates {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.select(hello.server_name())
-            .map(|certificate| Arc::clone(&certificate.certified))
+        self.select(hello.server_name()).map(|certificate| Arc::clone(&certificate.certified))
     }
 }

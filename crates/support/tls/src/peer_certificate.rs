@@ -38,10 +38,6 @@ impl PeerCertificate {
 impl fmt::Display for PeerCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [begins, ends] = &self.valid;
-        write!(
-            f,
-            "{}, serial {}, valid from {begins} to {ends}",
-            self.subject, self.serial
-        )
+        write!(f, "{}, serial {}, valid from {begins} to {ends}", self.subject, self.serial)
     }
 }

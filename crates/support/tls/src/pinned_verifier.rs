@@ -26,10 +26,7 @@ impl PinnedCertificateVerifier {
             return Err(TlsError::NoCertificate);
         }
         let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
-        Ok(Self {
-            authorities: authorities.build().map_err(TlsError::CertificateAuthority)?,
-            certificates,
-        })
+        Ok(Self { authorities: authorities.build().map_err(TlsError::CertificateAuthority)?, certificates })
     }
 }
 
@@ -55,8 +52,7 @@ impl ServerCertVerifier for PinnedCertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.authorities
-            .verify_tls12_signature(message, certificate, signature)
+        self.authorities.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -65,8 +61,7 @@ impl ServerCertVerifier for PinnedCertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.authorities
-            .verify_tls13_signature(message, certificate, signature)
+        self.authorities.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -36,9 +36,7 @@ pub struct CertificateAuthority {
 
 impl std::fmt::Debug for CertificateAuthority {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Authority")
-            .field("certificate", &self.chain_pem)
-            .finish_non_exhaustive()
+        f.debug_struct("Authority").field("certificate", &self.chain_pem).finish_non_exhaustive()
     }
 }
 
@@ -52,11 +50,7 @@ impl CertificateAuthority {
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let chain_pem = parameters.self_signed(&key)?.pem();
         let key_pem = Zeroizing::new(key.serialize_pem());
-        Ok(Self {
-            chain_pem,
-            issuer: Issuer::new(parameters, key),
-            key_pem,
-        })
+        Ok(Self { chain_pem, issuer: Issuer::new(parameters, key), key_pem })
     }
 
     /// Loads an existing CA. The PEM text may hold several certificates; the CA's own is the one that matches the key.
@@ -67,11 +61,7 @@ impl CertificateAuthority {
         let own = certificates.find(|section| certificate::has_key(section, &public_key));
         let own = own.ok_or(TlsError::CaKeyMismatch)?;
         let issuer = Issuer::from_ca_cert_pem(own, key)?;
-        Ok(Self {
-            chain_pem: format!("{}\n", own.trim()),
-            issuer,
-            key_pem: pem.key.clone(),
-        })
+        Ok(Self { chain_pem: format!("{}\n", own.trim()), issuer, key_pem: pem.key.clone() })
     }
 
     /// Returns the CA certificate, which others must trust, as PEM.
@@ -86,20 +76,14 @@ impl CertificateAuthority {
 
     /// Returns the certificate and private key, for storage.
     pub fn to_pem(&self) -> CertificatePem {
-        CertificatePem {
-            chain: self.chain_pem.clone(),
-            key: self.key_pem.clone(),
-        }
+        CertificatePem { chain: self.chain_pem.clone(), key: self.key_pem.clone() }
     }
 
     /// Issues a certificate for a mail server under these names, DNS names or IP addresses.
     pub fn issue_server(&self, names: &[String], validity: Validity) -> Result<CertificatePem, TlsError> {
         let common_name = names.first().map_or("facteur", String::as_str);
         let mut parameters = parameters(common_name, validity);
-        parameters.subject_alt_names = names
-            .iter()
-            .map(|name| host_name(name))
-            .collect::<Result<_, _>>()?;
+        parameters.subject_alt_names = names.iter().map(|name| host_name(name)).collect::<Result<_, _>>()?;
         parameters.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         self.sign(parameters)
     }
@@ -120,10 +104,8 @@ impl CertificateAuthority {
     ) -> Result<CertificatePem, TlsError> {
         let mut parameters = parameters(&identity.to_string(), validity);
         parameters.subject_alt_names = vec![SanType::URI(ia5(&identity.to_string())?)];
-        parameters.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
+        parameters.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(parameters)
     }
 
@@ -132,10 +114,7 @@ impl CertificateAuthority {
         parameters.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         parameters.use_authority_key_identifier_extension = true;
         let certificate = parameters.signed_by(&key, &self.issuer)?;
-        Ok(CertificatePem {
-            chain: certificate.pem(),
-            key: Zeroizing::new(key.serialize_pem()),
-        })
+        Ok(CertificatePem { chain: certificate.pem(), key: Zeroizing::new(key.serialize_pem()) })
     }
 }
 
@@ -148,9 +127,7 @@ fn parameters(common_name: &str, validity: Validity) -> CertificateParams {
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     // X.520 limits a common name to 64 characters; the names that matter are in the subject alternative names.
     let common_name: String = common_name.chars().take(64).collect();
-    parameters
-        .distinguished_name
-        .push(DnType::CommonName, common_name);
+    parameters.distinguished_name.push(DnType::CommonName, common_name);
     parameters
 }
 
@@ -177,14 +154,9 @@ mod tests {
     /// The default of rcgen is P-384, whose handshakes cost several times as much.
     #[test]
     fn keys_are_on_p256() {
-        let validity = Validity {
-            issued: UNIX_EPOCH + BACKDATED,
-            lasts: BACKDATED,
-        };
+        let validity = Validity { issued: UNIX_EPOCH + BACKDATED, lasts: BACKDATED };
         let authority = CertificateAuthority::create("test", validity).expect("a CA");
-        let server = authority
-            .issue_server(&["localhost".to_owned()], validity)
-            .expect("a certificate");
+        let server = authority.issue_server(&["localhost".to_owned()], validity).expect("a certificate");
         for pem in [authority.to_pem(), server] {
             let key = KeyPair::from_pem(&pem.key).expect("a key");
             assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);

@@ -65,8 +65,7 @@ impl ClientCertVerifier for RecordingVerifier<Arc<dyn ClientCertVerifier>> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls12_signature(message, certificate, signature)
+        self.verifier.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -75,8 +74,7 @@ impl ClientCertVerifier for RecordingVerifier<Arc<dyn ClientCertVerifier>> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls13_signature(message, certificate, signature)
+        self.verifier.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -94,8 +92,7 @@ impl ServerCertVerifier for RecordingVerifier<Arc<PeerVerifier>> {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let verdict =
-            self.verifier
-                .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
+            self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
         self.refused.record(end_entity, verdict)
     }
 
@@ -105,8 +102,7 @@ impl ServerCertVerifier for RecordingVerifier<Arc<PeerVerifier>> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls12_signature(message, certificate, signature)
+        self.verifier.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -115,8 +111,7 @@ impl ServerCertVerifier for RecordingVerifier<Arc<PeerVerifier>> {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.verifier
-            .verify_tls13_signature(message, certificate, signature)
+        self.verifier.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

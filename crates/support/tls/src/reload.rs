@@ -38,10 +38,7 @@ impl Stamp {
         match stamp {
             Ok(stamp) => Ok(Some(stamp)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(source) => Err(TlsError::ReadFile {
-                path: path.to_owned(),
-                source,
-            }),
+            Err(source) => Err(TlsError::ReadFile { path: path.to_owned(), source }),
         }
     }
 

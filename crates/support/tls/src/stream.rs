@@ -51,36 +51,19 @@ impl AlertContext {
 
 impl<IO> TlsStream<IO> {
     pub(crate) fn new(inner: tokio_rustls::TlsStream<IO>, bindings: ChannelBindings) -> Self {
-        Self {
-            inner,
-            bindings,
-            peer: None,
-            client: None,
-            watched: None,
-            alerts: None,
-        }
+        Self { inner, bindings, peer: None, client: None, watched: None, alerts: None }
     }
 
     pub(crate) fn with_peer(self, peer: PeerIdentity, watched: Registration) -> Self {
-        Self {
-            peer: Some(Arc::new(peer)),
-            watched: Some(watched),
-            ..self
-        }
+        Self { peer: Some(Arc::new(peer)), watched: Some(watched), ..self }
     }
 
     pub(crate) fn with_client(self, client: Option<PresentedCertificate>) -> Self {
-        Self {
-            client: client.map(Box::new),
-            ..self
-        }
+        Self { client: client.map(Box::new), ..self }
     }
 
     pub(crate) fn with_alerts(self, alerts: AlertContext) -> Self {
-        Self {
-            alerts: Some(Box::new(alerts)),
-            ..self
-        }
+        Self { alerts: Some(Box::new(alerts)), ..self }
     }
 
     /// Returns the bytes that tie an authentication exchange to this connection.

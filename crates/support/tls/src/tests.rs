@@ -24,10 +24,7 @@ fn today() -> SystemTime {
 }
 
 fn validity() -> Validity {
-    Validity {
-        issued: today(),
-        lasts: DAY * 365,
-    }
+    Validity { issued: today(), lasts: DAY * 365 }
 }
 
 fn authority() -> CertificateAuthority {
@@ -52,12 +49,7 @@ type End = Result<TlsStream<DuplexStream>, TlsError>;
 type Ends = (End, End);
 
 fn client(authority: &CertificateAuthority, versions: OfferedVersions, now: SystemTime) -> MailClient {
-    MailClient::trusting(
-        authority.certificate_pem().as_bytes(),
-        versions,
-        Clock::fixed(now),
-    )
-    .unwrap()
+    MailClient::trusting(authority.certificate_pem().as_bytes(), versions, Clock::fixed(now)).unwrap()
 }
 
 /// Sends a greeting over both ends, so that the client reads its session tickets too.

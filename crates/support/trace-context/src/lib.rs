@@ -52,8 +52,7 @@ impl TraceContext {
 
     /// As [`of`](Self::of), for a layer of the subscriber.
     pub fn in_scope<'a, R: LookupSpan<'a>>(span: &SpanRef<'a, R>) -> Option<Self> {
-        span.scope()
-            .find_map(|span| span.extensions().get::<Self>().copied())
+        span.scope().find_map(|span| span.extensions().get::<Self>().copied())
     }
 
     /// Parses a `traceparent` of version 0.
@@ -80,13 +79,7 @@ impl TraceContext {
 
 impl fmt::Display for TraceContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "00-{:032x}-{:016x}-{:02x}",
-            self.trace_id,
-            self.span_id,
-            u8::from(self.is_sampled)
-        )
+        write!(f, "00-{:032x}-{:016x}-{:02x}", self.trace_id, self.span_id, u8::from(self.is_sampled))
     }
 }
 
@@ -134,9 +127,7 @@ pub fn end_call(span: &Span, error_type: Option<&str>) {
 pub fn mark_failed(command: &Span, error_type: &str) -> String {
     command.record("error.type", error_type);
     let context = TraceContext::of(command);
-    context.map_or_else(String::new, |context| {
-        format!(" (support code {})", context.trace_id_text())
-    })
+    context.map_or_else(String::new, |context| format!(" (support code {})", context.trace_id_text()))
 }
 
 #[cfg(test)]
@@ -148,10 +139,7 @@ mod tests {
     #[test]
     fn traceparent_round_trips() {
         let context = TraceContext::parse(VALID).expect("valid");
-        assert_eq!(
-            (context.trace_id, context.span_id, context.is_sampled),
-            (0xab, 0xcd, true)
-        );
+        assert_eq!((context.trace_id, context.span_id, context.is_sampled), (0xab, 0xcd, true));
         assert_eq!(context.to_string(), VALID);
     }
 

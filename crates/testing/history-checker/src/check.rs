@@ -32,10 +32,7 @@ impl Checker {
     /// Returns a checker with no knowledge of the server.
     #[must_use]
     pub fn new(bounds: Bounds) -> Self {
-        Self {
-            bounds,
-            ..Self::default()
-        }
+        Self { bounds, ..Self::default() }
     }
 
     /// Checks a round. The records may be in any order.
@@ -46,12 +43,7 @@ impl Checker {
         order.sort_by_key(|at| records.get(*at).map(|record| (record.t_invoke, record.session)));
         let sorted: Vec<Record> = order.iter().filter_map(|at| records.get(*at).cloned()).collect();
         let facts = self.replay.round(&sorted, &self.carry, &mut findings);
-        let round = CheckInput {
-            records: &sorted,
-            facts: &facts,
-            carry: &self.carry,
-            bounds: &self.bounds,
-        };
+        let round = CheckInput { records: &sorted, facts: &facts, carry: &self.carry, bounds: &self.bounds };
         let next = invariants::check(&round, &mut self.replay.accounts, &mut findings, &mut report);
         self.carry = next;
         report.undecided = findings.undecided;

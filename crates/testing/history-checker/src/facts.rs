@@ -264,22 +264,14 @@ impl Facts {
                     }
                 }
                 Origin::Append => {
-                    if creation
-                        .flags
-                        .as_ref()
-                        .is_some_and(|flags| flags.contains("\\Deleted"))
-                    {
+                    if creation.flags.as_ref().is_some_and(|flags| flags.contains("\\Deleted")) {
                         self.inherits_mark.insert(creation.key);
                         marked.push(creation.key);
                     }
                 }
             }
         }
-        marked.extend(
-            self.stores
-                .keys()
-                .filter(|key| self.first_marked(carry, **key).is_some()),
-        );
+        marked.extend(self.stores.keys().filter(|key| self.first_marked(carry, **key).is_some()));
         while let Some(source) = marked.pop() {
             for copy in copies.remove(&source).unwrap_or_default() {
                 self.inherits_mark.insert(copy);
@@ -290,8 +282,7 @@ impl Facts {
 
     /// Returns whether a command may have removed a message before the given time.
     pub fn removable(&self, carry: &CarriedState, key: Key, before: u64) -> bool {
-        self.removals_of(carry, key)
-            .any(|removal| removal.span.invoked < before)
+        self.removals_of(carry, key).any(|removal| removal.span.invoked < before)
     }
 
     /// Returns the commands that may have removed a message.

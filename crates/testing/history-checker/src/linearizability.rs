@@ -63,11 +63,7 @@ pub fn linearize<S: Clone + Ord, E>(
             search.begin(at)?;
         }
     }
-    Ok(search
-        .configurations
-        .into_iter()
-        .map(|(state, _)| state)
-        .collect())
+    Ok(search.configurations.into_iter().map(|(state, _)| state).collect())
 }
 
 /// Returns invocations and completions in time order. On a tie the invocation comes first, which is the lenient choice.
@@ -114,10 +110,7 @@ impl<S: Clone + Ord, E, A: Fn(&S, &E) -> Option<S>> Search<'_, S, E, A> {
             return Ok(());
         };
         let bit = 1 << slot;
-        let required = self
-            .operations
-            .get(at)
-            .is_some_and(|operation| operation.required);
+        let required = self.operations.get(at).is_some_and(|operation| operation.required);
         let mut found = BTreeSet::new();
         let mut seen = BTreeSet::new();
         let mut stack: Vec<_> = std::mem::take(&mut self.configurations).into_iter().collect();
@@ -204,42 +197,25 @@ mod tests {
     }
 
     fn read(invoked: u64, completed: u64, value: u8) -> Operation<(bool, u8)> {
-        Operation {
-            is_read: true,
-            effect: (true, value),
-            ..write(invoked, completed, value)
-        }
+        Operation { is_read: true, effect: (true, value), ..write(invoked, completed, value) }
     }
 
     fn check(operations: &[Operation<(bool, u8)>]) -> Result<BTreeSet<u8>, LinearizeError> {
         linearize([0].into(), operations, |state, (is_read, value)| {
-            if *is_read {
-                (state == value).then_some(*state)
-            } else {
-                Some(*value)
-            }
+            if *is_read { (state == value).then_some(*state) } else { Some(*value) }
         })
     }
 
     #[test]
     fn acknowledged_write_is_visible() {
         assert_eq!(check(&[write(1, 2, 7), read(3, 4, 7)]), Ok([7].into()));
-        assert_eq!(
-            check(&[write(1, 2, 7), read(3, 4, 0)]),
-            Err(LinearizeError::At(1))
-        );
+        assert_eq!(check(&[write(1, 2, 7), read(3, 4, 0)]), Err(LinearizeError::At(1)));
     }
 
     #[test]
     fn concurrent_operations_have_one_order() {
-        assert_eq!(
-            check(&[write(1, 9, 7), read(2, 3, 0), read(4, 5, 7)]),
-            Ok([7].into())
-        );
-        assert_eq!(
-            check(&[write(1, 9, 7), read(2, 3, 7), read(4, 5, 0)]),
-            Err(LinearizeError::At(2))
-        );
+        assert_eq!(check(&[write(1, 9, 7), read(2, 3, 0), read(4, 5, 7)]), Ok([7].into()));
+        assert_eq!(check(&[write(1, 9, 7), read(2, 3, 7), read(4, 5, 0)]), Err(LinearizeError::At(2)));
         let both = check(&[write(1, 9, 7), write(1, 9, 8)]);
         assert_eq!(both, Ok([7, 8].into()));
     }
@@ -255,10 +231,7 @@ mod tests {
 
     #[test]
     fn pipelined_commands_apply_in_order() {
-        let second = Operation {
-            after: Some(0),
-            ..write(1, 9, 8)
-        };
+        let second = Operation { after: Some(0), ..write(1, 9, 8) };
         let operations = [write(1, 9, 7), second];
         assert_eq!(check(&operations), Ok([8].into()));
     }

@@ -29,11 +29,7 @@ impl Mailbox {
 
 impl std::fmt::Display for Key {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            formatter,
-            "UID {} under UIDVALIDITY {}",
-            self.uid, self.mailbox.validity
-        )
+        write!(formatter, "UID {} under UIDVALIDITY {}", self.uid, self.mailbox.validity)
     }
 }
 

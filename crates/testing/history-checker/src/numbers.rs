@@ -49,11 +49,7 @@ impl Numbers {
             }
         }
         let text = |(from, to): &(u32, u32)| {
-            if from == to {
-                from.to_string()
-            } else {
-                format!("{from}:{to}")
-            }
+            if from == to { from.to_string() } else { format!("{from}:{to}") }
         };
         ranges.iter().map(text).collect::<Vec<_>>().join(",")
     }
@@ -68,9 +64,7 @@ pub fn index_of_uid(uids: &[Option<u32>], uid: u32) -> Option<usize> {
     if let Some(found) = uids.iter().position(|known| *known == Some(uid)) {
         return Some(found);
     }
-    let below = uids
-        .iter()
-        .rposition(|known| known.is_some_and(|known| known < uid));
+    let below = uids.iter().rposition(|known| known.is_some_and(|known| known < uid));
     let index = below.map_or(0, |below| below + 1);
     uids.get(index).is_some_and(Option::is_none).then_some(index)
 }
@@ -92,13 +86,7 @@ mod tests {
     #[test]
     fn unknown_uid_is_located_between_its_neighbours() {
         let uids = [None, Some(3), None, None, Some(9), None];
-        let cases = [
-            (1, Some(0)),
-            (3, Some(1)),
-            (5, Some(2)),
-            (9, Some(4)),
-            (10, Some(5)),
-        ];
+        let cases = [(1, Some(0)), (3, Some(1)), (5, Some(2)), (9, Some(4)), (10, Some(5))];
         for (uid, index) in cases {
             assert_eq!(index_of_uid(&uids, uid), index, "UID {uid}");
         }

@@ -68,30 +68,16 @@ pub enum FaultKind {
 /// A command with its arguments.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(tag = "verb", content = "args", rename_all = "UPPERCASE")]
-#[expect(
-    missing_docs,
-    reason = "the fields are the arguments of the documented command"
-)]
+#[expect(missing_docs, reason = "the fields are the arguments of the documented command")]
 pub enum Command {
     /// LOGIN, on a new connection.
     Login,
     /// APPEND of one message.
-    Append {
-        to: String,
-        token: String,
-        hash: String,
-        size: u64,
-        flags: Vec<String>,
-    },
+    Append { to: String, token: String, hash: String, size: u64, flags: Vec<String> },
     /// One recipient of an LMTP transaction.
     Deliver { token: String, hash: String, size: u64 },
     /// STORE or UID STORE.
-    Store {
-        messages: Messages,
-        change: FlagChange,
-        flags: Vec<String>,
-        unchanged_since: Option<u64>,
-    },
+    Store { messages: Messages, change: FlagChange, flags: Vec<String>, unchanged_since: Option<u64> },
     /// UID COPY.
     Copy { uids: Vec<u32>, to: String },
     /// UID MOVE.
@@ -103,16 +89,9 @@ pub enum Command {
     /// UNSELECT.
     Unselect,
     /// SELECT or EXAMINE.
-    Select {
-        name: String,
-        read_only: bool,
-        resync: Option<Resync>,
-    },
+    Select { name: String, read_only: bool, resync: Option<Resync> },
     /// FETCH or UID FETCH.
-    Fetch {
-        messages: Messages,
-        changed_since: Option<u64>,
-    },
+    Fetch { messages: Messages, changed_since: Option<u64> },
     /// UID SEARCH for messages with a flag.
     Search { flag: String },
     /// UID SEARCH for messages changed since a mod-sequence.
@@ -231,10 +210,7 @@ impl Record {
     /// outcome.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        let unavailable = self
-            .resp_code
-            .as_deref()
-            .is_some_and(|code| code.starts_with("UNAVAILABLE"));
+        let unavailable = self.resp_code.as_deref().is_some_and(|code| code.starts_with("UNAVAILABLE"));
         self.outcome == Outcome::Unknown || (self.outcome == Outcome::No && unavailable)
     }
 

@@ -38,19 +38,12 @@ struct Step<'a> {
 
 impl Step<'_> {
     fn span(&self) -> Span {
-        Span {
-            invoked: self.record.t_invoke,
-            completed: self.record.effect_end(),
-            record: self.at,
-        }
+        Span { invoked: self.record.t_invoke, completed: self.record.effect_end(), record: self.at }
     }
 
     /// Returns the span from invocation to response.
     fn answered(&self) -> Span {
-        Span {
-            completed: self.record.t_complete,
-            ..self.span()
-        }
+        Span { completed: self.record.t_complete, ..self.span() }
     }
 }
 
@@ -69,12 +62,7 @@ impl Replay {
                 let before = records.get(*before);
                 before.is_some_and(|before| before.t_complete > record.t_invoke)
             });
-            let step = Step {
-                record,
-                at,
-                account: self.accounts.of(&record.account),
-                after: pending,
-            };
+            let step = Step { record, at, account: self.accounts.of(&record.account), after: pending };
             let client = self.clients.entry(record.process.clone()).or_default();
             client.replay_record(step, &mut facts, findings);
         }

@@ -28,10 +28,7 @@ const KEPT_MAX: usize = 20;
 
 impl Findings {
     pub fn add(&mut self, invariant: u8, why: impl Into<String>, records: impl IntoIterator<Item = usize>) {
-        let same = self
-            .violations
-            .iter()
-            .filter(|other| other.invariant == invariant);
+        let same = self.violations.iter().filter(|other| other.invariant == invariant);
         if same.count() < KEPT_MAX {
             self.violations.push(Violation {
                 invariant,
@@ -133,10 +130,8 @@ impl Report {
     #[must_use]
     pub fn count(records: &[Record]) -> Self {
         let mut report = Self::default();
-        let faults: Vec<&Record> = records
-            .iter()
-            .filter(|record| matches!(record.command, Command::Fault { .. }))
-            .collect();
+        let faults: Vec<&Record> =
+            records.iter().filter(|record| matches!(record.command, Command::Fault { .. })).collect();
         let mut met_by = vec![0; faults.len()];
         for record in records {
             match &record.command {
@@ -189,8 +184,7 @@ impl Report {
         };
         self.stall = self.stall.max(other.stall);
         let remaining = WRITES_MAX.saturating_sub(self.fault_writes.len());
-        self.fault_writes
-            .extend(other.fault_writes.into_iter().take(remaining));
+        self.fault_writes.extend(other.fault_writes.into_iter().take(remaining));
         self.dropped += other.dropped;
         self.undecided += other.undecided;
         self.violations.extend(other.violations);

@@ -117,10 +117,7 @@ impl Response {
             "VANISHED" => {
                 let earlier = rest.strip_prefix("(EARLIER) ");
                 let uids = Numbers::parse(earlier.unwrap_or(rest))?;
-                Some(Self::Vanished {
-                    earlier: earlier.is_some(),
-                    uids,
-                })
+                Some(Self::Vanished { earlier: earlier.is_some(), uids })
             }
             "SEARCH" => {
                 let numbers = rest.split('(').next().unwrap_or_default();
@@ -154,19 +151,15 @@ fn status(rest: &str) -> Option<Response> {
         [name, value] => Some(((*name).to_owned(), value.parse().ok()?)),
         _ => None,
     });
-    Some(Response::Status {
-        name: unquote(name),
-        items: pairs.collect(),
-    })
+    Some(Response::Status { name: unquote(name), items: pairs.collect() })
 }
 
 fn list(word: &str, rest: &str) -> Option<Response> {
     let (attributes, rest) = rest.strip_prefix('(')?.split_once(") ")?;
     let (_, name) = rest.split_once(' ')?;
     let hidden = ["\\NonExistent", "\\Noselect"];
-    let hidden = attributes
-        .split(' ')
-        .any(|attribute| hidden.iter().any(|word| word.eq_ignore_ascii_case(attribute)));
+    let hidden =
+        attributes.split(' ').any(|attribute| hidden.iter().any(|word| word.eq_ignore_ascii_case(attribute)));
     Some(match (word, hidden) {
         ("LSUB", _) => Response::Lsub(unquote(name)),
         (_, false) => Response::List(unquote(name)),
@@ -190,10 +183,7 @@ fn unquote(text: &str) -> String {
 }
 
 fn fetched(number: u32, items: &str) -> Fetched {
-    let mut fetched = Fetched {
-        number,
-        ..Fetched::default()
-    };
+    let mut fetched = Fetched { number, ..Fetched::default() };
     let mut rest = items.strip_prefix('(').unwrap_or(items);
     while let Some((name, value, behind)) = item(rest) {
         rest = behind;
@@ -212,11 +202,7 @@ fn fetched(number: u32, items: &str) -> Fetched {
             "INTERNALDATE" => fetched.date = Some(bare),
             "EMAILID" => fetched.email_id = Some(inner.to_owned()),
             "BODY[]" => {
-                let nothing = || Content {
-                    token: String::new(),
-                    size: 0,
-                    hash: String::new(),
-                };
+                let nothing = || Content { token: String::new(), size: 0, hash: String::new() };
                 fetched.body = Some(Content::parse(&bare).unwrap_or_else(nothing));
             }
             name if name.starts_with("BODY[HEADER") => {
@@ -232,9 +218,7 @@ fn fetched(number: u32, items: &str) -> Fetched {
 fn item(text: &str) -> Option<(&str, &str, &str)> {
     let text = text.trim_start();
     // Body section names can contain spaces inside their brackets.
-    let section = text
-        .find('[')
-        .filter(|at| !text.get(..*at).unwrap_or_default().contains(' '));
+    let section = text.find('[').filter(|at| !text.get(..*at).unwrap_or_default().contains(' '));
     let name_end = match section {
         Some(at) => at + text.get(at..)?.find(']')? + 1,
         None => text.find(' ')?,
@@ -259,15 +243,9 @@ mod tests {
         let Response::Fetch(fetched) = Response::parse(line) else {
             unreachable!("a FETCH response");
         };
-        assert_eq!(
-            (fetched.number, fetched.uid, fetched.modseq),
-            (3, Some(7), Some(12))
-        );
+        assert_eq!((fetched.number, fetched.uid, fetched.modseq), (3, Some(7), Some(12)));
         assert!(fetched.recent && fetched.flags.unwrap().contains("\\Seen"));
-        assert_eq!(
-            (fetched.size, fetched.email_id.as_deref()),
-            (Some(40), Some("E1"))
-        );
+        assert_eq!((fetched.size, fetched.email_id.as_deref()), (Some(40), Some("E1")));
         assert_eq!(fetched.token.as_deref(), Some("a-1"));
         assert_eq!(fetched.body.unwrap().hash, "ab");
         assert_eq!(fetched.date.unwrap(), "1-Jan-2026 00:00:00 +0000");
@@ -284,21 +262,12 @@ mod tests {
 
     #[test]
     fn other_responses_are_parsed() {
-        let vanished = Response::Vanished {
-            earlier: true,
-            uids: Numbers::parse("1:2").unwrap(),
-        };
+        let vanished = Response::Vanished { earlier: true, uids: Numbers::parse("1:2").unwrap() };
         assert_eq!(Response::parse("VANISHED (EARLIER) 1:2"), vanished);
-        assert_eq!(
-            Response::parse("SEARCH 1 3 (MODSEQ 9)"),
-            Response::Search([1, 3].into())
-        );
+        assert_eq!(Response::parse("SEARCH 1 3 (MODSEQ 9)"), Response::Search([1, 3].into()));
         let code = Response::Code("UIDNEXT".to_owned(), "4".to_owned());
         assert_eq!(Response::parse("OK [UIDNEXT 4] next"), code);
-        assert_eq!(
-            Response::parse("LIST (\\HasChildren) \"/\" a/b"),
-            Response::List("a/b".to_owned())
-        );
+        assert_eq!(Response::parse("LIST (\\HasChildren) \"/\" a/b"), Response::List("a/b".to_owned()));
         assert_eq!(Response::parse("LIST (\\NonExistent) \"/\" a"), Response::Other);
         let Response::Status { name, items } = Response::parse("STATUS \"a b\" (MESSAGES 2 UIDNEXT 3)")
         else {

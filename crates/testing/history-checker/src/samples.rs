@@ -18,13 +18,7 @@ pub struct Sample {
 
 impl Default for Sample {
     fn default() -> Self {
-        Self {
-            records: Vec::new(),
-            process: "w1".to_owned(),
-            account: "a".to_owned(),
-            session: 1,
-            now: 0,
-        }
+        Self { records: Vec::new(), process: "w1".to_owned(), account: "a".to_owned(), session: 1, now: 0 }
     }
 }
 
@@ -38,10 +32,7 @@ pub fn flags(list: &str) -> Vec<String> {
 
 /// Returns QRESYNC parameters for the mailbox with UIDVALIDITY 1.
 pub fn known(modseq: u64) -> Option<Resync> {
-    Some(Resync {
-        uid_validity: 1,
-        modseq,
-    })
+    Some(Resync { uid_validity: 1, modseq })
 }
 
 impl Sample {
@@ -84,10 +75,7 @@ impl Sample {
     pub fn lines(&mut self, command: Command, lines: &[&str]) -> &mut Record {
         let begin = self.now;
         self.now += 10;
-        let to_untagged = |line: &&str| UntaggedResponse {
-            at: begin + 5,
-            line: (*line).to_owned(),
-        };
+        let to_untagged = |line: &&str| UntaggedResponse { at: begin + 5, line: (*line).to_owned() };
         self.records.push(Record {
             process: self.process.clone(),
             session: self.session,
@@ -118,28 +106,16 @@ impl Sample {
     /// Adds an APPEND that is acknowledged under this UIDVALIDITY and UID.
     pub fn append(&mut self, to: &str, token: &str, validity: u32, uid: u32) -> &mut Record {
         let (to, token) = (to.to_owned(), token.to_owned());
-        let record = self.run(Command::Append {
-            to,
-            token,
-            hash: "h".to_owned(),
-            size: 9,
-            flags: Vec::new(),
-        });
+        let record =
+            self.run(Command::Append { to, token, hash: "h".to_owned(), size: 9, flags: Vec::new() });
         record.resp_code = Some(format!("APPENDUID {validity} {uid}"));
         record
     }
 
     /// Adds a SELECT of a mailbox with this UIDVALIDITY and message count.
     pub fn select(&mut self, name: &str, validity: u32, exists: u32) -> &mut Record {
-        let command = Command::Select {
-            name: name.to_owned(),
-            read_only: false,
-            resync: None,
-        };
-        let (exists, validity) = (
-            format!("{exists} EXISTS"),
-            format!("OK [UIDVALIDITY {validity}] is"),
-        );
+        let command = Command::Select { name: name.to_owned(), read_only: false, resync: None };
+        let (exists, validity) = (format!("{exists} EXISTS"), format!("OK [UIDVALIDITY {validity}] is"));
         self.lines(command, &[&exists, &validity])
     }
 
@@ -150,10 +126,7 @@ impl Sample {
         };
         let lines: Vec<String> = messages.iter().enumerate().map(line).collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        let command = Command::Fetch {
-            messages: Messages::All,
-            changed_since: None,
-        };
+        let command = Command::Fetch { messages: Messages::All, changed_since: None };
         self.lines(command, &lines)
     }
 
@@ -174,20 +147,13 @@ impl Sample {
         let count = u32::try_from(messages.len()).unwrap_or_default();
         self.select(name, validity, count);
         let line = |(number, (uid, flags, token)): (usize, &(u32, &str, &str))| {
-            let body = Content {
-                token: (*token).to_owned(),
-                size: 9,
-                hash: "h".to_owned(),
-            };
+            let body = Content { token: (*token).to_owned(), size: 9, hash: "h".to_owned() };
             let body = body.quoted();
             format!("{} FETCH (UID {uid} FLAGS ({flags}) BODY[] {body})", number + 1)
         };
         let lines: Vec<String> = messages.iter().enumerate().map(line).collect();
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
-        let command = Command::Fetch {
-            messages: Messages::All,
-            changed_since: None,
-        };
+        let command = Command::Fetch { messages: Messages::All, changed_since: None };
         self.lines(command, &lines);
         self.client(&before);
     }
@@ -203,11 +169,7 @@ impl Sample {
             fault_commands_min: 0,
         });
         let report = checker.round(&self.records);
-        let mut found: Vec<u8> = report
-            .violations
-            .iter()
-            .map(|violation| violation.invariant)
-            .collect();
+        let mut found: Vec<u8> = report.violations.iter().map(|violation| violation.invariant).collect();
         found.dedup();
         found
     }

@@ -89,10 +89,7 @@ impl SimDisk {
             counts: Counts::default(),
             stall: Stall(Box::new(Duration::default)),
         };
-        Self {
-            medium: Arc::new(Mutex::new(medium)),
-            mount_generation: None,
-        }
+        Self { medium: Arc::new(Mutex::new(medium)), mount_generation: None }
     }
 
     /// Returns a handle for one process lifetime. After the next [`SimDisk::crash`] or [`SimDisk::restart`] every
@@ -100,10 +97,7 @@ impl SimDisk {
     #[must_use]
     pub fn mount(&self) -> Self {
         let mount_generation = Some(self.medium.lock().generation);
-        Self {
-            medium: Arc::clone(&self.medium),
-            mount_generation,
-        }
+        Self { medium: Arc::clone(&self.medium), mount_generation }
     }
 
     /// Returns a separate disk with the same files, like a volume snapshot.
@@ -122,10 +116,7 @@ impl SimDisk {
     fn lock(&self, operation: Operation, path: &DiskPath) -> Result<MutexGuard<'_, Medium>> {
         let medium = self.medium.lock();
         medium.check_alive(operation, path)?;
-        if self
-            .mount_generation
-            .is_some_and(|mount_generation| mount_generation != medium.generation)
-        {
+        if self.mount_generation.is_some_and(|mount_generation| mount_generation != medium.generation) {
             return Err(fault(operation, path, "stale handle from before a restart"));
         }
         Ok(medium)
@@ -180,10 +171,7 @@ impl SimDisk {
         let Some(inode) = medium.names.get(path) else {
             return false;
         };
-        medium
-            .inodes
-            .get_mut(&inode)
-            .is_some_and(|contents| contents.flip_bits(offset, mask))
+        medium.inodes.get_mut(&inode).is_some_and(|contents| contents.flip_bits(offset, mask))
     }
 
     /// Returns the number of reads of files so far. There is no cache, so each would reach a cold disk.
@@ -269,11 +257,7 @@ impl Medium {
 
     fn used_bytes(&self) -> u64 {
         let named = self.names.inodes();
-        named
-            .iter()
-            .filter_map(|inode| self.inodes.get(inode))
-            .map(Contents::len)
-            .sum()
+        named.iter().filter_map(|inode| self.inodes.get(inode)).map(Contents::len).sum()
     }
 
     fn free_bytes(&self) -> u64 {
@@ -283,12 +267,7 @@ impl Medium {
 
 impl SimDisk {
     fn handle(&self, generation: u64, inode: u64, path: &DiskPath) -> Arc<dyn DiskFile> {
-        Arc::new(SimFile {
-            medium: Arc::clone(&self.medium),
-            generation,
-            inode,
-            path: path.clone(),
-        })
+        Arc::new(SimFile { medium: Arc::clone(&self.medium), generation, inode, path: path.clone() })
     }
 
     fn change_name(
@@ -336,19 +315,13 @@ impl Disk for SimDisk {
 
     fn open(&self, path: &DiskPath) -> Result<Arc<dyn DiskFile>> {
         let medium = self.lock(Operation::Open, path)?;
-        let inode = medium
-            .names
-            .get(path)
-            .ok_or_else(|| Error::NotFound { path: path.clone() })?;
+        let inode = medium.names.get(path).ok_or_else(|| Error::NotFound { path: path.clone() })?;
         Ok(self.handle(medium.generation, inode, path))
     }
 
     fn rename(&self, from: &DiskPath, to: &DiskPath) -> Result<()> {
         self.change_name(Operation::Rename, from, |medium| {
-            let inode = medium
-                .names
-                .get(from)
-                .ok_or_else(|| Error::NotFound { path: from.clone() })?;
+            let inode = medium.names.get(from).ok_or_else(|| Error::NotFound { path: from.clone() })?;
             medium.names.rename(from, to, inode);
             Ok(())
         })
@@ -356,10 +329,7 @@ impl Disk for SimDisk {
 
     fn remove(&self, path: &DiskPath) -> Result<()> {
         self.change_name(Operation::Remove, path, |medium| {
-            medium
-                .names
-                .get(path)
-                .ok_or_else(|| Error::NotFound { path: path.clone() })?;
+            medium.names.get(path).ok_or_else(|| Error::NotFound { path: path.clone() })?;
             medium.names.remove(path);
             Ok(())
         })
@@ -423,9 +393,7 @@ impl SimFile {
     }
 
     fn contents<'m>(&self, medium: &'m mut Medium) -> Result<&'m mut Contents> {
-        medium.inodes.get_mut(&self.inode).ok_or_else(|| Error::NotFound {
-            path: self.path.clone(),
-        })
+        medium.inodes.get_mut(&self.inode).ok_or_else(|| Error::NotFound { path: self.path.clone() })
     }
 }
 
@@ -435,11 +403,7 @@ impl DiskFile for SimFile {
         self.with(Operation::Read, |medium, _| {
             medium.counts.reads += 1;
             let whole = self.contents(medium)?.read_exact_at(buf, offset);
-            whole.ok_or_else(|| Error::PastEnd {
-                path: self.path.clone(),
-                offset,
-                len,
-            })
+            whole.ok_or_else(|| Error::PastEnd { path: self.path.clone(), offset, len })
         })
     }
 
@@ -502,18 +466,11 @@ impl DiskFile for SimFile {
 }
 
 fn fault(operation: Operation, path: &DiskPath, what: &'static str) -> Error {
-    Error::Io {
-        operation,
-        path: path.clone(),
-        source: io::Error::other(what),
-    }
+    Error::Io { operation, path: path.clone(), source: io::Error::other(what) }
 }
 
 fn no_space(operation: Operation, path: &DiskPath) -> Error {
-    Error::NoSpace {
-        operation,
-        path: path.clone(),
-    }
+    Error::NoSpace { operation, path: path.clone() }
 }
 
 #[cfg(test)]

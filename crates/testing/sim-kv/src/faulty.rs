@@ -110,13 +110,7 @@ impl<E: Engine> FaultyEngine<E> {
 
     /// Like [`new`](Self::new), for an engine that outlives the wrapper.
     pub fn shared(inner: Arc<E>, script: FaultScript) -> Self {
-        Self {
-            inner,
-            faults: Arc::new(FaultState {
-                script,
-                lost: Mutex::default(),
-            }),
-        }
+        Self { inner, faults: Arc::new(FaultState { script, lost: Mutex::default() }) }
     }
 }
 
@@ -126,19 +120,13 @@ impl<E: Engine> Engine for FaultyEngine<E> {
     }
 
     fn table(&self, id: TableId) -> Arc<dyn Table> {
-        Arc::new(FaultyTable {
-            inner: self.inner.table(id),
-            faults: Arc::clone(&self.faults),
-        })
+        Arc::new(FaultyTable { inner: self.inner.table(id), faults: Arc::clone(&self.faults) })
     }
 
     fn report(&self, shard: ShardId) -> Result<ShardReport, KvError> {
         let report = self.inner.report(shard)?;
         Ok(match self.faults.lost.lock().get(&shard) {
-            Some(cause) => ShardReport {
-                state: ShardState::Lost(cause.clone()),
-                ..report
-            },
+            Some(cause) => ShardReport { state: ShardState::Lost(cause.clone()), ..report },
             None => report,
         })
     }
@@ -168,18 +156,12 @@ impl FaultState {
         call: impl FnOnce() -> Result<T, KvError>,
     ) -> Result<T, KvError> {
         if let Some(cause) = self.lost.lock().get(&shard) {
-            return Err(KvError::ShardLost {
-                shard,
-                cause: cause.clone(),
-            });
+            return Err(KvError::ShardLost { shard, cause: cause.clone() });
         }
         let injected = || LossCause::Failed("injected".to_owned());
         match self.script.trigger(operation, shard) {
             None => call(),
-            Some(Effect::Fail) => Err(KvError::Unavailable {
-                shard,
-                detail: "injected".to_owned(),
-            }),
+            Some(Effect::Fail) => Err(KvError::Unavailable { shard, detail: "injected".to_owned() }),
             Some(Effect::LoseBefore) => Err(self.lose(shard, injected())),
             Some(Effect::LoseAfter) => {
                 call()?;
@@ -206,42 +188,31 @@ impl Table for FaultyTable {
     }
 
     fn apply_batch(&self, batch: &Batch) -> Result<(), KvError> {
-        self.faults.run(Operation::ApplyBatch, self.shard(), || {
-            self.inner.apply_batch(batch)
-        })
+        self.faults.run(Operation::ApplyBatch, self.shard(), || self.inner.apply_batch(batch))
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.faults
-            .run(Operation::Get, self.shard(), || self.inner.get(key))
+        self.faults.run(Operation::Get, self.shard(), || self.inner.get(key))
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
         let shard = self.shard();
-        let rows = self
-            .faults
-            .run(Operation::Range, shard, || self.inner.range(range, direction))?;
+        let rows = self.faults.run(Operation::Range, shard, || self.inner.range(range, direction))?;
         Ok(self.faults.rows(shard, rows))
     }
 
     fn view(&self) -> Result<Box<dyn View + '_>, KvError> {
         let shard = self.shard();
         let inner = self.faults.run(Operation::View, shard, || self.inner.view())?;
-        Ok(Box::new(FaultyView {
-            inner,
-            shard,
-            faults: &self.faults,
-        }))
+        Ok(Box::new(FaultyView { inner, shard, faults: &self.faults }))
     }
 
     fn checkpoint(&self) -> Result<(), KvError> {
-        self.faults
-            .run(Operation::Checkpoint, self.shard(), || self.inner.checkpoint())
+        self.faults.run(Operation::Checkpoint, self.shard(), || self.inner.checkpoint())
     }
 
     fn wipe(&self) -> Result<(), KvError> {
-        self.faults
-            .run(Operation::Wipe, self.shard(), || self.inner.wipe())
+        self.faults.run(Operation::Wipe, self.shard(), || self.inner.wipe())
     }
 }
 
@@ -253,14 +224,11 @@ struct FaultyView<'a> {
 
 impl View for FaultyView<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
-        self.faults
-            .run(Operation::Get, self.shard, || self.inner.get(key))
+        self.faults.run(Operation::Get, self.shard, || self.inner.get(key))
     }
 
     fn range(&self, range: &KeyRange, direction: Direction) -> Result<Rows<'_>, KvError> {
-        let rows = self.faults.run(Operation::Range, self.shard, || {
-            self.inner.range(range, direction)
-        })?;
+        let rows = self.faults.run(Operation::Range, self.shard, || self.inner.range(range, direction))?;
         Ok(self.faults.rows(self.shard, rows))
     }
 }

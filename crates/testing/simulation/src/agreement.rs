@@ -68,9 +68,7 @@ impl Agreement {
             }
         }
         let mut diverged = nodes(world).flat_map(|running| running.replicas.diverged_groups());
-        diverged
-            .next()
-            .map(|group| format!("a replica of {group:?} has diverged"))
+        diverged.next().map(|group| format!("a replica of {group:?} has diverged"))
     }
 }
 
@@ -95,17 +93,13 @@ pub async fn unfinished(world: &World, topology: &Topology) -> Option<String> {
             && group.standbys.len() == standbys
             && group.standbys.values().all(|node| topology.is_remote(*node));
         let agrees = leader.is_some_and(|view| {
-            let is_current = view
-                .recovery_point
-                .is_some_and(|point| point.age() < RECOVERY_POINT_AGE_MAX);
+            let is_current = view.recovery_point.is_some_and(|point| point.age() < RECOVERY_POINT_AGE_MAX);
             let has_members =
                 voters(view) == group.replicas && view.members.len() == VOTERS as usize + standbys;
             is_placed && has_members && (is_current || standbys == 0)
         });
         if group.change.is_some() || !agrees {
-            return Some(format!(
-                "{id:?} is {group:?} in the topology, and {leader:?} in Raft"
-            ));
+            return Some(format!("{id:?} is {group:?} in the topology, and {leader:?} in Raft"));
         }
         if id.0 != 0 && views.iter().any(|view| view.missing_blobs != Some(0)) {
             return Some(format!("a voter of {id:?} lacks bodies"));
@@ -136,7 +130,5 @@ async fn views(world: &World, group: GroupId) -> Vec<GroupView> {
 
 fn voters(view: &GroupView) -> BTreeMap<ReplicaId, NodeId> {
     let voting = view.members.iter().filter(|member| member.votes);
-    voting
-        .map(|member| (ReplicaId(member.replica), NodeId(member.node)))
-        .collect()
+    voting.map(|member| (ReplicaId(member.replica), NodeId(member.node))).collect()
 }

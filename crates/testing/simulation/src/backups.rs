@@ -49,12 +49,7 @@ pub fn backup_in_memory() -> BackupOptions {
         },
         interval: day,
         log_interval: Duration::from_secs(1),
-        retention: Retention {
-            pitr_window: day,
-            daily: 1,
-            weekly: 0,
-            monthly: 0,
-        },
+        retention: Retention { pitr_window: day, daily: 1, weekly: 0, monthly: 0 },
         bytes_per_second_max: NonZeroU64::MAX,
         has_identity_source: false,
     }
@@ -85,9 +80,7 @@ impl Restores {
         let mut session = world.session(ARCHIVE, PASSWORD).await?;
         for number in 0..ARCHIVED_MESSAGES {
             let message = format!("Subject: {number}\r\n\r\nKept.\r\n");
-            session
-                .append(&MailboxName::inbox(), message.as_bytes(), NamedFlags::default())
-                .await?;
+            session.append(&MailboxName::inbox(), message.as_bytes(), NamedFlags::default()).await?;
         }
         back_up(world).await?;
         self.last = Some(Instant::now());
@@ -96,11 +89,7 @@ impl Restores {
 
     /// Begins a restore of the archive, if one is due.
     pub(crate) fn tend(&mut self, world: &World, are_slots_moving: bool) {
-        let pause = if are_slots_moving {
-            PAUSE_MAX / 4
-        } else {
-            PAUSE_MAX
-        };
+        let pause = if are_slots_moving { PAUSE_MAX / 4 } else { PAUSE_MAX };
         if self.begun < RESTORES_MAX
             && self.last.is_some_and(|last| last.elapsed() >= pause)
             && let Ok(service) = service(world)
@@ -114,11 +103,7 @@ impl Restores {
     /// Checks a cluster that has been at rest for [`SAVE_TIME`]. The schedule must have saved everything.
     pub(crate) async fn verify(mut self, fixture: &Fixture) -> Result<(), StoreError> {
         let world = &fixture.world;
-        let steps: Vec<_> = service(world)?
-            .backup_verify(None, None)
-            .await?
-            .try_collect()
-            .await?;
+        let steps: Vec<_> = service(world)?.backup_verify(None, None).await?.try_collect().await?;
         for step in steps {
             if let VerifyStep::Fault(fault @ BackupFault::Account { at: None, .. }) = step {
                 fixture
@@ -129,16 +114,8 @@ impl Restores {
         }
         let mut copies = Vec::new();
         while let Some(restored) = self.running.join_next().await {
-            fixture
-                .history
-                .lock()
-                .log(format!("restore during the faults: {restored:?}"));
-            copies.extend(
-                restored
-                    .expect("invariant: no panic")
-                    .ok()
-                    .map(|copy| (archive(), copy)),
-            );
+            fixture.history.lock().log(format!("restore during the faults: {restored:?}"));
+            copies.extend(restored.expect("invariant: no panic").ok().map(|copy| (archive(), copy)));
         }
         for original in fixture.accounts().map(|account| fixture.address(account)) {
             copies.push((original.clone(), restore(service(world)?, original, 0).await?));
@@ -146,10 +123,7 @@ impl Restores {
         for (original, copy) in copies {
             let expected = dump(world, &original).await?;
             let selector = AccountSelector::Address(copy.clone());
-            world
-                .router()
-                .account_set_secret(&selector, SecretChange::password(PASSWORD))
-                .await?;
+            world.router().account_set_secret(&selector, SecretChange::password(PASSWORD)).await?;
             let found = dump(world, &copy).await?;
             if found != expected {
                 let text = format!("{copy} was restored with {found:?}, but its original has {expected:?}");
@@ -168,10 +142,7 @@ fn archive() -> Address {
 fn service(world: &World) -> Result<BackupService, StoreError> {
     let mut nodes = world.names().iter().filter_map(|name| world.running(name));
     let member = nodes.find(|running| running.replicas.placement().here().next().is_some());
-    Ok(BackupService::new(
-        &member.ok_or(StoreError::unavailable("no node runs"))?.node,
-        world.router(),
-    ))
+    Ok(BackupService::new(&member.ok_or(StoreError::unavailable("no node runs"))?.node, world.router()))
 }
 
 /// Performs a run of every group.
@@ -206,18 +177,11 @@ async fn dump(world: &World, address: &Address) -> Result<Dump, StoreError> {
     let tree = session.router.mailbox_tree(&session.caller).await?;
     let mut dump = Dump::new();
     for mailbox in tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref()) {
-        for message in session
-            .changes(MailboxRef::Id(mailbox.id), ModSeq::ZERO)
-            .await?
-            .changed
-        {
+        for message in session.changes(MailboxRef::Id(mailbox.id), ModSeq::ZERO).await?.changed {
             let content = session.content(mailbox.id, message.uid).await?;
             let mut flags = mailbox.named_flags(message.flags);
             flags.keywords.sort_by_key(|keyword| keyword.as_str().to_owned());
-            dump.insert(
-                (mailbox.name.clone(), message.uid),
-                (flags, content.as_deref().map(BlobId::of)),
-            );
+            dump.insert((mailbox.name.clone(), message.uid), (flags, content.as_deref().map(BlobId::of)));
         }
     }
     Ok(dump)

@@ -145,10 +145,7 @@ impl SimBucket {
     #[must_use]
     pub fn options(&self, cache_bytes: u64) -> OffloadOptions {
         OffloadOptions {
-            tier: ColdTier {
-                bucket: Arc::new(self.clone()),
-                cache_bytes,
-            },
+            tier: ColdTier { bucket: Arc::new(self.clone()), cache_bytes },
             after: Duration::ZERO,
             needs_backup: false,
             pack_bytes_min: 1,
@@ -208,13 +205,8 @@ impl SimBucket {
     /// Lets the late writes take effect whose time has come.
     fn settled(&self) -> parking_lot::MutexGuard<'_, Inner> {
         let mut inner = self.0.lock();
-        let due: Vec<_> = inner
-            .late
-            .extract_if(.., |(at, ..)| *at <= Instant::now())
-            .collect();
-        inner
-            .objects
-            .extend(due.into_iter().map(|(_, name, object)| (name, object)));
+        let due: Vec<_> = inner.late.extract_if(.., |(at, ..)| *at <= Instant::now()).collect();
+        inner.objects.extend(due.into_iter().map(|(_, name, object)| (name, object)));
         inner
     }
 
@@ -235,9 +227,7 @@ impl SimBucket {
                 return Err(BucketError::Failed("403 Forbidden".to_owned()));
             }
             let is_faulty = inner.state == BucketState::Flaky && inner.random.chance(FAULT_PERCENT);
-            let fault = inner
-                .random
-                .pick(&[Error, Stall, WrongReply, LateWrite, Truncate, Alter]);
+            let fault = inner.random.pick(&[Error, Stall, WrongReply, LateWrite, Truncate, Alter]);
             (inner.state, fault.copied().filter(|_| is_faulty))
         };
         match (state, fault) {
@@ -255,11 +245,9 @@ impl SimBucket {
         let at = self.0.lock().random.index(bytes.len());
         match fault {
             Some(Fault::Truncate) => bytes.slice(..at),
-            Some(Fault::Alter) => bytes
-                .iter()
-                .enumerate()
-                .map(|(index, byte)| byte ^ u8::from(index == at))
-                .collect(),
+            Some(Fault::Alter) => {
+                bytes.iter().enumerate().map(|(index, byte)| byte ^ u8::from(index == at)).collect()
+            }
             _ => bytes,
         }
     }
@@ -314,15 +302,8 @@ impl Bucket for SimBucket {
         if self.0.lock().failing.contains(&name) {
             return Err(failure());
         }
-        let echo = self
-            .0
-            .lock()
-            .echoes
-            .as_mut()
-            .and_then(|echoes| echoes.remove(&name));
-        let object = echo
-            .or_else(|| self.object(name))
-            .filter(|_| fault != Some(Fault::WrongReply));
+        let echo = self.0.lock().echoes.as_mut().and_then(|echoes| echoes.remove(&name));
+        let object = echo.or_else(|| self.object(name)).filter(|_| fault != Some(Fault::WrongReply));
         let object = object.ok_or(BucketError::Missing)?;
         let clip = |at| usize::try_from(at).map_or(object.len(), |at: usize| at.min(object.len()));
         Ok(self.damaged(object.slice(clip(range.start)..clip(range.end)), fault))
@@ -350,9 +331,7 @@ impl Bucket for SimBucket {
         });
         // The names are outdated by the time that they arrive.
         let names = stream::iter(packs.map(Ok));
-        stream::once(self.answer().map_ok(|_| names))
-            .try_flatten()
-            .boxed()
+        stream::once(self.answer().map_ok(|_| names)).try_flatten().boxed()
     }
 
     async fn other_cluster(&self) -> Result<Option<ClusterId>, BucketError> {

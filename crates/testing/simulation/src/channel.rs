@@ -32,12 +32,7 @@ fn caller_gone() -> StoreError {
 
 impl SimChannel {
     pub(crate) fn new(network: &Network, from: &str, to: &str, process: CancellationToken) -> Self {
-        Self {
-            network: network.clone(),
-            from: from.to_owned(),
-            to: to.to_owned(),
-            process,
-        }
+        Self { network: network.clone(), from: from.to_owned(), to: to.to_owned(), process }
     }
 
     /// Makes a call, and returns the response with a token that is cancelled when the node goes down. If the node goes
@@ -174,13 +169,7 @@ impl SimChannel {
             let channel = channel.clone();
             events.then(move |event| {
                 let channel = channel.clone();
-                async move {
-                    channel
-                        .network
-                        .deliver(&channel.to, &channel.from)
-                        .await
-                        .then_some(event)
-                }
+                async move { channel.network.deliver(&channel.to, &channel.from).await.then_some(event) }
             })
         };
         let received = received.take_while(|event| std::future::ready(event.is_some()));
@@ -198,11 +187,7 @@ impl SimChannel {
 
     /// Wraps an upload so that it is fed over this channel.
     pub(crate) fn upload(&self, inner: Box<dyn BlobUpload>, gone: CancellationToken) -> Box<dyn BlobUpload> {
-        Box::new(RemoteUpload {
-            channel: self.clone(),
-            inner,
-            gone,
-        })
+        Box::new(RemoteUpload { channel: self.clone(), inner, gone })
     }
 
     /// Wraps a SASL exchange so that it runs over this channel.
@@ -211,11 +196,7 @@ impl SimChannel {
         inner: Box<dyn SaslExchange>,
         gone: CancellationToken,
     ) -> Box<dyn SaslExchange> {
-        Box::new(RemoteExchange {
-            channel: self.clone(),
-            inner,
-            gone,
-        })
+        Box::new(RemoteExchange { channel: self.clone(), inner, gone })
     }
 }
 
@@ -232,9 +213,7 @@ impl BlobUpload for RemoteUpload {
     }
 
     async fn push_piece(&mut self, piece: mailstore::ports::Piece) -> Result<(), StoreError> {
-        self.channel
-            .follow_up(self.inner.push_piece(piece), &self.gone)
-            .await
+        self.channel.follow_up(self.inner.push_piece(piece), &self.gone).await
     }
 
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {
@@ -252,8 +231,6 @@ struct RemoteExchange {
 #[async_trait]
 impl SaslExchange for RemoteExchange {
     async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {
-        self.channel
-            .follow_up(self.inner.respond(message), &self.gone)
-            .await
+        self.channel.follow_up(self.inner.respond(message), &self.gone).await
     }
 }

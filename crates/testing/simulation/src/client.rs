@@ -67,9 +67,7 @@ impl Views {
     /// Returns every view of a mailbox.
     fn of(&self, account: AccountNumber, mailbox: MailboxId) -> Vec<MailboxView> {
         let views = self.views.lock();
-        let of = views
-            .iter()
-            .filter(|(key, _)| (key.0, key.1) == (account, mailbox));
+        let of = views.iter().filter(|(key, _)| (key.0, key.1) == (account, mailbox));
         of.map(|(_, view)| view.clone()).collect()
     }
 }
@@ -159,10 +157,7 @@ impl Client {
         let inbox = self.mailboxes.iter().find(|(name, _)| name.is_inbox());
         match inbox {
             Some((_, inbox)) if self.random.chance(50) => *inbox,
-            _ => self
-                .random
-                .pick(&self.mailboxes)
-                .map_or(MailboxId(1), |(_, id)| *id),
+            _ => self.random.pick(&self.mailboxes).map_or(MailboxId(1), |(_, id)| *id),
         }
     }
 
@@ -176,10 +171,7 @@ impl Client {
         }
         for _ in 0..=self.random.below(4) {
             let (one, length) = (self.random.index(known.len()), self.random.below(3));
-            let some = known
-                .iter()
-                .skip(one)
-                .take(usize::try_from(length).unwrap_or(0) + 1);
+            let some = known.iter().skip(one).take(usize::try_from(length).unwrap_or(0) + 1);
             some.for_each(|uid| uids.insert(*uid));
         }
         if uids.is_empty() {

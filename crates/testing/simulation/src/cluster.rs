@@ -109,11 +109,7 @@ fn configure_machines(world: &mut World, options: &ClusterOptions, bucket: Optio
         machine.options.groups.quiesce_after = QUIESCE_AFTER;
         if let Some(bucket) = bucket {
             bucket.set_state(BucketState::Flaky);
-            offload::enable(
-                &bucket.seen_by(&machine.name),
-                &mut machine.options.node,
-                options.mutation,
-            );
+            offload::enable(&bucket.seen_by(&machine.name), &mut machine.options.node, options.mutation);
             machine.options.gives_offload_commands = machine.name == "node-1";
         } else if has_operator
             && !options.has_queues
@@ -136,11 +132,7 @@ impl ClusterRun {
         let mut world = World::new(&WorldOptions {
             machines: options.machines,
             founders: options.founders,
-            groups: if options.checks_service {
-                u32::try_from(options.machines - 2).unwrap_or(2)
-            } else {
-                2
-            },
+            groups: if options.checks_service { u32::try_from(options.machines - 2).unwrap_or(2) } else { 2 },
             has_topology: options.moves != Moves::Nothing
                 || options.has_bucket
                 || options.has_queues
@@ -170,9 +162,7 @@ impl ClusterRun {
             jmap: options.has_jmap.then(JmapUsers::default),
             restores: options.has_backups.then(|| Restores::enable(&mut fixture.world)),
             fixture,
-            proxies: (1..=options.proxies)
-                .map(|number| format!("proxy-{number}"))
-                .collect(),
+            proxies: (1..=options.proxies).map(|number| format!("proxy-{number}")).collect(),
             faulty_disks: BTreeSet::new(),
             jobs: JoinSet::new(),
             supervisors: JoinSet::new(),
@@ -206,14 +196,9 @@ impl ClusterRun {
             begun.map_err(|error| format!("failed to create the team: {error}"))?;
         }
         if let Some(jmap) = &self.jmap {
-            let begun = jmap.begin(
-                &mut self.fixture,
-                &mut clients,
-                (&self.proxies, &self.pace, options.operations),
-            );
-            begun
-                .await
-                .map_err(|error| format!("failed to create an account: {error}"))?;
+            let begun =
+                jmap.begin(&mut self.fixture, &mut clients, (&self.proxies, &self.pace, options.operations));
+            begun.await.map_err(|error| format!("failed to create an account: {error}"))?;
         }
         if options.has_sites {
             self.add_second_site().await?;
@@ -267,12 +252,7 @@ impl ClusterRun {
                 self.begin_to_watch(clients, options.operations).await?;
                 script.plan(&mut self.fixture.random, &names, &self.proxies)
             }
-            None => plan(
-                &mut self.fixture.random,
-                &names,
-                &self.proxies,
-                options.fault_episodes,
-            ),
+            None => plan(&mut self.fixture.random, &names, &self.proxies, options.fault_episodes),
         };
         if options.has_stall {
             plan = with_stall(&mut self.fixture.random, plan, &names);
@@ -309,10 +289,7 @@ impl ClusterRun {
         if let Err(error) = &booted
             && self.faulty_disks.contains(name)
         {
-            self.fixture
-                .history
-                .lock()
-                .log(format!("{name} failed to start: {error}"));
+            self.fixture.history.lock().log(format!("{name} failed to start: {error}"));
             self.fixture.world.cut_power(name).await;
             booted = self.fixture.world.boot(name).await;
         }
@@ -400,8 +377,7 @@ impl ClusterRun {
         for proxy in &self.proxies {
             let (watched, random) = (Watched::default(), self.fixture.random.fork());
             self.watched.push((proxy.clone(), watched.clone()));
-            self.watchers
-                .spawn(watch(account.clone(), proxy.clone(), watched, random));
+            self.watchers.spawn(watch(account.clone(), proxy.clone(), watched, random));
         }
         Ok(account)
     }

@@ -66,10 +66,7 @@ impl Fault {
             0..10 => Self::Stop,
             10..20 => Self::Kill { after },
             20..35 => Self::PowerLoss { after },
-            35..60 => Self::PowerCut {
-                after,
-                steps: 1 + random.below(120),
-            },
+            35..60 => Self::PowerCut { after, steps: 1 + random.below(120) },
             60..75 => Self::SyncFailure {
                 after,
                 syncs: 1 + random.below(40),
@@ -82,10 +79,7 @@ impl Fault {
                 lasting: Duration::from_millis(200 + random.below(2000)),
                 free_bytes: random.below(4 * 1024 * 1024),
             },
-            87..92 => Self::ClockJump {
-                after,
-                seconds: i64::try_from(random.below(480)).unwrap_or(0) - 240,
-            },
+            87..92 => Self::ClockJump { after, seconds: i64::try_from(random.below(480)).unwrap_or(0) - 240 },
             _ => Self::LostTables { after },
         }
     }

@@ -37,13 +37,7 @@ impl Fixture {
             let address = format!("user{number}@example.org");
             Address::parse(&address).expect("invariant: an address")
         });
-        Self {
-            world,
-            history,
-            random,
-            views: Views::default(),
-            accounts: accounts.collect(),
-        }
+        Self { world, history, random, views: Views::default(), accounts: accounts.collect() }
     }
 
     /// Returns the numbers of the accounts.
@@ -61,10 +55,7 @@ impl Fixture {
         self.world.add_account(address.as_str(), PASSWORD).await?;
         if let Some(limits) = limits {
             let selector = AccountSelector::Address(address.clone());
-            self.world
-                .router()
-                .account_set_limits(&selector, limits.into())
-                .await?;
+            self.world.router().account_set_limits(&selector, limits.into()).await?;
         }
         let session = self.world.session(address.as_str(), PASSWORD).await?;
         let tree = session.router.mailbox_tree(&session.caller).await?;
@@ -77,10 +68,8 @@ impl Fixture {
     /// Commits an entry that changes nothing.
     pub(crate) async fn commit_something(&self) -> Result<(), StoreError> {
         let mut session = self.world.session(self.address(0).as_str(), PASSWORD).await?;
-        let there_already = MailboxCommand::Create {
-            name: MailboxName::inbox(),
-            special_use: SpecialUse::NONE,
-        };
+        let there_already =
+            MailboxCommand::Create { name: MailboxName::inbox(), special_use: SpecialUse::NONE };
         session.mailbox(there_already).await.map(drop)
     }
 
@@ -89,10 +78,7 @@ impl Fixture {
         let address = self.address(account);
         // Spread the clients over both proxies.
         let proxy = format!("proxy-{}", 1 + number % 2);
-        let session = self
-            .world
-            .session_through(&proxy, address.as_str(), PASSWORD)
-            .await?;
+        let session = self.world.session_through(&proxy, address.as_str(), PASSWORD).await?;
         let identity = Identity {
             number: ClientNumber(number),
             account,

@@ -254,10 +254,7 @@ impl History {
         let id = known.linearizer.call(operation.clone());
         known.operations.insert(id, operation.clone());
         let text = short(operation);
-        self.log(format!(
-            "account {account} client {} call {} {text}",
-            client.0, id.0
-        ));
+        self.log(format!("account {account} client {} call {} {text}", client.0, id.0));
         Call { account, client, id }
     }
 
@@ -289,12 +286,7 @@ impl History {
     /// Records that a call ended without a response. Queries, and changes that failed for lack of space or
     /// authorization, had no effect; the outcome of other changes is unknown.
     pub fn give_up(&mut self, call: Call, why: &StoreError) {
-        self.log(format!(
-            "account {} unknown {} {}",
-            call.account,
-            call.id.0,
-            short(why)
-        ));
+        self.log(format!("account {} unknown {} {}", call.account, call.id.0, short(why)));
         let Some(known) = self.accounts.get_mut(&call.account) else {
             return;
         };
@@ -419,10 +411,7 @@ impl Account {
                 self.facts.appended(appended, &blobs)
             }
             (
-                Operation::Message(MessageCommand::ClaimRecent {
-                    mailbox,
-                    below: Some(below),
-                }),
+                Operation::Message(MessageCommand::ClaimRecent { mailbox, below: Some(below) }),
                 Observed::Reply(Reply::RecentClaimed { first: Some(first) }),
             ) => {
                 let last = mailstore::Uid::new(below.get() - 1);

@@ -19,11 +19,7 @@ pub struct BlobHolders {
 
 impl BlobHolders {
     pub(crate) fn new(layout: &Layout, is_fixed: bool) -> Self {
-        Self {
-            is_fixed,
-            layout: layout.clone(),
-            running: Arc::default(),
-        }
+        Self { is_fixed, layout: layout.clone(), running: Arc::default() }
     }
 
     pub(crate) fn started(&self, name: &str, content: &StoredContent) {
@@ -46,24 +42,15 @@ impl BlobHolders {
         let group = self.layout.slots().group_of(account.slot());
         let replicas = self.layout.replicas(group);
         let running = self.running.lock();
-        let Some(contents) = replicas
-            .iter()
-            .map(|name| running.get(name))
-            .collect::<Option<Vec<_>>>()
-        else {
+        let Some(contents) = replicas.iter().map(|name| running.get(name)).collect::<Option<Vec<_>>>() else {
             return Ok(());
         };
-        let holding = contents
-            .iter()
-            .filter(|content| content.read(group, blob, 0, 1).is_ok());
+        let holding = contents.iter().filter(|content| content.read(group, blob, 0, 1).is_ok());
         let holding = holding.count();
         if holding > replicas.len() / 2 {
             Ok(())
         } else {
-            Err(format!(
-                "{blob} was acknowledged but is on only {holding} of {} replicas",
-                replicas.len()
-            ))
+            Err(format!("{blob} was acknowledged but is on only {holding} of {} replicas", replicas.len()))
         }
     }
 }

@@ -115,10 +115,7 @@ impl ClusterRun {
                 continue;
             };
             let led = running.replicas.groups();
-            let led: Vec<_> = led
-                .into_iter()
-                .filter(|group| running.replicas.leads(*group))
-                .collect();
+            let led: Vec<_> = led.into_iter().filter(|group| running.replicas.leads(*group)).collect();
             for group in led {
                 let (replicas, draw) = (running.replicas.clone(), self.fixture.random.draw());
                 let history = self.fixture.history.clone();

@@ -42,10 +42,8 @@ impl JmapUsers {
         fixture.world.add_account(ADDRESS, PASSWORD).await?;
         for _ in 0..CLIENTS {
             let client = JmapClient::new((&fixture.world.proxies, proxies), ADDRESS, PASSWORD);
-            let (mut cache, mut random) = (
-                JmapCache::new(client, fixture.random.fork()),
-                fixture.random.fork(),
-            );
+            let (mut cache, mut random) =
+                (JmapCache::new(client, fixture.random.fork()), fixture.random.fork());
             let (finished, pace) = (Arc::clone(&self.caches), pace.clone());
             clients.spawn(async move {
                 for _ in 0..operations {

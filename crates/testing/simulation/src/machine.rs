@@ -170,12 +170,7 @@ fn node_options(name: &str) -> NodeOptions {
 }
 
 fn cheap_hashes() -> HashParameters {
-    HashParameters {
-        argon2_kib: 8,
-        argon2_passes: 1,
-        argon2_lanes: 1,
-        scram_iterations: 4096,
-    }
+    HashParameters { argon2_kib: 8, argon2_passes: 1, argon2_lanes: 1, scram_iterations: 4096 }
 }
 
 /// Why a storage node did not start.
@@ -332,16 +327,7 @@ impl Machine {
         };
         network.listen(&self.name, services);
         failed.disarm();
-        Ok(RunningNode {
-            node,
-            replicas,
-            content,
-            tables,
-            rows,
-            opened,
-            plug,
-            _log_writer: log_writer,
-        })
+        Ok(RunningNode { node, replicas, content, tables, rows, opened, plug, _log_writer: log_writer })
     }
 
     /// Returns what its storage node tells the topology about itself.
@@ -360,20 +346,14 @@ impl Machine {
     }
 
     fn mount(&self, plug: &Plug) -> Arc<dyn Disk> {
-        let disk = self
-            .real_disk
-            .clone()
-            .unwrap_or_else(|| Arc::new(self.disk.mount()));
+        let disk = self.real_disk.clone().unwrap_or_else(|| Arc::new(self.disk.mount()));
         Mutation::of_disk(self.mutation, plug.connect(disk))
     }
 
     /// Returns the engine of a new process, its in-memory tables and their fault script.
     fn tables(&self) -> (Arc<dyn Engine>, Arc<MemoryEngine>, FaultScript) {
         let shards = ShardCount::new(4).expect("invariant: a valid shard count");
-        let rows = self
-            .surviving_tables
-            .clone()
-            .unwrap_or_else(|| Arc::new(MemoryEngine::new(shards)));
+        let rows = self.surviving_tables.clone().unwrap_or_else(|| Arc::new(MemoryEngine::new(shards)));
         let script = FaultScript::new();
         let in_memory = Arc::new(FaultyEngine::shared(Arc::clone(&rows), script.clone()));
         (self.engine.clone().unwrap_or(in_memory), rows, script)
@@ -453,10 +433,7 @@ async fn start_replicas(
 ) -> Result<Replicas, StartError> {
     let replicas = Replicas::open(parts, placement).await?;
     if let Some(takeover) = recovery {
-        assert!(
-            takeover.0 > replicas.highest_number(),
-            "invariant: no number is used again"
-        );
+        assert!(takeover.0 > replicas.highest_number(), "invariant: no number is used again");
         Box::pin(replicas.drop_other_voters(GapPolicy::Refuse, takeover)).await?;
     }
     if !replicas.is_taking_over() {
@@ -474,12 +451,6 @@ fn open_log(disk: &Arc<dyn Disk>, options: WalOptions) -> Result<Wal, BootError>
 fn fixed_layout(layout: &Layout, nodes: &[String]) -> FixedLayout {
     let groups = layout.slots().groups().into_iter();
     let replicas = groups.map(|group| (group, layout.replicas(group).to_vec()));
-    let node = |name: &String| NodeAddress {
-        name: name.clone(),
-        address: String::new(),
-    };
-    FixedLayout {
-        nodes: nodes.iter().map(node).collect(),
-        replicas: replicas.collect(),
-    }
+    let node = |name: &String| NodeAddress { name: name.clone(), address: String::new() };
+    FixedLayout { nodes: nodes.iter().map(node).collect(), replicas: replicas.collect() }
 }

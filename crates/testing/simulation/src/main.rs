@@ -96,10 +96,7 @@ struct Summary {
     counts: Counts,
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "printing the report is this program's purpose"
-)]
+#[expect(clippy::print_stdout, reason = "printing the report is this program's purpose")]
 fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
     if arguments.trace {
         for line in &outcome.trace {
@@ -135,10 +132,7 @@ fn report(seed: u64, outcome: &Outcome, arguments: &Arguments) {
 
 fn one(seed: u64, arguments: &Arguments) -> Outcome {
     if arguments.single {
-        run(&RunOptions {
-            mutation: arguments.mutation,
-            ..RunOptions::of_seed(seed)
-        })
+        run(&RunOptions { mutation: arguments.mutation, ..RunOptions::of_seed(seed) })
     } else {
         run_cluster(&ClusterOptions {
             mutation: arguments.mutation,
@@ -183,15 +177,10 @@ fn run_all(arguments: &Arguments) -> Summary {
             scope.spawn(work);
         }
     });
-    summary
-        .into_inner()
-        .unwrap_or_else(|poisoned| poisoned.into_inner())
+    summary.into_inner().unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-#[expect(
-    clippy::print_stdout,
-    reason = "printing the report is this program's purpose"
-)]
+#[expect(clippy::print_stdout, reason = "printing the report is this program's purpose")]
 fn main() -> ExitCode {
     let arguments = match arguments() {
         Ok(arguments) => arguments,
@@ -215,9 +204,5 @@ fn main() -> ExitCode {
         counts.refusals,
         failed.len()
     );
-    if failed.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -55,9 +55,7 @@ impl ClusterRun {
             MoveKind::Slots => slots_elsewhere(&mut random, &topology),
             MoveKind::Any => return self.operate(&mut random, &topology).await,
         };
-        command
-            .into_iter()
-            .for_each(|command| self.submit(Duration::ZERO, command));
+        command.into_iter().for_each(|command| self.submit(Duration::ZERO, command));
     }
 
     /// Waits until all changes have ended, and Raft, the nodes and the topology agree.
@@ -83,10 +81,7 @@ impl ClusterRun {
 pub(crate) fn replica_elsewhere(random: &mut Random, topology: &Topology) -> Option<Command> {
     let groups: Vec<_> = topology.groups.iter().collect();
     let (id, group) = random.pick(&groups).copied()?;
-    let free: Vec<_> = topology
-        .primary_nodes()
-        .filter(|node| group.on(*node).is_none())
-        .collect();
+    let free: Vec<_> = topology.primary_nodes().filter(|node| group.on(*node).is_none()).collect();
     let replicas: Vec<_> = group.replicas.keys().copied().collect();
     Some(Command::BeginChange {
         group: *id,
@@ -104,11 +99,7 @@ pub(crate) fn slots_elsewhere(random: &mut Random, topology: &Topology) -> Optio
     let to = random.pick(&others).copied()?;
     let middle = Slot(u16::try_from(random.below(u64::from(SLOT_COUNT))).unwrap_or(0));
     let upper = random.chance(50);
-    let half = (0..SLOT_COUNT)
-        .map(Slot)
-        .filter(|slot| (*slot >= middle) == upper);
-    let slots: SlotSet = half
-        .filter(|slot| topology.slots.group_of(*slot) == from)
-        .collect();
+    let half = (0..SLOT_COUNT).map(Slot).filter(|slot| (*slot >= middle) == upper);
+    let slots: SlotSet = half.filter(|slot| topology.slots.group_of(*slot) == from).collect();
     (!slots.is_empty()).then_some(Command::BeginSlotMove { slots, to })
 }

@@ -177,18 +177,12 @@ impl Mutation {
             Some(Self::LoseBlob | Self::ContentOnLeaderOnly) => 0,
             _ => node.inline_blob_bytes_max,
         };
-        NodeOptions {
-            inline_blob_bytes_max,
-            ..node
-        }
+        NodeOptions { inline_blob_bytes_max, ..node }
     }
 
     /// Lets a restarted voter vote immediately.
     pub(crate) fn of_groups(mutation: Option<Self>, groups: GroupOptions) -> GroupOptions {
-        GroupOptions {
-            remembers_leases: mutation != Some(Self::VoteAtOnce),
-            ..groups
-        }
+        GroupOptions { remembers_leases: mutation != Some(Self::VoteAtOnce), ..groups }
     }
 }
 

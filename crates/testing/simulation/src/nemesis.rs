@@ -94,10 +94,7 @@ pub fn plan(random: &mut Random, nodes: &[String], proxies: &[String], fault_epi
         plan.push((at, Event::Transfer));
         at += millis(random, 1000, 8000);
     }
-    plan.push((
-        millis(random, 1000, 6000),
-        Event::Rest(millis(random, 2000, 4000)),
-    ));
+    plan.push((millis(random, 1000, 6000), Event::Rest(millis(random, 2000, 4000))));
     // The sort is stable, so simultaneous events keep their order.
     plan.sort_by_key(|(at, _)| *at);
     plan
@@ -120,19 +117,8 @@ pub(crate) fn outage(random: &mut Random, nodes: &[String]) -> Plan {
     let mut plan = vec![(begin, event), (end, Event::Heal(victim))];
     let mut at = millis(random, 0, 4000);
     while at < end {
-        let kind = if random.chance(70) {
-            MoveKind::Slots
-        } else {
-            MoveKind::Replica
-        };
-        plan.push((
-            at,
-            if random.chance(20) {
-                Event::Transfer
-            } else {
-                Event::Order(kind)
-            },
-        ));
+        let kind = if random.chance(70) { MoveKind::Slots } else { MoveKind::Replica };
+        plan.push((at, if random.chance(20) { Event::Transfer } else { Event::Order(kind) }));
         at += millis(random, 500, 6000);
     }
     plan.sort_by_key(|(at, _)| *at);
@@ -214,11 +200,7 @@ fn machine_episode(random: &mut Random, nodes: &[String], begin: Duration, plan:
 
 fn fault(random: &mut Random, victim: &str, nodes: &[String]) -> Event {
     let name = victim.to_owned();
-    let cut = if random.chance(50) {
-        Cut::Refused
-    } else {
-        Cut::Silent
-    };
+    let cut = if random.chance(50) { Cut::Refused } else { Cut::Silent };
     match random.below(100) {
         0..16 => Event::Kill(name),
         16..28 => Event::PowerLoss(name),
@@ -256,11 +238,7 @@ fn proxy_episode(
         plan.push((end, Event::StartProxy(proxy.to_owned())));
         return end;
     }
-    let cut = if random.chance(50) {
-        Cut::Refused
-    } else {
-        Cut::Silent
-    };
+    let cut = if random.chance(50) { Cut::Refused } else { Cut::Silent };
     for _ in 0..=random.below(2) {
         let node = random.pick(nodes).cloned().unwrap_or_default();
         plan.push((begin, Event::CutProxy(proxy.to_owned(), node, cut)));

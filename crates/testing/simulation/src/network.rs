@@ -116,9 +116,7 @@ impl Network {
             fetched: BTreeMap::new(),
             random,
         };
-        Self {
-            state: Arc::new(Mutex::new(state)),
-        }
+        Self { state: Arc::new(Mutex::new(state)) }
     }
 
     /// Cuts the link from one machine to another, in that direction only.
@@ -140,21 +138,11 @@ impl Network {
     /// Returns how many bodies one machine has fetched from another.
     #[must_use]
     pub fn fetched_bodies(&self, by: &str, from: &str) -> usize {
-        self.state
-            .lock()
-            .fetched
-            .get(&(by.to_owned(), from.to_owned()))
-            .copied()
-            .unwrap_or(0)
+        self.state.lock().fetched.get(&(by.to_owned(), from.to_owned())).copied().unwrap_or(0)
     }
 
     pub(crate) fn count_fetched(&self, by: &str, from: &str, bodies: usize) {
-        *self
-            .state
-            .lock()
-            .fetched
-            .entry((by.to_owned(), from.to_owned()))
-            .or_default() += bodies;
+        *self.state.lock().fetched.entry((by.to_owned(), from.to_owned())).or_default() += bodies;
     }
 
     pub(crate) fn withholds_content(&self, name: &str) -> bool {
@@ -217,11 +205,7 @@ impl Network {
 
     /// Delivers a message from one machine to another and returns the receiver's services.
     pub(crate) async fn reach(&self, from: &str, to: &str) -> Option<Services> {
-        if self.deliver(from, to).await {
-            self.state.lock().listening.get(to).cloned()
-        } else {
-            None
-        }
+        if self.deliver(from, to).await { self.state.lock().listening.get(to).cloned() } else { None }
     }
 
     /// Delivers a message from one machine to another. Returns whether it arrived, once the sender would know.

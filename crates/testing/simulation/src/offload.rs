@@ -46,18 +46,11 @@ pub(crate) fn enable(bucket: &SimBucket, node: &mut NodeOptions, mutation: Optio
     let times = OffloadTimes {
         run_pause: PAUSE,
         claim_interval: SETTLE_TIME,
-        settle_time: if mutation == Some(Mutation::DeleteEarly) {
-            Duration::ZERO
-        } else {
-            SETTLE_TIME
-        },
+        settle_time: if mutation == Some(Mutation::DeleteEarly) { Duration::ZERO } else { SETTLE_TIME },
         rewrite_after: SETTLE_TIME,
         scrub_period: PAUSE * 8,
     };
-    node.offload = Some(OffloadOptions {
-        times,
-        ..bucket.options(CACHE_BYTES)
-    });
+    node.offload = Some(OffloadOptions { times, ..bucket.options(CACHE_BYTES) });
     node.blob_grace = BLOB_GRACE;
 }
 
@@ -116,9 +109,7 @@ pub(crate) async fn keep_operating(router: AccountRouter, replicas: Replicas) {
         if succeeds(OffloadTask::Recall).await {
             tokio::time::sleep(PAUSE * 3).await;
             let has_live_pack = |rows: &dyn ReadRows| {
-                Ok(read::packs(rows)?
-                    .iter()
-                    .any(|pack| matches!(pack.state, PackState::Live(_))))
+                Ok(read::packs(rows)?.iter().any(|pack| matches!(pack.state, PackState::Live(_))))
             };
             for group in replicas.groups() {
                 if replicas.read_barrier(group).await.is_ok() {
@@ -146,18 +137,11 @@ pub(crate) async fn check(
             if running.replicas.read_barrier(group).await.is_err() {
                 continue;
             }
-            for account in running
-                .replicas
-                .accounts(group, None, accounts + 1)
-                .await
-                .unwrap_or_default()
-            {
+            for account in running.replicas.accounts(group, None, accounts + 1).await.unwrap_or_default() {
                 let mut found = None;
                 let mut query = |rows: &dyn ReadRows| found = packs_and_bodies(rows).ok();
                 let queried =
-                    running
-                        .replicas
-                        .query_rows_blocking(group, &Subject::Account(account), &mut query);
+                    running.replicas.query_rows_blocking(group, &Subject::Account(account), &mut query);
                 // Otherwise the account has moved.
                 if let (Ok(()), Some((packs, bodies))) = (queried, found) {
                     begun.extend(packs.iter().map(|pack| ObjectName::Pack(account, pack.id)));
@@ -170,10 +154,7 @@ pub(crate) async fn check(
     }
     let mut history = history.lock();
     if checked.len() != accounts {
-        history.violation(
-            Check::Liveness,
-            format!("{} accounts have a leader", checked.len()),
-        );
+        history.violation(Check::Liveness, format!("{} accounts have a leader", checked.len()));
     }
     let deletions = bucket.deletions();
     history.packs_deleted(deletions.len() as u64);
@@ -190,10 +171,7 @@ pub(crate) async fn check(
         }
     }
     if bucket.object(ObjectName::Conflict).is_some() {
-        history.violation(
-            Check::Liveness,
-            "the cluster has taken its own claim for another's",
-        );
+        history.violation(Check::Liveness, "the cluster has taken its own claim for another's");
     }
 }
 
@@ -211,11 +189,7 @@ fn check_account(
     packs: Vec<Pack>,
     bodies: Vec<BlobId>,
 ) -> Result<u64, String> {
-    let copies = |blob| {
-        nodes(world)
-            .filter(|running| running.content.has(group, blob))
-            .count()
-    };
+    let copies = |blob| nodes(world).filter(|running| running.content.has(group, blob)).count();
     let mut packed = BTreeSet::new();
     for Pack { id, state, .. } in packs {
         let PackState::Live(contents) = state else {

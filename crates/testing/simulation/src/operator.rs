@@ -44,10 +44,7 @@ pub(crate) struct Operator {
 impl ClusterRun {
     /// Issues a random command, or destroys a disk.
     pub(crate) async fn operate(&mut self, random: &mut Random, topology: &Topology) {
-        let present = topology
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.state != NodeState::Lost);
+        let present = topology.nodes.iter().filter(|(_, node)| node.state != NodeState::Lost);
         let present: Vec<NodeId> = present.map(|(id, _)| *id).collect();
         let Some(node) = random.pick(&present).copied() else {
             return;
@@ -64,12 +61,7 @@ impl ClusterRun {
             53..75 => replica_elsewhere(random, topology),
             75..82 => Some(Command::SetBalancing(true)),
             82..92 => slots_elsewhere(random, topology),
-            92..95 => topology
-                .moves
-                .keys()
-                .next()
-                .copied()
-                .map(Command::AbandonSlotMove),
+            92..95 => topology.moves.keys().next().copied().map(Command::AbandonSlotMove),
             95..98 => Some(Command::RaiseFeatureLevel(FeatureLevel::NEWEST)),
             _ => topology
                 .next_group()
@@ -89,9 +81,7 @@ impl ClusterRun {
             }
             _ => None,
         };
-        command
-            .into_iter()
-            .for_each(|command| self.submit(Duration::ZERO, command));
+        command.into_iter().for_each(|command| self.submit(Duration::ZERO, command));
         if let Some((node, state)) =
             regret.filter(|(_, state)| *state != NodeState::Active || random.chance(50))
         {
@@ -112,10 +102,7 @@ impl ClusterRun {
             0..15 => LayoutStep::PinLeader(group, node),
             15..30 => LayoutStep::Unpin(group),
             30..40 => {
-                self.submit(
-                    millis(random, 100, 5000),
-                    Command::Layout(LayoutStep::SetPaused(false)),
-                );
+                self.submit(millis(random, 100, 5000), Command::Layout(LayoutStep::SetPaused(false)));
                 LayoutStep::SetPaused(true)
             }
             _ => return,
@@ -151,10 +138,7 @@ impl ClusterRun {
     pub(crate) async fn tend_machines(&mut self, topology: &Topology) -> Result<(), AbortReason> {
         while let Some(Ok((name, placement))) = self.operator.joins.try_join_next() {
             let placement = placement.map_err(|error| format!("{name} failed to join: {error}"))?;
-            self.fixture
-                .history
-                .lock()
-                .log(format!("{name} joins as node {}", placement.this));
+            self.fixture.history.lock().log(format!("{name} joins as node {}", placement.this));
             self.operator.joining.remove(&name);
             // A founder that lost its disk before it announced itself gets its old ID, and its peers refuse its start.
             if self.operator.dead.contains(&placement.this) {
@@ -175,11 +159,7 @@ impl ClusterRun {
             }
         }
         self.operator.dead.retain(|id| !is_out(id));
-        if self
-            .operator
-            .last_removal
-            .is_none_or(|last| last.elapsed() >= REMOVAL_INTERVAL)
-        {
+        if self.operator.last_removal.is_none_or(|last| last.elapsed() >= REMOVAL_INTERVAL) {
             let may_replace = topology.feature_level >= FeatureLevel::CUSTOMER_BORDERS;
             for (id, node) in &topology.nodes {
                 let command = match node.state {
@@ -200,10 +180,7 @@ impl ClusterRun {
 
     /// Gives each site the active nodes that it needs for all voters.
     pub(crate) fn restore_redundancy(&mut self, topology: &Topology) {
-        for site in [&topology.sites.primary]
-            .into_iter()
-            .chain(&topology.sites.standby)
-        {
+        for site in [&topology.sites.primary].into_iter().chain(&topology.sites.standby) {
             self.restore_nodes_of(topology, site);
         }
     }
@@ -212,11 +189,7 @@ impl ClusterRun {
         let nodes = topology.nodes.iter();
         let mut alive = nodes.filter(|(id, node)| node.site == site && !self.operator.dead.contains(id));
         let active = alive.clone().filter(|(_, node)| node.state == NodeState::Active);
-        let joining = self
-            .operator
-            .joining
-            .iter()
-            .filter(|name| self.site_of(name) == site);
+        let joining = self.operator.joining.iter().filter(|name| self.site_of(name) == site);
         if active.count() + joining.count() >= VOTERS as usize {
             return;
         }
@@ -230,13 +203,7 @@ impl ClusterRun {
     }
 
     fn site_of(&self, machine: &str) -> &str {
-        self.fixture
-            .world
-            .machine(machine)
-            .options
-            .site
-            .as_deref()
-            .unwrap_or(DEFAULT_SITE)
+        self.fixture.world.machine(machine).options.site.as_deref().unwrap_or(DEFAULT_SITE)
     }
 
     fn add_spare(&mut self, random: &mut Random, site: Option<&str>) {
@@ -246,10 +213,7 @@ impl ClusterRun {
             .iter()
             .filter(|name| world.is_spare(name) && !self.operator.joining.contains(*name))
             .filter(|name| site.is_none_or(|site| self.site_of(name) == site));
-        let Some(name) = random
-            .pick(&spares.collect::<Vec<_>>())
-            .map(|name| (*name).clone())
-        else {
+        let Some(name) = random.pick(&spares.collect::<Vec<_>>()).map(|name| (*name).clone()) else {
             return;
         };
         let (access, mut join) = (world.administrator(), Box::pin(world.join(&name)));
@@ -280,10 +244,7 @@ impl ClusterRun {
         let mut names = self.fixture.world.names().iter();
         let name = names.find(|name| self.fixture.world.node_id(name) == Some(id));
         if let Some(name) = name.filter(|_| is_redundant).cloned() {
-            self.fixture
-                .history
-                .lock()
-                .fault(&format!("{name} loses its disk"));
+            self.fixture.history.lock().fault(&format!("{name} loses its disk"));
             self.fixture.world.wipe(&name).await;
             self.operator.dead.insert(id);
             // The operator needs a moment to notice.

@@ -31,11 +31,7 @@ pub(crate) struct SimPeerLinks {
 impl SimPeerLinks {
     /// Returns the links of a process, which close when `gone` is cancelled.
     pub(crate) fn new(network: &Network, from: &str, gone: CancellationToken) -> Self {
-        Self {
-            from: from.to_owned(),
-            network: network.downgrade(),
-            gone,
-        }
+        Self { from: from.to_owned(), network: network.downgrade(), gone }
     }
 }
 
@@ -102,19 +98,12 @@ impl SimPeerLink {
     /// Carries a response back, which may be delayed or lost.
     async fn answered<T>(&self, response: Result<T, StoreError>) -> Result<T, StoreError> {
         let network = self.network().ok_or(StoreError::OutcomeUnknown)?;
-        if network.deliver(&self.to, &self.from).await {
-            response
-        } else {
-            Err(StoreError::OutcomeUnknown)
-        }
+        if network.deliver(&self.to, &self.from).await { response } else { Err(StoreError::OutcomeUnknown) }
     }
 
     async fn raft(&self, call: PeerCall) -> consensus::Result<Bytes> {
         let node = call.node;
-        let unreachable = |detail: &str| consensus::Error::Unreachable {
-            node,
-            detail: detail.to_owned(),
-        };
+        let unreachable = |detail: &str| consensus::Error::Unreachable { node, detail: detail.to_owned() };
         let network = self.network().ok_or_else(|| unreachable("no network"))?;
         let services = network.reach(&self.from, &self.to).await;
         let services = services.ok_or_else(|| unreachable("no route"))?;
@@ -125,12 +114,7 @@ impl SimPeerLink {
             PeerCallKind::Snapshot => RaftKind::Snapshot,
             PeerCallKind::Ping => RaftKind::Ping,
         };
-        let received = RaftCall {
-            group: call.group,
-            target: call.target.0,
-            kind,
-            payload: call.payload,
-        };
+        let received = RaftCall { group: call.group, target: call.target.0, kind, payload: call.payload };
         let answered = services.raft.call(received).await;
         if !network.deliver(&self.to, &self.from).await {
             // The call's deadline ends this wait.
@@ -151,39 +135,25 @@ impl PeerTransport for SimPeerLink {
 #[async_trait]
 impl ContentPeer for SimPeerLink {
     fn push(&self, group: GroupId, size: u64) -> Box<dyn ContentPush> {
-        Box::new(RemotePush {
-            line: self.clone(),
-            group,
-            size,
-            pieces: Vec::new(),
-        })
+        Box::new(RemotePush { line: self.clone(), group, size, pieces: Vec::new() })
     }
 
     async fn fetch(
         &self,
         request: ContentRequest,
     ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
-        self.content()
-            .await?
-            .load(request)
-            .await
-            .inspect(|_| self.count_fetched(1))
+        self.content().await?.load(request).await.inspect(|_| self.count_fetched(1))
     }
 
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
-        self.content()
-            .await?
-            .load_batch(group, blobs)
-            .await
-            .inspect(|batch| self.count_fetched(batch.len()))
+        self.content().await?.load_batch(group, blobs).await.inspect(|batch| self.count_fetched(batch.len()))
     }
 }
 
 #[async_trait]
 impl GroupControl for SimPeerLink {
     async fn group_status(&self, group: GroupId) -> Result<GroupView, StoreError> {
-        self.answered(self.control().await?.group_status(group).await)
-            .await
+        self.answered(self.control().await?.group_status(group).await).await
     }
 
     async fn replica_progress(&self, group: GroupId, upto: u64) -> Result<ReplicaProgress, StoreError> {
@@ -211,22 +181,15 @@ impl GroupControl for SimPeerLink {
         diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError> {
         let control = self.control().await?;
-        self.answered(
-            control
-                .report_generation(node, generation, is_starting, diverged)
-                .await,
-        )
-        .await
+        self.answered(control.report_generation(node, generation, is_starting, diverged).await).await
     }
 
     async fn poll_voters(&self, polls: Vec<rpc::VoterPoll>) -> Result<Vec<rpc::LogEnd>, StoreError> {
-        self.answered(self.control().await?.poll_voters(polls).await)
-            .await
+        self.answered(self.control().await?.poll_voters(polls).await).await
     }
 
     async fn await_standby(&self, group: GroupId) -> Result<bool, StoreError> {
-        self.answered(self.control().await?.await_standby(group).await)
-            .await
+        self.answered(self.control().await?.await_standby(group).await).await
     }
 
     async fn prepare_takeover(
@@ -234,18 +197,15 @@ impl GroupControl for SimPeerLink {
         directory: bytes::Bytes,
         epoch: u64,
     ) -> Result<bytes::Bytes, StoreError> {
-        self.answered(self.control().await?.prepare_takeover(directory, epoch).await)
-            .await
+        self.answered(self.control().await?.prepare_takeover(directory, epoch).await).await
     }
 
     async fn gather_bodies(&self, group: GroupId, nodes: Vec<consensus::NodeId>) -> Result<bool, StoreError> {
-        self.answered(self.control().await?.gather_bodies(group, nodes).await)
-            .await
+        self.answered(self.control().await?.gather_bodies(group, nodes).await).await
     }
 
     async fn commit_takeover(&self, number: u64) -> Result<(), StoreError> {
-        self.answered(self.control().await?.commit_takeover(number).await)
-            .await
+        self.answered(self.control().await?.commit_takeover(number).await).await
     }
 
     async fn add_learner(
@@ -256,8 +216,7 @@ impl GroupControl for SimPeerLink {
         expected: Option<MembershipId>,
     ) -> Result<(), StoreError> {
         let control = self.control().await?;
-        self.answered(control.add_learner(group, replica, node, expected).await)
-            .await
+        self.answered(control.add_learner(group, replica, node, expected).await).await
     }
 
     async fn change_voters(
@@ -267,8 +226,7 @@ impl GroupControl for SimPeerLink {
         expected: Option<MembershipId>,
     ) -> Result<(), StoreError> {
         let control = self.control().await?;
-        self.answered(control.change_voters(group, voters, expected).await)
-            .await
+        self.answered(control.change_voters(group, voters, expected).await).await
     }
 
     async fn remove_learner(&self, group: GroupId, replica: u64) -> Result<(), StoreError> {
@@ -300,11 +258,7 @@ impl ContentPush for RemotePush {
         let pieces = futures::stream::iter(self.pieces).boxed();
         let stored = content.store(self.group, self.size, pieces).await?;
         let stored = self.line.answered(Ok(stored)).await?;
-        if stored == blob {
-            Ok(())
-        } else {
-            Err(StoreError::Internal("blob id mismatch".into()))
-        }
+        if stored == blob { Ok(()) } else { Err(StoreError::Internal("blob id mismatch".into())) }
     }
 }
 
@@ -326,10 +280,7 @@ impl SlotControl for SimPeerLink {
         moving: Option<MoveId>,
         since: Option<u64>,
     ) -> Result<SubjectRows, StoreError> {
-        self.slots()
-            .await?
-            .subject_rows(group, subject, after, moving, since)
-            .await
+        self.slots().await?.subject_rows(group, subject, after, moving, since).await
     }
 
     async fn copy_slots(&self, slots: SlotMove, urgent: bool) -> Result<CopyProgress, StoreError> {
@@ -342,10 +293,7 @@ impl SlotControl for SimPeerLink {
         upto: u64,
         may_yield: bool,
     ) -> Result<ContentProgress, StoreError> {
-        self.slots()
-            .await?
-            .fetch_slot_content(slots, upto, may_yield)
-            .await
+        self.slots().await?.fetch_slot_content(slots, upto, may_yield).await
     }
 
     async fn clear_slots(&self, group: GroupId, slots: SlotSet) -> Result<bool, StoreError> {

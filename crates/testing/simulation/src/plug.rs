@@ -20,21 +20,14 @@ impl Plug {
     }
 
     pub(crate) fn connect(&self, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {
-        Arc::new(PluggedDisk {
-            plug: self.clone(),
-            disk,
-        })
+        Arc::new(PluggedDisk { plug: self.clone(), disk })
     }
 
     fn check(&self, operation: Operation, path: &DiskPath) -> Result<()> {
         if !self.pulled.load(Ordering::Relaxed) {
             return Ok(());
         }
-        Err(Error::Io {
-            operation,
-            path: path.clone(),
-            source: io::Error::other("the process is gone"),
-        })
+        Err(Error::Io { operation, path: path.clone(), source: io::Error::other("the process is gone") })
     }
 }
 
@@ -46,11 +39,7 @@ struct PluggedDisk {
 
 impl PluggedDisk {
     fn file(&self, path: &DiskPath, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        Arc::new(PluggedFile {
-            plug: self.plug.clone(),
-            path: path.clone(),
-            file,
-        })
+        Arc::new(PluggedFile { plug: self.plug.clone(), path: path.clone(), file })
     }
 }
 

@@ -48,20 +48,13 @@ impl Queues {
     pub(crate) fn enable(fixture: &mut Fixture, options: &ClusterOptions) -> Self {
         let receiver = SimReceiver::new(fixture.random.fork(), options.mutation, &fixture.history);
         let receiver = Arc::new(receiver);
-        fixture.world.notify(WebhookOptions {
-            receiver: receiver.clone(),
-            includes_headers: false,
-        });
+        fixture.world.notify(WebhookOptions { receiver: receiver.clone(), includes_headers: false });
         for name in fixture.world.names().to_vec() {
             let node = &mut fixture.world.machine_mut(&name).options.node;
             node.undelete.retention = Some(Duration::from_hours(24));
             (node.outgoing.pause_min, node.outgoing.pause_max) = (PAUSE_MIN, PAUSE_MAX);
         }
-        Self {
-            receiver,
-            team: Team::new(options),
-            initial: Mailboxes::default(),
-        }
+        Self { receiver, team: Team::new(options), initial: Mailboxes::default() }
     }
 
     /// Creates the team, and starts the MTAs that deliver to it.
@@ -81,12 +74,7 @@ impl Queues {
             clients.spawn(self.team.mta(session, fixture).run(pace.clone()));
         }
         let (router, members) = (postmaster::router(&fixture.world), self.team.members.clone());
-        clients.spawn(postmaster::work(
-            router,
-            members,
-            fixture.random.fork(),
-            pace.clone(),
-        ));
+        clients.spawn(postmaster::work(router, members, fixture.random.fork(), pace.clone()));
         Ok(())
     }
 
@@ -102,15 +90,9 @@ impl Queues {
 
     async fn check(&self, fixture: &Fixture, address: &Address) -> Result<(), StoreError> {
         let session = fixture.world.session(address.as_str(), PASSWORD).await?;
-        let (stored, events) = (
-            Mailboxes::read(&session).await?,
-            self.receiver.events(session.caller.owner),
-        );
+        let (stored, events) = (Mailboxes::read(&session).await?, self.receiver.events(session.caller.owner));
         let replayed = self.initial.clone().replay(&events, &stored);
-        fixture.history.lock().require(
-            Check::Events,
-            replayed.map_err(|what| format!("{address}: {what}")),
-        );
+        fixture.history.lock().require(Check::Events, replayed.map_err(|what| format!("{address}: {what}")));
         self.team.check(address, &session, &fixture.history).await
     }
 }
@@ -154,9 +136,7 @@ async fn backlog(world: &World) -> Option<String> {
         for group in running.replicas.groups() {
             let waiting = running.replicas.accounts_where(group, None, is_waiting).await;
             if !waiting.as_ref().is_ok_and(Vec::is_empty) {
-                return Some(format!(
-                    "the queues of {group:?} on {name} did not drain: {waiting:?}"
-                ));
+                return Some(format!("the queues of {group:?} on {name} did not drain: {waiting:?}"));
             }
         }
     }

@@ -51,10 +51,7 @@ impl Random {
     pub fn fill(&mut self, buffer: &mut [u8]) {
         for chunk in buffer.chunks_mut(8) {
             let bytes = self.draw().to_le_bytes();
-            chunk
-                .iter_mut()
-                .zip(bytes)
-                .for_each(|(target, byte)| *target = byte);
+            chunk.iter_mut().zip(bytes).for_each(|(target, byte)| *target = byte);
         }
     }
 }

@@ -139,8 +139,7 @@ mailstore::mail_calls!(
                 },
                 _ => request,
             };
-            self.call(|node| async move { node.submit(caller, request, command, contents).await })
-                .await
+            self.call(|node| async move { node.submit(caller, request, command, contents).await }).await
         }
 
         async fn changes(
@@ -149,9 +148,7 @@ mailstore::mail_calls!(
             mailbox: &MailboxRef,
             since: ModSeq,
         ) -> Result<MailboxChanges, StoreError> {
-            let changes = self
-                .call(|node| async move { node.changes(caller, mailbox, since).await })
-                .await?;
+            let changes = self.call(|node| async move { node.changes(caller, mailbox, since).await }).await?;
             Ok(self.received(changes))
         }
 

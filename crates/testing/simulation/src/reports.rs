@@ -19,17 +19,11 @@ pub fn three_nodes(level: FeatureLevel, missing_blobs: Option<u64>) -> (Topology
         version: String::new(),
     };
     let group = Group {
-        replicas: (1..=3)
-            .map(|number| (ReplicaId(number), NodeId(number)))
-            .collect(),
+        replicas: (1..=3).map(|number| (ReplicaId(number), NodeId(number))).collect(),
         ..Group::default()
     };
-    let member = |number: u64| MemberView {
-        replica: number,
-        node: number,
-        votes: true,
-        ..MemberView::default()
-    };
+    let member =
+        |number: u64| MemberView { replica: number, node: number, votes: true, ..MemberView::default() };
     let report = |number: u64| NodeReport {
         node: NodeId(number),
         reachable: true,

@@ -52,13 +52,7 @@ impl RunOptions {
     /// Returns the options of a seed's standard run, as used in CI.
     #[must_use]
     pub fn of_seed(seed: u64) -> Self {
-        Self {
-            seed,
-            accounts: 3,
-            lives: 5,
-            operations: 14,
-            mutation: None,
-        }
+        Self { seed, accounts: 3, lives: 5, operations: 14, mutation: None }
     }
 }
 
@@ -105,11 +99,7 @@ pub(crate) fn with_simulated_time<F: Future<Output = ()>>(
         let mut history = history.lock();
         let counts = history.counts();
         let (trace, violations) = std::mem::take(&mut *history).into_parts();
-        Outcome {
-            trace,
-            violations,
-            counts,
-        }
+        Outcome { trace, violations, counts }
     })
 }
 
@@ -134,23 +124,16 @@ enum End {
 impl Run {
     fn new(options: &RunOptions, history: Arc<Mutex<History>>) -> Self {
         let mut random = Random::new(options.seed);
-        let mut world = World::new(&WorldOptions {
-            groups: GROUPS,
-            ..WorldOptions::single(random.draw())
-        });
+        let mut world = World::new(&WorldOptions { groups: GROUPS, ..WorldOptions::single(random.draw()) });
         let machine = world.machine_mut(MACHINE);
         machine.mutation = options.mutation;
         machine.options.node.blob_grace = BLOB_GRACE;
-        Self {
-            fixture: Fixture::new(world, history, random, options.accounts),
-        }
+        Self { fixture: Fixture::new(world, history, random, options.accounts) }
     }
 
     async fn play(&mut self, options: &RunOptions) -> Result<(), AbortReason> {
         self.boot().await?;
-        self.make_accounts()
-            .await
-            .map_err(|error| format!("failed to create accounts: {error}"))?;
+        self.make_accounts().await.map_err(|error| format!("failed to create accounts: {error}"))?;
         for life in 0..options.lives {
             if life > 0 {
                 self.boot().await?;
@@ -177,11 +160,7 @@ impl Run {
     }
 
     async fn boot(&mut self) -> Result<(), AbortReason> {
-        self.fixture
-            .world
-            .machine(MACHINE)
-            .disk
-            .set_capacity_bytes(u64::MAX / 2);
+        self.fixture.world.machine(MACHINE).disk.set_capacity_bytes(u64::MAX / 2);
         let booted = self.fixture.world.boot(MACHINE).await;
         booted.map_err(|error| format!("the node failed to start: {error}"))?;
         let damaged = self.fixture.world.first_running().opened.damaged.clone();
@@ -211,9 +190,7 @@ impl Run {
 
     async fn make_accounts(&mut self) -> Result<(), StoreError> {
         for account in self.fixture.accounts() {
-            self.fixture
-                .make_account(account, Some(limits_of(account)))
-                .await?;
+            self.fixture.make_account(account, Some(limits_of(account))).await?;
         }
         Ok(())
     }
@@ -253,11 +230,8 @@ impl Run {
             }
         }
         let running = self.fixture.world.first_running().clone();
-        let (pause, node, history) = (
-            self.fixture.random.below(500),
-            running.clone(),
-            Arc::clone(&self.fixture.history),
-        );
+        let (pause, node, history) =
+            (self.fixture.random.below(500), running.clone(), Arc::clone(&self.fixture.history));
         clients.spawn(async move {
             sleep(Duration::from_millis(pause)).await;
             run_maintenance(node, history).await;
@@ -341,10 +315,7 @@ impl Run {
                     }
                 };
                 if timeout(DETECTION_TIMEOUT, noticed).await.is_err() {
-                    self.fixture
-                        .history
-                        .lock()
-                        .violation(Check::Node, "a failed fsync went undetected");
+                    self.fixture.history.lock().violation(Check::Node, "a failed fsync went undetected");
                 }
                 after_failure(fault)
             }
@@ -368,9 +339,7 @@ impl Run {
                 disk.fail_sync_after(syncs);
                 Some(disk.sync_count() + syncs)
             }
-            Fault::FullDisk {
-                lasting, free_bytes, ..
-            } => {
+            Fault::FullDisk { lasting, free_bytes, .. } => {
                 let free = disk::Disk::free_bytes(disk, &disk::DiskPath::root()).unwrap_or(0);
                 let used = (u64::MAX / 2).saturating_sub(free);
                 disk.set_capacity_bytes(used.saturating_add(free_bytes));
@@ -420,10 +389,7 @@ impl Run {
             failed = replicas => failed,
             failed = content => failed,
         };
-        self.fixture
-            .history
-            .lock()
-            .log(format!("the node failed: {failed}"));
+        self.fixture.history.lock().log(format!("the node failed: {failed}"));
     }
 }
 
@@ -432,10 +398,9 @@ async fn run_maintenance(running: RunningNode, history: Arc<Mutex<History>>) {
     let report = running.node.reconcile_content().await;
     history.lock().collected(report.removed);
     if report.missing > 0 {
-        history.lock().violation(
-            Check::Content,
-            format!("content of {} messages is missing", report.missing),
-        );
+        history
+            .lock()
+            .violation(Check::Content, format!("content of {} messages is missing", report.missing));
     }
     loop {
         match running.content.compact() {
@@ -463,9 +428,7 @@ fn after(fault: Fault) -> Duration {
 
 fn after_failure(fault: Fault) -> End {
     match fault {
-        Fault::SyncFailure {
-            with_power: false, ..
-        } => End::Kill,
+        Fault::SyncFailure { with_power: false, .. } => End::Kill,
         _ => End::PowerLoss,
     }
 }
@@ -473,11 +436,7 @@ fn after_failure(fault: Fault) -> End {
 /// One account has a small quota, so that clients reach it.
 fn limits_of(account: AccountNumber) -> QuotaLimits {
     match account {
-        1 => QuotaLimits {
-            storage_bytes: Some(150_000),
-            messages: Some(40),
-            mailboxes: None,
-        },
+        1 => QuotaLimits { storage_bytes: Some(150_000), messages: Some(40), mailboxes: None },
         _ => QuotaLimits::default(),
     }
 }

@@ -24,12 +24,7 @@ pub enum Script {
 
 impl Script {
     /// All scripts.
-    pub const ALL: [Self; 4] = [
-        Self::LostAnswers,
-        Self::BrokenLeases,
-        Self::WrongClocks,
-        Self::StalledDisks,
-    ];
+    pub const ALL: [Self; 4] = [Self::LostAnswers, Self::BrokenLeases, Self::WrongClocks, Self::StalledDisks];
 
     /// Returns the fault plan for these machines and proxies.
     pub(crate) fn plan(self, random: &mut Random, nodes: &[String], proxies: &[String]) -> Plan {

@@ -104,22 +104,13 @@ impl Session {
     /// Returns the session of a login.
     #[must_use]
     pub fn new(router: AccountRouter, login: &Login, clock: Arc<SimEnvironment>) -> Self {
-        Self {
-            router,
-            caller: login.caller(),
-            clock,
-            sequence: 0,
-        }
+        Self { router, caller: login.caller(), clock, sequence: 0 }
     }
 
     /// Returns the id of a new request.
     pub fn request(&mut self) -> RequestId {
         self.sequence += 1;
-        RequestId {
-            session: self.caller.session,
-            sequence: self.sequence,
-            created: self.clock.now(),
-        }
+        RequestId { session: self.caller.session, sequence: self.sequence, created: self.clock.now() }
     }
 
     /// Commits a change.
@@ -177,20 +168,15 @@ impl Session {
         bytes: &[u8],
         flags: NamedFlags,
     ) -> Result<Appended, StoreError> {
-        self.router
-            .check_append(&self.caller, mailbox, bytes.len() as u64, None)
-            .await?;
+        self.router.check_append(&self.caller, mailbox, bytes.len() as u64, None).await?;
         let (stored, contents) = if bytes.len() <= PIECE_BYTES {
             (stored_blob_of(bytes), vec![Bytes::copy_from_slice(bytes)])
         } else {
             (self.upload(bytes).await?, Vec::new())
         };
         let message = self.message(stored, flags);
-        let append = MessageCommand::Append {
-            mailbox: mailbox.clone(),
-            messages: vec![message],
-            create: false,
-        };
+        let append =
+            MessageCommand::Append { mailbox: mailbox.clone(), messages: vec![message], create: false };
         match self.submit_with(Command::Message(append), contents).await? {
             Reply::Appended(appended) => Ok(appended),
             other => Err(StoreError::Internal(format!("unexpected reply {other:?}"))),
@@ -242,11 +228,7 @@ impl Session {
     /// # Errors
     /// Those of [`Mail::content`].
     pub async fn content(&self, mailbox: MailboxId, uid: Uid) -> Result<Option<Vec<u8>>, StoreError> {
-        let range = ContentRange {
-            uid,
-            offset: 0,
-            length: u32::MAX,
-        };
+        let range = ContentRange { uid, offset: 0, length: u32::MAX };
         let mut chunks = self.router.content(&self.caller, mailbox, vec![range]).await?;
         let mut bytes = Vec::new();
         while let Some(chunk) = chunks.next().await {
@@ -262,8 +244,5 @@ impl Session {
 
 /// Returns the blob id and size that content has once it is stored.
 pub(crate) fn stored_blob_of(bytes: &[u8]) -> StoredBlob {
-    StoredBlob {
-        blob: BlobId::of(bytes),
-        size: u32::try_from(bytes.len()).unwrap_or(u32::MAX),
-    }
+    StoredBlob { blob: BlobId::of(bytes), size: u32::try_from(bytes.len()).unwrap_or(u32::MAX) }
 }

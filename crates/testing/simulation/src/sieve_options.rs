@@ -11,10 +11,7 @@ use storage_node::{DeliveryFilter, ScannerHeaders, SieveFilter, SieveOptions, Si
 #[must_use]
 pub fn sieve_options() -> SieveOptions {
     SieveOptions {
-        language: Options {
-            extensions: Extensions::all(),
-            ..Options::default()
-        },
+        language: Options { extensions: Extensions::all(), ..Options::default() },
         run: RunOptions::default(),
         scanner_headers: ScannerHeaders {
             spam_header: "X-Spam-Status".to_owned(),

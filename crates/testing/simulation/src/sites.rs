@@ -40,10 +40,7 @@ impl World {
     }
 
     fn links_between_sites(&self) -> impl Iterator<Item = (&String, &String)> {
-        let links = self
-            .names()
-            .iter()
-            .flat_map(|from| self.names().iter().map(move |to| (from, to)));
+        let links = self.names().iter().flat_map(|from| self.names().iter().map(move |to| (from, to)));
         links.filter(|(from, to)| self.machine(from).options.site != self.machine(to).options.site)
     }
 }
@@ -53,11 +50,7 @@ pub(crate) fn with_sites(random: &mut Random, mut plan: Plan) -> Plan {
     let end = plan.last().map_or(Duration::ZERO, |(at, _)| *at);
     let mut at = millis(random, 0, 6000);
     while at < end {
-        let cut = if random.chance(50) {
-            Cut::Refused
-        } else {
-            Cut::Silent
-        };
+        let cut = if random.chance(50) { Cut::Refused } else { Cut::Silent };
         plan.push((at, Event::CutSites(cut)));
         at += millis(random, 200, 4000);
         plan.push((at, Event::JoinSites));
@@ -66,11 +59,7 @@ pub(crate) fn with_sites(random: &mut Random, mut plan: Plan) -> Plan {
     at = millis(random, 0, 5000);
     while at < end {
         plan.push((at, Event::SwitchOver));
-        at += if random.chance(40) {
-            millis(random, 200, 3000)
-        } else {
-            millis(random, 5000, 15_000)
-        };
+        at += if random.chance(40) { millis(random, 200, 3000) } else { millis(random, 5000, 15_000) };
     }
     plan.sort_by_key(|(at, _)| *at);
     plan
@@ -83,10 +72,7 @@ impl ClusterRun {
         let standbys = if self.fixture.random.chance(60) { 3 } else { 1 };
         while Instant::now() < deadline {
             if let Some(topology) = self.fixture.world.topology() {
-                let is_filled = topology
-                    .groups
-                    .values()
-                    .all(|group| !group.filled_standbys().is_empty());
+                let is_filled = topology.groups.values().all(|group| !group.filled_standbys().is_empty());
                 match topology.sites.standby {
                     Some(_) if is_filled || !awaits_fill => return Ok(()),
                     Some(_) => {}
@@ -99,8 +85,7 @@ impl ClusterRun {
                     }
                 }
             }
-            self.advance_to(Instant::now() + Duration::from_millis(400))
-                .await?;
+            self.advance_to(Instant::now() + Duration::from_millis(400)).await?;
         }
         Err("the second site was not filled".to_owned())
     }

@@ -32,11 +32,7 @@ impl SlowDisk {
         let began = tokio::time::Instant::now();
         disk.report_stall(move || began.elapsed());
         // The sender is in `self`, so it is not dropped.
-        let _ = self
-            .is_stalled
-            .subscribe()
-            .wait_for(|is_stalled| !is_stalled)
-            .await;
+        let _ = self.is_stalled.subscribe().wait_for(|is_stalled| !is_stalled).await;
         disk.report_stall(Duration::default);
     }
 

@@ -36,14 +36,8 @@ pub(crate) fn first_placement(layout: &Layout, nodes: &[String], this: &str) -> 
     let groups = groups.map(|group| (group, layout.replicas(group).to_vec()));
     let topology_nodes = nodes.iter().take(VOTERS as usize).cloned().collect();
     let replicas: BTreeMap<_, _> = groups.chain([(TOPOLOGY, topology_nodes)]).collect();
-    let node = |name: &String| NodeAddress {
-        name: name.clone(),
-        address: String::new(),
-    };
-    let fixed = FixedLayout {
-        nodes: nodes.iter().map(node).collect(),
-        replicas,
-    };
+    let node = |name: &String| NodeAddress { name: name.clone(), address: String::new() };
+    let fixed = FixedLayout { nodes: nodes.iter().map(node).collect(), replicas };
     fixed.placement(this).expect("invariant: a machine of the world")
 }
 
@@ -83,10 +77,7 @@ pub(crate) fn govern(
     work.spawn(Controller::new(replicas.clone(), options).run(process.clone()));
     let filling = process.clone();
     work.spawn(async move {
-        let (learners, voters) = (
-            replicas.fill_learners(filling.clone()),
-            replicas.fill_voters(filling),
-        );
+        let (learners, voters) = (replicas.fill_learners(filling.clone()), replicas.fill_voters(filling));
         tokio::join!(learners, voters, replicas.watch_readiness());
     });
     let (following, member) = (process.clone(), process.clone());
@@ -174,23 +165,17 @@ struct SimulatedNode(SimChannel);
 #[async_trait]
 impl TopologyNode for SimulatedNode {
     async fn describe(&self) -> Result<NodeDescription, StoreError> {
-        let described = self
-            .0
-            .ask(|services| async move { Ok(services.directory.describe()) });
+        let described = self.0.ask(|services| async move { Ok(services.directory.describe()) });
         described.await.map(|(described, _)| described)
     }
 
     async fn submit(&self, submission: Submission) -> Result<Bytes, StoreError> {
-        let reply = self
-            .0
-            .ask(|services| async move { services.directory.submit(submission).await });
+        let reply = self.0.ask(|services| async move { services.directory.submit(submission).await });
         reply.await.map(|(reply, _)| reply)
     }
 
     async fn watch(&self, epoch: u64) -> Result<BoxStream<Result<Bytes, StoreError>>, StoreError> {
-        let watched = self
-            .0
-            .ask(|services| async move { Ok(services.directory.watch(epoch)) });
+        let watched = self.0.ask(|services| async move { Ok(services.directory.watch(epoch)) });
         let (directories, gone) = watched.await?;
         Ok(self.0.events(directories, gone).map(Ok).boxed())
     }

@@ -117,17 +117,12 @@ impl World {
     pub fn new(options: &WorldOptions) -> Self {
         let mut random = Random::new(options.seed);
         let origin = Instant::now();
-        let nodes: Vec<String> = (1..=options.machines.max(1))
-            .map(|n| format!("node-{n}"))
-            .collect();
+        let nodes: Vec<String> = (1..=options.machines.max(1)).map(|n| format!("node-{n}")).collect();
         let founders = &nodes[..options.founders.min(nodes.len())];
         let layout = Layout::initial(founders, options.groups, 3);
         let mut layout = layout.expect("invariant: machine names are unique");
         for slot in (0..SLOT_COUNT).filter(|_| options.has_slot_blocks) {
-            layout.assign(
-                Slot(slot),
-                GroupId(1 + u32::from(slot) * options.groups / u32::from(SLOT_COUNT)),
-            );
+            layout.assign(Slot(slot), GroupId(1 + u32::from(slot) * options.groups / u32::from(SLOT_COUNT)));
         }
         let mutated = MutatedNode::default();
         let machines = nodes.iter().map(|name| {
@@ -222,26 +217,19 @@ impl World {
     /// Returns a machine.
     #[must_use]
     pub fn machine(&self, name: &str) -> &Machine {
-        self.machines
-            .get(name)
-            .expect("invariant: a machine of the world")
+        self.machines.get(name).expect("invariant: a machine of the world")
     }
 
     /// Returns a machine, to change its options before its next start.
     #[must_use]
     pub fn machine_mut(&mut self, name: &str) -> &mut Machine {
-        self.machines
-            .get_mut(name)
-            .expect("invariant: a machine of the world")
+        self.machines.get_mut(name).expect("invariant: a machine of the world")
     }
 
     /// Returns the first machine.
     #[must_use]
     pub fn first(&self) -> &Machine {
-        self.machines
-            .values()
-            .next()
-            .expect("invariant: a world has a machine")
+        self.machines.values().next().expect("invariant: a world has a machine")
     }
 
     /// Returns the node running on a machine.
@@ -253,19 +241,13 @@ impl World {
     /// Returns the node running on the first machine.
     #[must_use]
     pub fn first_running(&self) -> &RunningNode {
-        self.running
-            .values()
-            .next()
-            .expect("invariant: the machine was started")
+        self.running.values().next().expect("invariant: the machine was started")
     }
 
     /// Counts the replicas that are quiesced.
     #[must_use]
     pub fn quiesced(&self) -> u64 {
-        self.running
-            .values()
-            .map(|running| running.replicas.quiesced())
-            .sum()
+        self.running.values().map(|running| running.replicas.quiesced()).sum()
     }
 
     /// Returns whether enough machines are running to correct the clock of a starting one.
@@ -279,14 +261,9 @@ impl World {
     /// Fails if its storage node does not start.
     pub async fn boot(&mut self, name: &str) -> Result<(), BootError> {
         let others = self.running.keys().filter(|_| self.has_clock_quorum());
-        let others: Vec<_> = others
-            .map(|other| self.machine(other).environment.clocks())
-            .collect();
+        let others: Vec<_> = others.map(|other| self.machine(other).environment.clocks()).collect();
         self.machine(name).environment.begin_process(&others);
-        let running = self
-            .machine(name)
-            .boot(&self.layout, &self.nodes, &self.network)
-            .await?;
+        let running = self.machine(name).boot(&self.layout, &self.nodes, &self.network).await?;
         self.machine_mut(name).mutated.restarted = true;
         self.machine_mut(name).surviving_tables = None;
         self.holders.started(name, &running.content);
@@ -295,12 +272,7 @@ impl World {
             let process = CancellationToken::new();
             let access = access((&self.network, name), &self.nodes, known, &process);
             let router = self.router_of(name, &process, in_memory());
-            let controller = govern(
-                (self.machine(name), &running),
-                &self.layout,
-                (access, router),
-                &process,
-            );
+            let controller = govern((self.machine(name), &running), &self.layout, (access, router), &process);
             self.controllers.insert(name.to_owned(), controller);
         }
         self.running.insert(name.to_owned(), running);
@@ -382,8 +354,7 @@ impl World {
         let environment = Arc::new(SimEnvironment::new(self.origin, random));
         self.proxy_clocks.lock().push(Arc::clone(&environment));
         let options = proxies::options(name, public_account);
-        self.proxies
-            .start(options, Router::clone(&router), environment, process);
+        self.proxies.start(options, Router::clone(&router), environment, process);
     }
 
     /// Returns the router that a newly started proxy would have. With one machine it calls the currently running node
@@ -411,12 +382,7 @@ impl World {
     #[must_use]
     pub fn administrator(&self) -> TopologyAccess {
         let from = (&self.network, "administrator");
-        access(
-            from,
-            &self.nodes,
-            TopologyCache::default(),
-            &CancellationToken::new(),
-        )
+        access(from, &self.nodes, TopologyCache::default(), &CancellationToken::new())
     }
 
     fn router_of(&self, proxy: &str, process: &CancellationToken, spool: SpoolOptions) -> AccountRouter {
@@ -518,10 +484,7 @@ impl World {
 
 /// Keeps spools in memory: spool files are created on OS threads, whose order is nondeterministic.
 fn in_memory() -> SpoolOptions {
-    SpoolOptions {
-        memory_bytes_max: u64::MAX,
-        ..SpoolOptions::default()
-    }
+    SpoolOptions { memory_bytes_max: u64::MAX, ..SpoolOptions::default() }
 }
 
 fn defaults() -> AccountDefaults {

@@ -12,15 +12,8 @@ const IN_MEMORY: &str = "invariant: writing to memory succeeds";
 /// Returns a PDF that shows a line of Latin-1 text without parentheses.
 #[must_use]
 pub fn pdf(line: &str) -> Vec<u8> {
-    let escaped: Vec<_> = line
-        .chars()
-        .map(|character| format!("\\{:03o}", u32::from(character)))
-        .collect();
-    pdf_page(
-        &format!("BT /F 12 Tf 72 700 Td ({}) Tj ET", escaped.concat()),
-        "",
-        &[],
-    )
+    let escaped: Vec<_> = line.chars().map(|character| format!("\\{:03o}", u32::from(character))).collect();
+    pdf_page(&format!("BT /F 12 Tf 72 700 Td ({}) Tj ET", escaped.concat()), "", &[])
 }
 
 /// Returns a PDF of one page. Its resources are the given ones, and Helvetica as `/F`. `objects` are numbered from 5.
@@ -40,10 +33,7 @@ pub fn pdf_page(content: &str, resources: &str, objects: &[Vec<u8>]) -> Vec<u8> 
         table.extend(format!("{:010} 00000 n \n", file.len()).bytes());
         file.extend([format!("{number} 0 obj\n").as_bytes(), object, b"\nendobj\n"].concat());
     }
-    let trailer = format!(
-        "trailer\n<< /Size {count} /Root 1 0 R >>\nstartxref\n{}\n%%EOF\n",
-        file.len()
-    );
+    let trailer = format!("trailer\n<< /Size {count} /Root 1 0 R >>\nstartxref\n{}\n%%EOF\n", file.len());
     [file, table, trailer.into_bytes()].concat()
 }
 
@@ -92,9 +82,7 @@ fn zlib(data: &[u8]) -> Vec<u8> {
 pub fn zip(parts: &[(&str, &str)]) -> Vec<u8> {
     let mut archive = ZipArchiveWriter::new(Vec::new());
     for (name, content) in parts {
-        let part = archive
-            .new_file(*name)
-            .compression_method(CompressionMethod::DEFLATE);
+        let part = archive.new_file(*name).compression_method(CompressionMethod::DEFLATE);
         let (mut entry, config) = part.start().expect(IN_MEMORY);
         let mut writer = config.wrap(DeflateEncoder::new(&mut entry, Compression::fast()));
         writer.write_all(content.as_bytes()).expect(IN_MEMORY);
@@ -113,14 +101,8 @@ pub fn message(subject: &str, media_type: &str, documents: &[Vec<u8>]) -> Vec<u8
         "--part\r\n\r\nSee the attachment".to_owned(),
     ];
     for document in documents {
-        lines.push(format!(
-            "--part\r\nContent-Type: {media_type}\r\nContent-Transfer-Encoding: base64\r\n"
-        ));
-        lines.extend(
-            document
-                .chunks(57)
-                .map(|line| base64::prelude::BASE64_STANDARD.encode(line)),
-        );
+        lines.push(format!("--part\r\nContent-Type: {media_type}\r\nContent-Transfer-Encoding: base64\r\n"));
+        lines.extend(document.chunks(57).map(|line| base64::prelude::BASE64_STANDARD.encode(line)));
     }
     lines.push("--part--\r\n".to_owned());
     lines.join("\r\n").into_bytes()

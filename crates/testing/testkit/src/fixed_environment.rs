@@ -17,10 +17,7 @@ impl FixedEnvironment {
     /// Returns an environment whose clock is fixed at `now`.
     #[must_use]
     pub fn at(now: Timestamp) -> Self {
-        Self {
-            now,
-            drawn: AtomicU64::new(0),
-        }
+        Self { now, drawn: AtomicU64::new(0) }
     }
 }
 

@@ -137,10 +137,7 @@ impl MemoryStore {
             last_token: Bytes::new(),
             watches: CancellationToken::new(),
         };
-        Self {
-            state: Arc::new(Mutex::new(state)),
-            events,
-        }
+        Self { state: Arc::new(Mutex::new(state)), events }
     }
 
     /// Creates an account with INBOX and the special-use mailboxes, all subscribed.
@@ -181,19 +178,12 @@ impl MemoryStore {
             blob: self.put(content.as_bytes().to_vec()),
             size: u32::try_from(content.len()).expect("invariant: tests deliver small messages"),
             flags: NamedFlags::default(),
-            internal_date: InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
             email_id,
         };
-        let append = MessageCommand::Append {
-            mailbox: MailboxName::inbox(),
-            messages: vec![message],
-            create: false,
-        };
-        self.apply(account, None, Command::Message(append))
-            .expect("invariant: INBOX takes a message");
+        let append =
+            MessageCommand::Append { mailbox: MailboxName::inbox(), messages: vec![message], create: false };
+        self.apply(account, None, Command::Message(append)).expect("invariant: INBOX takes a message");
     }
 
     /// Passes a user through to a backend, which verifies their password.
@@ -358,9 +348,7 @@ impl MemoryStore {
             Some(self_service) => command.with_undelete(self_service),
             None => command,
         };
-        let command = command
-            .keeping_inbox()
-            .with_trash_allowance(state.trash_allowance);
+        let command = command.keeping_inbox().with_trash_allowance(state.trash_allowance);
         let entry = Entry {
             subject: Subject::Account(account),
             request,
@@ -390,12 +378,8 @@ impl MemoryStore {
     }
 
     fn subscribe_inbox(&self, account: AccountId) {
-        let subscribe = MailboxCommand::Subscribe {
-            name: MailboxName::inbox(),
-            subscribed: true,
-        };
-        self.apply(account, None, Command::Mailbox(subscribe))
-            .expect("invariant: INBOX can be subscribed");
+        let subscribe = MailboxCommand::Subscribe { name: MailboxName::inbox(), subscribed: true };
+        self.apply(account, None, Command::Mailbox(subscribe)).expect("invariant: INBOX can be subscribed");
     }
 }
 

@@ -163,19 +163,13 @@ impl AccountModel {
     /// Returns the total bytes and the message count.
     #[must_use]
     pub fn usage(&self) -> (u64, u64) {
-        let all = self
-            .mailboxes
-            .values()
-            .flat_map(|mailbox| mailbox.messages.values());
-        all.fold((0, 0), |(bytes, count), message| {
-            (bytes + u64::from(message.size), count + 1)
-        })
+        let all = self.mailboxes.values().flat_map(|mailbox| mailbox.messages.values());
+        all.fold((0, 0), |(bytes, count), message| (bytes + u64::from(message.size), count + 1))
     }
 
     fn fits_quota(&self, sizes: impl Iterator<Item = u32>) -> bool {
-        let (bytes, count) = sizes.fold(self.usage(), |(bytes, count), size| {
-            (bytes + u64::from(size), count + 1)
-        });
+        let (bytes, count) =
+            sizes.fold(self.usage(), |(bytes, count), size| (bytes + u64::from(size), count + 1));
         self.limits.storage_bytes.is_none_or(|limit| bytes <= limit)
             && self.limits.messages.is_none_or(|limit| count <= limit)
     }
@@ -183,10 +177,7 @@ impl AccountModel {
     /// Returns whether the quota is reached.
     fn has_reached_quota(&self) -> bool {
         let (storage_bytes, messages) = self.usage();
-        self.limits.are_reached(&QuotaUsage {
-            storage_bytes,
-            messages,
-        })
+        self.limits.are_reached(&QuotaUsage { storage_bytes, messages })
     }
 
     /// Fails if `more` additional mailboxes would exceed the quota.
@@ -202,17 +193,12 @@ impl AccountModel {
     /// Counts the missing ancestors of a name, up to the first that exists.
     fn missing_parents(&self, name: &MailboxName) -> usize {
         let parents = std::iter::successors(name.parent(), MailboxName::parent);
-        parents
-            .take_while(|parent| !self.mailboxes.contains_key(parent))
-            .count()
+        parents.take_while(|parent| !self.mailboxes.contains_key(parent)).count()
     }
 
     fn by_id(&mut self, id: MailboxId) -> Result<&mut MailboxModel, Rejection> {
         let mut mailboxes = self.mailboxes.values_mut();
-        mailboxes
-            .find(|mailbox| mailbox.id == id)
-            .map(Arc::make_mut)
-            .ok_or(Rejection::NoSuchMailbox)
+        mailboxes.find(|mailbox| mailbox.id == id).map(Arc::make_mut).ok_or(Rejection::NoSuchMailbox)
     }
 
     fn by_name(&mut self, name: &MailboxName) -> Result<&mut MailboxModel, Rejection> {
@@ -246,10 +232,7 @@ impl AccountModel {
     }
 
     fn make_parent(&mut self, name: &MailboxName) {
-        if let Some(parent) = name
-            .parent()
-            .filter(|parent| !self.mailboxes.contains_key(parent))
-        {
+        if let Some(parent) = name.parent().filter(|parent| !self.mailboxes.contains_key(parent)) {
             self.make(&parent, SpecialUse::NONE);
         }
     }

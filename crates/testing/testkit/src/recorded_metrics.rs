@@ -48,10 +48,7 @@ impl RecordedMetrics {
     }
 
     fn instrument(&self, name: &str) -> Arc<Instrument> {
-        Arc::new(Instrument {
-            name: name.to_owned(),
-            recorded: self.clone(),
-        })
+        Arc::new(Instrument { name: name.to_owned(), recorded: self.clone() })
     }
 }
 

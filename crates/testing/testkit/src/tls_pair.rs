@@ -32,10 +32,7 @@ impl TlsPair {
     fn between(user: Option<&str>) -> Self {
         let files = tempfile::tempdir().expect("invariant: a temporary directory can be created");
         let shown = user.map(|user| {
-            let validity = Validity {
-                issued: start_time(),
-                lasts: Duration::from_secs(86_400),
-            };
+            let validity = Validity { issued: start_time(), lasts: Duration::from_secs(86_400) };
             let clients = CertificateAuthority::create("Test client CA", validity)
                 .expect("invariant: key generation succeeds");
             let file = files.path().join("clients.pem");

@@ -24,11 +24,7 @@ fn chart(series: &[Vec<Year>; 2], column: usize) -> String {
     let top = series.iter().flatten().map(|year| year[column]).fold(1, u64::max);
     let years = series[0].len().max(2);
     let point = |index: usize, year: &Year| {
-        format!(
-            "{},{}",
-            WIDTH * index / (years - 1),
-            HEIGHT - HEIGHT * year[column] / top
-        )
+        format!("{},{}", WIDTH * index / (years - 1), HEIGHT - HEIGHT * year[column] / top)
     };
     let lines = series.iter().zip(COLOURS).map(|(all, colour)| {
         let points = Vec::from_iter(all.iter().enumerate().map(|(index, year)| point(index, year))).join(" ");

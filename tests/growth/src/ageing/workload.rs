@@ -27,21 +27,13 @@ pub(super) struct Workload<'a> {
 
 impl<'a> Workload<'a> {
     pub(super) async fn fill(world: &'a World, options: &'a Options) -> Result<Self, StoreError> {
-        let workload = Self {
-            world,
-            options,
-            message: mail::incompressible_message("New", options.bytes),
-            rounds: 0,
-        };
+        let workload =
+            Self { world, options, message: mail::incompressible_message("New", options.bytes), rounds: 0 };
         for number in 0..options.accounts {
             world.add_account(&address(number), PASSWORD).await?;
             let (mut session, mailbox) = workload.open(number).await?;
             session
-                .append(
-                    &MailboxName::inbox(),
-                    &mail::message(&address(number), "Old"),
-                    NamedFlags::default(),
-                )
+                .append(&MailboxName::inbox(), &mail::message(&address(number), "Old"), NamedFlags::default())
                 .await?;
             let wanted = workload.old_messages(number);
             let mut count = 1;
@@ -75,26 +67,17 @@ impl<'a> Workload<'a> {
                 self.deliver(session).await?;
                 let new = uid(self.old_messages(number) + self.rounds);
                 assert!(
-                    session
-                        .content(*mailbox, new)
-                        .await?
-                        .is_some_and(|read| read.ends_with(&self.message))
+                    session.content(*mailbox, new).await?.is_some_and(|read| read.ends_with(&self.message))
                 );
-                session
-                    .change(flag(*mailbox, UidSet::range(new, new), SystemFlag::Seen))
-                    .await?;
+                session.change(flag(*mailbox, UidSet::range(new, new), SystemFlag::Seen)).await?;
             }
         }
         for (number, (mut session, mailbox)) in sessions.into_iter().enumerate() {
             let old = self.old_messages(number);
             let last_month =
                 (first.saturating_sub(self.options.monthly).max(1)..first).map(|round| uid(old + round));
-            session
-                .change(flag(mailbox, last_month.collect(), SystemFlag::Deleted))
-                .await?;
-            session
-                .change(MessageCommand::Expunge { mailbox, uids: None })
-                .await?;
+            session.change(flag(mailbox, last_month.collect(), SystemFlag::Deleted)).await?;
+            session.change(MessageCommand::Expunge { mailbox, uids: None }).await?;
         }
         tokio::time::advance(MONTH).await;
         // The daily jobs run once. A server's compaction is outside the node.
@@ -113,17 +96,10 @@ impl<'a> Workload<'a> {
             is_sole_recipient_of_account: true,
             ..DeliveryEnvelope::default()
         };
-        let header = format!(
-            "Message-ID: <{:x}@example.net>\r\n",
-            u128::from_be_bytes(transaction)
-        );
+        let header = format!("Message-ID: <{:x}@example.net>\r\n", u128::from_be_bytes(transaction));
         let content = DeliveryContent::Inline([header.as_bytes(), &self.message].concat().into());
-        let outcome = self
-            .world
-            .first_running()
-            .node
-            .deliver(session.caller.owner, None, content, &envelope)
-            .await?;
+        let outcome =
+            self.world.first_running().node.deliver(session.caller.owner, None, content, &envelope).await?;
         assert_eq!(outcome, DeliveryOutcome::Done);
         Ok(())
     }
@@ -137,10 +113,7 @@ impl<'a> Workload<'a> {
     }
 
     fn old_messages(&self, number: usize) -> u32 {
-        self.options
-            .largest
-            .div_ceil(u32::try_from(number + 1).unwrap_or(u32::MAX))
-            .max(1)
+        self.options.largest.div_ceil(u32::try_from(number + 1).unwrap_or(u32::MAX)).max(1)
     }
 }
 
@@ -153,15 +126,6 @@ fn uid(number: u32) -> Uid {
 }
 
 fn flag(mailbox: MailboxId, uids: UidSet, flag: SystemFlag) -> MessageCommand {
-    let flags = NamedFlags {
-        system: FlagBits::system(flag),
-        keywords: Vec::new(),
-    };
-    MessageCommand::Store {
-        mailbox,
-        uids,
-        operation: FlagOperation::Add,
-        flags,
-        unchanged_since: None,
-    }
+    let flags = NamedFlags { system: FlagBits::system(flag), keywords: Vec::new() };
+    MessageCommand::Store { mailbox, uids, operation: FlagOperation::Add, flags, unchanged_since: None }
 }

@@ -80,10 +80,7 @@ impl Distortion {
     /// undistorted.
     #[must_use]
     pub(in crate::chaos) fn affects_observer_only(self) -> bool {
-        matches!(
-            self,
-            Self::DropRemoval | Self::RemovalDuringFetch | Self::HighestAhead | Self::StaleAnswer
-        )
+        matches!(self, Self::DropRemoval | Self::RemovalDuringFetch | Self::HighestAhead | Self::StaleAnswer)
     }
 }
 
@@ -109,13 +106,7 @@ impl Client {
                 }
                 self.send_recorded(&mut record, wire)
             }
-            (
-                Distortion::RemovalDuringFetch,
-                Command::Fetch {
-                    messages: Messages::Numbers(_),
-                    ..
-                },
-            ) => {
+            (Distortion::RemovalDuringFetch, Command::Fetch { messages: Messages::Numbers(_), .. }) => {
                 self.pass(&mut record, "NOOP")?;
                 // Sequence numbers have shifted, so skip the FETCH; the relevant responses have been recorded.
                 self.close(record, Some((Outcome::Ok, String::new())))
@@ -131,16 +122,9 @@ impl Client {
             }
             (
                 Distortion::LastWriteWins,
-                Command::Store {
-                    messages: Messages::Uids(uids),
-                    change,
-                    flags,
-                    ..
-                },
+                Command::Store { messages: Messages::Uids(uids), change, flags, .. },
             ) => {
-                let known = uids
-                    .first()
-                    .and_then(|uid| self.view.as_ref()?.known(*uid)?.state.clone());
+                let known = uids.first().and_then(|uid| self.view.as_ref()?.known(*uid)?.state.clone());
                 let Some((mut all, _)) = known.filter(|_| *change != FlagChange::Replace) else {
                     return self.send_recorded(&mut record, wire);
                 };
@@ -154,13 +138,9 @@ impl Client {
                 self.send_recorded(&mut record, wire.as_bytes())
             }
             (Distortion::HighestAhead, Command::Store { .. }) => self.ahead(record, wire),
-            (
-                Distortion::StaleAnswer,
-                Command::Fetch {
-                    messages: Messages::All,
-                    ..
-                },
-            ) => self.behind(record, wire),
+            (Distortion::StaleAnswer, Command::Fetch { messages: Messages::All, .. }) => {
+                self.behind(record, wire)
+            }
             _ => self.send_recorded(&mut record, wire),
         }
     }
@@ -189,11 +169,7 @@ impl Client {
         let name = self.view.as_ref()?.name.clone();
         self.pass(&mut record, std::str::from_utf8(wire).ok()?)?;
         // The expunges in this response are withheld.
-        let response = self
-            .connection
-            .as_mut()?
-            .run(format!("STATUS {name} (HIGHESTMODSEQ)"))
-            .ok()?;
+        let response = self.connection.as_mut()?.run(format!("STATUS {name} (HIGHESTMODSEQ)")).ok()?;
         let withheld = response.lines();
         let highest = withheld.iter().find_map(|line| match Response::parse(line) {
             Response::Status { items, .. } => items.get("HIGHESTMODSEQ").copied(),
@@ -215,10 +191,7 @@ impl Client {
     /// Caches the announced HIGHESTMODSEQ.
     fn cache_highest_modseq(&mut self) {
         let Some(view) = &self.view else { return };
-        let known = history_checker::Resync {
-            uid_validity: view.validity,
-            modseq: view.resume.modseq(),
-        };
+        let known = history_checker::Resync { uid_validity: view.validity, modseq: view.resume.modseq() };
         self.memory.insert(view.name.clone(), known);
     }
 
@@ -246,11 +219,7 @@ impl Client {
             return code;
         }
         let before = std::mem::replace(&mut self.last_code, code.clone());
-        if !before.is_empty() && self.every(ONE_OF) {
-            before
-        } else {
-            code
-        }
+        if !before.is_empty() && self.every(ONE_OF) { before } else { code }
     }
 
     fn every(&mut self, count: u64) -> bool {

@@ -19,10 +19,7 @@ pub(super) struct MemorySampler {
 impl MemorySampler {
     /// Starts a thread that samples until the result is dropped.
     pub(super) fn start(pid_file: PathBuf) -> Arc<Self> {
-        let sampler = Arc::new(Self {
-            pid_file,
-            peak: AtomicU64::new(0),
-        });
+        let sampler = Arc::new(Self { pid_file, peak: AtomicU64::new(0) });
         let weak = Arc::downgrade(&sampler);
         std::thread::spawn(move || {
             while weak.upgrade().map(|sampler| sampler.sample()).is_some() {

@@ -66,10 +66,7 @@ impl Population {
         let scratch = Scratch::new();
         let batches = split(self.size.accounts..total, ACCOUNT_BATCH);
         concurrently(&batches, ACCOUNT_COMMANDS, |batch| {
-            let lines: String = batch
-                .clone()
-                .map(|account| address(account) + ":" + &hash)
-                .collect();
+            let lines: String = batch.clone().map(|account| address(account) + ":" + &hash).collect();
             let file = scratch.file(&batch.start.to_string(), lines);
             server.admin_ok(&["account", "add", "--file", &file.to_string_lossy()]);
         });
@@ -86,10 +83,7 @@ impl Population {
             while let Err(error) = self.fill(access, account) {
                 failures += 1;
                 let failure = format!("failed to fill {}: {error}", address(account));
-                assert!(
-                    failures < ATTEMPTS_MAX && error.kind() != ErrorKind::ConnectionRefused,
-                    "{failure}"
-                );
+                assert!(failures < ATTEMPTS_MAX && error.kind() != ErrorKind::ConnectionRefused, "{failure}");
                 log::info(&failure);
             }
             failures
@@ -114,11 +108,7 @@ impl Population {
 
     /// Appends one more message to each sampled account.
     pub(super) fn add_recent_mail(&mut self, access: &Access) {
-        let added: Vec<_> = self
-            .sampled_accounts()
-            .into_iter()
-            .zip(self.recent.len()..)
-            .collect();
+        let added: Vec<_> = self.sampled_accounts().into_iter().zip(self.recent.len()..).collect();
         concurrently(&added, SESSIONS, |&(account, position)| {
             let mut client = Imap::login_as(access, &address(account));
             if !self.recent.contains(&account) {
@@ -148,11 +138,7 @@ impl Population {
             let (name, numbers) = (address(account), self.inbox(account));
             let mut client = Imap::login_as(access, &name);
             let count = numbers.end - numbers.start;
-            assert_eq!(
-                client.ok("EXAMINE INBOX").number("EXISTS"),
-                Some(count),
-                "messages of {name}"
-            );
+            assert_eq!(client.ok("EXAMINE INBOX").number("EXISTS"), Some(count), "messages of {name}");
             for offset in spread(count, SAMPLED_MESSAGES) {
                 let fetched = client.ok(format!("FETCH {} (BODY.PEEK[])", offset + 1)).fetched();
                 let bodies = fetched.into_iter().map(|fetched| fetched.body);
@@ -163,15 +149,8 @@ impl Population {
                 );
             }
             if self.recent.contains(&account) {
-                let own = self
-                    .recent
-                    .iter()
-                    .enumerate()
-                    .filter(|(_, owner)| **owner == account);
-                let bodies = client
-                    .dump(RECENT_MAILBOX)
-                    .into_iter()
-                    .map(|fetched| fetched.body);
+                let own = self.recent.iter().enumerate().filter(|(_, owner)| **owner == account);
+                let bodies = client.dump(RECENT_MAILBOX).into_iter().map(|fetched| fetched.body);
                 assert!(
                     bodies.eq(own.map(|(position, _)| recent_message(position))),
                     "recent mail of {name} differs"
@@ -219,9 +198,7 @@ fn run(client: &mut Imap, command: impl AsRef<[u8]>) -> io::Result<ImapResponse>
 /// Returns up to `samples` evenly spaced numbers below `count`, including the first and the last.
 fn spread(count: u64, samples: u64) -> Vec<u64> {
     let samples = samples.min(count);
-    (0..samples)
-        .map(|sample| sample * (count - 1) / (samples - 1).max(1))
-        .collect()
+    (0..samples).map(|sample| sample * (count - 1) / (samples - 1).max(1)).collect()
 }
 
 fn split(range: Range<u64>, length: u64) -> Vec<Range<u64>> {
@@ -238,8 +215,6 @@ fn concurrently<T: Sync, R: Send>(items: &[T], threads: usize, act: impl Fn(&T) 
         let work = || std::iter::from_fn(&take).map(&act).collect::<Vec<_>>();
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
         let results = workers.into_iter().map(|worker| worker.join());
-        results
-            .flat_map(|results| results.expect("a worker without a failure"))
-            .collect()
+        results.flat_map(|results| results.expect("a worker without a failure")).collect()
     })
 }

@@ -139,11 +139,7 @@ impl Client {
 
 fn remaining(deadline: Instant) -> io::Result<Duration> {
     let time = deadline.saturating_duration_since(Instant::now());
-    if time.is_zero() {
-        Err(io::ErrorKind::TimedOut.into())
-    } else {
-        Ok(time)
-    }
+    if time.is_zero() { Err(io::ErrorKind::TimedOut.into()) } else { Ok(time) }
 }
 
 /// Returns the size of the literal that follows a line, if one does.

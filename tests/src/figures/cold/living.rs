@@ -41,44 +41,25 @@ pub(super) fn measure(site: &mut Site, options: &Options, report: Report<'_>) ->
         mover.ok(format!("MOVE 1:{} {folder}", options.messages / 2));
     }
     drop(mover);
-    row(site, "half a folder, moved and sorted at once", report, |site| {
-        sort_moved(site, "Today")
-    })?;
+    row(site, "half a folder, moved and sorted at once", report, |site| sort_moved(site, "Today"))?;
 
     let night = site.pass_night(1)?;
     report.figure("the first night's background work: reads", reads(&night), "");
     if let Some(bytes) = site.page_bytes() {
         let each = bytes / (ACCOUNTS * options.messages) as f64;
-        report.figure(
-            "live pages, for each message",
-            format!("{each:.0} B"),
-            "under 1 kB",
-        );
+        report.figure("live pages, for each message", format!("{each:.0} B"), "under 1 kB");
     }
     // No client has listed this mail.
     for (name, visit, account) in [
         ("a first header search", Visit::Search, SEARCHES),
         ("webmail's first visit", Visit::FirstPage, LISTS),
         ("webmail's second visit", Visit::FirstPage, LISTS),
-        (
-            "a first header search with headers of 20 kB",
-            Visit::Search,
-            HAS_LARGE_HEADERS,
-        ),
-        (
-            "webmail's first visit of a user who keeps 3 %",
-            Visit::FirstPage,
-            KEEPS_LITTLE,
-        ),
+        ("a first header search with headers of 20 kB", Visit::Search, HAS_LARGE_HEADERS),
+        ("webmail's first visit of a user who keeps 3 %", Visit::FirstPage, KEEPS_LITTLE),
     ] {
         row(site, name, report, |site| visit.run(site, account))?;
     }
-    row(
-        site,
-        "half a folder, moved and sorted a day later",
-        report,
-        |site| sort_moved(site, "Yesterday"),
-    )?;
+    row(site, "half a folder, moved and sorted a day later", report, |site| sort_moved(site, "Yesterday"))?;
 
     let mut background = 0;
     for day in 1..=options.days {
@@ -94,9 +75,7 @@ fn fill(site: &Site, messages: usize) -> io::Result<()> {
         Visit::FirstPage.run(site, account)?;
         Visit::Search.run(site, account)?;
     }
-    deliver(site.access(), ACCOUNTS..ACCOUNTS * messages, |number| {
-        number % ACCOUNTS
-    })
+    deliver(site.access(), ACCOUNTS..ACCOUNTS * messages, |number| number % ACCOUNTS)
 }
 
 pub(super) fn deliver(
@@ -123,11 +102,7 @@ fn message(seed: u64, recipient: usize) -> Vec<u8> {
     let mut word = |length| Alphanumeric.sample_string(&mut random, length);
     let mut fields = vec![
         format!("Cc: {} <{}@{}.example>\r\n", word(14), word(10), word(8)),
-        format!(
-            "References: <{}@example.net>\r\n <{}@example.net>\r\n",
-            word(44),
-            word(44)
-        ),
+        format!("References: <{}@example.net>\r\n <{}@example.net>\r\n", word(44), word(44)),
         format!("List-Id: <list-{list}.example.net>\r\n"),
         format!("List-Unsubscribe: <https://example.net/leave/{}>\r\n", word(180)),
     ];
@@ -163,33 +138,20 @@ fn live_day(site: &mut Site, day: u32, messages: usize, report: Report<'_>) -> i
     let first = ACCOUNTS * messages + day as usize * DAILY_ARRIVALS;
     deliver(site.access(), first..first + DAILY_ARRIVALS, |_| VISITS_DAILY)?;
     let name = format!("day {day}: webmail after {DAILY_ARRIVALS} arrivals");
-    row(site, &name, report, |site| {
-        Visit::FirstPage.run(site, VISITS_DAILY)
-    })?;
+    row(site, &name, report, |site| Visit::FirstPage.run(site, VISITS_DAILY))?;
     let mut client = visits::in_inbox(site, VISITS_DAILY)?;
     let newest = client.count("INBOX");
     let first_deleted = newest + 2 - DAILY_DELETIONS as u64;
-    client.ok(format!(
-        "STORE {},{first_deleted}:* +FLAGS.SILENT (\\Deleted)",
-        newest / 2
-    ));
+    client.ok(format!("STORE {},{first_deleted}:* +FLAGS.SILENT (\\Deleted)", newest / 2));
     client.ok("CLOSE");
     drop(client);
 
     let stored = site.used_bytes();
     let night = site.pass_night(day + 1)?;
-    report.figure(
-        format!("day {day}: reads of the night's background work"),
-        reads(&night),
-        "",
-    );
+    report.figure(format!("day {day}: reads of the night's background work"), reads(&night), "");
     if site.page_bytes().is_some() {
         let written = format!("{} KiB", site.used_bytes().saturating_sub(stored) / 1024);
-        report.figure(
-            format!("day {day}: the segments' growth by rewritten pages"),
-            written,
-            "",
-        );
+        report.figure(format!("day {day}: the segments' growth by rewritten pages"), written, "");
     }
     Ok(night.reads)
 }

@@ -35,9 +35,7 @@ pub(super) fn measure(program: &Path, engine: &str, messages: usize, report: Rep
         // Only accounts in use get pages.
         Imap::try_login(cluster.access(), &account(number))?;
     }
-    living::deliver(cluster.access(), 0..ACCOUNTS * messages, |number| {
-        number % ACCOUNTS
-    })?;
+    living::deliver(cluster.access(), 0..ACCOUNTS * messages, |number| number % ACCOUNTS)?;
 
     restart(&mut cluster, Duration::from_hours(25));
     evict_when_quiet(&disk)?;
@@ -56,11 +54,7 @@ pub(super) fn measure(program: &Path, engine: &str, messages: usize, report: Rep
         io::Result::Ok(())
     });
     searched?;
-    report.figure(
-        "a first header search under a new leader: reads",
-        reads(&counts),
-        "at most 30",
-    );
+    report.figure("a first header search under a new leader: reads", reads(&counts), "at most 30");
     Ok(())
 }
 

@@ -51,9 +51,7 @@ impl Site {
                 .set("jmap", "http", &format!("[\"{jmap}\"]"));
             if options.days > 0 {
                 // A night then has the turn of every group, and purges what was deleted the day before.
-                settings = settings
-                    .set("storage", "groups", "1")
-                    .set("undelete", "retention", "\"0s\"");
+                settings = settings.set("storage", "groups", "1").set("undelete", "retention", "\"0s\"");
             }
             let server = Server::start_with(faults.configure(Party::Node(0), settings));
             for number in 0..options.accounts {
@@ -79,12 +77,7 @@ impl Site {
     fn start(server: impl FnOnce(&Path, SocketAddr) -> Running) -> Self {
         let disk = make_disk();
         let jmap = free_address();
-        Self {
-            server: server(disk.path(), jmap),
-            limit: None,
-            disk,
-            jmap,
-        }
+        Self { server: server(disk.path(), jmap), limit: None, disk, jmap }
     }
 
     pub(super) fn access(&self) -> &Access {

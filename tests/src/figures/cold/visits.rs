@@ -85,9 +85,7 @@ fn jmap_view(site: &Site, number: usize) -> io::Result<()> {
         "#ids": { "resultOf": "0", "name": "Email/query", "path": "/ids" },
         "properties": ["threadId", "keywords", "from", "subject", "receivedAt", "preview", "hasAttachment"],
     });
-    client
-        .calls(vec![("Email/query", query), ("Email/get", get)])
-        .map(drop)
+    client.calls(vec![("Email/query", query), ("Email/get", get)]).map(drop)
 }
 
 /// Returns a message of 19 kB. Its header has 5 kB, of which 2 kB are random like signatures.
@@ -103,16 +101,8 @@ pub(crate) fn message(seed: u64) -> Vec<u8> {
         ));
     }
     let mut lines = |count| Vec::from_iter((0..count).map(|_| Alphanumeric.sample_string(&mut random, 72)));
-    for name in [
-        "DKIM-Signature",
-        "ARC-Seal",
-        "ARC-Message-Signature",
-        "X-Spam-State",
-    ] {
-        header.push(format!(
-            "{name}: v=1; a=rsa-sha256; d=example.net; b=\n\t{}\n",
-            lines(7).join("\n\t")
-        ));
+    for name in ["DKIM-Signature", "ARC-Seal", "ARC-Message-Signature", "X-Spam-State"] {
+        header.push(format!("{name}: v=1; a=rsa-sha256; d=example.net; b=\n\t{}\n", lines(7).join("\n\t")));
     }
     let message = mail::message(&format!("Message {seed}"), &lines(190).join("\n"));
     [mail::crlf(&header.concat()), message].concat()

@@ -30,11 +30,8 @@ pub(super) fn measure(
     report: &dyn Fn(BenchmarkResult),
 ) -> io::Result<()> {
     let mut jmap = Jmap::connect(address, &access.user)?;
-    let mut user = User {
-        imap: Imap::login(access),
-        mailboxes: [jmap.mailbox("drafts")?, jmap.mailbox("sent")?],
-        jmap,
-    };
+    let mut user =
+        User { imap: Imap::login(access), mailboxes: [jmap.mailbox("drafts")?, jmap.mailbox("sent")?], jmap };
     let messages =
         Vec::from_iter((0..MOVED_EMAILS).map(|number| mail::message(&format!("Moved {number}"), "text")));
     user.imap.append_all("Drafts", &messages);
@@ -58,10 +55,7 @@ pub(super) fn measure(
     });
     report(BenchmarkResult {
         name: format!("moving {MOVED_EMAILS} Emails beside it, against IMAP's MOVE, medians"),
-        value: format!(
-            "{by_jmap:.1?} / {by_imap:.1?} = {:.1}",
-            by_jmap.div_duration_f64(by_imap)
-        ),
+        value: format!("{by_jmap:.1?} / {by_imap:.1?} = {:.1}", by_jmap.div_duration_f64(by_imap)),
         aim: "at most 2",
     });
     Ok(())
@@ -71,14 +65,8 @@ impl User {
     /// Moves all drafts away by JMAP and back by IMAP. Returns the median times, that of IMAP first.
     fn time_moves(&mut self) -> io::Result<[Duration; 2]> {
         let [drafts, sent] = &self.mailboxes;
-        let found = self
-            .jmap
-            .call("Email/query", json!({ "filter": { "inMailbox": drafts } }))?;
-        let ids = found["ids"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str);
+        let found = self.jmap.call("Email/query", json!({ "filter": { "inMailbox": drafts } }))?;
+        let ids = found["ids"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let update = Map::from_iter(ids.map(|id| (id.to_owned(), json!({ "mailboxIds": { sent: true } }))));
         let mut times = [Vec::new(), Vec::new()];
         for _ in 0..SAMPLES {
@@ -109,15 +97,9 @@ impl User {
                 successes += usize::from(!outcome.is_null());
                 outcome
             };
-            let created = set(
-                json!({ "create": { "d": { "mailboxIds": { drafts: true } } } }),
-                "created",
-            );
+            let created = set(json!({ "create": { "d": { "mailboxIds": { drafts: true } } } }), "created");
             let id = created["d"]["id"].as_str().unwrap_or_default();
-            set(
-                json!({ "update": { id: { "mailboxIds": { sent: true } } } }),
-                "updated",
-            );
+            set(json!({ "update": { id: { "mailboxIds": { sent: true } } } }), "updated");
             set(json!({ "update": { id: { "keywords/$seen": true } } }), "updated");
             set(json!({ "destroy": [id] }), "destroyed");
         }

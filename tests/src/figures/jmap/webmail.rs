@@ -19,10 +19,7 @@ const DELIVERIES: usize = 400;
 fn ratio(name: &str, own: Duration, other: Duration) -> BenchmarkResult {
     BenchmarkResult {
         name: name.to_owned(),
-        value: format!(
-            "{:.2} ({own:.1?} against {other:.1?})",
-            own.div_duration_f64(other)
-        ),
+        value: format!("{:.2} ({own:.1?} against {other:.1?})", own.div_duration_f64(other)),
         aim: "at most 2",
     }
 }
@@ -41,11 +38,7 @@ pub(super) fn sorted_pages(
         imap.ok("SORT (DATE) UTF-8 ALL");
         Ok(Value::Null)
     })?;
-    report(ratio(
-        "a further page by sentAt, against a repeated SORT",
-        page,
-        sort,
-    ));
+    report(ratio("a further page by sentAt, against a repeated SORT", page, sort));
     Ok(())
 }
 
@@ -60,9 +53,7 @@ pub(super) fn idle_tabs(options: &Options, report: &dyn Fn(BenchmarkResult)) -> 
     }
     for name in ["whose views fill the cache", "without views, after a restart"] {
         for user in users.iter().filter(|_| name.starts_with("whose")) {
-            wait::until("the index", || {
-                Jmap::connect(address, user).ok()?.mailbox("inbox").ok()
-            });
+            wait::until("the index", || Jmap::connect(address, user).ok()?.mailbox("inbox").ok());
         }
         delivery_cost(&server, &users)?;
         let alone = delivery_cost(&server, &users)?;
@@ -91,10 +82,7 @@ fn delivery_cost(server: &Server, users: &[String]) -> io::Result<Duration> {
     for _ in 0..DELIVERIES.div_ceil(users.len().max(1)) {
         for user in users {
             count += 1;
-            session.deliver(
-                user,
-                &mail::large_message(&format!("{before:?} {count}"), 8 << 10),
-            )?;
+            session.deliver(user, &mail::large_message(&format!("{before:?} {count}"), 8 << 10))?;
         }
         wait::pass(EVENT_PAUSE);
     }

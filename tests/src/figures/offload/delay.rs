@@ -19,10 +19,8 @@ pub(super) struct Delay {
 impl Delay {
     pub(super) fn start(server: SocketAddr, latency: Duration) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-        let (address, counts) = (
-            listener.local_addr().expect("an address"),
-            Arc::<[AtomicU32; 3]>::default(),
-        );
+        let (address, counts) =
+            (listener.local_addr().expect("an address"), Arc::<[AtomicU32; 3]>::default());
         let shared = Arc::clone(&counts);
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
@@ -63,10 +61,7 @@ fn forward(
         let mut buffer = vec![0; 256 * 1024];
         // A request begins a read, because the client waits for each response.
         while let Ok(length @ 1..) = client.read(&mut buffer) {
-            if let Some(method) = [b"GET /", b"PUT /"]
-                .iter()
-                .position(|method| buffer.starts_with(*method))
-            {
+            if let Some(method) = [b"GET /", b"PUT /"].iter().position(|method| buffer.starts_with(*method)) {
                 // `/BUCKET/PREFIX/clusters/CLUSTER/mail/ACCOUNT/PACK`
                 let path = buffer.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
                 let is_pack = path.split(|byte| *byte == b'/').count() == 8;

@@ -70,11 +70,7 @@ impl Crowd {
                 (access.imaps, Some(Arc::new(config).into()))
             }
         };
-        Self {
-            address,
-            tls,
-            password: access.password.as_str().into(),
-        }
+        Self { address, tls, password: access.password.as_str().into() }
     }
 
     /// Returns the number of clients without pauses beyond which more gain nothing.
@@ -95,11 +91,7 @@ impl Crowd {
             if rate == 0.0 && best.1 == 0 {
                 return Err("no check succeeded; raise --millicores".to_owned());
             }
-            flat_steps = if rate >= best.0 * GAIN_MIN {
-                0
-            } else {
-                flat_steps + 1
-            };
+            flat_steps = if rate >= best.0 * GAIN_MIN { 0 } else { flat_steps + 1 };
             if rate > best.0 {
                 best = (rate, clients);
             }
@@ -152,21 +144,13 @@ impl Crowd {
                 break;
             }
             let is_served = outcome.is_ok();
-            attempts.push(Attempt {
-                ended: Instant::now(),
-                duration: began.elapsed(),
-                outcome,
-            });
+            attempts.push(Attempt { ended: Instant::now(), duration: began.elapsed(), outcome });
             if is_served {
                 break;
             }
             sleep(Duration::from_secs_f64(rand::random_range(RETRY_PAUSE))).await;
         }
-        Visit {
-            arrival,
-            lateness,
-            attempts,
-        }
+        Visit { arrival, lateness, attempts }
     }
 
     async fn check(&self, number: usize, deadline: Instant) -> Result<(), String> {

@@ -18,19 +18,10 @@ const LATENESS_MAX: Duration = Duration::from_secs(1);
 
 /// Says so if the generator, and not the server, has limited the load.
 pub(super) fn generator(visits: &[Visit], report: Report<'_>) {
-    let lateness = visits
-        .iter()
-        .map(|visit| visit.lateness)
-        .max()
-        .unwrap_or_default();
+    let lateness = visits.iter().map(|visit| visit.lateness).max().unwrap_or_default();
     let attempts = visits.iter().flat_map(|visit| &visit.attempts);
     let unsent = attempts
-        .filter(|attempt| {
-            attempt
-                .outcome
-                .as_ref()
-                .is_err_and(|failure| failure == NO_SOCKET)
-        })
+        .filter(|attempt| attempt.outcome.as_ref().is_err_and(|failure| failure == NO_SOCKET))
         .count();
     if lateness > LATENESS_MAX || unsent > 0 {
         report.text(&format!(
@@ -46,10 +37,7 @@ pub(super) fn service(visits: &[Visit], capacity: f64, phases: Phases, report: R
         let attempts = visits.iter().flat_map(|visit| &visit.attempts);
         let served =
             attempts.filter(|attempt| attempt.outcome.is_ok() && (from..to).contains(&attempt.ended));
-        format!(
-            "{:.0}",
-            served.count() as f64 / (to - from).as_secs_f64() / capacity * 100.0
-        )
+        format!("{:.0}", served.count() as f64 / (to - from).as_secs_f64() / capacity * 100.0)
     };
     // In the first half, queues are still filling and few clients have retried.
     report.figure(
@@ -58,16 +46,9 @@ pub(super) fn service(visits: &[Visit], capacity: f64, phases: Phases, report: R
         "80 % at three times, 70 % at ten",
     );
     for (name, from, to) in [("overload", start, fall), ("low load", fall, end)] {
-        let steps = (0..)
-            .map(|step| from + TIMELINE_STEP * step)
-            .take_while(|time| *time < to);
-        let shares: Vec<_> = steps
-            .map(|time| percent(time, to.min(time + TIMELINE_STEP)))
-            .collect();
-        report.text(&format!(
-            "  {name}, in steps of {TIMELINE_STEP:?}: {} %",
-            shares.join(" ")
-        ));
+        let steps = (0..).map(|step| from + TIMELINE_STEP * step).take_while(|time| *time < to);
+        let shares: Vec<_> = steps.map(|time| percent(time, to.min(time + TIMELINE_STEP))).collect();
+        report.text(&format!("  {name}, in steps of {TIMELINE_STEP:?}: {} %", shares.join(" ")));
     }
     let value = recovery(visits, phases).map_or_else(
         || format!("over {:.0?}", end - fall - NORMAL_PERIOD_MIN),
@@ -99,19 +80,11 @@ pub(super) fn refusals(visits: &[Visit], report: Report<'_>) {
         times
     };
     let rejected = times_of(|failure| failure.contains("AUTHENTICATIONFAILED")).len();
-    report.figure(
-        "refusals that look like a wrong password",
-        rejected.to_string(),
-        "none",
-    );
+    report.figure("refusals that look like a wrong password", rejected.to_string(), "none");
     let refusals = times_of(|failure| failure != TIMED_OUT);
     if !refusals.is_empty() {
         let [median, p99] = [50, 99].map(|share| percentile(&refusals, share));
-        report.figure(
-            format!("time of a refusal, p99; median {median:.1?}"),
-            format!("{p99:.1?}"),
-            "",
-        );
+        report.figure(format!("time of a refusal, p99; median {median:.1?}"), format!("{p99:.1?}"), "");
     }
 }
 
@@ -137,11 +110,7 @@ mod tests {
                 duration: Duration::from_secs(seconds),
                 outcome,
             }];
-            let visit = Visit {
-                arrival: at(arrival),
-                lateness: Duration::ZERO,
-                attempts,
-            };
+            let visit = Visit { arrival: at(arrival), lateness: Duration::ZERO, attempts };
             recovery(&[visit], Phases { start, fall, end }).map(|time| time.as_secs())
         };
         assert_eq!(recovery_after(70, 1, Ok(())), Some(0));

@@ -26,18 +26,12 @@ pub(super) fn draw(samples: &[Sample]) -> String {
     }
     for minute in 0..=end / 60 {
         let x = x(minute * 60);
-        elements.push(format!(
-            r#"<text x="{x}" y="{AXIS_Y}" dy="18">{minute} min</text>"#
-        ));
+        elements.push(format!(r#"<text x="{x}" y="{AXIS_Y}" dy="18">{minute} min</text>"#));
     }
     for node in BTreeSet::from_iter(samples.iter().flat_map(|sample| sample.shares.keys())) {
         let point = |sample: &Sample| Some(format!("{},{}", x(sample.seconds), y(*sample.shares.get(node)?)));
         let points = Vec::from_iter(samples.iter().filter_map(point)).join(" ");
-        let colour = if samples[0].shares.contains_key(node) {
-            INK
-        } else {
-            BAR
-        };
+        let colour = if samples[0].shares.contains_key(node) { INK } else { BAR };
         elements.push(format!(
             r#"<polyline points="{points}" stroke="{colour}" stroke-width="1.5" fill="none"/>"#
         ));

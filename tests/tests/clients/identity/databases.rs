@@ -23,16 +23,8 @@ fn start_server(url: &str, scratch: &Scratch, options: ServerOptions) -> Server 
     Server::start_with(
         options
             .set("sql", "url", &format!("{url:?}"))
-            .set(
-                "sql",
-                "password_file",
-                &quoted(&scratch.file("password", DATABASE_PASSWORD)),
-            )
-            .set(
-                "sql",
-                "query",
-                "\"SELECT username AS user, password FROM mailbox WHERE username = '%u'\"",
-            ),
+            .set("sql", "password_file", &quoted(&scratch.file("password", DATABASE_PASSWORD)))
+            .set("sql", "query", "\"SELECT username AS user, password FROM mailbox WHERE username = '%u'\""),
     )
 }
 
@@ -47,10 +39,8 @@ fn pgbouncer(scratch: &Scratch, database: SocketAddr, address: SocketAddr) -> Pr
     );
     let mut command = Command::new("/usr/sbin/pgbouncer");
     command.args(rustix::process::geteuid().is_root().then_some("--user=postgres"));
-    let process = Process::start(
-        command.arg(scratch.file("pgbouncer.ini", config)),
-        &scratch.join("pgbouncer.log"),
-    );
+    let process =
+        Process::start(command.arg(scratch.file("pgbouncer.ini", config)), &scratch.join("pgbouncer.log"));
     wait::until("PgBouncer", || TcpStream::connect(address).ok());
     process
 }
@@ -60,11 +50,8 @@ fn postgresql_works_behind_pgbouncer_and_fails_over() {
     let (scratch, pooled) = (Scratch::new(), free_address());
     let (_postgresql, direct) = postgresql(&scratch);
     let mut pooler = pgbouncer(&scratch, direct, pooled);
-    let mut server = start_server(
-        &format!("postgresql://facteur@{pooled}/postgres"),
-        &scratch,
-        with_source("sql"),
-    );
+    let mut server =
+        start_server(&format!("postgresql://facteur@{pooled}/postgres"), &scratch, with_source("sql"));
     assert_eq!(login(&server, ANN, "Hello world!"), "OK");
     std::thread::scope(|scope| {
         for _ in 0..6 {
@@ -76,20 +63,12 @@ fn postgresql_works_behind_pgbouncer_and_fails_over() {
         ("30000000000.5::numeric AS quota", "quota 30000000000 bytes"),
         ("2^31 AS quota", "quota 2147483648 bytes"),
         ("true AS nologin", "forbidden by `nologin`"),
-        (
-            "false AS nologin, gen_random_uuid() AS stable_id",
-            "default quota, no password",
-        ),
+        ("false AS nologin, gen_random_uuid() AS stable_id", "default quota, no password"),
         ("ARRAY['a@example.org', NULL] AS aliases", "alias a@example.org"),
         ("'192.0.2.0/24'::cidr AS allow_nets", "logins from 192.0.2.0/24"),
         ("now() AS created", "\"created\" is ignored"),
     ] {
-        let found = look_up(
-            &server,
-            &format!("SELECT '%u'::char(40) AS user, {column}"),
-            ANN,
-            "imap",
-        );
+        let found = look_up(&server, &format!("SELECT '%u'::char(40) AS user, {column}"), ANN, "imap");
         assert!(found.contains(expected), "{column}: {found}");
     }
 
@@ -122,26 +101,12 @@ impl MariaDb {
         ]);
         command.args(rustix::process::geteuid().is_root().then_some("--user=root"));
         command.args(["--bind-address=127.0.0.1", "--port", &address.port().to_string()]);
-        command
-            .arg("--datadir")
-            .arg(scratch.folder("data"))
-            .arg("--socket")
-            .arg(scratch.join("socket"));
+        command.arg("--datadir").arg(scratch.folder("data")).arg("--socket").arg(scratch.join("socket"));
         let _database = scratch.folder("data/mail");
         let process = Process::start(&mut command, &scratch.join("mariadb.log"));
-        wait::until("MariaDB", || {
-            process.output().contains("ready for connections").then_some(())
-        });
-        let server = start_server(
-            &format!("mysql://facteur@{address}/mail"),
-            &scratch,
-            with_source("sql"),
-        );
-        Self {
-            server,
-            _process: process,
-            scratch,
-        }
+        wait::until("MariaDB", || process.output().contains("ready for connections").then_some(()));
+        let server = start_server(&format!("mysql://facteur@{address}/mail"), &scratch, with_source("sql"));
+        Self { server, _process: process, scratch }
     }
 
     fn reset(&self, statements: &str) {
@@ -176,10 +141,7 @@ impl MariaDb {
                 found.contains("account")
                     && (*protocol == "lmtp" || (found.contains("its hash") && !found.contains("logins")))
             };
-            let admitted: Vec<&str> = ["imap", "submission", "lmtp"]
-                .into_iter()
-                .filter(admits)
-                .collect();
+            let admitted: Vec<&str> = ["imap", "submission", "lmtp"].into_iter().filter(admits).collect();
             assert_eq!(admitted.join(" "), *expected, "{heading}: {update}");
         }
     }
@@ -195,10 +157,7 @@ fn mariadb_columns_of_any_type_and_character_set_work() {
          INSERT INTO mailbox VALUES ('jörg@example.org', '{HASH}', 7, 4000000000, 5, 1, 0, 'y', NOW())"
     ));
     assert_eq!(login(server, "jörg@example.org", "Hello world!"), "OK");
-    assert_eq!(
-        login(server, "用户@example.org", "Hello world!"),
-        "AUTHENTICATIONFAILED"
-    );
+    assert_eq!(login(server, "用户@example.org", "Hello world!"), "AUTHENTICATIONFAILED");
     for (column, expected) in [
         ("a AS quota", "quota 7 bytes"),
         ("b AS quota", "quota 4000000000 bytes"),
@@ -208,12 +167,7 @@ fn mariadb_columns_of_any_type_and_character_set_work() {
         ("f AS nologin", "forbidden by `nologin`"),
         ("g", "\"g\" is ignored"),
     ] {
-        let found = look_up(
-            server,
-            &format!("SELECT username AS user, {column} FROM mailbox"),
-            ANN,
-            "imap",
-        );
+        let found = look_up(server, &format!("SELECT username AS user, {column} FROM mailbox"), ANN, "imap");
         assert!(found.contains(expected), "{column}: {found}");
     }
 }
@@ -224,15 +178,11 @@ fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database()
     const SECRET: &str = "Hello world!";
     let mut database = MariaDb::start();
     database.server.stop();
-    database
-        .server
-        .reconfigure(|options| options.set("identity", "mail_ttl", "\"1h\""));
+    database.server.reconfigure(|options| options.set("identity", "mail_ttl", "\"1h\""));
     database.server.restart();
     let server = &database.server;
     let only_user = |user: &str| {
-        database.reset(&format!(
-            "CREATE TABLE mailbox SELECT '{user}' username, '{HASH}' password"
-        ));
+        database.reset(&format!("CREATE TABLE mailbox SELECT '{user}' username, '{HASH}' password"));
     };
     let assert_reply = |recipient: &str, code: &str| {
         let reply = deliver(server, recipient);
@@ -242,10 +192,7 @@ fn user_gets_no_second_account_between_a_rename_and_the_change_in_the_database()
     assert_reply(ANN, "250");
 
     let renamed = server.administer(&["account", "rename", ANN, RENAMED], "");
-    assert!(
-        renamed.status.success() && renamed.errors.contains("change it there"),
-        "{renamed}"
-    );
+    assert!(renamed.status.success() && renamed.errors.contains("change it there"), "{renamed}");
     assert_reply(ANN, "451");
     assert_eq!(login(server, ANN, SECRET), "UNAVAILABLE");
     wait::until("the warning with the remedy", || {
@@ -267,15 +214,12 @@ fn new_login_name_defers_mail_if_the_query_finds_no_address() {
     let mut database = MariaDb::start();
     let query = "\"SELECT email AS user, password FROM mailbox WHERE login = '%n'\"";
     database.server.stop();
-    database
-        .server
-        .reconfigure(|options| options.set("sql", "query", query));
+    database.server.reconfigure(|options| options.set("sql", "query", query));
     database.server.restart();
     let server = &database.server;
     for name in ["web12p1", "web13p1"] {
-        database.reset(&format!(
-            "CREATE TABLE mailbox SELECT '{name}' login, '{ANN}' email, '{HASH}' password"
-        ));
+        database
+            .reset(&format!("CREATE TABLE mailbox SELECT '{name}' login, '{ANN}' email, '{HASH}' password"));
         assert_eq!(login(server, name, "Hello world!"), "OK");
         assert!(deliver(server, ANN).starts_with("250"), "{name}");
         database.reset("CREATE TABLE mailbox (login text, email text, password text)");
@@ -294,14 +238,8 @@ fn recipes_of_mailcow_and_postfixadmin_keep_their_restrictions() {
         "mailcow",
         tables,
         &[
-            (
-                "mailbox SET attributes = '{\"imap_access\": \"1\"}'",
-                "imap submission lmtp",
-            ),
-            (
-                "mailbox SET attributes = '{\"imap_access\": \"0\"}'",
-                "submission lmtp",
-            ),
+            ("mailbox SET attributes = '{\"imap_access\": \"1\"}'", "imap submission lmtp"),
+            ("mailbox SET attributes = '{\"imap_access\": \"0\"}'", "submission lmtp"),
             ("mailbox SET attributes = '{\"force_pw_update\": \"1\"}'", "lmtp"),
             ("mailbox SET active = 2", "lmtp"),
             ("mailbox SET authsource = 'ldap'", "lmtp"),
@@ -359,15 +297,12 @@ fn shared_alias_reaches_all_its_users_and_follows_the_database() {
     let mut database = MariaDb::start();
     let query = "\"SELECT username AS user, password, alias AS aliases FROM mailbox WHERE '%u' IN (username, alias)\"";
     database.server.stop();
-    database
-        .server
-        .reconfigure(|options| options.set("sql", "query", query));
+    database.server.reconfigure(|options| options.set("sql", "query", query));
     database.server.restart();
     shared_aliases::check(&database.server, |aliases| {
         let users = shared_aliases::USERS.into_iter().zip(aliases);
-        let rows: Vec<_> = users
-            .map(|(user, alias)| format!("('{user}', '{HASH}', NULLIF('{alias}', ''))"))
-            .collect();
+        let rows: Vec<_> =
+            users.map(|(user, alias)| format!("('{user}', '{HASH}', NULLIF('{alias}', ''))")).collect();
         database.reset(&format!(
             "CREATE TABLE mailbox (username text, password text, alias text); INSERT INTO mailbox VALUES {}",
             rows.join(", ")

@@ -21,25 +21,12 @@ impl Directory {
         let scratch = Scratch::new();
         let (certificate, key) = (scratch.join("ldap.pem"), scratch.join("ldap.key"));
         Program::new("openssl")
-            .arguments([
-                "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=ldap",
-            ])
+            .arguments(["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=ldap"])
             .arguments(["-out", &path_string(&certificate), "-keyout", &path_string(&key)])
             .succeed();
-        let (process, address) = slapd(
-            &scratch,
-            &Certificates {
-                ca: certificate.clone(),
-                certificate: certificate.clone(),
-                key,
-            },
-        );
-        Self {
-            _process: process,
-            url: format!("ldap://{address}"),
-            certificate,
-            scratch,
-        }
+        let (process, address) =
+            slapd(&scratch, &Certificates { ca: certificate.clone(), certificate: certificate.clone(), key });
+        Self { _process: process, url: format!("ldap://{address}"), certificate, scratch }
     }
 
     fn options(&self) -> ServerOptions {
@@ -57,26 +44,14 @@ impl Directory {
 
     fn change_entry(&self, uid: &str, change: &str) {
         Program::new("ldapmodify")
-            .arguments([
-                "-x",
-                "-ZZ",
-                "-o",
-                "tls_reqcert=never",
-                "-e",
-                "relax",
-                "-H",
-                &self.url,
-            ])
+            .arguments(["-x", "-ZZ", "-o", "tls_reqcert=never", "-e", "relax", "-H", &self.url])
             .arguments(["-D", "cn=facteur,dc=example,dc=org", "-w", "a secret"])
             .input(format!("dn: uid={uid},dc=example,dc=org\nchangetype: {change}\n").as_str())
             .succeed();
     }
 
     fn set(&self, attribute: &str, values: &[&str]) {
-        let values: Vec<String> = values
-            .iter()
-            .map(|value| format!("\n{attribute}: {value}"))
-            .collect();
+        let values: Vec<String> = values.iter().map(|value| format!("\n{attribute}: {value}")).collect();
         self.change(&format!("modify\nreplace: {attribute}{}", values.concat()));
     }
 }
@@ -85,15 +60,8 @@ impl Directory {
 fn lock_applies_to_app_passwords_and_not_to_mail() {
     let directory = Directory::start();
     let server = Server::start_with(directory.options());
-    let offered = Imap::connect(server.access())
-        .unwrap()
-        .ok("CAPABILITY")
-        .lines()
-        .concat();
-    assert!(
-        offered.contains("AUTH=PLAIN") && !offered.contains("SCRAM"),
-        "{offered}"
-    );
+    let offered = Imap::connect(server.access()).unwrap().ok("CAPABILITY").lines().concat();
+    assert!(offered.contains("AUTH=PLAIN") && !offered.contains("SCRAM"), "{offered}");
     assert_eq!(login(&server, "jdoe", "pencil"), "OK");
     let app_password = add_app_password(&server, JOHN);
     // A lock by an administrator, a lockout that is over, and none.
@@ -173,11 +141,7 @@ fn new_login_name_defers_mail_if_the_filter_finds_no_address() {
 #[test]
 fn second_server_answers_for_a_silent_one_with_the_hashes_of_directories() {
     let (directory, silent) = (Directory::start(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let urls = format!(
-        "[\"ldap://{}\", {:?}]",
-        silent.local_addr().unwrap(),
-        directory.url
-    );
+    let urls = format!("[\"ldap://{}\", {:?}]", silent.local_addr().unwrap(), directory.url);
     let server = Server::start_with(directory.options().set("ldap", "urls", &urls).set(
         "ldap",
         "password_attribute",
@@ -208,27 +172,13 @@ fn config_check_names_the_setting_that_cannot_work() {
         ("ldap.base", "dc=example,dc=com"),
         ("ldap.filter", "(mail=%u"),
         ("ldap.filter", "(uid=jdoe)"),
-        (
-            "ldap.urls",
-            &format!("{}, ldap://{}", directory.url, free_address()),
-        ),
+        ("ldap.urls", &format!("{}, ldap://{}", directory.url, free_address())),
         ("ldap.ca_file", &path_string(&other)),
         ("identity.default_scheme", "SHA-CRYPT"),
     ] {
-        let checked = server.administer(
-            &[
-                "config",
-                "check",
-                "--connect",
-                "--set",
-                &format!("{setting}={value}"),
-            ],
-            "",
-        );
-        assert!(
-            !checked.status.success() && checked.errors.contains(&format!("`{setting}`")),
-            "{checked}"
-        );
+        let checked =
+            server.administer(&["config", "check", "--connect", "--set", &format!("{setting}={value}")], "");
+        assert!(!checked.status.success() && checked.errors.contains(&format!("`{setting}`")), "{checked}");
     }
 }
 
@@ -241,10 +191,11 @@ fn shared_alias_reaches_all_its_users_and_follows_the_directory() {
         directory.change_entry(user, &format!("add\n{entry}"));
     }
     // The standard schemas have no attribute for aliases.
-    let options = directory
-        .options()
-        .set("ldap", "filter", "\"(|(mail=%u)(description=%u))\"")
-        .set("ldap", "alias_attribute", "\"description\"");
+    let options = directory.options().set("ldap", "filter", "\"(|(mail=%u)(description=%u))\"").set(
+        "ldap",
+        "alias_attribute",
+        "\"description\"",
+    );
     shared_aliases::check(&Server::start_with(options), |aliases| {
         for (user, alias) in shared_aliases::USERS.into_iter().zip(aliases) {
             let value = match alias {

@@ -25,9 +25,7 @@ impl Site {
 
     /// Leaves one line in the file, with this name and these fields.
     fn write(&self, name: &str, fields: &str) {
-        let next = self
-            .scratch
-            .file("users.new", format!("{name}:{HASH}::::::{fields}\n"));
+        let next = self.scratch.file("users.new", format!("{name}:{HASH}::::::{fields}\n"));
         std::fs::rename(next, self.scratch.join("users")).expect("replaced");
     }
 
@@ -98,17 +96,11 @@ fn account_with_a_local_password_is_linked_again() {
         assert!(site.login_names(ANNA).is_null());
         site.server.admin_ok(&[&link[..], naming].concat());
         let shown = site.server.admin_ok(&["account", "show", ANNA]);
-        assert!(
-            shown.contains("Login names") && shown.contains("web12p1"),
-            "{shown}"
-        );
+        assert!(shown.contains("Login names") && shown.contains("web12p1"), "{shown}");
     }
     let wrong = [&link[..], &["--login-name", "web13p1"][..]].concat();
     let refused = site.server.administer(&wrong, "");
-    assert!(
-        refused.errors.contains("under the login name web13p1"),
-        "{refused}"
-    );
+    assert!(refused.errors.contains("under the login name web13p1"), "{refused}");
 
     site.write("ben@example.org", "");
     assert_eq!(site.deliver(ANNA), "550");

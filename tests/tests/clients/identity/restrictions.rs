@@ -18,9 +18,7 @@ const ANN: &str = "ann@example.org";
 /// Sends a line, and returns whether the first reply that starts with `yes` or `no` starts with `yes`.
 fn ask(stream: &mut (impl Read + Write), line: &str, [yes, no]: [&str; 2]) -> bool {
     stream.write_all(line.as_bytes()).expect("a connection");
-    let mut replies = BufReader::with_capacity(1, stream)
-        .lines()
-        .map(|reply| reply.expect("a reply"));
+    let mut replies = BufReader::with_capacity(1, stream).lines().map(|reply| reply.expect("a reply"));
     let verdict = replies.find(|reply| reply.starts_with(yes) || reply.starts_with(no));
     verdict.expect("a verdict").starts_with(yes)
 }
@@ -31,22 +29,13 @@ fn authenticate(
     mechanism: &str,
     message: &str,
 ) -> bool {
-    let (mut plain, message) = (
-        TcpStream::connect(address).expect("a listener"),
-        STANDARD.encode(message),
-    );
+    let (mut plain, message) = (TcpStream::connect(address).expect("a listener"), STANDARD.encode(message));
     let (line, replies) = match protocol {
-        "imaps" => (
-            format!("a AUTHENTICATE {mechanism} {message}\r\n"),
-            ["a OK", "a NO"],
-        ),
+        "imaps" => (format!("a AUTHENTICATE {mechanism} {message}\r\n"), ["a OK", "a NO"]),
         "pop3s" => (format!("AUTH {mechanism} {message}\r\n"), ["+OK", "-ERR"]),
         "managesieve" => {
             assert!(ask(&mut plain, "", ["OK", "NO"]) && ask(&mut plain, "STARTTLS\r\n", ["OK", "NO"]));
-            (
-                format!("AUTHENTICATE \"{mechanism}\" \"{message}\"\r\n"),
-                ["OK", "NO"],
-            )
+            (format!("AUTHENTICATE \"{mechanism}\" \"{message}\"\r\n"), ["OK", "NO"])
         }
         _ => {
             let line = format!(
@@ -57,10 +46,7 @@ fn authenticate(
     };
     let connection = ClientConnection::new(Arc::clone(tls), Certificates::server_name()).expect("a client");
     let mut stream = StreamOwned::new(connection, plain);
-    assert!(
-        ask(&mut stream, "", [&replies[0].replace('a', "*"), replies[1]]),
-        "no greeting"
-    );
+    assert!(ask(&mut stream, "", [&replies[0].replace('a', "*"), replies[1]]), "no greeting");
     ask(&mut stream, &line, replies)
 }
 
@@ -82,30 +68,20 @@ fn start_on_all_protocols(mut options: ServerOptions) -> (Server, Vec<(&'static 
 }
 
 fn bearer(issuer: &Issuer, named: &str, user: &str) -> String {
-    format!(
-        "user={named}\u{1}auth=Bearer {}\u{1}\u{1}",
-        issuer.token(user, "mail", 3_000)
-    )
+    format!("user={named}\u{1}auth=Bearer {}\u{1}\u{1}", issuer.token(user, "mail", 3_000))
 }
 
 #[test]
 fn every_credential_follows_the_source_on_every_protocol() {
     let (scratch, issuer) = (Scratch::new(), Issuer::start(ANN));
-    let validity = Validity {
-        issued: Clock::system().now(),
-        lasts: Duration::from_secs(86_400),
-    };
+    let validity = Validity { issued: Clock::system().now(), lasts: Duration::from_secs(86_400) };
     let ca = CertificateAuthority::create("Clients", validity).expect("a CA");
     let store =
         |password: &str, fields: &str| scratch.file("users", format!("{ANN}:{password}::::::{fields}\n"));
     let options = with_issuer(with_source("passwd-file"), &issuer)
         .set("identity", "passwd_file", &quoted(&store(HASH, "")))
         .set("auth", "master_users", &format!("[{:?}]", ACCOUNTS[0]))
-        .set(
-            "tls",
-            "client_ca_file",
-            &quoted(&scratch.file("clients.pem", ca.certificate_pem())),
-        );
+        .set("tls", "client_ca_file", &quoted(&scratch.file("clients.pem", ca.certificate_pem())));
     let (server, listeners) = start_on_all_protocols(options);
     let own = ca.issue_client(ANN, validity).unwrap();
     let trusted = std::fs::read(&server.access().certificates.ca).unwrap();
@@ -129,9 +105,8 @@ fn every_credential_follows_the_source_on_every_protocol() {
     ];
     let check = |state: &str, expected: bool| {
         std::thread::scope(|scope| {
-            for (listener, (mechanism, message)) in listeners
-                .iter()
-                .flat_map(|listener| credentials.iter().map(move |one| (*listener, one)))
+            for (listener, (mechanism, message)) in
+                listeners.iter().flat_map(|listener| credentials.iter().map(move |one| (*listener, one)))
             {
                 // The MTA ends the TLS connection of a submission.
                 if (listener.0, *mechanism) != ("sasl", "EXTERNAL") {
@@ -170,16 +145,8 @@ fn further_issuer_speaks_only_for_its_domains() {
     let server = Server::start_with(
         with_issuer(ServerOptions::default(), &main)
             .set("identity", "accounts_by_token", "true")
-            .set(
-                "oauth",
-                "other_issuers",
-                &format!("[\"{}={}\"]", other.url(""), other.url("/keys")),
-            )
-            .set(
-                "oauth",
-                "issuer_domains",
-                &format!("[\"Example.net={}\"]", other.url("")),
-            ),
+            .set("oauth", "other_issuers", &format!("[\"{}={}\"]", other.url(""), other.url("/keys")))
+            .set("oauth", "issuer_domains", &format!("[\"Example.net={}\"]", other.url(""))),
     );
     for (issuer, user, expected) in [
         (&main, ANN, "a OK"),
@@ -188,16 +155,9 @@ fn further_issuer_speaks_only_for_its_domains() {
         (&stranger, "bob@example.net", "+ "),
     ] {
         let mut client = Imap::connect(server.access()).expect("a greeting");
-        let line = format!(
-            "a AUTHENTICATE XOAUTH2 {}\r\n",
-            STANDARD.encode(bearer(issuer, user, user))
-        );
+        let line = format!("a AUTHENTICATE XOAUTH2 {}\r\n", STANDARD.encode(bearer(issuer, user, user)));
         client.send(line.as_bytes()).expect("a connection");
         let response = client.read_response(Duration::from_secs(60)).expect("a response");
-        assert!(
-            response.starts_with(expected.as_bytes()),
-            "{user}: {}",
-            response.escape_ascii()
-        );
+        assert!(response.starts_with(expected.as_bytes()), "{user}: {}", response.escape_ascii());
     }
 }

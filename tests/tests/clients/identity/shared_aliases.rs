@@ -2,13 +2,8 @@
 
 use super::*;
 
-pub(super) const USERS: [&str; 5] = [
-    "ann@example.org",
-    "ben@example.org",
-    "cleo@example.org",
-    "dan@example.org",
-    "eve@example.org",
-];
+pub(super) const USERS: [&str; 5] =
+    ["ann@example.org", "ben@example.org", "cleo@example.org", "dan@example.org", "eve@example.org"];
 
 const INFO: &str = "info@example.org";
 const SALES: &str = "sales@example.org";
@@ -27,17 +22,10 @@ pub(super) fn check(server: &Server, set_aliases: impl Fn(Aliases)) {
     };
     let assert_copies = |expected: [u64; USERS.len()]| {
         wait::until("empty queues", || {
-            let is_empty = |team| {
-                !server
-                    .admin_ok(&["queue", "list", team])
-                    .contains("ada@example.net")
-            };
+            let is_empty = |team| !server.admin_ok(&["queue", "list", team]).contains("ada@example.net");
             (is_empty(INFO) && is_empty(SALES)).then_some(())
         });
-        assert_eq!(
-            USERS.map(|user| messages_of(server, user, "Hello world!")),
-            expected
-        );
+        assert_eq!(USERS.map(|user| messages_of(server, user, "Hello world!")), expected);
     };
 
     // Only Cleo has an account, which has taken her alias.

@@ -54,13 +54,7 @@ impl Site {
             .arg(scratch.file("nginx.conf", configuration));
         let nginx = Process::start(&mut command, &scratch.join("nginx.log"));
         wait::until("nginx", || TcpStream::connect(http).ok());
-        Self {
-            server,
-            https,
-            http,
-            nginx,
-            _scratch: scratch,
-        }
+        Self { server, https, http, nginx, _scratch: scratch }
     }
 }
 
@@ -69,9 +63,7 @@ fn status(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).expect("a connection");
     stream.set_read_timeout(Some(wait::LIMIT)).expect("a timeout");
     stream.write_all(request.as_bytes()).expect("a request");
-    HttpMessage::read(&mut BufReader::new(stream))
-        .expect("a response")
-        .start
+    HttpMessage::read(&mut BufReader::new(stream)).expect("a response").start
 }
 
 #[test]
@@ -100,21 +92,11 @@ fn refused_uploads_disturb_nobody() {
 fn a_forwarded_address_with_a_port_is_the_clients() {
     let site = Site::start();
     let user = &site.server.access().user;
-    let head = Jmap::connect(site.http, user)
-        .expect("a session")
-        .head("GET /.well-known/jmap/", 0);
-    site.server.admin_ok(&[
-        "account",
-        "allow",
-        user,
-        "--networks",
-        "127.0.0.0/8,198.51.100.0/24",
-    ]);
-    for (forwarded, expected) in [
-        ("192.0.2.7:51234", "403"),
-        ("198.51.100.7:51234", "200"),
-        ("unknown", "403"),
-    ] {
+    let head = Jmap::connect(site.http, user).expect("a session").head("GET /.well-known/jmap/", 0);
+    site.server.admin_ok(&["account", "allow", user, "--networks", "127.0.0.0/8,198.51.100.0/24"]);
+    for (forwarded, expected) in
+        [("192.0.2.7:51234", "403"), ("198.51.100.7:51234", "200"), ("unknown", "403")]
+    {
         let request = head.replace("Host:", &format!("X-Forwarded-For: {forwarded}\r\nHost:"));
         let line = status(site.http, &request);
         assert!(line.contains(expected), "{forwarded}: {line}");
@@ -127,20 +109,12 @@ fn the_address_of_the_proxy_protocol_is_the_clients() {
     let mut server =
         Server::start_with(ServerOptions::default().set("jmap", "http", &format!("[\"{http}\"]")));
     let user = server.access().user.clone();
-    let head = Jmap::connect(http, &user)
-        .expect("a session")
-        .head("GET /.well-known/jmap", 0);
+    let head = Jmap::connect(http, &user).expect("a session").head("GET /.well-known/jmap", 0);
     server.admin_ok(&["account", "allow", &user, "--networks", "127.0.0.7"]);
     server.stop();
     server.reconfigure(|options| options.set("listen", "http_proxy_protocol_from", "[\"127.0.0.1\"]"));
     server.restart();
-    for (client, expected) in [
-        ("127.0.0.7", "HTTP/1.1 200 OK"),
-        ("127.0.0.8", "HTTP/1.1 403 Forbidden"),
-    ] {
-        assert_eq!(
-            status(http, &format!("PROXY TCP4 {client} 127.0.0.1 50000 80\r\n{head}")),
-            expected
-        );
+    for (client, expected) in [("127.0.0.7", "HTTP/1.1 200 OK"), ("127.0.0.8", "HTTP/1.1 403 Forbidden")] {
+        assert_eq!(status(http, &format!("PROXY TCP4 {client} 127.0.0.1 50000 80\r\n{head}")), expected);
     }
 }

@@ -32,10 +32,7 @@ impl Recovery {
         }
         old.admin_ok(&["backup"]);
         for (client, account) in clients.iter_mut().zip(ACCOUNTS) {
-            client.append_all(
-                "INBOX",
-                &["Second", "Third"].map(|subject| mail::message(subject, account)),
-            );
+            client.append_all("INBOX", &["Second", "Third"].map(|subject| mail::message(subject, account)));
             client.ok("SELECT INBOX");
             client.ok("UID STORE 1 +FLAGS.SILENT (\\Flagged)");
             client.ok("SETMETADATA INBOX (/private/comment \"later\")");
@@ -43,36 +40,21 @@ impl Recovery {
             await_saved(&old, account, client);
         }
         let expected = contents(&old);
-        let lost = json(&old, &["backup", "list"])["cluster"]
-            .as_str()
-            .expect("an id")
-            .to_owned();
+        let lost = json(&old, &["backup", "list"])["cluster"].as_str().expect("an id").to_owned();
         old.kill();
         let server = Server::start_process(saving_to(&scratch).set("backup", "log_interval", "\"1d\""));
-        Self {
-            scratch,
-            lost,
-            expected,
-            server,
-        }
+        Self { scratch, lost, expected, server }
     }
 
     fn groups(&self) -> PathBuf {
-        self.scratch
-            .join("backups")
-            .join("clusters")
-            .join(&self.lost)
-            .join("groups")
+        self.scratch.join("backups").join("clusters").join(&self.lost).join("groups")
     }
 
     /// Runs a command on the lost cluster's backup. Returns its exit code and JSON output.
     fn run(&self, command: &[&str]) -> (Option<i32>, Value) {
         let arguments = [command, &["--from", &self.lost, "--output", "json"]].concat();
         let ended = self.server.administer(&arguments, "");
-        (
-            ended.status.code(),
-            serde_json::from_slice(&ended.output).unwrap_or_default(),
-        )
+        (ended.status.code(), serde_json::from_slice(&ended.output).unwrap_or_default())
     }
 
     fn remove_accounts(&self) {
@@ -87,14 +69,9 @@ fn contents(server: &Server) -> Vec<Vec<Fetched>> {
     let of_account = |account| {
         let mut client = Imap::login_as(server.access(), account);
         client.ok("EXAMINE Saved");
-        for (query, expected) in [
-            ("GETMETADATA INBOX /private/comment", "later"),
-            ("GETACL INBOX", "anyone"),
-        ] {
-            assert!(
-                client.ok(query).lines().concat().contains(expected),
-                "{account}: {query}"
-            );
+        for (query, expected) in [("GETMETADATA INBOX /private/comment", "later"), ("GETACL INBOX", "anyone")]
+        {
+            assert!(client.ok(query).lines().concat().contains(expected), "{account}: {query}");
         }
         let mut messages = without_uids(client.dump("INBOX"));
         messages.sort_by(|one, other| one.body.cmp(&other.body));
@@ -106,24 +83,14 @@ fn contents(server: &Server) -> Vec<Vec<Fetched>> {
 /// Returns the totals of found, stored, already present, skipped and failed messages.
 fn balance(accounts: &Value) -> [u64; 5] {
     let accounts = accounts.as_array().expect("an array");
-    ["found", "stored", "already_present", "skipped", "failed"].map(|key| {
-        accounts
-            .iter()
-            .map(|account| account[key].as_u64().expect("a count"))
-            .sum()
-    })
+    ["found", "stored", "already_present", "skipped", "failed"]
+        .map(|key| accounts.iter().map(|account| account[key].as_u64().expect("a count")).sum())
 }
 
 /// Returns the part of a file's path that a report must contain. For a missing log file, only the first index is known.
 fn expected_name(file: &Path, groups: &Path) -> String {
-    let name = file
-        .strip_prefix(groups)
-        .expect("in the backup")
-        .display()
-        .to_string();
-    name.find("/log/")
-        .map_or(&name[..], |at| &name[..at + "/log/".len() + 16])
-        .to_owned()
+    let name = file.strip_prefix(groups).expect("in the backup").display().to_string();
+    name.find("/log/").map_or(&name[..], |at| &name[..at + "/log/".len() + 16]).to_owned()
 }
 
 #[test]
@@ -131,10 +98,7 @@ fn restore_completes_accounts_once_any_damaged_file_is_back() {
     let recovery = Recovery::new();
     let mut incomplete = 0;
     for (number, file) in damage::files(&recovery.groups()).iter().enumerate() {
-        let (whole, name) = (
-            fs::read(file).expect("a file"),
-            expected_name(file, &recovery.groups()),
-        );
+        let (whole, name) = (fs::read(file).expect("a file"), expected_name(file, &recovery.groups()));
         // The backup crate's tests apply all three kinds of damage to every file.
         match number % 3 {
             0 => fs::remove_file(file).expect("removed"),
@@ -155,10 +119,7 @@ fn restore_completes_accounts_once_any_damaged_file_is_back() {
         fs::write(file, whole).expect("written");
         let (again, report) = recovery.run(&["restore", "--all"]);
         assert_eq!(again, Some(0), "{case} {report}");
-        assert!(
-            restored != Some(0) || balance(&report) == [0; 5],
-            "{case} {report}"
-        );
+        assert!(restored != Some(0) || balance(&report) == [0; 5], "{case} {report}");
         assert!(contents(&recovery.server) == recovery.expected, "{case} {report}");
         recovery.remove_accounts();
     }
@@ -190,30 +151,15 @@ fn restore_reports_what_is_missing_and_never_reuses_a_uid() {
     assert!(!server.admin_ok(&["account", "list"]).contains(ALICE));
     let (code, _) = recovery.run(&["restore", ALICE, "--mailbox", "INBOX", "--uid", "99"]);
     assert_eq!(code, Some(65));
-    let (code, report) = recovery.run(&[
-        "restore",
-        ALICE,
-        "--mailbox",
-        "INBOX",
-        "--uid",
-        "1",
-        "--uid",
-        "99",
-        "--dry-run",
-    ]);
-    assert!(
-        code == DAMAGED && report.to_string().contains("UID 99"),
-        "{report}"
-    );
+    let (code, report) =
+        recovery.run(&["restore", ALICE, "--mailbox", "INBOX", "--uid", "1", "--uid", "99", "--dry-run"]);
+    assert!(code == DAMAGED && report.to_string().contains("UID 99"), "{report}");
 
     let last_group = recovery.groups().join("2");
     fs::rename(&last_group, &moved).expect("moved");
     for command in [&["backup", "verify"][..], &["restore", "--all", "--dry-run"]] {
         let (code, report) = recovery.run(command);
-        assert!(
-            code == DAMAGED && report.to_string().contains("group 2 is missing"),
-            "{report}"
-        );
+        assert!(code == DAMAGED && report.to_string().contains("group 2 is missing"), "{report}");
     }
     fs::rename(&moved, &last_group).expect("moved");
 
@@ -225,10 +171,7 @@ fn restore_reports_what_is_missing_and_never_reuses_a_uid() {
     let planned = recovery.run(&["restore", "--all", "--dry-run"]);
     let (code, report) = recovery.run(&["restore", "--all"]);
     let [found, stored, _, skipped, failed] = balance(&report);
-    assert!(
-        (code, found, skipped) == (DAMAGED, 6, 3) && failed > 0,
-        "{report}"
-    );
+    assert!((code, found, skipped) == (DAMAGED, 6, 3) && failed > 0, "{report}");
     assert_eq!((planned.0, balance(&planned.1)), (code, balance(&report)));
 
     let mut client = Imap::login(server.access());
@@ -244,10 +187,7 @@ fn restore_reports_what_is_missing_and_never_reuses_a_uid() {
         inbox.len() == 2 && inbox.iter().any(|message| message.body == *body),
         "the deleted one stays deleted"
     );
-    assert_eq!(
-        inbox.iter().filter(|message| message.uid >= seen_next).count() as u64,
-        failed
-    );
+    assert_eq!(inbox.iter().filter(|message| message.uid >= seen_next).count() as u64, failed);
     assert_eq!(numbers(&mut client, "INBOX")[0], validity);
 }
 
@@ -280,10 +220,7 @@ fn rejected_mailbox_does_not_stop_restore() {
     server.admin_ok(&["backup"]);
     let ended = server.administer(&["restore", ALICE, "--output", "json"], "");
     let report: Value = serde_json::from_slice(&ended.output).expect("JSON");
-    assert_eq!(
-        (ended.status.code(), balance(&report)),
-        (DAMAGED, [2, 1, 0, 0, 1])
-    );
+    assert_eq!((ended.status.code(), balance(&report)), (DAMAGED, [2, 1, 0, 0, 1]));
     assert!(report[0]["failures"].to_string().contains(&longest), "{report}");
     assert_eq!(client.count("Restored/Work"), 1);
 }

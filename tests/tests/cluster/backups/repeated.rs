@@ -38,13 +38,8 @@ fn repeated_and_concurrent_restores_store_each_message_once() {
     old.stop();
     let mut later = damage::files(&scratch.join("backups"));
     later.retain(|file| is_log(file) && !earlier.contains(file));
-    let lost: Vec<_> = later
-        .iter()
-        .map(|file| (file, fs::read(file).expect("a file")))
-        .collect();
-    later
-        .iter()
-        .for_each(|file| fs::remove_file(file).expect("removed"));
+    let lost: Vec<_> = later.iter().map(|file| (file, fs::read(file).expect("a file"))).collect();
+    later.iter().for_each(|file| fs::remove_file(file).expect("removed"));
 
     // The user renames mailboxes between a partial restore and its completion.
     let server = Server::start_process(saving_to(&scratch));
@@ -65,10 +60,7 @@ fn repeated_and_concurrent_restores_store_each_message_once() {
 
     assert_eq!(restore(&server, &command), (0, 2));
     assert_eq!(mailboxes(&mut client), renamed);
-    assert_eq!(
-        restore(&server, &[&command[..], &["--in-place"]].concat()),
-        (0, 2)
-    );
+    assert_eq!(restore(&server, &[&command[..], &["--in-place"]].concat()), (0, 2));
     assert!(!mailboxes(&mut client).concat().contains("Work"));
 
     client.ok("SELECT Projects");
@@ -96,15 +88,10 @@ fn restores_through_different_nodes_store_each_message_once() {
         )
     });
     let mut client = Imap::login(cluster.access());
-    let messages: Vec<_> = (0..50)
-        .map(|number| mail::message(&format!("m{number}"), "text"))
-        .collect();
+    let messages: Vec<_> = (0..50).map(|number| mail::message(&format!("m{number}"), "text")).collect();
     client.append_all("INBOX", &messages);
     cluster.nodes[0].admin_ok(&["backup"]);
-    for command in [
-        &[ALICE, "--to", "copy@example.org"][..],
-        &[ALICE, "--mailbox", "INBOX"],
-    ] {
+    for command in [&[ALICE, "--to", "copy@example.org"][..], &[ALICE, "--mailbox", "INBOX"]] {
         let mut balances = std::thread::scope(|scope| {
             let nodes = [0, 1, 2].map(|number| &cluster.nodes[number]);
             let restores = nodes.map(|node| scope.spawn(move || restore(node, command)));
@@ -167,15 +154,8 @@ fn new_site_has_the_same_ids_and_removed_accounts_and_names_the_tokens() {
 
     let server = Server::start_process(options());
     let restored = server.administer(&["restore", "--all", "--from", &from], "");
-    for note in [
-        "restored as a removed account",
-        "1 API token not restored",
-        ": portal;",
-    ] {
-        assert!(
-            restored.status.success() && restored.errors.contains(note),
-            "{restored}"
-        );
+    for note in ["restored as a removed account", "1 API token not restored", ": portal;"] {
+        assert!(restored.status.success() && restored.errors.contains(note), "{restored}");
     }
     assert_eq!(shown(&server), expected);
     server.admin_ok(&["account", "restore", ALICE]);
@@ -195,11 +175,7 @@ fn dry_run_predicts_a_refused_address() {
             let command = [&["restore", ALICE, "--to", to, "--output", "json"], option].concat();
             let ended = server.administer(&command, "");
             let report: Value = serde_json::from_slice(&ended.output).unwrap_or_default();
-            (
-                ended.status.code(),
-                report[0]["failed"].clone(),
-                report[0]["failures"].clone(),
-            )
+            (ended.status.code(), report[0]["failed"].clone(), report[0]["failures"].clone())
         });
         assert_eq!((planned.0, &planned), (Some(code), &real));
     }
@@ -225,10 +201,7 @@ fn account_saved_while_restoring_is_reported_as_incomplete() {
     let show = |at: &str| server.administer(&["backup", "show", ALICE, "--mailbox", "INBOX", "--at", at], "");
     let at = timestamp(times[times.partition_point(|at| !show(&timestamp(*at)).text().contains("First"))]);
     let copy = ["restore", ALICE, "--to", "copy@example.org"];
-    for ended in [
-        show(&at),
-        server.administer(&[&copy[..], &["--at", &at]].concat(), ""),
-    ] {
+    for ended in [show(&at), server.administer(&[&copy[..], &["--at", &at]].concat(), "")] {
         assert!(
             ended.status.code() == Some(70) && ended.errors.contains("while it was being restored"),
             "{ended}"

@@ -31,10 +31,7 @@ fn lose_a_server(scratch: &Scratch) -> String {
 
 fn copy_without_packs(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a directory");
-    for entry in std::fs::read_dir(from)
-        .expect("a directory")
-        .map(|entry| entry.expect("an entry"))
-    {
+    for entry in std::fs::read_dir(from).expect("a directory").map(|entry| entry.expect("an entry")) {
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
         if !path.is_dir() {
             std::fs::copy(path, copy).expect("a file");
@@ -51,11 +48,7 @@ fn nodes_share_a_restore_and_one_with_an_incomplete_backup_loses_nothing() {
     let from = lose_a_server(&scratch);
     copy_without_packs(&scratch.join("backups"), &elsewhere.join("backups"));
     let cluster = Cluster::build(Plan::default(), |party, options| {
-        let directory = if party == Party::Node(2) {
-            &elsewhere
-        } else {
-            &scratch
-        };
+        let directory = if party == Party::Node(2) { &elsewhere } else { &scratch };
         options.set("storage", "groups", "3").set(
             "backup",
             "place",
@@ -64,10 +57,7 @@ fn nodes_share_a_restore_and_one_with_an_incomplete_backup_loses_nothing() {
     });
     let arguments = ["--all", "--from", &from];
     let all = USERS as u64 + 1;
-    assert_eq!(
-        restore(&cluster.nodes[0], &[&arguments[..], &["--dry-run"]].concat()),
-        (all, 0)
-    );
+    assert_eq!(restore(&cluster.nodes[0], &[&arguments[..], &["--dry-run"]].concat()), (all, 0));
     assert!(Imap::try_login(cluster.access(), &user(0)).is_err());
     assert_eq!(restore(&cluster.nodes[0], &arguments), (all, 0));
     assert!(cluster.nodes[1].output().contains(FINISHED));

@@ -70,9 +70,7 @@ pub fn jmap_transfers() -> Site {
     );
     Imap::login(site.access()).append_to_inbox(&incompressible("Large", LARGE_BYTES));
     let mut user = Jmap::connect(jmap, &site.access().user).expect("a session");
-    let email = user
-        .call("Email/get", json!({ "properties": ["blobId"] }))
-        .expect("a response");
+    let email = user.call("Email/get", json!({ "properties": ["blobId"] })).expect("a response");
     let blob = email["list"][0]["blobId"].as_str().expect("an ID");
     let heads = [
         user.head(&format!("GET /jmap/download/{}/{blob}/large", user.account), 0),
@@ -85,10 +83,7 @@ pub fn jmap_transfers() -> Site {
         stream
     }));
     let mut other = Jmap::connect(jmap, &site.access().other_user).expect("a session");
-    assert_eq!(
-        other.call("Email/query", json!({})).expect("a response")["ids"],
-        json!([])
-    );
+    assert_eq!(other.call("Email/query", json!({})).expect("a response")["ids"], json!([]));
     site.holding(stalled)
 }
 
@@ -119,18 +114,13 @@ pub fn notified_clients() -> Site {
     let site = Site::start(|options, _| options);
     let keywords = Vec::from_iter((0..90).map(|number| format!("k{number:0>97}"))).join(" ");
     let mut client = Imap::login(site.access());
-    client
-        .append("INBOX", &keywords, &mail::message("Flagged", "text"))
-        .expect("a response");
+    client.append("INBOX", &keywords, &mail::message("Flagged", "text")).expect("a response");
     multiply(&mut client, 5);
     let mut readers = sessions(&site, READERS);
     for (number, reader) in readers.iter_mut().enumerate() {
         match number % 2 {
             0 => reader.ask("a IDLE", "+"),
-            _ => reader.ask(
-                "a NOTIFY SET (SELECTED (MessageNew MessageExpunge FlagChange))",
-                "a OK",
-            ),
+            _ => reader.ask("a NOTIFY SET (SELECTED (MessageNew MessageExpunge FlagChange))", "a OK"),
         }
     }
     for sign in ['+', '-'].into_iter().cycle().take(CROWD) {
@@ -157,9 +147,7 @@ pub fn removals() -> Site {
             "--id",
             &id,
         ]);
-        wait::until("the removal begins", || {
-            command.output().contains(&id).then_some(())
-        });
+        wait::until("the removal begins", || command.output().contains(&id).then_some(()));
         command.signal(Signal::STOP);
         command
     }));
@@ -188,10 +176,7 @@ fn stall_migration(command: &str, direction: &str) -> Site {
     }
     let (imap, is_export) = (site.access().imap, command == "export");
     let remote = HungServer::after(move |stream| relay_a_little(stream, imap, is_export));
-    let (url, password) = (
-        format!("imap://{}", remote.address),
-        site.scratch.file("password", PASSWORD),
-    );
+    let (url, password) = (format!("imap://{}", remote.address), site.scratch.file("password", PASSWORD));
     let (here, there) = if is_export { (full, empty) } else { (empty, full) };
     let commands = Vec::from_iter(here.iter().zip(there).map(|(here, there)| {
         let password = password.to_string_lossy();
@@ -206,11 +191,7 @@ fn stall_migration(command: &str, direction: &str) -> Site {
 fn relay_a_little(client: &TcpStream, server: SocketAddr, is_upload: bool) -> io::Result<()> {
     const BYTES: u64 = 400_000;
     let server = connect_narrowly(server)?;
-    let (from, mut to) = if is_upload {
-        (client, &server)
-    } else {
-        (&server, client)
-    };
+    let (from, mut to) = if is_upload { (client, &server) } else { (&server, client) };
     let (mut back_from, mut back_to) = (to.try_clone()?, from.try_clone()?);
     std::thread::spawn(move || io::copy(&mut back_from, &mut back_to));
     match io::copy(&mut from.take(BYTES), &mut to)? {
@@ -246,9 +227,7 @@ pub fn backlog() -> Site {
         let user = site.access().user.clone();
         let progress = progress.clone();
         std::thread::spawn(move || {
-            while session
-                .deliver(&user, &mail::large_message("Backlog", 8 << 10))
-                .is_ok()
+            while session.deliver(&user, &mail::large_message("Backlog", 8 << 10)).is_ok()
                 && progress.send(()).is_ok()
             {}
         });

@@ -101,9 +101,7 @@ pub fn backup_directory() -> Site {
     let files = damage::files(&site.scratch.join("backup"));
     files.iter().for_each(|file| hang(file));
     let commands = Vec::from_iter((0..CROWD).map(|_| site.begin_command(&["backup", "list"])));
-    let pids = commands
-        .iter()
-        .map(|command| command.pid().as_raw_nonzero().get().unsigned_abs());
+    let pids = commands.iter().map(|command| command.pid().as_raw_nonzero().get().unsigned_abs());
     await_rest(&Vec::from_iter(pids));
     site.holding(commands)
 }
@@ -112,11 +110,7 @@ pub fn passwd_file() -> Site {
     let site = Site::with_node(|options, scratch| {
         options
             .set("identity", "sources", "[\"accounts\", \"passwd-file\"]")
-            .set(
-                "identity",
-                "passwd_file",
-                &quoted(&scratch.file("users", "# none\n")),
-            )
+            .set("identity", "passwd_file", &quoted(&scratch.file("users", "# none\n")))
             .set("identity", "timeout", "\"100ms\"")
     });
     hang(&site.scratch.join("users"));
@@ -203,9 +197,7 @@ pub fn smarthost() -> Site {
 pub fn rspamd() -> Site {
     let rspamd = HungServer::start();
     let site = Site::with_node(|options, _| {
-        options
-            .set("rspamd", "url", &rspamd.url("http"))
-            .set("rspamd", "timeout", "\"5m\"")
+        options.set("rspamd", "url", &rspamd.url("http")).set("rspamd", "timeout", "\"5m\"")
     });
     let mut client = Imap::login(site.access());
     client.append_to_inbox(&mail::message("Cheap watches", "text"));
@@ -307,15 +299,11 @@ pub fn log_reader() -> Site {
     // The harness needs the log of the first start.
     for server in site.cluster.nodes.iter_mut().chain(&mut site.cluster.proxies) {
         server.reconfigure(|options| {
-            options
-                .set("log", "file", &quoted(&log))
-                .set("log", "level", "\"debug\"")
+            options.set("log", "file", &quoted(&log)).set("log", "level", "\"debug\"")
         });
         server.restart_without_waiting();
     }
-    wait::until("the restart", || {
-        Imap::try_login(site.access(), &site.access().user).ok()
-    });
+    wait::until("the restart", || Imap::try_login(site.access(), &site.access().user).ok());
     run_commands(&site);
     site.holding(reader)
 }
@@ -346,10 +334,7 @@ fn run_commands(site: &Site) {
 fn deliver_to_each(site: &Site, users: &[String]) {
     let replies =
         lmtp::deliver(site.access().lmtp, users, &mail::message("For all", "text")).expect("replies");
-    assert!(
-        replies.iter().all(|reply| reply.starts_with("250")),
-        "{replies:?}"
-    );
+    assert!(replies.iter().all(|reply| reply.starts_with("250")), "{replies:?}");
 }
 
 /// Replaces a file with a FIFO.

@@ -22,9 +22,7 @@ pub fn delayed() -> Site {
 pub fn cut() -> Site {
     let mut site = Site::on_network();
     let leader = site.cluster.leader();
-    site.cluster
-        .network()
-        .partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
+    site.cluster.network().partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
     site
 }
 
@@ -34,19 +32,12 @@ fn a_cut_link_is_named_and_a_session_outlives_the_cut_and_the_repair() {
     let mut session = Imap::login(site.access());
     session.ok("SELECT INBOX");
     let leader = site.cluster.leader();
-    site.cluster
-        .network()
-        .partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
+    site.cluster.network().partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
     session.ok("CREATE During");
     await_problem(site.node(), &format!("proxy-1 cannot reach node-{}", leader + 1));
     site.cluster.network().heal();
     wait::until("the repair", || {
-        (!site
-            .node()
-            .administer(&["doctor"], "")
-            .text()
-            .contains("cannot reach"))
-        .then_some(())
+        (!site.node().administer(&["doctor"], "").text().contains("cannot reach")).then_some(())
     });
     session.ok("CREATE After");
 }

@@ -48,9 +48,7 @@ impl HungServer {
     }
 
     pub fn await_stalled(&self, count: usize) {
-        wait::until("connections to the hung server", || {
-            (self.stalled() >= count).then_some(())
-        });
+        wait::until("connections to the hung server", || (self.stalled() >= count).then_some(()));
     }
 }
 

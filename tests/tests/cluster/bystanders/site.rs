@@ -36,10 +36,7 @@ impl Site {
         proxy: impl Fn(ServerOptions, &Scratch) -> ServerOptions,
     ) -> Self {
         let scratch = Scratch::new();
-        let plan = Plan {
-            nodes: 1,
-            ..Plan::default()
-        };
+        let plan = Plan { nodes: 1, ..Plan::default() };
         let cluster = Cluster::build(plan, |party, options| {
             let options = options
                 .set("server", "blocking_threads", "4")
@@ -50,21 +47,12 @@ impl Site {
                 Party::Proxy(_) | Party::Clients => proxy(options, &scratch),
             }
         });
-        Self {
-            cluster,
-            held: Vec::new(),
-            scratch,
-        }
+        Self { cluster, held: Vec::new(), scratch }
     }
 
     /// Starts three nodes with one mail group, and a proxy, each on a host of its own.
     pub fn on_network() -> Self {
-        let plan = Plan {
-            nodes: 3,
-            proxies: 1,
-            namespaced: true,
-            ..Plan::default()
-        };
+        let plan = Plan { nodes: 3, proxies: 1, namespaced: true, ..Plan::default() };
         let cluster = Cluster::build(plan, |_, options| {
             options.slow_elections().set("storage", "groups", "1").set(
                 "limits",
@@ -72,11 +60,7 @@ impl Site {
                 "500",
             )
         });
-        Self {
-            cluster,
-            held: Vec::new(),
-            scratch: Scratch::new(),
-        }
+        Self { cluster, held: Vec::new(), scratch: Scratch::new() }
     }
 
     /// Keeps a party that never rests until the test ends.
@@ -97,11 +81,8 @@ impl Site {
     pub fn add_accounts(&self, count: usize) -> Vec<String> {
         let users = Vec::from_iter((0..count).map(|number| format!("user{number}@example.org")));
         let rows = String::from_iter(users.iter().map(|user| format!("{user},{PASSWORD}\n")));
-        let file = self
-            .scratch
-            .file("accounts.csv", format!("address,password\n{rows}"));
-        self.node()
-            .admin_ok(&["account", "add", "--file", &file.to_string_lossy()]);
+        let file = self.scratch.file("accounts.csv", format!("address,password\n{rows}"));
+        self.node().admin_ok(&["account", "add", "--file", &file.to_string_lossy()]);
         users
     }
 

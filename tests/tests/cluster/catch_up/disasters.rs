@@ -25,12 +25,7 @@ enum Disaster {
 fn every_saved_message_returns_once() {
     let seeds = std::env::var("FACTEUR_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
-        let mut disasters = [
-            Disaster::Crash,
-            Disaster::Outage,
-            Disaster::GiveUp,
-            Disaster::Loss,
-        ];
+        let mut disasters = [Disaster::Crash, Disaster::Outage, Disaster::GiveUp, Disaster::Loss];
         disasters.shuffle(&mut rand::rngs::StdRng::seed_from_u64(seed));
         play(&disasters);
     }
@@ -40,18 +35,8 @@ fn every_saved_message_returns_once() {
 type Model = BTreeMap<String, Vec<String>>;
 
 fn accept(server: &Server, user: &str, model: &mut Model) {
-    assert_eq!(
-        deliver(
-            server,
-            user,
-            &format!("after {}", model.values().flatten().count())
-        ),
-        250
-    );
-    model
-        .entry(user.to_owned())
-        .or_default()
-        .extend(identities(server, user).pop());
+    assert_eq!(deliver(server, user, &format!("after {}", model.values().flatten().count())), 250);
+    model.entry(user.to_owned()).or_default().extend(identities(server, user).pop());
 }
 
 fn play(disasters: &[Disaster]) {
@@ -85,11 +70,7 @@ fn play(disasters: &[Disaster]) {
             }
         }
         wait::until("the new account", || {
-            server
-                .administer(&["account", "show", &new], "")
-                .status
-                .success()
-                .then_some(())
+            server.administer(&["account", "show", &new], "").status.success().then_some(())
         });
         run(&server, "backup catch-up --yes");
         for (user, expected) in &mut model {

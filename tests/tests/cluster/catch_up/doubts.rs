@@ -18,9 +18,7 @@ use super::{
 const NOBODY: &str = "nobody@example.org";
 
 fn await_bounce(server: &Server) {
-    wait::until("a bounce", || {
-        (deliver(server, NOBODY, "unknown") == 550).then_some(())
-    });
+    wait::until("a bounce", || (deliver(server, NOBODY, "unknown") == 550).then_some(()));
 }
 
 #[test]
@@ -53,10 +51,7 @@ fn an_empty_server_beside_a_backup_creates_and_bounces_nothing() {
 
     let unrelated = Server::start_process(options());
     run(&unrelated, "backup catch-up --give-up --yes");
-    assert_eq!(
-        [NEW, NOBODY].map(|to| deliver(&unrelated, to, "other")),
-        [250, 550]
-    );
+    assert_eq!([NEW, NOBODY].map(|to| deliver(&unrelated, to, "other")), [250, 550]);
 
     let without_source = Server::start_process(saving_to(ServerOptions::default(), &scratch));
     assert_eq!(deliver(&without_source, NOBODY, "early") / 100, 4);
@@ -71,10 +66,7 @@ fn a_server_without_its_backup_defers_unknown_addresses() {
     server.stop();
     without_backup(&scratch, || {
         server.restart();
-        assert_eq!(
-            [ALICE, NOBODY].map(|to| deliver(&server, to, "meanwhile")),
-            [250, 451]
-        );
+        assert_eq!([ALICE, NOBODY].map(|to| deliver(&server, to, "meanwhile")), [250, 451]);
         add(&server, NEW);
     });
     await_bounce(&server);
@@ -91,11 +83,7 @@ fn sending(smarthost: &Smarthost, scratch: &Scratch) -> (ServerOptions, SocketAd
 }
 
 fn await_hold(server: &Server) {
-    wait::until("the hold", || {
-        run(server, "queue list")
-            .contains("held: another cluster")
-            .then_some(())
-    });
+    wait::until("the hold", || run(server, "queue list").contains("held: another cluster").then_some(()));
     assert_eq!(metric(server, "facteur_outgoing_held"), Some(1.0));
 }
 
@@ -115,10 +103,7 @@ fn a_drill_and_a_clone_leave_the_scheduled_mail_to_their_source() {
     let (options, address) = sending(&real, &scratch);
     let mut source = Server::start_with(options);
     assert_eq!(deliver(&source, ALICE, "saved"), 250);
-    schedule(
-        &mut wait::until("JMAP", || Jmap::connect(address, ALICE).ok()),
-        "once@example.com",
-    );
+    schedule(&mut wait::until("JMAP", || Jmap::connect(address, ALICE).ok()), "once@example.com");
     back_up(&source);
     let snapshot = take_snapshot(&mut source);
 
@@ -127,15 +112,9 @@ fn a_drill_and_a_clone_leave_the_scheduled_mail_to_their_source() {
     // This drill has a smarthost, against the manual's advice.
     let drill = Server::start_process(sending(&shared, &scratch).0);
     for command in page::commands("Rehearse") {
-        run(
-            &drill,
-            &command.replace("de2766df5cfd0982103e8bff1f1fcd53", &id_of(&source)),
-        );
+        run(&drill, &command.replace("de2766df5cfd0982103e8bff1f1fcd53", &id_of(&source)));
     }
-    assert_eq!(
-        subjects(&drill, ALICE, "INBOX").last().map(String::as_str),
-        Some("saved")
-    );
+    assert_eq!(subjects(&drill, ALICE, "INBOX").last().map(String::as_str), Some("saved"));
     await_hold(&drill);
     await_problem(&drill, "restored outgoing mail is held");
     assert!(shared.messages().is_empty());
@@ -153,19 +132,13 @@ fn a_failed_account_holds_back_only_its_own_scheduled_mail() {
     let (options, address) = sending(&smarthost, &scratch);
     let mut server = Server::start_with(options);
     back_up(&server);
-    schedule(
-        &mut wait::until("JMAP", || Jmap::connect(address, ALICE).ok()),
-        "due@example.com",
-    );
+    schedule(&mut wait::until("JMAP", || Jmap::connect(address, ALICE).ok()), "due@example.com");
     let snapshot = take_snapshot(&mut server);
     add(&server, NEW);
     let snapshot = with_address_taken(&mut server, &snapshot, &scratch);
     revert(&mut server, &snapshot);
     catch_up(&server, 70);
-    await_problem(
-        &server,
-        "the scheduled mail, expiry and purge of the failed accounts wait",
-    );
+    await_problem(&server, "the scheduled mail, expiry and purge of the failed accounts wait");
     smarthost.set_down(false);
     assert_eq!(await_sent(&server, &smarthost), ["due@example.com"]);
 }
@@ -187,10 +160,7 @@ fn a_group_of_the_abandoned_history_does_not_win_a_later_restore() {
     assert_eq!(deliver(&server, ALICE, "2 later"), 250);
     back_up(&server);
     run(&server, "backup verify");
-    assert_eq!(
-        subjects(&restored(&id_of(&server), &scratch).0, ALICE, "INBOX"),
-        ["1 moved", "2 later"]
-    );
+    assert_eq!(subjects(&restored(&id_of(&server), &scratch).0, ALICE, "INBOX"), ["1 moved", "2 later"]);
 }
 
 #[test]
@@ -219,27 +189,15 @@ fn removals_that_are_undone_are_reported_and_can_be_read_again() {
     let mut server = start(&scratch);
     let purged = "purged@example.org";
     add(&server, purged);
-    assert_eq!(
-        [ALICE, purged].map(|to| deliver(&server, to, "phishing")),
-        [250; 2]
-    );
+    assert_eq!([ALICE, purged].map(|to| deliver(&server, to, "phishing")), [250; 2]);
     let snapshot = take_snapshot(&mut server);
-    run(
-        &server,
-        &format!("mail remove --account {ALICE} --subject phishing --expect 1 --id ticket"),
-    );
+    run(&server, &format!("mail remove --account {ALICE} --subject phishing --expect 1 --id ticket"));
     run(&server, &format!("account remove {purged} --keep 0s --yes"));
     back_up(&server);
     revert(&mut server, &snapshot);
     let [first, again] = [catch_up(&server, 65), run(&server, "backup catch-up --dry-run")];
-    for conflict in [
-        "1 message: removed by an administrator in the backup",
-        "purged in the backup",
-    ] {
-        assert!(
-            first.contains(conflict) && again.contains(conflict),
-            "{first}{again}"
-        );
+    for conflict in ["1 message: removed by an administrator in the backup", "purged in the backup"] {
+        assert!(first.contains(conflict) && again.contains(conflict), "{first}{again}");
     }
     assert_eq!(deliver(&server, purged, "refused"), 550);
     run(&server, &format!("account restore {purged}"));
@@ -259,11 +217,7 @@ fn a_second_recovery_during_the_catch_up_ends() {
     Imap::login_as(server.access(), NEW).append_all("INBOX", &messages);
     revert(&mut server, &snapshot);
     wait::until("the new account", || {
-        server
-            .administer(&["account", "show", NEW], "")
-            .status
-            .success()
-            .then_some(())
+        server.administer(&["account", "show", NEW], "").status.success().then_some(())
     });
     revert(&mut server, &snapshot);
     catch_up(&server, 0);

@@ -15,10 +15,7 @@ fn renames_keep_mail_apart_and_no_namesake_exposes_it() {
     let scratch = Scratch::new();
     let mut server = start(&scratch);
     let share = |server: &Server, mailbox| {
-        run(
-            server,
-            &format!("acl set {ALICE} {mailbox} {} lr", server.access().other_user),
-        )
+        run(server, &format!("acl set {ALICE} {mailbox} {} lr", server.access().other_user))
     };
     create(&server, "Last", "oldest");
     create(&server, "Cur", "older");
@@ -39,27 +36,11 @@ fn renames_keep_mail_apart_and_no_namesake_exposes_it() {
     });
     let output = catch_up(&server, 65);
     assert_eq!(output.matches(": conflict: ").count(), 1, "{output}");
-    let found = [
-        "Oldest",
-        "Last",
-        "Cur",
-        "Theirs",
-        "Ours",
-        "\"Ours (restored)\"",
-        "Only",
-    ]
-    .map(|mailbox| subjects(&server, ALICE, mailbox).join(" "));
+    let found = ["Oldest", "Last", "Cur", "Theirs", "Ours", "\"Ours (restored)\"", "Only"]
+        .map(|mailbox| subjects(&server, ALICE, mailbox).join(" "));
     assert_eq!(
         found,
-        [
-            "oldest",
-            "older",
-            "abandoned",
-            "abandoned present",
-            "present",
-            "abandoned",
-            "abandoned"
-        ]
+        ["oldest", "older", "abandoned", "abandoned present", "present", "abandoned", "abandoned"]
     );
     let shared = run(&server, &format!("acl list {ALICE}"));
     assert_eq!(

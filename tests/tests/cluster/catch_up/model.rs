@@ -16,20 +16,12 @@ enum Action {
     Delete,
 }
 
-const ACTIONS: [Action; 6] = [
-    Action::Nothing,
-    Action::Flag,
-    Action::Unflag,
-    Action::Move,
-    Action::Copy,
-    Action::Delete,
-];
+const ACTIONS: [Action; 6] =
+    [Action::Nothing, Action::Flag, Action::Unflag, Action::Move, Action::Copy, Action::Delete];
 const SIDES: [&str; 2] = ["Abandoned", "Present"];
 
 fn pairs() -> impl Iterator<Item = [Action; 2]> {
-    ACTIONS
-        .into_iter()
-        .flat_map(|abandoned| ACTIONS.map(|present| [abandoned, present]))
+    ACTIONS.into_iter().flat_map(|abandoned| ACTIONS.map(|present| [abandoned, present]))
 }
 
 /// Each side has a mailbox and a keyword of its name.
@@ -61,21 +53,12 @@ fn expected(pair: [Action; 2]) -> Vec<(&'static str, Vec<&'static str>)> {
         _ => "INBOX",
     };
     let sides_with = |wanted| {
-        SIDES
-            .into_iter()
-            .zip(pair)
-            .filter(move |(_, action)| *action == wanted)
-            .map(|(side, _)| side)
+        SIDES.into_iter().zip(pair).filter(move |(_, action)| *action == wanted).map(|(side, _)| side)
     };
     let seen = (!pair.contains(&Action::Unflag)).then_some("\\Seen");
     // A copy that the user has made again is not doubled, wherever it is.
-    let copy = sides_with(Action::Copy)
-        .next_back()
-        .map(|side| (side, vec!["\\Seen"]));
-    [(mailbox, sides_with(Action::Flag).chain(seen).collect())]
-        .into_iter()
-        .chain(copy)
-        .collect()
+    let copy = sides_with(Action::Copy).next_back().map(|side| (side, vec!["\\Seen"]));
+    [(mailbox, sides_with(Action::Flag).chain(seen).collect())].into_iter().chain(copy).collect()
 }
 
 #[test]
@@ -96,17 +79,12 @@ fn mail_merges_as_in_the_model() {
         act(server, 1);
     });
     let output = catch_up(&server, 65);
-    assert!(
-        output.contains("conflict: 2 messages: filed in Abandoned"),
-        "{output}"
-    );
+    assert!(output.contains("conflict: 2 messages: filed in Abandoned"), "{output}");
 
     let mut missing = BTreeSet::new();
     for pair in pairs() {
         missing.extend(
-            expected(pair)
-                .into_iter()
-                .map(|(mailbox, flags)| format!("{pair:?} {mailbox} {flags:?}")),
+            expected(pair).into_iter().map(|(mailbox, flags)| format!("{pair:?} {mailbox} {flags:?}")),
         );
     }
     for mailbox in ["INBOX", SIDES[0], SIDES[1]] {

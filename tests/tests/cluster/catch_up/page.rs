@@ -11,15 +11,8 @@ const PAGE: &str = include_str!("../../../../docs/operate/something-is-lost.md")
 
 /// Returns the arguments of the commands in a section.
 pub(crate) fn commands(heading: &str) -> Vec<&'static str> {
-    let section = PAGE
-        .split("\n## ")
-        .find(|section| section.starts_with(heading))
-        .expect(heading);
-    let commands = Vec::from_iter(
-        section
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("$ facteur ")),
-    );
+    let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect(heading);
+    let commands = Vec::from_iter(section.lines().filter_map(|line| line.trim().strip_prefix("$ facteur ")));
     assert!(!commands.is_empty(), "{heading}");
     commands
 }
@@ -36,11 +29,7 @@ fn recover(server: &mut Server, heading: &str) {
 fn each_section_leads_to_all_mail() {
     let scratch = Scratch::new();
     let mut cluster = Cluster::build(
-        cluster_tests::cluster::Plan {
-            nodes: 3,
-            proxies: 0,
-            ..Default::default()
-        },
+        cluster_tests::cluster::Plan { nodes: 3, proxies: 0, ..Default::default() },
         |_, options| saving_to(options, &scratch).set("server", "roles", r#"["storage", "proxy", "lmtp"]"#),
     );
     back_up(&cluster.nodes[0]);
@@ -57,18 +46,13 @@ fn each_section_leads_to_all_mail() {
     server.stop();
     restore(server, &snapshot);
     recover(server, "A server was reverted");
-    wait::until("the second message", || {
-        (subjects(server, ALICE, "INBOX") == ["1", "2"]).then_some(())
-    });
+    wait::until("the second message", || (subjects(server, ALICE, "INBOX") == ["1", "2"]).then_some(()));
 
     let id = id_of(server);
     server.kill();
     let new = Server::start_process(saving_to(ServerOptions::default(), &scratch));
     for command in commands("Only the backup") {
-        run(
-            &new,
-            &command.replace("de2766df5cfd0982103e8bff1f1fcd53", &id.to_string()),
-        );
+        run(&new, &command.replace("de2766df5cfd0982103e8bff1f1fcd53", &id.to_string()));
     }
     assert_eq!(subjects(&new, ALICE, "INBOX"), ["1", "2"]);
 }

@@ -11,16 +11,13 @@ use super::{ALICE, await_catch_up, back_up, revert_and, run, saving_to, take_sna
 pub(super) fn schedule(client: &mut Jmap, to: &str) -> String {
     let identity = client.call("Identity/get", json!({})).expect("identities")["list"][0]["id"].take();
     let draft = json!({ "mailboxIds": { client.mailbox("inbox").expect("a mailbox"): true }, "from": [{ "email": ALICE }] });
-    let email = client
-        .call("Email/set", json!({ "create": { "d": draft } }))
-        .expect("a draft")["created"]["d"]["id"]
-        .take();
+    let email =
+        client.call("Email/set", json!({ "create": { "d": draft } })).expect("a draft")["created"]["d"]["id"]
+            .take();
     let envelope = json!({ "mailFrom": { "email": ALICE, "parameters": { "HOLDFOR": "1" } }, "rcptTo": [{ "email": to }] });
     let submission =
         json!({ "create": { "s": { "identityId": identity, "emailId": email, "envelope": envelope } } });
-    let response = client
-        .call("EmailSubmission/set", submission)
-        .expect("a submission");
+    let response = client.call("EmailSubmission/set", submission).expect("a submission");
     response["created"]["s"]["id"].as_str().expect("an ID").to_owned()
 }
 
@@ -40,20 +37,13 @@ fn cancelled_mail_stays_cancelled() {
     let cancelled = schedule(&mut client(), "cancelled@example.com");
     let snapshot = take_snapshot(&mut server);
     client()
-        .call(
-            "EmailSubmission/set",
-            json!({ "update": { &cancelled: { "undoStatus": "canceled" } } }),
-        )
+        .call("EmailSubmission/set", json!({ "update": { &cancelled: { "undoStatus": "canceled" } } }))
         .expect("cancelled");
     schedule(&mut client(), "later@example.com");
     server.stop();
     smarthost.set_down(false);
     revert_and(&mut server, &snapshot, &scratch, |server| {
-        wait::until("the hold", || {
-            run(server, "queue list")
-                .contains("held: the backup")
-                .then_some(())
-        });
+        wait::until("the hold", || run(server, "queue list").contains("held: the backup").then_some(()));
     });
     await_catch_up(&server);
     wait::until("an empty queue", || {
@@ -64,8 +54,6 @@ fn cancelled_mail_stays_cancelled() {
         Vec::from_iter(smarthost.messages().into_iter().flat_map(|mail| mail.recipients)),
         ["later@example.com"]
     );
-    let found = client()
-        .call("EmailSubmission/get", json!({ "ids": [cancelled] }))
-        .expect("a record");
+    let found = client().call("EmailSubmission/get", json!({ "ids": [cancelled] })).expect("a record");
     assert_eq!(found["list"][0]["undoStatus"], "canceled");
 }

@@ -5,31 +5,25 @@ use cluster_tests::{Imap, mail, watch};
 use super::*;
 
 fn groups(server: &Server, state: &str) -> Option<f64> {
-    watch::metric(
-        server,
-        &format!("facteur_backup_groups{{first_backup=\"{state}\"}}"),
-    )
+    watch::metric(server, &format!("facteur_backup_groups{{first_backup=\"{state}\"}}"))
 }
 
 #[test]
 fn groups_without_their_first_backup_are_counted() {
     let scratch = Scratch::new();
     let mut server = Server::start_with(ServerOptions::default().set("storage", "groups", "16"));
-    let mail: Vec<_> = (0..40)
-        .map(|at| mail::incompressible_message(&format!("Imported {at}"), 200_000))
-        .collect();
+    let mail: Vec<_> =
+        (0..40).map(|at| mail::incompressible_message(&format!("Imported {at}"), 200_000)).collect();
     Imap::login(server.access()).append_all("INBOX", &mail);
     assert_eq!(doctor(&server)["first_backups"], Value::Null);
     server.stop();
     // At this rate, the group with the mail takes two minutes, and those after it wait.
     server.reconfigure(|options| {
-        options
-            .set(
-                "backup",
-                "destination",
-                &format!("{:?}", scratch.folder("backups")),
-            )
-            .set("backup", "bytes_per_second_max", "\"64KiB\"")
+        options.set("backup", "destination", &format!("{:?}", scratch.folder("backups"))).set(
+            "backup",
+            "bytes_per_second_max",
+            "\"64KiB\"",
+        )
     });
     server.restart();
     let saved = wait::until("the same counts from the doctor and the gauge", || {
@@ -39,17 +33,11 @@ fn groups_without_their_first_backup_are_counted() {
         let text = server.administer(&["doctor"], "").text();
         let agree = first["pending"].as_f64() == counts[1]
             && [groups(&server, "complete"), groups(&server, "pending")] == counts
-            && text.contains(&format!(
-                "Backup: {saved} of 16 groups have their first backup.\n"
-            ));
+            && text.contains(&format!("Backup: {saved} of 16 groups have their first backup.\n"));
         agree.then_some(saved)
     });
     assert!(saved < 16.0);
-    assert_fix(
-        &await_problem(&server, "backups", "cannot be restored yet"),
-        "facteur backup",
-        None,
-    );
+    assert_fix(&await_problem(&server, "backups", "cannot be restored yet"), "facteur backup", None);
     wait::until("a working destination", || {
         watch::metric(&server, "facteur_backup_healthy").filter(|healthy| *healthy == 1.0)
     });
@@ -62,14 +50,9 @@ fn groups_without_their_first_backup_are_counted() {
     // The next process learns it from the backup.
     server.stop();
     server.restart();
-    wait::until("all groups", || {
-        groups(&server, "complete").filter(|count| *count == 16.0)
-    });
+    wait::until("all groups", || groups(&server, "complete").filter(|count| *count == 16.0));
     let node = &await_health(&server)["nodes"][0];
-    assert!(
-        node["scrub"]["remaining_bytes"].as_u64() > Some(4_000_000),
-        "{node}"
-    );
+    assert!(node["scrub"]["remaining_bytes"].as_u64() > Some(4_000_000), "{node}");
     assert!(node["garbage_bytes"].is_u64(), "{node}");
     assert!(watch::metric(&server, "facteur_scrub_remaining_bytes") > Some(4e6));
 }

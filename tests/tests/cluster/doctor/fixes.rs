@@ -59,11 +59,7 @@ const CASES: [Case; 11] = [
                 .iter()
                 .for_each(|file| fs::remove_file(site.cluster.ca().join(file)).expect("removed"));
             let identity = "facteur://storage/node-2".parse().expect("an identity");
-            let old = site
-                .authority()
-                .authority()
-                .issue_role(&identity, ten_days_left())
-                .expect("issued");
+            let old = site.authority().authority().issue_role(&identity, ten_days_left()).expect("issued");
             site.restart_node(|site| {
                 site.write("tls/storage-node-2.pem", old.chain.as_bytes());
                 site.write("tls/storage-node-2.key", old.key.as_bytes());
@@ -91,12 +87,7 @@ const CASES: [Case; 11] = [
             proxy.restart();
         },
         advice: "Renew `tls.cert_file`",
-        before: |site| {
-            site.install_mail_certificate(Validity {
-                lasts: DAY * 800,
-                ..ten_days_left()
-            })
-        },
+        before: |site| site.install_mail_certificate(Validity { lasts: DAY * 800, ..ten_days_left() }),
         after: |_| {},
     },
     Case {
@@ -159,9 +150,7 @@ const CASES: [Case; 11] = [
         problem: "node-2 cannot rejoin: it has started with an empty data directory",
         // The setting has no effect outside Kubernetes.
         provoke: |site| {
-            lose_disk(site.node(), |options| {
-                options.set("cluster", "replace_lost_volume", "true")
-            })
+            lose_disk(site.node(), |options| options.set("cluster", "replace_lost_volume", "true"))
         },
         advice: "replace the node",
         before: |_| {},
@@ -173,10 +162,7 @@ const DAY: Duration = Duration::from_hours(24);
 
 fn ten_days_left() -> Validity {
     let now = std::time::UNIX_EPOCH + std::time::UNIX_EPOCH.elapsed().expect("a time after 1970");
-    Validity {
-        issued: now - DAY * 355 + DAY / 2,
-        lasts: DAY * 365,
-    }
+    Validity { issued: now - DAY * 355 + DAY / 2, lasts: DAY * 365 }
 }
 
 /// Starts a node with an empty data directory, without waiting for it to join.
@@ -193,15 +179,9 @@ impl Site {
         let cluster = Cluster::build(Plan::default(), |_, options| {
             patient(options).set("tls", "reload_interval", "\"1s\"")
         });
-        let mut site = Self {
-            cluster,
-            scratch: Scratch::new(),
-        };
+        let mut site = Self { cluster, scratch: Scratch::new() };
         let own = site.scratch.folder("tls");
-        site.copy(
-            &site.cluster.ca(),
-            &["ca.pem", "cluster.secret", NODE_FILES[0], NODE_FILES[1]],
-        );
+        site.copy(&site.cluster.ca(), &["ca.pem", "cluster.secret", NODE_FILES[0], NODE_FILES[1]]);
         site.set("tls", "authority_dir", &format!("{own:?}"));
         site
     }
@@ -218,18 +198,13 @@ impl Site {
 
     fn set(&mut self, section: &'static str, option: &'static str, value: &str) {
         self.node().stop();
-        self.node()
-            .reconfigure(|options| options.set(section, option, value));
+        self.node().reconfigure(|options| options.set(section, option, value));
         self.node().restart();
     }
 
     fn edit_settings(&mut self, from: &str, to: &str) {
         let file = self.node().config_path();
-        fs::write(
-            &file,
-            fs::read_to_string(&file).expect("settings").replace(from, to),
-        )
-        .expect("written");
+        fs::write(&file, fs::read_to_string(&file).expect("settings").replace(from, to)).expect("written");
     }
 
     fn write(&self, name: &str, content: impl AsRef<[u8]>) {
@@ -253,11 +228,8 @@ impl Site {
     }
 
     fn install_mail_certificate(&self, validity: Validity) {
-        let issued = self
-            .authority()
-            .authority()
-            .issue_server(&["localhost".to_owned()], validity)
-            .expect("issued");
+        let issued =
+            self.authority().authority().issue_server(&["localhost".to_owned()], validity).expect("issued");
         self.write("mail.pem", issued.chain.as_bytes());
         self.write("mail.key", issued.key.as_bytes());
     }
@@ -266,11 +238,7 @@ impl Site {
     fn type_in(&self, directory: &Path, command: &str) -> ProgramOutput {
         let (program, settings) = (binary::path(), self.cluster.nodes[0].config_path());
         // The commands without a settings file run wherever the doctor does.
-        let own = if command.contains("--config") {
-            String::new()
-        } else {
-            format!("--config {settings:?}")
-        };
+        let own = if command.contains("--config") { String::new() } else { format!("--config {settings:?}") };
         let shell = format!("cd {directory:?}; facteur() {{ {program:?} {own} \"$@\"; }}; {command}");
         let terminal =
             Program::new("script").arguments(["--quiet", "--return", "--command", &shell, "/dev/null"]);
@@ -278,10 +246,7 @@ impl Site {
     }
 
     fn run(&mut self, problem: &Value) {
-        let (command, on) = (
-            problem["command"].as_str().expect("a command"),
-            problem["on"].as_str(),
-        );
+        let (command, on) = (problem["command"].as_str().expect("a command"), problem["on"].as_str());
         let directory = match (command, on) {
             (RESTART, Some("node-2")) => return self.node().restart(),
             (RESTART, _) => return self.cluster.proxies[0].restart(),
@@ -307,10 +272,7 @@ fn following_the_doctor_ends_each_problem() {
         // While the others elect leaders, the advice for a lost node is more cautious.
         let problem = wait::until(case.advice, || {
             let problem = await_problem(&site.cluster.nodes[0], case.check, case.problem);
-            problem["advice"]
-                .to_string()
-                .contains(case.advice)
-                .then_some(problem)
+            problem["advice"].to_string().contains(case.advice).then_some(problem)
         });
         (case.before)(&mut site);
         site.run(&problem);
@@ -334,24 +296,13 @@ fn a_pod_that_lost_its_volume_rejoins_once_that_is_safe() {
     cluster.nodes[2].stop();
     lose_disk(&mut cluster.nodes[1], |options| options);
     let problem = await_problem(&cluster.nodes[0], "nodes", "node-2 cannot rejoin");
-    assert!(
-        problem["advice"]
-            .to_string()
-            .contains("Do not replace a node now"),
-        "{problem}"
-    );
+    assert!(problem["advice"].to_string().contains("Do not replace a node now"), "{problem}");
     let down = await_problem(&cluster.nodes[0], "nodes", "node-3 has been unreachable");
-    assert!(
-        down["command"].to_string().contains("kubectl describe pod"),
-        "{down}"
-    );
+    assert!(down["command"].to_string().contains("kubectl describe pod"), "{down}");
 
     cluster.nodes[2].restart();
     wait::until("the pod to rejoin", || {
-        cluster.nodes[1]
-            .output()
-            .contains("rejoining as a new node")
-            .then_some(())
+        cluster.nodes[1].output().contains("rejoining as a new node").then_some(())
     });
     await_health(&cluster.nodes[0]);
     cluster.nodes[0].kill();

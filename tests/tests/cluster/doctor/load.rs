@@ -9,10 +9,7 @@ use cluster_tests::{Imap, ServerOptions, mail, wait, watch};
 use super::{await_health, await_problem};
 
 fn node_and_proxy(adjust: impl Fn(ServerOptions) -> ServerOptions) -> Cluster {
-    let plan = Plan {
-        nodes: 1,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 1, ..Plan::default() };
     let cluster = Cluster::build(plan, |_, options| adjust(options));
     wait::until("every process to report its load", || {
         (await_health(&cluster.nodes[0])["checks"]["load"] == "ok").then_some(())
@@ -39,27 +36,17 @@ fn logins_beyond_the_capacity_for_hashing_are_refused_temporarily() {
         client.begin(&login).expect("sent");
     }
     established.append_to_inbox(&mail::message("Meanwhile", "text"));
-    let responses = newcomers
-        .iter_mut()
-        .map(|client| client.read_response(wait::LIMIT).expect("a response"));
+    let responses = newcomers.iter_mut().map(|client| client.read_response(wait::LIMIT).expect("a response"));
     let texts = responses.map(|response| String::from_utf8_lossy(&response).into_owned());
     let refusals = Vec::from_iter(texts.filter(|text| !text.contains("Logged in")));
     assert!((1..16).contains(&refusals.len()), "{refusals:?}");
-    assert!(
-        refusals.iter().all(|text| text.contains("BYE [UNAVAILABLE]")),
-        "{refusals:?}"
-    );
+    assert!(refusals.iter().all(|text| text.contains("BYE [UNAVAILABLE]")), "{refusals:?}");
 
     await_problem(node, "load", "users of node-1 wait for password hashing");
     let metrics = watch::get(node, "/metrics").body;
     let labels = ["facteur_waits_total", "\"password-hashing\"", "\"shed\""];
-    let shed = metrics
-        .lines()
-        .find(|line| labels.iter().all(|label| line.contains(label)));
-    assert!(
-        shed.is_some_and(|line| line.ends_with(&format!(" {}", refusals.len()))),
-        "{shed:?}"
-    );
+    let shed = metrics.lines().find(|line| labels.iter().all(|label| line.contains(label)));
+    assert!(shed.is_some_and(|line| line.ends_with(&format!(" {}", refusals.len()))), "{shed:?}");
 
     // A client that closes its sending side has not gone.
     let mut half_closed = TcpStream::connect(access.imap).expect("connected");
@@ -87,12 +74,6 @@ fn stalled_clients_that_fill_the_buffers_give_way_to_newcomers() {
         client.ok("SELECT INBOX");
         client.begin("FETCH 1 BODY.PEEK[]").expect("sent");
     }
-    await_problem(
-        &cluster.nodes[0],
-        "load",
-        "users of proxy-1 wait for its buffer memory",
-    );
-    wait::until("a login beside the stalled clients", || {
-        Imap::try_login(access, &access.other_user).ok()
-    });
+    await_problem(&cluster.nodes[0], "load", "users of proxy-1 wait for its buffer memory");
+    wait::until("a login beside the stalled clients", || Imap::try_login(access, &access.other_user).ok());
 }

@@ -21,9 +21,7 @@ const NEW_CALLS: [&str; 3] = ["/MemberList", "/ExportItems", "/ExportQueued"];
 
 /// Returns what that version answers to a call without a route: headers with the status `UNIMPLEMENTED`, and no text or body.
 fn unimplemented() -> Response<Either<Incoming, Empty<Bytes>>> {
-    let response = Response::builder()
-        .header("content-type", "application/grpc")
-        .header("grpc-status", "12");
+    let response = Response::builder().header("content-type", "application/grpc").header("grpc-status", "12");
     response.body(Either::Right(Empty::new())).expect("a response")
 }
 

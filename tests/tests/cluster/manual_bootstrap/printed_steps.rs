@@ -26,17 +26,12 @@ fn shell(directory: &Path, line: &str) -> ProgramOutput {
 
 #[track_caller]
 fn expect(ended: &ProgramOutput, code: i32, text: &str) {
-    assert!(
-        ended.status.code() == Some(code) && ended.to_string().contains(text),
-        "{ended}"
-    );
+    assert!(ended.status.code() == Some(code) && ended.to_string().contains(text), "{ended}");
 }
 
 /// Returns the indented lines of a numbered step.
 fn step(instructions: &str, number: u8) -> Vec<&str> {
-    let (_, rest) = instructions
-        .split_once(&format!("\n{number}. "))
-        .expect("the step");
+    let (_, rest) = instructions.split_once(&format!("\n{number}. ")).expect("the step");
     let lines = rest.lines().skip(1).take_while(|line| line.starts_with(' '));
     lines.filter_map(|line| line.strip_prefix("     ")).collect()
 }
@@ -44,42 +39,29 @@ fn step(instructions: &str, number: u8) -> Vec<&str> {
 impl Deployment {
     /// Runs a command line on the first node.
     fn administer(&self, line: &str) -> ProgramOutput {
-        shell(
-            self.scratch.path(),
-            &format!("{line} --config node-1/etc/facteur.toml"),
-        )
+        shell(self.scratch.path(), &format!("{line} --config node-1/etc/facteur.toml"))
     }
 
     fn await_status(&self, verdict: &str) {
         wait::until(verdict, || {
-            self.administer("facteur cluster status")
-                .text()
-                .starts_with(verdict)
-                .then_some(())
+            self.administer("facteur cluster status").text().starts_with(verdict).then_some(())
         });
     }
 
     fn add_passwd_file(&self, node: &str) {
-        let users: Vec<String> = (0..USERS)
-            .map(|user| format!("user{user}@example.org:{{PLAIN}}{PASSWORD}\n"))
-            .collect();
+        let users: Vec<String> =
+            (0..USERS).map(|user| format!("user{user}@example.org:{{PLAIN}}{PASSWORD}\n")).collect();
         let file = self.scratch.file(&format!("{node}/etc/users"), users.concat());
         let path = file.with_file_name("facteur.toml");
         let settings = fs::read_to_string(&path).expect("the settings");
-        let identity = format!(
-            "\n[identity]\nsources = ['passwd-file']\npasswd_file = '{}'\n",
-            file.display()
-        );
+        let identity =
+            format!("\n[identity]\nsources = ['passwd-file']\npasswd_file = '{}'\n", file.display());
         fs::write(path, settings + &identity).expect("written");
     }
 
     /// Follows `node add` up to the start of the node, but copies only the paths from the existing settings.
     fn prepare_new_node(&self, instructions: &str) {
-        expect(
-            &shell(&self.made(""), step(instructions, 1)[0]),
-            0,
-            "storage-node-4.pem",
-        );
+        expect(&shell(&self.made(""), step(instructions, 1)[0]), 0, "storage-node-4.pem");
         let folder = self.scratch.folder("node-4/etc/tls");
         for file in step(instructions, 2)[0].split(' ') {
             fs::copy(self.made(file), folder.join(file)).expect("a listed file");
@@ -93,18 +75,10 @@ impl Deployment {
                 "[server]",
                 "[tls]\nca_dir = '/etc/facteur/tls'\n[server]\ndata_dir = '/var/lib/facteur'",
             );
-        fs::write(
-            folder.with_file_name("facteur.toml"),
-            self.localize(NEW, &settings),
-        )
-        .expect("written");
+        fs::write(folder.with_file_name("facteur.toml"), self.localize(NEW, &settings)).expect("written");
         // `check` and `start` run the page's commands.
         let documented = self.commands("config check").chain(self.commands("serve"));
-        assert!(
-            documented
-                .map(|command| format!("facteur {command}"))
-                .eq(step(instructions, 4))
-        );
+        assert!(documented.map(|command| format!("facteur {command}")).eq(step(instructions, 4)));
         expect(&self.check(NEW), 0, "settings are valid");
     }
 
@@ -126,11 +100,8 @@ impl Deployment {
 }
 
 fn deliver(address: SocketAddr, user: usize) -> String {
-    let replies = lmtp::deliver(
-        address,
-        &[format!("user{user}@example.org")],
-        &mail::message("Hello", "text"),
-    );
+    let replies =
+        lmtp::deliver(address, &[format!("user{user}@example.org")], &mail::message("Hello", "text"));
     replies.expect("a reply").concat()
 }
 
@@ -167,18 +138,10 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
         deployment.start(node, &[])
     });
     let access = deployment.access();
-    let proxy = deployment.start(
-        PROXY,
-        &[
-            ("imap", access.imap),
-            ("imaps", access.imaps),
-            ("lmtp", access.lmtp),
-        ],
-    );
+    let proxy =
+        deployment.start(PROXY, &[("imap", access.imap), ("imaps", access.imaps), ("lmtp", access.lmtp)]);
     deployment.await_status("All is well");
-    wait::until("the proxy", || {
-        proxy.output().contains("serve: listening").then_some(())
-    });
+    wait::until("the proxy", || proxy.output().contains("serve: listening").then_some(()));
     let instructions = deployment.administer("facteur node add").text();
     deployment.prepare_new_node(&instructions);
     let mut added = deployment.start(NEW, &[]);
@@ -188,28 +151,19 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     expect(&deployment.administer(join), 78, mismatch);
     expect(&deployment.administer(&apply), 78, mismatch);
     expect(&deployment.administer("facteur cluster status"), 0, mismatch);
-    assert!(
-        deliver(access.lmtp, USERS).starts_with("550 "),
-        "a node without replicas affects no other"
-    );
+    assert!(deliver(access.lmtp, USERS).starts_with("550 "), "a node without replicas affects no other");
 
     expect(&deployment.administer(&format!("{apply} --force")), 0, "balanced");
     await_logged_replica_removal(&nodes);
     for node in NODES {
-        expect(
-            &deployment.administer(&format!("facteur node drain {node} --no-wait")),
-            0,
-            "Draining",
-        );
+        expect(&deployment.administer(&format!("facteur node drain {node} --no-wait")), 0, "Draining");
     }
     wait::until("the new node to serve a user", || {
         (0..USERS).find(|user| {
             let login = Imap::try_login(&access, &format!("user{user}@example.org")).err();
             let reply = deliver(access.lmtp, *user);
             assert!(reply.starts_with(['2', '4']), "{reply}");
-            login
-                .inspect(|error| assert!(error.to_string().contains("UNAVAILABLE"), "{error}"))
-                .is_some()
+            login.inspect(|error| assert!(error.to_string().contains("UNAVAILABLE"), "{error}")).is_some()
         })
     });
     wait::until("unknown users to be deferred", || {
@@ -227,9 +181,7 @@ fn added_node_without_the_user_source_is_named_and_bounces_no_mail() {
     deployment.await_status("All is well");
     for user in 0..=USERS {
         let code = if user < USERS { "250 " } else { "550 " };
-        wait::until("a final reply", || {
-            deliver(access.lmtp, user).starts_with(code).then_some(())
-        });
+        wait::until("a final reply", || deliver(access.lmtp, user).starts_with(code).then_some(()));
     }
 }
 
@@ -238,55 +190,28 @@ fn second_ca_is_announced_and_its_certificate_is_refused() {
     let deployment = Deployment::new();
     let run = |line: &str| shell(deployment.scratch.path(), line);
     let install = |from: &str| {
-        let copied = run(&format!(
-            "for end in pem key; do cp {from}.$end node-1/etc/tls/storage-node-1.$end; done"
-        ));
+        let copied =
+            run(&format!("for end in pem key; do cp {from}.$end node-1/etc/tls/storage-node-1.$end; done"));
         expect(&copied, 0, "");
         deployment.check("node-1")
     };
-    expect(
-        &run("facteur pki issue storage node-1 --directory node-1/etc/tls"),
-        73,
-        "the cluster's ca.key",
-    );
-    expect(
-        &run("facteur pki issue storage node-1 --directory other"),
-        0,
-        "created a new CA in other",
-    );
-    expect(
-        &install("home/tls/storage-node-2"),
-        78,
-        "is for facteur://storage/node-2",
-    );
+    expect(&run("facteur pki issue storage node-1 --directory node-1/etc/tls"), 73, "the cluster's ca.key");
+    expect(&run("facteur pki issue storage node-1 --directory other"), 0, "created a new CA in other");
+    expect(&install("home/tls/storage-node-2"), 78, "is for facteur://storage/node-2");
     let refused = install("other/storage-node-1");
     expect(&refused, 78, "peers would reject the certificate");
     assert_eq!(deployment.start("node-1", &[]).wait().code(), Some(78));
-    let remedy = refused
-        .errors
-        .split('`')
-        .find(|part| part.starts_with("facteur pki issue"));
-    expect(
-        &shell(&deployment.made(""), remedy.expect("a remedy")),
-        0,
-        "kept the existing certificate",
-    );
+    let remedy = refused.errors.split('`').find(|part| part.starts_with("facteur pki issue"));
+    expect(&shell(&deployment.made(""), remedy.expect("a remedy")), 0, "kept the existing certificate");
     expect(&install("home/tls/storage-node-1"), 0, "settings are valid");
 }
 
 #[test]
 fn printed_rotation_steps_work_as_typed() {
     let (scratch, option) = (Scratch::new(), "--directory \"site's CA\"");
-    expect(
-        &shell(scratch.path(), &format!("facteur pki init {option}")),
-        0,
-        "created a new CA",
-    );
+    expect(&shell(scratch.path(), &format!("facteur pki init {option}")), 0, "created a new CA");
     for subject in ["authority", "secret"] {
-        let mut ended = shell(
-            scratch.path(),
-            &format!("facteur pki replace {subject} prepare {option}"),
-        );
+        let mut ended = shell(scratch.path(), &format!("facteur pki replace {subject} prepare {option}"));
         while let Some((_, next)) = ended.text().split_once("Then run: ") {
             ended = shell(scratch.path(), next);
         }

@@ -26,10 +26,8 @@ async fn look_up_user(node: &NodeClient, cluster: &Cluster) -> Result<bool, Stor
 fn expired(cluster: &Cluster, scratch: &Scratch) -> ClusterFiles {
     let directory = cluster.ca();
     let read = |name: &str| std::fs::read_to_string(directory.join(name)).expect("the CA's files");
-    let ca = CertificateAuthority::from_pem(&CertificatePem {
-        chain: read("ca.pem"),
-        key: read("ca.key").into(),
-    });
+    let ca =
+        CertificateAuthority::from_pem(&CertificatePem { chain: read("ca.pem"), key: read("ca.key").into() });
     let validity = Validity {
         issued: UNIX_EPOCH + Duration::from_secs(1_500_000_000),
         lasts: Duration::from_secs(86_400),
@@ -51,20 +49,13 @@ fn foreign_and_expired_certificates_are_rejected() {
     let of_another_ca = files(&other, "proxy-proxy-1", &cluster.ca());
     runtime().block_on(async {
         let known = as_process(&cluster, "proxy-proxy-1");
-        assert_eq!(
-            look_up_user(&known, &cluster).await,
-            Ok(true),
-            "a valid certificate is rejected"
-        );
+        assert_eq!(look_up_user(&known, &cluster).await, Ok(true), "a valid certificate is rejected");
         for files in [of_another_ca, expired(&cluster, &scratch)] {
             let shown = files.chain.display().to_string();
             let outsider = NodeClient::new(&dialer(&cluster, files));
             let result = look_up_user(&outsider, &cluster).await;
             // The node may close the connection before or after the call is sent.
-            let is_cut_off = matches!(
-                result,
-                Err(StoreError::Unavailable(_) | StoreError::OutcomeUnknown)
-            );
+            let is_cut_off = matches!(result, Err(StoreError::Unavailable(_) | StoreError::OutcomeUnknown));
             assert!(is_cut_off, "{shown}: {result:?}");
         }
     });
@@ -87,9 +78,7 @@ fn repeated_handshake_failures_are_logged_once() {
     });
     let node = cluster.nodes.first().expect("invariant: one node");
     let output = node.output();
-    let mut lines = output
-        .lines()
-        .filter(|line| line.contains("cluster handshake failed"));
+    let mut lines = output.lines().filter(|line| line.contains("cluster handshake failed"));
     let line = lines.next().expect("a line");
     for part in [
         "127.0.0.1:",
@@ -114,11 +103,7 @@ fn idle_connections_do_not_block_handshakes() {
     assert_eq!(result, Ok(true));
     // They were evicted, not left to time out.
     let node = cluster.nodes.first().expect("invariant: one node");
-    wait::until("an eviction", || {
-        node.output()
-            .contains("too many pending handshakes")
-            .then_some(())
-    });
+    wait::until("an eviction", || node.output().contains("too many pending handshakes").then_some(()));
     drop(silent);
 }
 
@@ -142,9 +127,7 @@ fn removed_storage_node_is_rejected() {
         (status().err() == Some(StoreError::Unauthorized)).then_some(())
     });
     let reads = || runtime().block_on(async { topology_client(&cluster, "node-2").watch(0).await.map(drop) });
-    wait::until("topology access to be denied", || {
-        (reads() == Err(StoreError::Unauthorized)).then_some(())
-    });
+    wait::until("topology access to be denied", || (reads() == Err(StoreError::Unauthorized)).then_some(()));
     let described = runtime().block_on(async { topology_client(&cluster, "node-2").describe().await });
     let described = described.expect("a response");
     assert!(described.directory.is_none() && described.excluded_at.is_some());
@@ -207,14 +190,9 @@ fn each_role_may_call_its_own_services_only() {
     let refused = Err(StoreError::Unauthorized);
     let nobody = AccountId([0; 16]);
     runtime().block_on(async {
-        let [proxy, lmtp, admin, storage, stranger] = [
-            "proxy-proxy-1",
-            "lmtp-proxy-1",
-            "admin-operator",
-            "storage-node-1",
-            "storage-node-2",
-        ]
-        .map(|name| as_process(&cluster, name));
+        let [proxy, lmtp, admin, storage, stranger] =
+            ["proxy-proxy-1", "lmtp-proxy-1", "admin-operator", "storage-node-1", "storage-node-2"]
+                .map(|name| as_process(&cluster, name));
         for node in [&proxy, &admin, &stranger] {
             assert_eq!(node.check_delivery(nobody, 1).await.map(drop), refused);
         }
@@ -238,12 +216,7 @@ fn each_role_may_call_its_own_services_only() {
 
 async fn raft_is_for_storage_nodes(cluster: &Cluster) {
     let ca = cluster.ca();
-    let call = || RaftCall {
-        group: GroupId(1),
-        target: 1,
-        kind: RaftKind::Vote,
-        payload: Bytes::new(),
-    };
+    let call = || RaftCall { group: GroupId(1), target: 1, kind: RaftKind::Vote, payload: Bytes::new() };
     for name in ["proxy-proxy-1", "lmtp-proxy-1", "admin-operator"] {
         let peer = RaftClient::new(&dialer(cluster, files(&ca, name, &ca)));
         let response = peer.call(call(), Duration::from_secs(5)).await;

@@ -56,9 +56,6 @@ fn clients_see_new_certificate_and_sessions_continue() {
     let mut trusting = access.clone();
     trusting.certificates = new;
     wait::until("the new certificate", || Imap::connect(&trusting).ok());
-    assert!(
-        Imap::connect(&access).is_err(),
-        "the old certificate is still presented"
-    );
+    assert!(Imap::connect(&access).is_err(), "the old certificate is still presented");
     client.append_to_inbox(&mail::message("Still", "in the old session"));
 }

@@ -15,12 +15,7 @@ use super::{cluster, dialer, files, runtime};
 
 /// Makes a process reload its certificates, and waits until it has.
 fn reload(process: &mut Server) {
-    let reloads = |process: &Server| {
-        process
-            .output()
-            .matches("checked certificates for changes")
-            .count()
-    };
+    let reloads = |process: &Server| process.output().matches("checked certificates for changes").count();
     let before = reloads(process);
     process.signal(Signal::HUP);
     wait::until("the reload", || (reloads(process) > before).then_some(()));

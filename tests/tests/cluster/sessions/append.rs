@@ -40,8 +40,5 @@ fn in_flight_message_is_stored_once() {
         );
         failover.recover(&mut cluster);
     }
-    assert!(
-        bodies(&mut client) == sent,
-        "messages were lost, changed or duplicated"
-    );
+    assert!(bodies(&mut client) == sent, "messages were lost, changed or duplicated");
 }

@@ -18,9 +18,7 @@ fn body_resumes_after_failover() {
     client.ok("SELECT INBOX");
     for shutdown in SHUTDOWNS {
         let failover = Failover::prepare(&mut cluster, shutdown);
-        let tag = client
-            .begin(format!("UID FETCH {uid} (BODY.PEEK[])"))
-            .expect("a connection");
+        let tag = client.begin(format!("UID FETCH {uid} (BODY.PEEK[])")).expect("a connection");
         client.collect(READ_BEFORE).expect("the beginning of the body");
         failover.begin(&mut cluster);
         let (response, took) = timed(|| client.end(&tag));

@@ -27,8 +27,5 @@ fn idling_client_is_notified_of_new_mail() {
         failover.recover(&mut cluster);
     }
     idle.done();
-    assert!(
-        bodies(&mut watcher) == sent,
-        "messages were lost, changed or duplicated"
-    );
+    assert!(bodies(&mut watcher) == sent, "messages were lost, changed or duplicated");
 }

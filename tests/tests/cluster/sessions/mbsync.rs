@@ -19,15 +19,9 @@ fn both_sides_converge() {
     let mbsync = Mbsync::new(cluster.access());
     let mut expected = Vec::new();
     for shutdown in SHUTDOWNS {
-        let far: Vec<String> = (0..FAR)
-            .map(|number| format!("Far-{shutdown:?}-{number}"))
-            .collect();
-        let near: Vec<String> = (0..NEAR)
-            .map(|number| format!("Near-{shutdown:?}-{number}"))
-            .collect();
-        let messages = far
-            .iter()
-            .map(|subject| mail::message(subject, "from the far side"));
+        let far: Vec<String> = (0..FAR).map(|number| format!("Far-{shutdown:?}-{number}")).collect();
+        let near: Vec<String> = (0..NEAR).map(|number| format!("Near-{shutdown:?}-{number}")).collect();
+        let messages = far.iter().map(|subject| mail::message(subject, "from the far side"));
         client.append_all("INBOX", &messages.collect::<Vec<_>>());
         for subject in &near {
             mbsync.add_local("INBOX", subject);
@@ -49,17 +43,12 @@ fn both_sides_converge() {
         assert_eq!(mbsync.subjects("INBOX"), expected, "the near side");
         let mut other = login_via_other_proxy(&cluster);
         let dump = other.dump("INBOX").into_iter();
-        let mut far: Vec<String> = dump
-            .filter_map(|stored| mail::header(&stored.body, "Subject"))
-            .collect();
+        let mut far: Vec<String> = dump.filter_map(|stored| mail::header(&stored.body, "Subject")).collect();
         far.sort();
         assert_eq!(far, expected, "the far side");
         let near = snapshot(&mbsync.near());
         mbsync.run();
-        assert!(
-            near == snapshot(&mbsync.near()),
-            "a second run changed the near side"
-        );
+        assert!(near == snapshot(&mbsync.near()), "a second run changed the near side");
         failover.recover(&mut cluster);
     }
 }

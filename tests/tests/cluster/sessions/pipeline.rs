@@ -36,16 +36,12 @@ fn each_command_completes_exactly_once() {
     for (shutdown, earlier) in SHUTDOWNS.into_iter().zip([0, 1]) {
         let failover = Failover::prepare(&mut cluster, shutdown);
         let commands: Vec<Vec<u8>> = (0..ROUNDS).flat_map(round).collect();
-        let tags: Vec<String> = (0..commands.len())
-            .map(|at| format!("{shutdown:?}{at}"))
-            .collect();
+        let tags: Vec<String> = (0..commands.len()).map(|at| format!("{shutdown:?}{at}")).collect();
         let lines = tags.iter().zip(&commands);
         let lines = lines.map(|(tag, command)| [tag.as_bytes(), b" ", command, b"\r\n"].concat());
         client.send(&lines.collect::<Vec<_>>().concat()).expect("sent");
         // Responses to pipelined commands may be batched, so another session monitors progress.
-        wait::until("the first round", || {
-            (other.count("Aside0") > earlier).then_some(())
-        });
+        wait::until("the first round", || (other.count("Aside0") > earlier).then_some(()));
         failover.begin(&mut cluster);
         let mut longest = Duration::ZERO;
         for tag in &tags {
@@ -58,11 +54,7 @@ fn each_command_completes_exactly_once() {
         failover.log_duration("longest of 20 commands", longest);
         assert_eq!(other.count("INBOX"), 1 + (earlier + 1) * ROUNDS);
         for number in 0..ROUNDS {
-            assert_eq!(
-                other.count(&format!("Aside{number}")),
-                earlier + 1,
-                "Aside{number}"
-            );
+            assert_eq!(other.count(&format!("Aside{number}")), earlier + 1, "Aside{number}");
         }
         failover.recover(&mut cluster);
     }

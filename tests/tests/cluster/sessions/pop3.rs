@@ -37,11 +37,7 @@ impl Pop3 {
     fn accepted(&mut self) -> io::Result<()> {
         let mut response = String::new();
         self.0.read_line(&mut response)?;
-        if response.starts_with("+OK") {
-            Ok(())
-        } else {
-            Err(io::Error::other(response))
-        }
+        if response.starts_with("+OK") { Ok(()) } else { Err(io::Error::other(response)) }
     }
 
     /// Reads the rest of a message that needs no dot-unstuffing.

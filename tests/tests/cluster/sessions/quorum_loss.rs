@@ -18,21 +18,11 @@ fn is_refused_in_time(client: &mut Imap, command: &[u8]) {
     let (response, took) = timed(|| client.run(command));
     let response = response.expect("the session survives");
     assert_eq!(response.status, Status::No, "{shown}: {}", response.text);
-    assert!(
-        response.text.starts_with("[UNAVAILABLE]"),
-        "{shown}: {}",
-        response.text
-    );
-    log::info(&format!(
-        "{:.30} without a quorum: failed after {took:.2?}",
-        shown
-    ));
+    assert!(response.text.starts_with("[UNAVAILABLE]"), "{shown}: {}", response.text);
+    log::info(&format!("{:.30} without a quorum: failed after {took:.2?}", shown));
     assert!(took < DEFAULT_TIMEOUT / 2, "{shown}: {took:?}");
     // The last retry is skipped if it cannot finish in time.
-    assert!(
-        took + Duration::from_millis(600) > LEADERLESS_TIMEOUT,
-        "{shown}: {took:?}"
-    );
+    assert!(took + Duration::from_millis(600) > LEADERLESS_TIMEOUT, "{shown}: {took:?}");
 }
 
 fn await_line(cluster: &Cluster, text: &str) {
@@ -67,11 +57,7 @@ fn session_survives(lose: impl Fn(&mut Cluster, usize)) {
     let found = bodies(&mut client);
     // The outcome of the failed commands is unknown, and was reported as such.
     let allowed = [vec![&first, &third], vec![&first, &second, &third]];
-    assert!(
-        allowed.iter().any(|allowed| allowed.iter().copied().eq(&found)),
-        "{}",
-        found.len()
-    );
+    assert!(allowed.iter().any(|allowed| allowed.iter().copied().eq(&found)), "{}", found.len());
     idle.wait_for(&format!(" {} EXISTS", found.len()));
     idle.done();
 }

@@ -46,30 +46,17 @@ fn truth(client: &mut Imap) -> ClientCache {
     client.ok("SELECT INBOX");
     let fetched = client.ok("UID FETCH 1:* (UID FLAGS)").fetched();
     client.ok("CLOSE");
-    fetched
-        .into_iter()
-        .map(|fetched| (fetched.uid, fetched.flags))
-        .collect()
+    fetched.into_iter().map(|fetched| (fetched.uid, fetched.flags)).collect()
 }
 
 /// Changes flags, removes and adds messages.
 fn change(client: &mut Imap, first: u64) {
     client.ok("SELECT INBOX");
-    client.ok(format!(
-        "UID STORE {first}:{} +FLAGS.SILENT (\\Seen $Work)",
-        first + 60
-    ));
-    client.ok(format!(
-        "UID STORE {}:{} +FLAGS.SILENT (\\Deleted)",
-        first + 50,
-        first + 80
-    ));
+    client.ok(format!("UID STORE {first}:{} +FLAGS.SILENT (\\Seen $Work)", first + 60));
+    client.ok(format!("UID STORE {}:{} +FLAGS.SILENT (\\Deleted)", first + 50, first + 80));
     client.ok("EXPUNGE");
     for number in 0..5 {
-        client.append_to_inbox(&mail::message(
-            &format!("Later-{first}-{number}"),
-            "after the client left",
-        ));
+        client.append_to_inbox(&mail::message(&format!("Later-{first}-{number}"), "after the client left"));
     }
 }
 
@@ -84,13 +71,7 @@ fn qresync_brings_client_up_to_date() {
     client.ok("ENABLE QRESYNC");
     for (shutdown, first) in SHUTDOWNS.into_iter().zip([1, 150]) {
         let before = client.ok("SELECT INBOX");
-        let since = |name: &str| {
-            before
-                .code_numbers(name)
-                .first()
-                .copied()
-                .expect("a SELECT response code")
-        };
+        let since = |name: &str| before.code_numbers(name).first().copied().expect("a SELECT response code");
         let (validity, modseq) = (since("UIDVALIDITY"), since("HIGHESTMODSEQ"));
         client.ok("CLOSE");
         change(&mut other, first);

@@ -14,31 +14,18 @@ fn options(options: ServerOptions) -> ServerOptions {
 fn take_over(cluster: &mut Cluster) {
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     cluster.proxies[0].kill();
-    cluster.nodes[3..]
-        .iter_mut()
-        .for_each(Server::restart_without_waiting);
+    cluster.nodes[3..].iter_mut().for_each(Server::restart_without_waiting);
     let node = &cluster.nodes[3];
     let keeping = [&TAKEOVER[..], &["--keep-caches"]].concat();
     let plan = wait::until("a plan", || {
         let shown = node.administer(&[&keeping[..], &["--dry-run"]].concat(), "");
         shown.status.success().then(|| shown.text())
     });
-    for price in [
-        "delete their local copy",
-        "mbsync misses",
-        "a restore from it",
-        "untested",
-    ] {
+    for price in ["delete their local copy", "mbsync misses", "a restore from it", "untested"] {
         assert!(plan.contains(price), "{plan}");
     }
-    assert_refused(
-        node,
-        &[&keeping[..], &["--accept-risk"]].concat(),
-        "nothing was changed",
-    );
-    wait::until("the takeover", || {
-        node.administer(&keeping, "").status.success().then_some(())
-    });
+    assert_refused(node, &[&keeping[..], &["--accept-risk"]].concat(), "nothing was changed");
+    wait::until("the takeover", || node.administer(&keeping, "").status.success().then_some(()));
     move_proxy(cluster);
 }
 
@@ -53,14 +40,7 @@ fn import_salvage(cluster: &Cluster) {
     }
     let from = format!("maildir:{}", to.join(user).display());
     let state = scratch.join("state");
-    cluster.nodes[3].admin_ok(&[
-        "import",
-        user,
-        "--from",
-        &from,
-        "--state",
-        &state.to_string_lossy(),
-    ]);
+    cluster.nodes[3].admin_ok(&["import", user, "--from", &from, "--state", &state.to_string_lossy()]);
 }
 
 #[test]
@@ -76,12 +56,7 @@ fn clients_keep_their_caches_at_the_stated_price() {
     mbsync.run();
 
     cluster.nodes[3..].iter_mut().for_each(Server::kill);
-    for command in [
-        "ENABLE QRESYNC",
-        "SELECT INBOX",
-        "UID STORE 2 +FLAGS (\\Deleted)",
-        "EXPUNGE",
-    ] {
+    for command in ["ENABLE QRESYNC", "SELECT INBOX", "UID STORE 2 +FLAGS (\\Deleted)", "EXPUNGE"] {
         client.ok(command);
     }
     client.append_to_inbox(&mail::message("lost", "text"));
@@ -93,35 +68,21 @@ fn clients_keep_their_caches_at_the_stated_price() {
     assert_eq!(mbsync.subjects("INBOX"), ["first", "lost", "third"]);
     take_over(&mut cluster);
 
-    let mut client = wait::until("a login", || {
-        Imap::try_login(cluster.access(), &cluster.access().user).ok()
-    });
+    let mut client =
+        wait::until("a login", || Imap::try_login(cluster.access(), &cluster.access().user).ok());
     mbsync.switch_server(cluster.access());
     mbsync.run();
     mbsync.run();
     assert_eq!(mbsync.subjects("INBOX"), ["first", "third"]);
 
     // The revived message takes the place of this one, so UID 3 keeps its sequence number (RFC 7162 §3.2.5.2).
-    for command in [
-        "ENABLE QRESYNC",
-        "SELECT INBOX",
-        "UID STORE 1 +FLAGS (\\Deleted)",
-        "CLOSE",
-    ] {
+    for command in ["ENABLE QRESYNC", "SELECT INBOX", "UID STORE 1 +FLAGS (\\Deleted)", "CLOSE"] {
         client.ok(command);
     }
     wait::until("the revived message", || {
-        let lines = client
-            .ok(format!("SELECT INBOX (QRESYNC ({validity} {modseq} 1:4 (2 3)))"))
-            .lines();
-        assert!(
-            lines.iter().any(|line| line.ends_with("VANISHED (EARLIER) 1,4")),
-            "{lines:?}"
-        );
-        lines
-            .iter()
-            .any(|line| line.contains("1 FETCH (UID 2 "))
-            .then_some(())
+        let lines = client.ok(format!("SELECT INBOX (QRESYNC ({validity} {modseq} 1:4 (2 3)))")).lines();
+        assert!(lines.iter().any(|line| line.ends_with("VANISHED (EARLIER) 1,4")), "{lines:?}");
+        lines.iter().any(|line| line.contains("1 FETCH (UID 2 ")).then_some(())
     });
 
     import_salvage(&cluster);

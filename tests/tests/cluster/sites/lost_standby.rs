@@ -19,11 +19,8 @@ fn add_second_site(cluster: &mut Cluster, options: impl Fn(ServerOptions) -> Ser
     cluster.start_second_site(options);
     cluster.nodes[0].admin_ok(&["site", "add", SECOND_SITE, "--standbys", "1"]);
     let groups = status(&cluster.nodes[0])["groups"].to_string();
-    let hosts = cluster
-        .nodes
-        .iter()
-        .zip(1..)
-        .filter(|(_, number)| groups.contains(&format!("node-{number}")));
+    let hosts =
+        cluster.nodes.iter().zip(1..).filter(|(_, number)| groups.contains(&format!("node-{number}")));
     for (node, _) in hosts {
         let saved = node.data().join("placement/recovery-points");
         wait::until("saved recovery points", || saved.exists().then_some(()));
@@ -38,11 +35,8 @@ fn take_over(cluster: &mut Cluster, survivor: usize, more: &[&str]) -> String {
     });
     let seeds = format!("[\"{}\"]", cluster.addresses[survivor]);
     cluster.proxies[0].kill();
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("cluster", "nodes", "[]")
-            .set("cluster", "seeds", &seeds)
-    });
+    cluster.proxies[0]
+        .reconfigure(|options| options.set("cluster", "nodes", "[]").set("cluster", "seeds", &seeds));
     cluster.proxies[0].restart();
     shown
 }
@@ -55,11 +49,8 @@ fn mbsync_cannot_overlook_the_messages_that_a_lost_move_and_expunge_revive() {
     let subjects = Vec::from_iter((10..40).map(|number| format!("m{number}")));
     // It recognises messages by their Message-ID.
     let message = |subject: &String| {
-        [
-            format!("Message-ID: <{subject}@example.org>\r\n").into_bytes(),
-            mail::message(subject, "text"),
-        ]
-        .concat()
+        [format!("Message-ID: <{subject}@example.org>\r\n").into_bytes(), mail::message(subject, "text")]
+            .concat()
     };
     client.append_all("INBOX", &Vec::from_iter(subjects.iter().map(message)));
     add_second_site(&mut cluster, small);
@@ -67,56 +58,35 @@ fn mbsync_cannot_overlook_the_messages_that_a_lost_move_and_expunge_revive() {
     mbsync.run();
 
     cluster.nodes[3..].iter_mut().for_each(Server::kill);
-    for command in [
-        "SELECT INBOX",
-        "MOVE 1 Kept",
-        "STORE 1 +FLAGS (\\Deleted)",
-        "EXPUNGE",
-    ] {
+    for command in ["SELECT INBOX", "MOVE 1 Kept", "STORE 1 +FLAGS (\\Deleted)", "EXPUNGE"] {
         client.ok(command);
     }
     mbsync.run();
     mbsync.run();
-    assert_eq!(
-        (&*mbsync.subjects("Kept"), &*mbsync.subjects("INBOX")),
-        (&subjects[..1], &subjects[2..])
-    );
+    assert_eq!((&*mbsync.subjects("Kept"), &*mbsync.subjects("INBOX")), (&subjects[..1], &subjects[2..]));
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
-    cluster.nodes[3..]
-        .iter_mut()
-        .for_each(Server::restart_without_waiting);
+    cluster.nodes[3..].iter_mut().for_each(Server::restart_without_waiting);
     take_over(&mut cluster, 3, &[]);
 
-    let mut client = wait::until("a login", || {
-        Imap::try_login(cluster.access(), &cluster.access().user).ok()
-    });
+    let mut client =
+        wait::until("a login", || Imap::try_login(cluster.access(), &cluster.access().user).ok());
     mbsync.switch_server(cluster.access());
     // It stops at the new numbers and deletes nothing, until its user sets the local copy aside.
     let before = mbsync.subjects("INBOX");
     let refused = mbsync.command().run();
-    assert!(
-        refused
-            .to_string()
-            .contains("INBOX: Unable to recover from UIDVALIDITY"),
-        "{refused}"
-    );
+    assert!(refused.to_string().contains("INBOX: Unable to recover from UIDVALIDITY"), "{refused}");
     assert_eq!(mbsync.subjects("INBOX"), before);
     let mbsync = Mbsync::new(cluster.access());
     mbsync.run();
-    assert_eq!(
-        (mbsync.subjects("INBOX"), mbsync.subjects("Kept")),
-        (subjects, Vec::new())
-    );
+    assert_eq!((mbsync.subjects("INBOX"), mbsync.subjects("Kept")), (subjects, Vec::new()));
     assert_eq!((client.count("INBOX"), client.count("Kept")), (30, 0));
 }
 
 fn add_users(cluster: &Cluster, message: &[u8]) -> Vec<String> {
     let users = Vec::from_iter((0..16).map(|number| format!("user-{number}@example.org")));
     for user in &users {
-        let added = cluster.nodes[0].administer(
-            &["account", "add", user, "--password-stdin"],
-            &cluster.access().password,
-        );
+        let added = cluster.nodes[0]
+            .administer(&["account", "add", user, "--password-stdin"], &cluster.access().password);
         assert!(added.status.success(), "{added}");
         Imap::login_as(cluster.access(), user).append_to_inbox(message);
     }
@@ -124,39 +94,21 @@ fn add_users(cluster: &Cluster, message: &[u8]) -> Vec<String> {
 }
 
 fn ids(node: &Server, users: &[String]) -> Vec<serde_json::Value> {
-    Vec::from_iter(
-        users
-            .iter()
-            .map(|user| json(node, &["account", "show", user])["id"].clone()),
-    )
+    Vec::from_iter(users.iter().map(|user| json(node, &["account", "show", user])["id"].clone()))
 }
 
 fn backup_of(backups: &std::path::Path, group: usize) -> std::path::PathBuf {
     let mut clusters = std::fs::read_dir(backups.join("clusters")).expect("clusters");
-    clusters
-        .next()
-        .expect("one")
-        .expect("readable")
-        .path()
-        .join(format!("groups/{group}"))
+    clusters.next().expect("one").expect("readable").path().join(format!("groups/{group}"))
 }
 
 fn assert_only_partly_served(cluster: &Cluster, node: &Server, closed: &str) {
     let tokens = node.admin_ok(&["token", "list"]);
-    assert!(
-        tokens.contains("portal") && !tokens.contains("stolen"),
-        "{tokens}"
-    );
-    let refusal = Imap::try_login(cluster.access(), closed)
-        .map(drop)
-        .expect_err("closed");
+    assert!(tokens.contains("portal") && !tokens.contains("stolen"), "{tokens}");
+    let refusal = Imap::try_login(cluster.access(), closed).map(drop).expect_err("closed");
     assert!(refusal.to_string().contains("UNAVAILABLE"), "{refusal}");
     assert_refused(node, &["site", "finish", "main", "--yes"], "--give-up-groups");
-    assert_refused(
-        node,
-        &[&TAKEOVER[..], &["--revoke-token", "portal"]].concat(),
-        "facteur token revoke",
-    );
+    assert_refused(node, &[&TAKEOVER[..], &["--revoke-token", "portal"]].concat(), "facteur token revoke");
 }
 
 /// A router would otherwise retry for 30 seconds.
@@ -169,10 +121,7 @@ fn assert_nobody_waits_for_the_restore(cluster: &Cluster, users: &[String], clos
     let large = mail::incompressible_message("Deferred", 100_000);
     let (replies, took) = timed(|| lmtp::deliver(cluster.access().lmtp, &[closed.to_owned()], &large));
     let replies = replies.expect("a dialogue");
-    assert!(
-        replies[0].starts_with('4') && took < limit,
-        "{replies:?}, {took:?}"
-    );
+    assert!(replies[0].starts_with('4') && took < limit, "{replies:?}, {took:?}");
 }
 
 #[test]
@@ -204,28 +153,18 @@ fn a_group_without_a_standby_is_restored_while_the_others_serve() {
         shown.status.success().then(|| shown.text())
     });
     let closed = Vec::from_iter(users.iter().filter(|user| plan.contains(*user)));
-    assert!(
-        !closed.is_empty() && plan.contains("portal") && plan.contains("stolen"),
-        "{plan}"
-    );
+    assert!(!closed.is_empty() && plan.contains("portal") && plan.contains("stolen"), "{plan}");
     assert_refused(&cluster.nodes[survivor], &TAKEOVER, "add --from-backup");
     // Until this is back, the group has no backup to restore.
     let (saved, aside) = (backup_of(&backups, lost), scratch.join("aside"));
     std::fs::rename(&saved, &aside).expect("moved");
-    let shown = take_over(
-        &mut cluster,
-        survivor,
-        &["--from-backup", "--revoke-token", "stolen"],
-    );
+    let shown = take_over(&mut cluster, survivor, &["--from-backup", "--revoke-token", "stolen"]);
     assert!(shown.contains("are being restored from the backup"), "{shown}");
     let node = &cluster.nodes[survivor];
     await_problem(node, "closed until their restore");
     assert_only_partly_served(&cluster, node, closed[0]);
     assert_nobody_waits_for_the_restore(&cluster, &users, closed[0]);
-    assert!(
-        node.admin_ok(&["group", "show", &(3 - lost).to_string()])
-            .contains("leader")
-    );
+    assert!(node.admin_ok(&["group", "show", &(3 - lost).to_string()]).contains("leader"));
 
     std::fs::rename(&aside, &saved).expect("moved back");
     for user in &users {
@@ -254,9 +193,7 @@ fn an_emptied_backup_blocks_no_takeover_and_what_is_given_up_is_named() {
     add_second_site(&mut cluster, options);
     let groups = status(&cluster.nodes[0])["groups"].clone();
     let [victim, survivor] = [1, 2].map(|group| {
-        (3..6)
-            .find(|index| groups[group]["standbys"][0] == format!("node-{}", index + 1))
-            .expect("a node")
+        (3..6).find(|index| groups[group]["standbys"][0] == format!("node-{}", index + 1)).expect("a node")
     });
     for index in [0, 1, 2, victim] {
         cluster.nodes[index].kill();

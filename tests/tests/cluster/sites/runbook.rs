@@ -48,15 +48,9 @@ fn the_primary_site_and_a_standby_node_die_during_a_switchover() {
         wait::until("some mail", || (count.load(Ordering::Relaxed) > 4).then_some(()));
         run(&cluster.nodes[0], "site switchover second --yes --no-wait");
         wait::until("the first swap", || {
-            cluster
-                .nodes
-                .iter()
-                .any(|node| node.output().contains("Promote"))
-                .then_some(())
+            cluster.nodes.iter().any(|node| node.output().contains("Promote")).then_some(())
         });
-        [0, 1, 2, 5]
-            .into_iter()
-            .for_each(|index| cluster.nodes[index].kill());
+        [0, 1, 2, 5].into_iter().for_each(|index| cluster.nodes[index].kill());
         cluster.proxies[0].kill();
         load.join().expect("the client")
     });
@@ -78,12 +72,7 @@ fn the_primary_site_and_a_standby_node_die_during_a_switchover() {
 #[test]
 fn a_takeover_from_a_site_that_still_uses_the_backup_needs_force() {
     let scratch = Scratch::new();
-    let plan = Plan {
-        nodes: 1,
-        proxies: 1,
-        namespaced: true,
-        spare_hosts: 1,
-    };
+    let plan = Plan { nodes: 1, proxies: 1, namespaced: true, spare_hosts: 1 };
     let mut cluster = Cluster::build(plan, |_, options| saving_to(options, &scratch));
     let elsewhere = Scratch::new();
     cluster.start_second_site(|options| saving_to(options, &elsewhere));
@@ -99,23 +88,16 @@ fn a_takeover_from_a_site_that_still_uses_the_backup_needs_force() {
         ended.errors.contains("still uses the backup").then_some(())
     });
     for command in crate::catch_up::page::commands("A site is lost") {
-        run(
-            &cluster.nodes[1],
-            &command.replace("south", "second --yes --force"),
-        );
+        run(&cluster.nodes[1], &command.replace("south", "second --yes --force"));
     }
-    wait::until("the old site to stop", || {
-        (!cluster.nodes[0].runs()).then_some(())
-    });
+    wait::until("the old site to stop", || (!cluster.nodes[0].runs()).then_some(()));
 }
 
 #[test]
 fn salvaged_outgoing_mail_is_queued_once() {
     let smarthost = format!("\"{}\"", cluster_tests::ports::free_address());
     let options = |options: ServerOptions| {
-        small(options)
-            .set("submission", "smarthost", &smarthost)
-            .set("submission", "tls", "\"none\"")
+        small(options).set("submission", "smarthost", &smarthost).set("submission", "tls", "\"none\"")
     };
     let mut cluster = Cluster::start_with(3, options);
     let other = cluster.access().other_user.clone();
@@ -127,10 +109,7 @@ fn salvaged_outgoing_mail_is_queued_once() {
     run(&cluster.nodes[0], "site add second");
     await_recovery_points(&cluster);
     cluster.nodes[3..].iter_mut().for_each(Server::kill);
-    assert_eq!(
-        [ALICE, &other].map(|to| deliver(cluster.front(), to, "lost")),
-        [250; 2]
-    );
+    assert_eq!([ALICE, &other].map(|to| deliver(cluster.front(), to, "lost")), [250; 2]);
     cluster.nodes[..3].iter_mut().for_each(Server::kill);
     cluster.proxies[0].kill();
     take_over(&mut cluster);
@@ -148,14 +127,7 @@ fn salvaged_outgoing_mail_is_queued_once() {
         );
     }
     let queue = run(node, "queue list");
-    assert_eq!(
-        queue
-            .lines()
-            .filter(|line| line.contains("ada@example.net"))
-            .count(),
-        2,
-        "{queue}"
-    );
+    assert_eq!(queue.lines().filter(|line| line.contains("ada@example.net")).count(), 2, "{queue}");
     assert_eq!(subjects(cluster.front(), ALICE, "INBOX"), ["kept", "lost"]);
 }
 
@@ -175,26 +147,13 @@ fn mail_whose_bodies_are_only_in_the_backup_returns() {
     back_up(&cluster.nodes[0]);
     cluster.nodes[0].kill();
     cluster.proxies[0].kill();
-    wait::until("the takeover", || {
-        cluster.nodes[1]
-            .administer(&TAKEOVER, "")
-            .status
-            .success()
-            .then_some(())
-    });
+    wait::until("the takeover", || cluster.nodes[1].administer(&TAKEOVER, "").status.success().then_some(()));
     run(&cluster.nodes[1], "backup catch-up --yes");
     let seeds = format!("[\"{}\"]", cluster.addresses[1]);
-    cluster.proxies[0].reconfigure(|options| {
-        options
-            .set("cluster", "nodes", "[]")
-            .set("cluster", "seeds", &seeds)
-    });
+    cluster.proxies[0]
+        .reconfigure(|options| options.set("cluster", "nodes", "[]").set("cluster", "seeds", &seeds));
     cluster.proxies[0].restart();
     let found = inbox(&cluster);
     assert!(found.len() == messages.len() && messages.iter().all(|message| found.contains(message)));
-    assert!(
-        cluster.nodes[1]
-            .output()
-            .contains("discarding the newest messages")
-    );
+    assert!(cluster.nodes[1].output().contains("discarding the newest messages"));
 }

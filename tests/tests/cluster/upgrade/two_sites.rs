@@ -27,53 +27,33 @@ struct Webmail {
 }
 
 fn ids(list: &Value) -> BTreeSet<String> {
-    list.as_array()
-        .expect("a list")
-        .iter()
-        .map(Value::to_string)
-        .collect()
+    list.as_array().expect("a list").iter().map(Value::to_string).collect()
 }
 
 impl Webmail {
     fn open(proxies: [SocketAddr; 2]) -> io::Result<Self> {
         let state = Jmap::connect(proxies[0], USER)?.call("Email/get", json!({ "ids": [] }))?["state"].take();
-        Ok(Self {
-            proxies,
-            state,
-            cached: BTreeSet::new(),
-            draft: None,
-            saves: 0,
-        })
+        Ok(Self { proxies, state, cached: BTreeSet::new(), draft: None, saves: 0 })
     }
 
     /// Replaces the draft through one proxy, and finds that change through the other.
     fn save(&mut self) -> io::Result<()> {
         self.proxies.reverse();
         self.saves += 1;
-        let (mut writer, mut reader) = (
-            Jmap::connect(self.proxies[0], USER)?,
-            Jmap::connect(self.proxies[1], USER)?,
-        );
+        let (mut writer, mut reader) =
+            (Jmap::connect(self.proxies[0], USER)?, Jmap::connect(self.proxies[1], USER)?);
         let subject = format!("Version {}", self.saves);
         let draft = json!({ "mailboxIds": { writer.mailbox("drafts")?: true }, "keywords": { "$draft": true }, "subject": subject });
-        let set = writer.call(
-            "Email/set",
-            json!({ "create": { "new": draft }, "destroy": self.draft.as_slice() }),
-        )?;
-        assert!(
-            set["notCreated"].is_null() && set["notDestroyed"].is_null(),
-            "{set}"
-        );
+        let set = writer
+            .call("Email/set", json!({ "create": { "new": draft }, "destroy": self.draft.as_slice() }))?;
+        assert!(set["notCreated"].is_null() && set["notDestroyed"].is_null(), "{set}");
         self.draft = Some(set["created"]["new"]["id"].clone());
 
         let changes = reader.call("Email/changes", json!({ "sinceState": self.state }))?;
         self.cached = &(&self.cached | &ids(&changes["created"])) - &ids(&changes["destroyed"]);
         self.state = changes["newState"].clone();
         assert_eq!(self.cached, ids(&reader.call("Email/query", json!({}))?["ids"]));
-        let read = reader.call(
-            "Email/get",
-            json!({ "ids": [self.draft], "properties": ["subject"] }),
-        )?;
+        let read = reader.call("Email/get", json!({ "ids": [self.draft], "properties": ["subject"] }))?;
         assert_eq!(read["list"][0]["subject"], subject);
         Ok(())
     }
@@ -107,10 +87,7 @@ fn administer_with_next(cluster: &Cluster, arguments: &[&str]) {
 #[test]
 fn clients_keep_their_state_and_the_second_site_all_mail() {
     let addresses = [free_address(), free_address()];
-    let plan = Plan {
-        proxies: 2,
-        ..Plan::default()
-    };
+    let plan = Plan { proxies: 2, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |party, options| match party {
         Party::Proxy(index) => patient(options).set("jmap", "http", &format!("[\"{}\"]", addresses[index])),
         _ => patient(options),

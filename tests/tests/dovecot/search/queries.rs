@@ -99,11 +99,8 @@ pub struct Query {
 /// Returns all searches.
 pub fn queries() -> impl Iterator<Item = Query> {
     let fields = mail::FIELDS.into_iter().chain(OTHER_FIELDS);
-    let keys: Vec<String> = KEYS
-        .map(str::to_owned)
-        .into_iter()
-        .chain(fields.map(|field| format!("HEADER {field}")))
-        .collect();
+    let keys: Vec<String> =
+        KEYS.map(str::to_owned).into_iter().chain(fields.map(|field| format!("HEADER {field}"))).collect();
     let text_queries = TEXTS.into_iter().flat_map(move |text| {
         let query = |key: &String| Query {
             wanted: text,
@@ -112,9 +109,8 @@ pub fn queries() -> impl Iterator<Item = Query> {
         };
         keys.iter().map(query).collect::<Vec<_>>()
     });
-    let conditions = CONDITIONS.into_iter().map(|condition| Query {
-        wanted: condition,
-        command: format!("SEARCH {condition}"),
-    });
+    let conditions = CONDITIONS
+        .into_iter()
+        .map(|condition| Query { wanted: condition, command: format!("SEARCH {condition}") });
     text_queries.chain(conditions)
 }

@@ -9,13 +9,7 @@ const REASONS: &[(&str, &[&str], &[&str])] = &[
          as ENVELOPE shows it and raw; Dovecot does the former for SUBJECT, FROM, TO, CC and BCC and the \
          latter for the rest",
         &["gap-two", "gap-tab", "gap-fold-tab", "gap-fold-long"],
-        &[
-            "Summer garden party",
-            "SUMMER Garden",
-            " party",
-            "garden  party",
-            "garden\tparty",
-        ],
+        &["Summer garden party", "SUMMER Garden", " party", "garden  party", "garden\tparty"],
     ),
     (
         "RFC 5322 §4.4: white space, comments and quotes may appear anywhere in an address. Every key \
@@ -60,11 +54,7 @@ const REASONS: &[(&str, &[&str], &[&str])] = &[
         &["parts-names-continued"],
         &["garden plan.pdf", "filename="],
     ),
-    (
-        "RFC 5322 §2.1: lines end with CRLF; Dovecot looks for LF",
-        &["text-lines"],
-        &["garden\r\ngate"],
-    ),
+    ("RFC 5322 §2.1: lines end with CRLF; Dovecot looks for LF", &["text-lines"], &["garden\r\ngate"]),
     (
         "HTML is searched as source and as rendered text; Dovecot without a full-text index searches only the source",
         &["text-html"],
@@ -101,11 +91,7 @@ const REASONS: &[(&str, &[&str], &[&str])] = &[
         "With several Date fields we use the last, which both servers show in ENVELOPE; Dovecot searches \
          the first",
         &["date-two"],
-        &[
-            "SENTON 3-Mar-2020",
-            "SENTSINCE 3-Mar-2020 SENTBEFORE 4-Mar-2020",
-            "SENTSINCE 4-Mar-2020",
-        ],
+        &["SENTON 3-Mar-2020", "SENTSINCE 3-Mar-2020 SENTBEFORE 4-Mar-2020", "SENTSINCE 4-Mar-2020"],
     ),
 ];
 
@@ -132,9 +118,7 @@ impl Reasons {
             let mut seen = self.seen.iter();
             seen.any(|(message, wanted)| *message == word || *wanted == word)
         };
-        let all = REASONS
-            .iter()
-            .flat_map(|(_, messages, texts)| messages.iter().chain(*texts));
+        let all = REASONS.iter().flat_map(|(_, messages, texts)| messages.iter().chain(*texts));
         all.copied().filter(|word| !is_seen(word)).collect()
     }
 }

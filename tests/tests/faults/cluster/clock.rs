@@ -73,12 +73,7 @@ fn restart_with_clock_set_back_rejects_no_change() {
 fn processes_starting_with_skewed_clocks_follow_their_peers() {
     let scratch = Scratch::new();
     let clocks = [0, 1].map(|index| scratch.file(&format!("clock-{index}"), "+0"));
-    let plan = Plan {
-        nodes: 3,
-        proxies: 2,
-        namespaced: true,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 3, proxies: 2, namespaced: true, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |party, options| match party {
         Party::Node(0) => with_clock(options.slow_elections(), &clocks[0]),
         Party::Proxy(0) => with_clock(options.slow_elections(), &clocks[1]),
@@ -129,30 +124,20 @@ fn a_wrong_clock_at_one_boot_leaves_writes_and_the_backup_right() {
         append(&server);
         wait::until("all three messages at the present time", || {
             let restore = ["restore", &server.access().user, "--at", "0s", "--dry-run"];
-            server
-                .administer(&restore, "")
-                .text()
-                .contains("found 3 ")
-                .then_some(())
+            server.administer(&restore, "").text().contains("found 3 ").then_some(())
         });
         server.restart();
         append(&server);
         assert!(!has_offset(&server));
         server.admin_ok(&["backup", "verify"]);
         let shown = |at: &[&str]| server.admin_ok(&[&["backup", "show", &server.access().user], at].concat());
-        wait::until("no state in the future", || {
-            (shown(&["--at", "0s"]) == shown(&[])).then_some(())
-        });
+        wait::until("no state in the future", || (shown(&["--at", "0s"]) == shown(&[])).then_some(()));
     }
 }
 
 fn grace_end(server: &Server, account: &str) -> String {
     let shown = server.admin_ok(&["account", "show", account]);
-    shown
-        .lines()
-        .find(|line| line.contains("Kept until"))
-        .expect("removed")
-        .to_owned()
+    shown.lines().find(|line| line.contains("Kept until")).expect("removed").to_owned()
 }
 
 #[test]
@@ -195,21 +180,13 @@ fn what_happens_under_a_wrong_clock_gets_its_true_time() {
         session.ok("SELECT Trash");
         let dates = session.ok("FETCH 1:2 SAVEDATE").lines();
         let days = Vec::from_iter(
-            dates
-                .iter()
-                .filter_map(|line| line.split_once('"')?.1[..2].trim().parse::<u32>().ok()),
+            dates.iter().filter_map(|line| line.split_once('"')?.1[..2].trim().parse::<u32>().ok()),
         );
         // Midnight may lie between the two.
         assert!(days[0] == days[1] || dates[0].contains(" 23:5"), "{dates:?}");
         for (at, found) in [("0s", "found 3 "), ("5d", "found 1 ")] {
             let restore = ["restore", &server.access().user, "--at", at, "--dry-run"];
-            wait::until(found, || {
-                server
-                    .administer(&restore, "")
-                    .text()
-                    .contains(found)
-                    .then_some(())
-            });
+            wait::until(found, || server.administer(&restore, "").text().contains(found).then_some(()));
         }
     }
 }
@@ -218,25 +195,17 @@ fn what_happens_under_a_wrong_clock_gets_its_true_time() {
 fn a_node_that_boots_with_a_fast_clock_follows_its_only_peer() {
     let scratch = Scratch::new();
     let clock = scratch.file("clock", "+0");
-    let plan = Plan {
-        nodes: 3,
-        proxies: 1,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 3, proxies: 1, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |party, options| match party {
         Party::Node(0) => with_clock(options.slow_elections(), &clock),
         _ => options.slow_elections(),
     });
     cluster.nodes.iter_mut().for_each(Server::kill);
     std::fs::write(&clock, "+9h").expect("another time");
-    cluster.nodes[..2]
-        .iter_mut()
-        .for_each(Server::restart_without_waiting);
+    cluster.nodes[..2].iter_mut().for_each(Server::restart_without_waiting);
     let access = cluster.access();
     for is_wrong in [true, false] {
-        wait::until("the doctor to know", || {
-            (has_offset(&cluster.nodes[1]) == is_wrong).then_some(())
-        });
+        wait::until("the doctor to know", || (has_offset(&cluster.nodes[1]) == is_wrong).then_some(()));
         for user in [&access.user, &access.other_user] {
             wait::until("a login", || Imap::try_login(access, user).ok())
                 .append_to_inbox(&mail::message("Clocks", "at what time?"));
@@ -255,12 +224,7 @@ fn renewals(process: &Server) -> usize {
 fn certificates_are_renewed_over_two_years() {
     let scratch = Scratch::new();
     let clock = scratch.file("clock", "+0");
-    let plan = Plan {
-        nodes: 1,
-        proxies: 1,
-        namespaced: false,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 1, proxies: 1, namespaced: false, ..Plan::default() };
     let mut cluster = Cluster::build(plan, |_, options| {
         with_clock(options, &clock).set("tls", "reload_interval", "\"1s\"")
     });
@@ -294,9 +258,7 @@ fn certificates_are_renewed_over_two_years() {
         let mut session = wait::until("both clocks to agree", || {
             // Skipping a month ends sessions, whose tokens must be renewed more often.
             let mut session = Imap::try_login(&access, &access.user).ok()?;
-            let response = session
-                .append("INBOX", "", &mail::message(&subject, "stored"))
-                .ok()?;
+            let response = session.append("INBOX", "", &mail::message(&subject, "stored")).ok()?;
             (response.status == Status::Ok).then_some(session)
         });
         let recipients = [access.user.clone()];
@@ -311,15 +273,13 @@ fn certificates_are_renewed_over_two_years() {
 fn leader_clock_jump_has_no_effect() {
     let scratch = Scratch::new();
     let clocks = [0, 1, 2].map(|index| scratch.file(&format!("clock-{index}"), "+0"));
-    let mut trial = ScenarioRunner::begin_with(
-        "the leader's clock jumps an hour forward and back",
-        |party, options| {
+    let mut trial =
+        ScenarioRunner::begin_with("the leader's clock jumps an hour forward and back", |party, options| {
             let Party::Node(index) = party else {
                 return options;
             };
             with_clock(options, &clocks[index])
-        },
-    );
+        });
     // This session logs in beforehand and stays idle during the jumps.
     let access = trial.cluster.access();
     let mut idle_session = Imap::login_as(access, &access.other_user);

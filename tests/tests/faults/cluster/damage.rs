@@ -106,10 +106,7 @@ fn corrupt_log_and_snapshot_are_reported() {
         let log = segments.next_back().expect("a segment of the log");
         flip(&log);
         let refused = node.try_restart().expect_err("damage must not be served");
-        assert!(
-            refused.contains("the write-ahead log is corrupt: segment "),
-            "{refused}"
-        );
+        assert!(refused.contains("the write-ahead log is corrupt: segment "), "{refused}");
         probe.wait_for_writes(3);
         // Flipping the same bit again restores the file.
         flip(&log);

@@ -12,9 +12,8 @@ use super::ScenarioRunner;
 #[test]
 fn node_exits_on_fsync_failure_and_peers_take_over() {
     let flush = SyncFaults::build();
-    let mut trial = ScenarioRunner::begin_with("fsync fails once", |party, options| {
-        flush.configure(party, options)
-    });
+    let mut trial =
+        ScenarioRunner::begin_with("fsync fails once", |party, options| flush.configure(party, options));
     for part in ["log", "blobs"] {
         trial.inject(|cluster, probe| {
             let leader = cluster.leader();
@@ -28,10 +27,7 @@ fn node_exits_on_fsync_failure_and_peers_take_over() {
             assert_eq!(stored.expect("the connection survives").status, Status::Ok);
             let node = cluster.nodes.get_mut(leader).expect("invariant: one of three");
             let ended = node.ended();
-            assert!(
-                flush.has_failed(leader, part),
-                "the node exited before the fsync failed"
-            );
+            assert!(flush.has_failed(leader, part), "the node exited before the fsync failed");
             // Exit code 70 would tell systemd not to restart it.
             assert_eq!(ended.and_then(|status| status.code()), Some(74), "{ended:?}");
             probe.wait_for_writes(5);

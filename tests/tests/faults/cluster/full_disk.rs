@@ -12,12 +12,7 @@ const MIB: u64 = 1 << 20;
 const TRIES: usize = 30;
 
 fn cluster(disks: &[Disk; 3]) -> Cluster {
-    let plan = Plan {
-        nodes: 3,
-        proxies: 1,
-        namespaced: false,
-        ..Plan::default()
-    };
+    let plan = Plan { nodes: 3, proxies: 1, namespaced: false, ..Plan::default() };
     Cluster::build(plan, |party, options| {
         let options = options.set("storage", "groups", "1");
         let Party::Node(index) = party else {
@@ -36,9 +31,7 @@ fn accepted(client: &mut Imap) -> usize {
     let message = mail::incompressible_message("More", 100_000);
     (0..TRIES)
         .take_while(|_| {
-            let response = client
-                .append("INBOX", "", &message)
-                .expect("the session survives");
+            let response = client.append("INBOX", "", &message).expect("the session survives");
             let is_transient =
                 response.text.starts_with("[UNAVAILABLE]") || response.text.starts_with("[LIMIT]");
             assert!(response.status == Status::Ok || is_transient, "{}", response.text);
@@ -56,11 +49,7 @@ fn assert_named(cluster: &Cluster, full: usize) {
     }
     let node = &cluster.nodes[full];
     let ready = get(node, "/readyz");
-    assert!(
-        ready.status == 200 && ready.body.contains(&disk),
-        "{}",
-        ready.body
-    );
+    assert!(ready.status == 200 && ready.body.contains(&disk), "{}", ready.body);
     let groups = get(node, "/groupz").body;
     assert!(groups.contains("\"has_room\":false"), "{groups}");
     let metrics = get(node, "/metrics").body;
@@ -81,10 +70,7 @@ fn node_with_no_free_space_can_be_drained() {
     assert!(drained.status.success(), "{drained}");
     assert_ne!(cluster.leader(), leader);
     assert_eq!(accepted(&mut client), TRIES);
-    assert!(
-        cluster.nodes.iter_mut().all(|node| node.runs()),
-        "a node has exited"
-    );
+    assert!(cluster.nodes.iter_mut().all(|node| node.runs()), "a node has exited");
     drop(filler);
     cluster.settle();
 }
@@ -100,40 +86,22 @@ fn mail_is_accepted_with_one_full_disk_and_deferred_with_all() {
     let follower = (leader + 1) % 3;
     let filler = disks[follower].fill_up_to(8 * MIB);
     let count = accepted(&mut client);
-    log::info(&format!(
-        "{count} of {TRIES} messages accepted with a follower's disk full"
-    ));
+    log::info(&format!("{count} of {TRIES} messages accepted with a follower's disk full"));
     assert_eq!(count, TRIES, "one full disk of three stops mail");
     drop(filler);
     wait::until("space to be noticed", || {
-        get(&cluster.nodes[follower], "/groupz")
-            .body
-            .contains("\"has_room\":true")
-            .then_some(())
+        get(&cluster.nodes[follower], "/groupz").body.contains("\"has_room\":true").then_some(())
     });
     let filler = disks[leader].fill_up_to(8 * MIB);
-    wait::until("a leader with free space", || {
-        (cluster.leader() != leader).then_some(())
-    });
-    wait::until("mail to be accepted again", || {
-        (accepted(&mut client) == TRIES).then_some(())
-    });
+    wait::until("a leader with free space", || (cluster.leader() != leader).then_some(()));
+    wait::until("mail to be accepted again", || (accepted(&mut client) == TRIES).then_some(()));
     assert_named(&cluster, leader);
     client.ok("SELECT INBOX");
     client.ok("UID STORE 1 +FLAGS.SILENT (\\Seen)");
-    assert!(
-        client
-            .ok("UID FETCH 1 (BODY.PEEK[])")
-            .fetched()
-            .iter()
-            .all(|seen| seen.body == first)
-    );
+    assert!(client.ok("UID FETCH 1 (BODY.PEEK[])").fetched().iter().all(|seen| seen.body == first));
     drop(filler);
     let fillers: Vec<_> = disks.iter().map(|disk| disk.fill_up_to(8 * MIB)).collect();
-    assert!(
-        accepted(&mut client) < TRIES,
-        "mail was accepted without free space"
-    );
+    assert!(accepted(&mut client) < TRIES, "mail was accepted without free space");
     wait::until("the status to report it", || {
         let status = cluster.nodes[0].administer(&["cluster", "status"], "").text();
         status.contains("group 1 takes no new mail").then_some(())
@@ -142,11 +110,6 @@ fn mail_is_accepted_with_one_full_disk_and_deferred_with_all() {
     client.ok("UID STORE 2:* +FLAGS.SILENT (\\Deleted)");
     client.ok("EXPUNGE");
     drop(fillers);
-    wait::until("space to be noticed", || {
-        (accepted(&mut client) > 0).then_some(())
-    });
-    assert!(
-        cluster.nodes.iter_mut().all(|node| node.runs()),
-        "a node has exited"
-    );
+    wait::until("space to be noticed", || (accepted(&mut client) > 0).then_some(()));
+    assert!(cluster.nodes.iter_mut().all(|node| node.runs()), "a node has exited");
 }

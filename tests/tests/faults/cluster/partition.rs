@@ -76,9 +76,7 @@ fn proxy_is_partitioned_from_leader() {
     let mut trial = ScenarioRunner::begin("a proxy is partitioned from the leader");
     trial.inject(|cluster, probe| {
         let leader = cluster.leader();
-        cluster
-            .network()
-            .partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
+        cluster.network().partition(&[Party::Proxy(0)], &[Party::Node(leader)]);
         // The probe writes through the other proxy.
         probe.wait_for_writes(20);
         cluster.network().heal();

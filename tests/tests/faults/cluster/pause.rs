@@ -18,23 +18,17 @@ fn paused_leader_serves_no_stale_reads() {
     let [_, other] = trial.accesses();
     for seconds in [1, 3, 5] {
         // These sessions can reach only the leader, so they wait for it.
-        let mut readers: Vec<Imap> = (0..READS)
-            .map(|_| Imap::login_as(&other, &other.other_user))
-            .collect();
+        let mut readers: Vec<Imap> = (0..READS).map(|_| Imap::login_as(&other, &other.other_user)).collect();
         let mut old = Vec::new();
         trial.inject(|cluster, probe| {
             let leader = cluster.leader();
             let followers = (0..3).filter(|index| *index != leader).map(Party::Node);
-            cluster
-                .network()
-                .partition(&[Party::Proxy(1)], &followers.collect::<Vec<_>>());
+            cluster.network().partition(&[Party::Proxy(1)], &followers.collect::<Vec<_>>());
             let node = cluster.nodes.get_mut(leader).expect("invariant: one of three");
             node.signal(Signal::STOP);
             wait::pass(Duration::from_secs(seconds));
             let acknowledged = probe.highest_uid();
-            let started = readers
-                .iter_mut()
-                .map(|client| begin_next_uid(client).expect("a connection"));
+            let started = readers.iter_mut().map(|client| begin_next_uid(client).expect("a connection"));
             let tags: Vec<String> = started.collect();
             node.signal(Signal::CONT);
             let network = cluster.network();

@@ -29,17 +29,12 @@ fn leader_with_a_hung_disk_gives_way_and_is_named() {
         let problem = format!("PROBLEM: the disk of node-{} is hung", hung + 1);
         for node in &cluster.nodes {
             wait::until(&problem, || {
-                node.administer(&["cluster", "status"], "")
-                    .text()
-                    .contains(&problem)
-                    .then_some(())
+                node.administer(&["cluster", "status"], "").text().contains(&problem).then_some(())
             });
         }
         let seconds = || {
             let metrics = get(&cluster.nodes[hung], "/metrics").body;
-            let value = metrics
-                .lines()
-                .find_map(|line| line.strip_prefix("facteur_disk_stall_seconds "));
+            let value = metrics.lines().find_map(|line| line.strip_prefix("facteur_disk_stall_seconds "));
             value.expect("the metric").parse::<u64>().expect("a number")
         };
         assert!(seconds() >= 8);
@@ -52,9 +47,8 @@ fn leader_with_a_hung_disk_gives_way_and_is_named() {
 #[test]
 fn node_that_was_killed_in_a_stall_survives_a_power_cut() {
     let syncs = SyncFaults::build();
-    let mut trial = ScenarioRunner::begin_with("kill in a stall", |party, options| {
-        syncs.configure(party, options)
-    });
+    let mut trial =
+        ScenarioRunner::begin_with("kill in a stall", |party, options| syncs.configure(party, options));
     // The first start after a stall has no snapshot, and the later ones have an old one.
     let victim = trial.cluster.leader();
     for _ in 0..2 {

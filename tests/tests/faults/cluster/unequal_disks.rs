@@ -35,10 +35,7 @@ fn full_group_defers_mail_at_once_until_the_advised_command_frees_its_disks() {
             let replies = lmtp::deliver(cluster.access().lmtp, &[account.to_owned()], &message);
             let reply = replies.expect("a reply").remove(0);
             // A delivery that waits in vain for a quorum ends with 451.
-            assert!(
-                ["250", "452"].contains(&&reply[..3]),
-                "message {number}, of {bytes} bytes: {reply}"
-            );
+            assert!(["250", "452"].contains(&&reply[..3]), "message {number}, of {bytes} bytes: {reply}");
             reply.starts_with("250")
         })
     };

@@ -13,37 +13,25 @@ struct Mount(PathBuf);
 impl Mount {
     fn new(disk: &Disk, path: &Path) -> Self {
         fs::create_dir_all(path).expect("a mount point");
-        Program::new("mount")
-            .arguments(["--bind"])
-            .arguments([disk.path(), path])
-            .succeed();
+        Program::new("mount").arguments(["--bind"]).arguments([disk.path(), path]).succeed();
         Self(path.to_owned())
     }
 }
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        drop(
-            Program::new("umount")
-                .arguments(["-l"])
-                .arguments([&self.0])
-                .run(),
-        );
+        drop(Program::new("umount").arguments(["-l"]).arguments([&self.0]).run());
     }
 }
 
 /// Returns a stopped server with one message and a snapshot.
 fn used(data: &Path) -> Server {
-    let options = ServerOptions::default()
-        .data(data)
-        .set("storage", "snapshot_log_bytes", "\"64KiB\"");
+    let options = ServerOptions::default().data(data).set("storage", "snapshot_log_bytes", "\"64KiB\"");
     let mut server = Server::start_with(options);
     Imap::login(server.access()).append_to_inbox(&mail::message("Kept", "on two disks"));
     bulk::fill_log(server.access(), 20);
     wait::until("a snapshot", || {
-        files(&data.join("snapshots"))
-            .into_iter()
-            .find(|file| file.ends_with("manifest"))
+        files(&data.join("snapshots")).into_iter().find(|file| file.ends_with("manifest"))
     });
     server.stop();
     server
@@ -62,16 +50,10 @@ fn assert_refuses(server: &Server, part: &str) -> PathBuf {
     for command in [&["recover", "--yes"][..], &["serve"]] {
         let ended = server.administer(command, "");
         refusal = ended.to_string();
-        assert!(
-            ended.status.code() == Some(72) && refusal.contains(&cause),
-            "{ended}"
-        );
+        assert!(ended.status.code() == Some(72) && refusal.contains(&cause), "{ended}");
     }
     let listed = server.administer(&["repair"], "");
-    assert!(
-        listed.status.code() == Some(65) && listed.text().contains(&cause),
-        "{listed}"
-    );
+    assert!(listed.status.code() == Some(65) && listed.text().contains(&cause), "{listed}");
     assert_eq!(files(&server.data().join(part)), Vec::<PathBuf>::new());
     let named = refusal.split_whitespace().find(|word| word.ends_with(".mounted"));
     named.expect("the record").into()

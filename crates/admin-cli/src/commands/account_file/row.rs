@@ -96,10 +96,7 @@ impl Row {
         });
         for alias in &aliases {
             if let Err(error) = service.alias_add(&selector, alias.clone()).await {
-                let error = Subject::default()
-                    .with_address(alias)
-                    .explain(error.into(), service)
-                    .await;
+                let error = Subject::default().with_address(alias).explain(error.into(), service).await;
                 self.refuse("the account exists, but without the alias ", error)?;
             }
         }
@@ -120,10 +117,7 @@ async fn existing(
     address: &Address,
     service: &dyn Administration,
 ) -> Result<Option<AccountInfo>, StoreError> {
-    match service
-        .account_show(&AccountSelector::Address(address.clone()))
-        .await
-    {
+    match service.account_show(&AccountSelector::Address(address.clone())).await {
         Ok(info) => {
             let is_removed = matches!(info.account.state, AccountState::Removed { .. });
             Ok((info.account.address == *address && !is_removed).then_some(info))
@@ -142,9 +136,6 @@ fn differences(listed: &ListedAccount, info: &AccountInfo) -> Option<String> {
         (has_other_limits, "it has another quota"),
         (listed.login_rules != info.login_rules, "it has other login rules"),
     ];
-    let found: Vec<_> = differences
-        .into_iter()
-        .filter_map(|(holds, text)| holds.then_some(text))
-        .collect();
+    let found: Vec<_> = differences.into_iter().filter_map(|(holds, text)| holds.then_some(text)).collect();
     (!found.is_empty()).then(|| format!("already present and kept as it is: {}", found.join(", ")))
 }

@@ -55,9 +55,7 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     let service = services.backups;
     if arguments.give_up {
-        arguments
-            .consent
-            .obtain(console.prompt, EFFECT_OF_GIVING_UP, Answer::Open("yes"))?;
+        arguments.consent.obtain(console.prompt, EFFECT_OF_GIVING_UP, Answer::Open("yes"))?;
         service.backup_give_up().await?;
         return confirm(format, console, "Mail for unknown addresses is refused again.");
     }
@@ -70,9 +68,7 @@ pub(super) async fn run(
         if shows_plan && pass(true, format, service, console).await?.lines.is_empty() {
             return Ok(());
         }
-        arguments
-            .consent
-            .obtain(console.prompt, EFFECT, Answer::Given("catch-up"))?;
+        arguments.consent.obtain(console.prompt, EFFECT, Answer::Given("catch-up"))?;
         if shows_plan {
             writeln!(console.output, "That was the plan. Catching up:\n")?;
         }
@@ -97,30 +93,19 @@ pub(crate) async fn complete(
         writeln!(console.output, "{outcome}")?;
     }
     let (message, exit) = match summary {
-        Summary {
-            has_failures: true, ..
-        } if is_dry_run => ("the plan has failures", Exit::Internal),
-        Summary {
-            has_conflicts: true, ..
-        } if is_dry_run => ("the plan has conflicts", Exit::Data),
-        Summary {
-            has_failures: true, ..
-        } => (
+        Summary { has_failures: true, .. } if is_dry_run => ("the plan has failures", Exit::Internal),
+        Summary { has_conflicts: true, .. } if is_dry_run => ("the plan has conflicts", Exit::Data),
+        Summary { has_failures: true, .. } => (
             "the catch-up is incomplete; remove the cause of each failure, and repeat the command",
             Exit::Internal,
         ),
-        Summary {
-            has_conflicts: true, ..
-        } => (
+        Summary { has_conflicts: true, .. } => (
             "some changes are left out; decide each conflict yourself, since repeating the command does not",
             Exit::Data,
         ),
         _ => return Ok(()),
     };
-    Err(CliError::Explained {
-        message: message.to_owned(),
-        exit,
-    })
+    Err(CliError::Explained { message: message.to_owned(), exit })
 }
 
 /// Runs or plans the catch-up. Lines are written as they arrive, so that an interruption loses no conflict.
@@ -136,11 +121,7 @@ async fn pass(
     while let Some(step) = steps.next().await {
         match step {
             Ok(step) if step.is_done => summary.add(&step, format, console)?,
-            Ok(RestoreProgress {
-                address: Some(address),
-                notes,
-                ..
-            }) => {
+            Ok(RestoreProgress { address: Some(address), notes, .. }) => {
                 for reason in notes {
                     writeln!(console.errors, "{address}: {reason}")?;
                 }
@@ -181,10 +162,8 @@ impl Summary {
             return Ok(());
         }
         let subject = step.address.as_ref().map_or("cluster", Address::as_str);
-        let stored: Vec<_> = (step.messages > 0)
-            .then(|| counted(step.messages, "message"))
-            .into_iter()
-            .collect();
+        let stored: Vec<_> =
+            (step.messages > 0).then(|| counted(step.messages, "message")).into_iter().collect();
         let lists = [
             ("", &step.changes),
             ("", &stored),

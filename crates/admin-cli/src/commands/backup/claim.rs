@@ -24,9 +24,8 @@ pub(super) async fn run(
     // A copy that has got a backup of its own may still have the original's bucket.
     let groups = services.backups.backup_list(None, None).await?.groups;
     let is_shared = groups.iter().any(|group| group.bytes > 0);
-    let times = groups
-        .iter()
-        .flat_map(|group| group.pitr_windows.iter().map(|(_, end)| end).chain(&group.states));
+    let times =
+        groups.iter().flat_map(|group| group.pitr_windows.iter().map(|(_, end)| end).chain(&group.states));
     let last = times
         .max()
         .map(|last| format!("The backup was last written at {}. ", time(*last)))
@@ -35,27 +34,15 @@ pub(super) async fn run(
     services.backups.backup_claim().await?;
     let bucket = known(services.cluster).await?.bucket_claim.clone();
     if is_shared && bucket.found.is_some() && bucket.phase != OffloadPhase::Recalled {
-        let failures = offload::follow(OffloadTask::TakeOver, services, console)
-            .await?
-            .failures;
+        let failures = offload::follow(OffloadTask::TakeOver, services, console).await?.failures;
         if !failures.is_empty() {
-            let message = format!(
-                "failed to claim the bucket: {}; repeat the command",
-                failures.join("; ")
-            );
-            return Err(CliError::Explained {
-                message,
-                exit: Exit::TemporaryFailure,
-            });
+            let message = format!("failed to claim the bucket: {}; repeat the command", failures.join("; "));
+            return Err(CliError::Explained { message, exit: Exit::TemporaryFailure });
         }
         writeln!(
             console.errors,
             "`facteur offload verify` shows whether the copy has deleted old mail from the bucket."
         )?;
     }
-    super::print_saved(
-        &super::save(None, services.backups, console).await?,
-        format,
-        console,
-    )
+    super::print_saved(&super::save(None, services.backups, console).await?, format, console)
 }

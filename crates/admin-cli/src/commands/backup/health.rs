@@ -23,13 +23,6 @@ pub(crate) async fn after_list(
     for problem in diagnosis::backup_problems(&snapshot) {
         writeln!(console.errors, "warning: {problem}")?;
     }
-    let mut backups = snapshot
-        .reports
-        .values()
-        .filter_map(|report| report.backup.as_ref());
-    if backups.any(|backup| backup.is_split) {
-        Err(CliError::BackupSplit)
-    } else {
-        Ok(())
-    }
+    let mut backups = snapshot.reports.values().filter_map(|report| report.backup.as_ref());
+    if backups.any(|backup| backup.is_split) { Err(CliError::BackupSplit) } else { Ok(()) }
 }

@@ -26,10 +26,7 @@ metrics/        The metrics of each storage node; a process that is only a proxy
 pub(super) fn save(cluster: &Diagnosis, path: &Path) -> Result<(), CliError> {
     let saved = File::create_new(path)
         .and_then(|file| write(cluster, file).inspect_err(|_| drop(std::fs::remove_file(path))));
-    saved.map_err(|source| CliError::Bundle {
-        path: path.to_owned(),
-        source,
-    })
+    saved.map_err(|source| CliError::Bundle { path: path.to_owned(), source })
 }
 
 pub(super) fn write(cluster: &Diagnosis, output: impl Write) -> io::Result<()> {
@@ -38,28 +35,19 @@ pub(super) fn write(cluster: &Diagnosis, output: impl Write) -> io::Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         header.set_mode(0o644);
-        header.set_mtime(
-            host::now()
-                .duration_since(std::time::UNIX_EPOCH)
-                .map_or(0, |time| time.as_secs()),
-        );
+        header.set_mtime(host::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |time| time.as_secs()));
         archive.append_data(&mut header, format!("facteur-bundle/{name}"), content.as_bytes())
     };
     add("README.txt", README)?;
     let processes: Value = cluster.processes.iter().map(process).collect();
-    for (name, value) in [
-        ("verdict", verdict(cluster)),
-        ("topology", topology(cluster)),
-        ("processes", processes),
-    ] {
+    for (name, value) in
+        [("verdict", verdict(cluster)), ("topology", topology(cluster)), ("processes", processes)]
+    {
         add(&format!("{name}.json"), &format!("{value:#}\n"))?;
     }
     for process in &cluster.processes {
         if let Some(metrics) = &process.metrics {
-            add(
-                &format!("metrics/{}.txt", process.name.replace('/', "_")),
-                metrics,
-            )?;
+            add(&format!("metrics/{}.txt", process.name.replace('/', "_")), metrics)?;
         }
     }
     archive.into_inner()?.finish()?.flush()
@@ -109,10 +97,8 @@ fn topology(cluster: &Diagnosis) -> Value {
         })
     });
     let groups = topology.groups.iter().map(|(id, group)| {
-        let replicas = group
-            .replicas
-            .iter()
-            .map(|(replica, node)| json!({ "replica": replica.0, "node": node.0 }));
+        let replicas =
+            group.replicas.iter().map(|(replica, node)| json!({ "replica": replica.0, "node": node.0 }));
         json!({
             "group": id.0,
             "slots": topology.slots.count(*id),

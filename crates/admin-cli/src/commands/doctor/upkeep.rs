@@ -11,18 +11,11 @@ use crate::output::table::{Align, TableWriter};
 pub(super) fn write(diagnosis: &Diagnosis, console: &mut Console<'_>) -> Result<(), CliError> {
     let nodes = diagnosis.upkeep();
     if !nodes.is_empty() {
-        let columns = [
-            ("NODE", Align::Left),
-            ("GARBAGE", Align::Right),
-            ("SCRUB", Align::Left),
-        ];
+        let columns = [("NODE", Align::Left), ("GARBAGE", Align::Right), ("SCRUB", Align::Left)];
         let mut table = TableWriter::begin(console.output, columns);
         for node in nodes {
-            let cells = [
-                Some(diagnosis.state.name(node.node)),
-                node.garbage_bytes.map(human),
-                node.describe_scrub(),
-            ];
+            let cells =
+                [Some(diagnosis.state.name(node.node)), node.garbage_bytes.map(human), node.describe_scrub()];
             table.push(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())))?;
         }
         table.finish()?;

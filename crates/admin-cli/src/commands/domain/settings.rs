@@ -73,11 +73,7 @@ impl SettingArguments {
             self.alias_of.as_ref().map(|_| DomainField::AliasOf),
             self.hosted.map(|_| DomainField::Hosting),
         ];
-        DomainChange {
-            name: name.clone(),
-            settings,
-            fields: given.into_iter().flatten().collect(),
-        }
+        DomainChange { name: name.clone(), settings, fields: given.into_iter().flatten().collect() }
     }
 }
 

@@ -19,9 +19,7 @@ pub(super) async fn show(
 ) -> Result<(), CliError> {
     let accounts = service.domain_accounts(name, AccountPage::default()).await;
     let accounts = accounts.map_err(|error| super::explain(error, name))?;
-    let sum = accounts.try_fold(DomainUsage::default(), |sum, info| {
-        future::ok(sum.plus(&info.account))
-    });
+    let sum = accounts.try_fold(DomainUsage::default(), |sum, info| future::ok(sum.plus(&info.account)));
     let DomainUsage { accounts, usage } = sum.await?;
     Ok(match format {
         Format::Json => json::write_value(

@@ -54,17 +54,10 @@ pub(super) async fn run(
 ) -> Result<(), CliError> {
     let snapshot = ClusterSnapshot::take(service).await?;
     for node in snapshot.silent().keys() {
-        writeln!(
-            console.errors,
-            "warning: {} does not respond",
-            snapshot.name(*node)
-        )?;
+        writeln!(console.errors, "warning: {} does not respond", snapshot.name(*node))?;
     }
     let plan = snapshot.rebalance_plan();
-    let end = ClusterSnapshot(ClusterState {
-        topology: plan.end.clone(),
-        reports: snapshot.reports.clone(),
-    });
+    let end = ClusterSnapshot(ClusterState { topology: plan.end.clone(), reports: snapshot.reports.clone() });
     for cause in full_nodes(&end, &end.full_rebalance_plan().steps).values() {
         writeln!(console.errors, "warning: {cause}")?;
     }
@@ -88,10 +81,7 @@ pub(super) fn show(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     if format == Format::Json {
-        return Ok(json::write_value(
-            console.output,
-            &value(snapshot, rebalance_plan),
-        )?);
+        return Ok(json::write_value(console.output, &value(snapshot, rebalance_plan))?);
     }
     let splits = snapshot.splits();
     if !splits.is_empty() {
@@ -100,20 +90,14 @@ pub(super) fn show(
     if !rebalance_plan.steps.is_empty() {
         show_steps(snapshot, &rebalance_plan.steps, console)?;
     } else if !snapshot.full_rebalance_plan().steps.is_empty() {
-        writeln!(
-            console.output,
-            "Replicas need to move, but no move can start now.\n"
-        )?;
+        writeln!(console.output, "Replicas need to move, but no move can start now.\n")?;
     } else if splits.is_empty() {
         writeln!(console.output, "Nothing to move.\n")?;
     }
     show_nodes(snapshot, rebalance_plan, console)?;
     let layout = &snapshot.topology.layout;
     if let Some(groups) = format_groups(&layout.pinned.iter().copied().collect::<Vec<_>>()) {
-        writeln!(
-            console.output,
-            "\nPinned against balancing (group unpin): {groups}."
-        )?;
+        writeln!(console.output, "\nPinned against balancing (group unpin): {groups}.")?;
     }
     if !layout.stuck.is_empty() {
         let slots = stuck_slots(snapshot);
@@ -153,11 +137,7 @@ fn show_splits(
             cell(split.bytes.map(human)),
             limit.clone(),
             cell(split.to.map(|_| split.slots_left.to_string())),
-            cell(
-                split
-                    .batch
-                    .map(|(copied, size)| format!("{} of {}", human(copied), human(size))),
-            ),
+            cell(split.batch.map(|(copied, size)| format!("{} of {}", human(copied), human(size)))),
             cause(snapshot, split.hold).unwrap_or_default(),
         ])?;
     }
@@ -295,21 +275,12 @@ mod tests {
             slots: Vec::new(),
             awaits_backup: false,
             grown_bytes: 0,
-            stuck_accounts: vec![StuckAccount {
-                slot: 5,
-                account: "anna@example.org".to_owned(),
-            }],
+            stuck_accounts: vec![StuckAccount { slot: 5, account: "anna@example.org".to_owned() }],
         };
-        reports[0].layout = Some(LayoutReport {
-            usage: vec![usage],
-            ..LayoutReport::default()
-        });
+        reports[0].layout = Some(LayoutReport { usage: vec![usage], ..LayoutReport::default() });
         let snapshot = ClusterSnapshot(ClusterState::new(topology, reports));
         assert_eq!(stuck_slots(&snapshot), "5 (anna@example.org), 7");
         let plan = value(&snapshot, &snapshot.rebalance_plan());
-        assert_eq!(
-            plan["stuck_accounts"],
-            json!([{ "slot": 5, "account": "anna@example.org" }])
-        );
+        assert_eq!(plan["stuck_accounts"], json!([{ "slot": 5, "account": "anna@example.org" }]));
     }
 }

@@ -28,11 +28,7 @@ pub(super) async fn run(
         let mut splits = open_splits(&now);
         splits.retain(|split| split.to.is_some() || now.balances());
         check_splits(&now, &splits)?;
-        idle_polls = if left.is_empty() && splits.is_empty() {
-            idle_polls + 1
-        } else {
-            0
-        };
+        idle_polls = if left.is_empty() && splits.is_empty() { idle_polls + 1 } else { 0 };
         if idle_polls == IDLE_POLLS {
             break now;
         }
@@ -42,10 +38,7 @@ pub(super) async fn run(
             // The plan omits blocked changes, which would count as done, and the pause would distort the rate.
             std::mem::replace(&mut progress, Progress::begin("changes", console)).end();
             if let Some(cause) = &cause {
-                writeln!(
-                    console.errors,
-                    "facteur: waiting, because {cause} (cluster status)"
-                )?;
+                writeln!(console.errors, "facteur: waiting, because {cause} (cluster status)")?;
             }
             reported = cause;
         }
@@ -55,27 +48,15 @@ pub(super) async fn run(
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     progress.end();
-    check_moves(
-        &end,
-        &end,
-        &end.pending_changes(&end.observed().ignoring_faults()),
-    )?;
-    let mut hosts = end
-        .topology
-        .groups
-        .values()
-        .flat_map(|group| group.replicas.values());
+    check_moves(&end, &end, &end.pending_changes(&end.observed().ignoring_faults()))?;
+    let mut hosts = end.topology.groups.values().flat_map(|group| group.replicas.values());
     if hosts.any(|node| !end.is_reachable(*node) || !end.is_usable(*node)) {
         return Err(CliError::InvalidState(
             "no replica is being moved, but some are on a node that is unreachable, lost or leaving (cluster members)",
         ));
     }
     if end.topology.layout.is_paused {
-        return confirm(
-            format,
-            console,
-            "No replica is moving, and the layout is paused (layout resume).",
-        );
+        return confirm(format, console, "No replica is moving, and the layout is paused (layout resume).");
     }
     confirm(format, console, "No replica changes are left.")
 }
@@ -87,11 +68,6 @@ fn obstacle(now: &ClusterSnapshot, step: &ReplicaChange) -> Option<String> {
     }
     let mut others = now.topology.groups.get(&step.group)?.replicas.values();
     let is_needed = |node: &&NodeId| Some(**node) != step.from && !now.is_reachable(**node);
-    let node = others
-        .find(is_needed)
-        .filter(|_| now.leader(step.group).is_none())?;
-    Some(format!(
-        "a group has no leader, and {} does not respond",
-        now.name(*node)
-    ))
+    let node = others.find(is_needed).filter(|_| now.leader(step.group).is_none())?;
+    Some(format!("a group has no leader, and {} does not respond", now.name(*node)))
 }

@@ -47,10 +47,7 @@ pub(super) async fn import(
         }
     }
     if format == Format::Json {
-        json::write_value(
-            console.output,
-            &json!({ "queued": queued, "known": known, "skipped": skipped }),
-        )?;
+        json::write_value(console.output, &json!({ "queued": queued, "known": known, "skipped": skipped }))?;
     } else {
         writeln!(
             console.output,
@@ -61,10 +58,7 @@ pub(super) async fn import(
     match skipped {
         0 => Ok(()),
         _ => Err(CliError::Explained {
-            message: format!(
-                "skipped {}; send by hand what is genuine",
-                counted(skipped, "message")
-            ),
+            message: format!("skipped {}; send by hand what is genuine", counted(skipped, "message")),
             exit: Exit::Data,
         }),
     }
@@ -85,9 +79,7 @@ fn messages_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
         }
         entries => entries?,
     };
-    let mut files = entries
-        .map(|entry| Ok(entry?.path()))
-        .collect::<io::Result<Vec<_>>>()?;
+    let mut files = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     files.retain(|file| is_message(file));
     Ok(files)
 }
@@ -97,23 +89,21 @@ fn is_message(file: &Path) -> bool {
 }
 
 async fn queue(file: &Path, service: &dyn Backups) -> Result<Outcome, StoreError> {
-    let account = file
-        .file_name()
-        .and_then(|name| AccountId::from_hex(name.to_str()?.split_once('-')?.0));
+    let account = file.file_name().and_then(|name| AccountId::from_hex(name.to_str()?.split_once('-')?.0));
     let reason = match (account, fs::read(file.with_extension("envelope")), fs::read(file)) {
-        (Some(account), Ok(envelope), Ok(message)) => match service
-            .queue_salvaged(account, envelope.into(), message.into())
-            .await
-        {
-            Ok(true) => return Ok(Outcome::Queued),
-            Ok(false) => return Ok(Outcome::Known),
-            Err(StoreError::Rejected(Rejection::NotPermitted)) => {
-                "its account is suspended or removed in either site, or has another password now".to_owned()
+        (Some(account), Ok(envelope), Ok(message)) => {
+            match service.queue_salvaged(account, envelope.into(), message.into()).await {
+                Ok(true) => return Ok(Outcome::Queued),
+                Ok(false) => return Ok(Outcome::Known),
+                Err(StoreError::Rejected(Rejection::NotPermitted)) => {
+                    "its account is suspended or removed in either site, or has another password now"
+                        .to_owned()
+                }
+                Err(StoreError::Rejected(rejection)) => rejection.to_string(),
+                Err(StoreError::Internal(cause)) => cause,
+                Err(error) => return Err(error),
             }
-            Err(StoreError::Rejected(rejection)) => rejection.to_string(),
-            Err(StoreError::Internal(cause)) => cause,
-            Err(error) => return Err(error),
-        },
+        }
         (None, ..) => "its name has no account ID".to_owned(),
         (_, Err(error), _) if error.kind() == io::ErrorKind::NotFound => {
             "it has no envelope: a script has filed it into another account".to_owned()

@@ -13,12 +13,8 @@ use crate::output::views::time;
 use crate::output::{Format, json};
 use crate::snapshot::ClusterSnapshot;
 
-const SITE_COLUMNS: [Column; 4] = [
-    ("SITE", Align::Left),
-    ("ROLE", Align::Left),
-    ("NODES", Align::Right),
-    ("RESPONDING", Align::Right),
-];
+const SITE_COLUMNS: [Column; 4] =
+    [("SITE", Align::Left), ("ROLE", Align::Left), ("NODES", Align::Right), ("RESPONDING", Align::Right)];
 
 const GROUP_COLUMNS: [Column; 7] = [
     ("GROUP", Align::Right),
@@ -47,18 +43,9 @@ pub(super) fn show(
     let behind = standby_site.zip(format_groups(&at_risk));
     let behind = behind.map(|(site, groups)| format!("site {site} is not filled, or is behind, in {groups}"));
     let exit = Exit::TemporaryFailure;
-    let lost: Vec<_> = snapshot
-        .topology
-        .sites
-        .reconciliation
-        .lost
-        .iter()
-        .copied()
-        .collect();
+    let lost: Vec<_> = snapshot.topology.sites.reconciliation.lost.iter().copied().collect();
     let lost = format_groups(&lost).map(|groups| format!("the restore of {groups} has not finished"));
-    lost.or(switching)
-        .or(behind)
-        .map_or(Ok(()), |message| Err(CliError::Explained { message, exit }))
+    lost.or(switching).or(behind).map_or(Ok(()), |message| Err(CliError::Explained { message, exit }))
 }
 
 fn write_tables(
@@ -72,11 +59,7 @@ fn write_tables(
         .describe_loss()
         .unwrap_or_else(|| "everything that is not in the backup: there is no second site".to_owned());
     let is_swapping = topology.groups.values().any(|group| topology.is_switching(group));
-    let lost = if is_swapping {
-        "either site".to_owned()
-    } else {
-        format!("site {primary}")
-    };
+    let lost = if is_swapping { "either site".to_owned() } else { format!("site {primary}") };
     writeln!(console.output, "A loss of {lost} would lose {loss}.\n")?;
     if let Some(salvage) = diagnosis::describe_salvage(topology) {
         writeln!(console.output, "{salvage}\n")?;
@@ -84,12 +67,7 @@ fn write_tables(
     let mut table = TableWriter::begin(console.output, SITE_COLUMNS);
     for site in topology.site_names() {
         let [nodes, responding] = node_counts(snapshot, site).map(|count| count.to_string());
-        table.push([
-            site.to_owned(),
-            topology.sites.role(site).to_owned(),
-            nodes,
-            responding,
-        ])?;
+        table.push([site.to_owned(), topology.sites.role(site).to_owned(), nodes, responding])?;
     }
     table.finish()?;
     if topology.sites.standby.is_none() {
@@ -99,10 +77,7 @@ fn write_tables(
     let switching = topology.switching_groups().len();
     let mut fields = vec![
         ("Recovery point", point_cell(snapshot.recovery_point())),
-        (
-            "Current standbys",
-            format!("{} of {groups}", groups - at_risk.len()),
-        ),
+        ("Current standbys", format!("{} of {groups}", groups - at_risk.len())),
         ("Bodies missing", count_cell(bodies_in_transit(snapshot))),
     ];
     if switching == 0 {
@@ -134,10 +109,8 @@ fn write_groups(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     // A group has no standbys during its swap, although both sites have its mail.
-    let at_risk: Vec<_> = at_risk
-        .iter()
-        .filter(|id| !snapshot.group(**id).is_ok_and(topology::Group::is_swapping))
-        .collect();
+    let at_risk: Vec<_> =
+        at_risk.iter().filter(|id| !snapshot.group(**id).is_ok_and(topology::Group::is_swapping)).collect();
     if at_risk.is_empty() {
         return Ok(());
     }
@@ -197,19 +170,11 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
 /// Returns the number of a site's nodes, and of those that respond.
 fn node_counts(snapshot: &ClusterSnapshot, site: &str) -> [usize; 2] {
     let nodes = || snapshot.topology.nodes_in(site);
-    [
-        nodes().count(),
-        nodes().filter(|node| snapshot.is_reachable(*node)).count(),
-    ]
+    [nodes().count(), nodes().filter(|node| snapshot.is_reachable(*node)).count()]
 }
 
 fn standby_nodes(snapshot: &ClusterSnapshot, id: GroupId) -> Vec<String> {
-    let standbys = snapshot
-        .topology
-        .groups
-        .get(&id)
-        .into_iter()
-        .flat_map(|group| group.standbys.values());
+    let standbys = snapshot.topology.groups.get(&id).into_iter().flat_map(|group| group.standbys.values());
     standbys.map(|node| snapshot.name(*node)).collect()
 }
 

@@ -108,9 +108,7 @@ pub(super) async fn run(
         if arguments.dry_run {
             return confirm(format, console, &description);
         }
-        arguments
-            .consent
-            .obtain(console.prompt, &description, Answer::Open(site))?;
+        arguments.consent.obtain(console.prompt, &description, Answer::Open(site))?;
         if arguments.consent.yes {
             writeln!(console.errors, "{description}")?;
         }
@@ -142,11 +140,7 @@ async fn conclude(
         served = known(services.cluster).await?;
     }
     let is_whole = served.sites.reconciliation.lost.is_empty();
-    let accounts = if is_whole {
-        "all accounts"
-    } else {
-        "the accounts that have survived"
-    };
+    let accounts = if is_whole { "all accounts" } else { "the accounts that have survived" };
     let state = &served.backup;
     // The job may have finished already, and its report is still to be shown.
     let is_behind = !state.forks.is_empty() || state.job.begun > state.job.seen;
@@ -160,14 +154,8 @@ async fn conclude(
         }
         (false, false) => " The backup may have later changes; get them back with `facteur backup catch-up`.",
     };
-    let next = diagnosis::describe_salvage(&served)
-        .map(|next| format!(" {next}"))
-        .unwrap_or_default();
-    confirm(
-        format,
-        console,
-        &format!("Site {site} serves {accounts}.{next}{backup}"),
-    )?;
+    let next = diagnosis::describe_salvage(&served).map(|next| format!(" {next}")).unwrap_or_default();
+    confirm(format, console, &format!("Site {site} serves {accounts}.{next}{backup}"))?;
     if !catches_up {
         return Ok(());
     }
@@ -192,16 +180,9 @@ async fn ask_backup(
     backups: &dyn Backups,
     is_forced: bool,
 ) -> Result<String, CliError> {
-    let others = snapshot
-        .topology
-        .nodes
-        .iter()
-        .filter(|(_, node)| node.site != plan.site);
+    let others = snapshot.topology.nodes.iter().filter(|(_, node)| node.site != plan.site);
     let groups = plan.voters.keys().chain(&plan.lost).copied().collect();
-    let observed = match backups
-        .observe_destination(others.map(|(id, _)| *id).collect(), groups)
-        .await
-    {
+    let observed = match backups.observe_destination(others.map(|(id, _)| *id).collect(), groups).await {
         Ok(observed) => observed,
         Err(StoreError::Unavailable(Outage::NoBackups)) => return Ok(String::new()),
         Err(error) => {
@@ -217,10 +198,7 @@ async fn ask_backup(
         ));
     }
     let ahead = observed.ends.iter().filter(|(group, saved)| {
-        let survivor = plan
-            .voters
-            .get(group)
-            .and_then(|(replica, node)| snapshot.replica(*node, *replica));
+        let survivor = plan.voters.get(group).and_then(|(replica, node)| snapshot.replica(*node, *replica));
         survivor.is_some_and(|survivor| survivor.last_index < Some(*saved))
     });
     let remedy = if snapshot.topology.feature_level < FeatureLevel::BACKUP_FORKS {
@@ -263,22 +241,13 @@ async fn describe_lost(
             );
             continue;
         };
-        let count = if names_all {
-            addresses.len()
-        } else {
-            NAMED_ACCOUNTS_MAX
-        };
+        let count = if names_all { addresses.len() } else { NAMED_ACCOUNTS_MAX };
         text += &format!(
             "\nGroup {} has no standby. These accounts are closed until it is restored to its state of {}:",
             group.0,
             time(as_of)
         );
-        text.extend(
-            addresses
-                .iter()
-                .take(count)
-                .map(|address| format!("\n  {address}")),
-        );
+        text.extend(addresses.iter().take(count).map(|address| format!("\n  {address}")));
         if addresses.len() > count {
             text += &format!("\n  and {} more, which --dry-run lists", addresses.len() - count);
         }
@@ -297,24 +266,15 @@ fn has_taken_over(snapshot: &ClusterSnapshot, site: &str) -> bool {
 fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
     let topology = &snapshot.topology;
     let site = &plan.site;
-    let removed = topology
-        .nodes
-        .iter()
-        .filter(|(id, node)| !plan.nodes.contains(id) && node.state != NodeState::Lost);
-    let removed = removed
-        .map(|(_, node)| node.name.as_str())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let removed =
+        topology.nodes.iter().filter(|(id, node)| !plan.nodes.contains(id) && node.state != NodeState::Lost);
+    let removed = removed.map(|(_, node)| node.name.as_str()).collect::<Vec<_>>().join(", ");
     let loss = match plan.recovery_point {
         Some(point) => format!("Changes since {} may be lost", time(point)),
         None => "The last changes may be lost; how many is unknown, because some group has no recovery point"
             .to_owned(),
     };
-    let caches = if plan.keeps_caches {
-        KEPT_CACHES
-    } else {
-        RENEWED_CACHES
-    };
+    let caches = if plan.keeps_caches { KEPT_CACHES } else { RENEWED_CACHES };
     let mut text = format!(
         "Site {site} will continue without {removed}, which can only return empty.\n\
          {loss}: mail, flags and deletions, and changes of accounts, passwords and rights.\n\
@@ -326,17 +286,10 @@ fn describe(snapshot: &ClusterSnapshot, plan: &TakeoverPlan) -> String {
             &format!("\nThe voters of {groups} are in this site, so those mailboxes keep their UIDVALIDITY.");
     }
     if let Some(groups) = format_groups(&plan.minorities) {
-        text += &format!(
-            "\nNo majority of the standbys of {groups} survives. {}",
-            Refusal::MINORITY_RISK
-        );
+        text += &format!("\nNo majority of the standbys of {groups} survives. {}", Refusal::MINORITY_RISK);
     }
     let tokens = topology.taken_over(plan, topology.takeover).api_tokens;
-    let tokens = tokens
-        .values()
-        .map(|token| token.name.as_str())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let tokens = tokens.values().map(|token| token.name.as_str()).collect::<Vec<_>>().join(", ");
     if !tokens.is_empty() {
         text += &format!(
             "\nThese API tokens will be valid, even if they have been revoked since; leave one out with --revoke-token: {tokens}."
@@ -369,10 +322,7 @@ async fn await_service(
                     return Ok(now);
                 };
                 if reported.replace(groups.clone()).as_ref() != Some(&groups) {
-                    writeln!(
-                        console.errors,
-                        "waiting for {groups}, whose nodes must be running"
-                    )?;
+                    writeln!(console.errors, "waiting for {groups}, whose nodes must be running")?;
                 }
             }
             Ok(_) if unchanged == UNCHANGED_POLLS_MAX => {

@@ -45,9 +45,7 @@ pub(super) struct ScriptedPrompt(pub(super) VecDeque<String>);
 
 impl PasswordPrompt for ScriptedPrompt {
     fn ask(&mut self, _: &str) -> io::Result<String> {
-        self.0
-            .pop_front()
-            .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no terminal"))
+        self.0.pop_front().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no terminal"))
     }
 
     fn ask_with_echo(&mut self, question: &str) -> io::Result<String> {
@@ -76,10 +74,7 @@ pub(super) fn cases(text: &str) -> Vec<Case> {
     let mut cases: Vec<Case> = Vec::new();
     for line in text.lines() {
         if let Some(command) = line.strip_prefix("$ ") {
-            cases.push(Case {
-                command: command.to_owned(),
-                ..Case::default()
-            });
+            cases.push(Case { command: command.to_owned(), ..Case::default() });
         }
         let Some(case) = cases.last_mut() else { continue };
         if let Some(input) = line.strip_prefix("< ") {

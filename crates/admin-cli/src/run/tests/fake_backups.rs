@@ -84,10 +84,9 @@ impl Backups for FakeBackups {
     ) -> Result<BoxStream<Result<BackupProgress, StoreError>>, StoreError> {
         let begun = BackupProgress::default();
         let ended = match account.map(known).transpose()? {
-            Some(address) if address.as_str().starts_with("away") => BackupProgress {
-                failure: Some("no bucket".to_owned()),
-                ..BackupProgress::default()
-            },
+            Some(address) if address.as_str().starts_with("away") => {
+                BackupProgress { failure: Some("no bucket".to_owned()), ..BackupProgress::default() }
+            }
             account => BackupProgress {
                 is_done: true,
                 accounts: if account.is_some() { 1 } else { 2 },
@@ -141,10 +140,7 @@ impl Backups for FakeBackups {
             groups[0].pitr_windows = vec![(CREATED, CREATED)];
             groups[1].pitr_windows = vec![(CREATED, Timestamp(CREATED.after(HOUR).0 + 500))];
         }
-        let lost = ClusterBackups {
-            cluster: ClusterId([0x10; 16]),
-            saved: CREATED,
-        };
+        let lost = ClusterBackups { cluster: ClusterId([0x10; 16]), saved: CREATED };
         Ok(BackupList {
             cluster: from.unwrap_or(ClusterId([0xab; 16])),
             groups,
@@ -155,10 +151,7 @@ impl Backups for FakeBackups {
     async fn backup_show(&self, query: &BackupQuery) -> Result<BackedUpAccount, StoreError> {
         let message = BackedUpMessage {
             uid: Uid::new(9).expect("not zero"),
-            internal_date: InternalDate {
-                seconds: 1_700_000_000,
-                zone_minutes: 60,
-            },
+            internal_date: InternalDate { seconds: 1_700_000_000, zone_minutes: 60 },
             size: 2048,
             sender: "Jörg <joerg@example.org>".to_owned(),
             subject: "Rechnung".to_owned(),
@@ -166,11 +159,7 @@ impl Backups for FakeBackups {
         Ok(BackedUpAccount {
             address: known(&query.account)?,
             as_of: CREATED,
-            mailboxes: vec![BackedUpMailbox {
-                name: MailboxName::inbox(),
-                messages: 2,
-                bytes: 4096,
-            }],
+            mailboxes: vec![BackedUpMailbox { name: MailboxName::inbox(), messages: 2, bytes: 4096 }],
             messages: query.mailbox.iter().map(|_| message.clone()).collect(),
             damage: Vec::new(),
         })
@@ -196,11 +185,8 @@ impl Backups for FakeBackups {
             messages: Some(0),
             at: Some(CREATED),
         };
-        let account = BackupFault::Account {
-            address: address("demo@example.org"),
-            messages: Some(2),
-            at: None,
-        };
+        let account =
+            BackupFault::Account { address: address("demo@example.org"), messages: Some(2), at: None };
         let faults = [file, account, earlier, harmless].map(VerifyStep::Fault);
         let steps = [VerifyStep::Read(5 << 20)].into_iter().chain(faults);
         Ok(stream::iter(steps.map(Ok)).boxed())
@@ -238,18 +224,12 @@ impl Backups for FakeBackups {
                     ])
                     .boxed());
                 }
-                let messages = if order.uids.is_empty() {
-                    2
-                } else {
-                    order.uids.len()
-                };
+                let messages = if order.uids.is_empty() { 2 } else { order.uids.len() };
                 vec![restored(to.unwrap_or(address), messages)]
             }
             RestoreSelection::Missing => {
                 let mut broken = restored(address("anna@example.org"), 0);
-                broken
-                    .failures
-                    .push("the filter `all` cannot come back".to_owned());
+                broken.failures.push("the filter `all` cannot come back".to_owned());
                 (broken.skipped, broken.lost, broken.refused) = (2, 3, 4);
                 broken.notes.push("5 deleted messages are left out".to_owned());
                 let group = RestoreProgress {

@@ -58,10 +58,7 @@ fn node(number: u64) -> (NodeId, Node) {
 
 fn group(id: u32) -> (GroupId, Group) {
     let replica = |node: u64| (ReplicaId(u64::from(id) * 3 + node), NodeId(node));
-    let group = Group {
-        replicas: (1..=3).map(replica).collect(),
-        ..Group::default()
-    };
+    let group = Group { replicas: (1..=3).map(replica).collect(), ..Group::default() };
     (GroupId(id), group)
 }
 
@@ -145,9 +142,7 @@ impl FakeCluster {
 
     /// Leaves the fourth node without disk space.
     pub(super) fn fill_new_node(&self) {
-        lock(&self.observed)
-            .disks
-            .insert(NodeId(4), topology::DiskSpace::default());
+        lock(&self.observed).disks.insert(NodeId(4), topology::DiskSpace::default());
     }
 
     /// Leaves a group without a leader that responds.
@@ -174,26 +169,17 @@ impl FakeCluster {
             }
         }
         if commands.is_empty() {
-            let limits = PlanLimits {
-                gone_after: Duration::from_secs(600),
-                changes_per_node_max: 1,
-                balances: false,
-            };
+            let limits =
+                PlanLimits { gone_after: Duration::from_secs(600), changes_per_node_max: 1, balances: false };
             let planned = plan(&known, &lock(&self.observed), &limits);
             commands.extend(planned.into_iter().map(Command::from));
         }
         let begins = known.groups.iter().filter(|(_, group)| group.founder.is_some());
         commands.extend(begins.map(|(id, _)| Command::MarkGroupInitialized(*id)));
-        commands.extend(
-            known
-                .moves
-                .iter()
-                .next()
-                .map(|(moving, moved)| match moved.outcome {
-                    MoveOutcome::Open => Command::FinishSlotMove(*moving),
-                    MoveOutcome::Done(_) | MoveOutcome::Aborted => Command::CloseSlotMove(*moving),
-                }),
-        );
+        commands.extend(known.moves.iter().next().map(|(moving, moved)| match moved.outcome {
+            MoveOutcome::Open => Command::FinishSlotMove(*moving),
+            MoveOutcome::Done(_) | MoveOutcome::Aborted => Command::CloseSlotMove(*moving),
+        }));
         for command in commands {
             apply(&mut topology, command).expect("a valid controller step");
         }
@@ -201,9 +187,7 @@ impl FakeCluster {
         let groups = &topology.as_ref().expect("founded").groups;
         let mut leaders = lock(&self.leaders);
         for (id, group) in groups {
-            leaders
-                .entry(*id)
-                .or_insert_with(|| *group.replicas.values().next().expect("a replica"));
+            leaders.entry(*id).or_insert_with(|| *group.replicas.values().next().expect("a replica"));
         }
         for (id, leader) in leaders.iter_mut() {
             let state = known.nodes.get(leader).map(|node| node.state);
@@ -237,11 +221,7 @@ impl ClusterService for FakeCluster {
         checked.map_err(|refusal| StoreError::Unavailable(refusal.to_string().into()))?;
         let is_lost = self.loses_replies && matches!(command, Command::SetNodeState(..));
         let reply = apply(&mut lock(&self.topology), command);
-        if is_lost {
-            Err(StoreError::OutcomeUnknown)
-        } else {
-            Ok(reply)
-        }
+        if is_lost { Err(StoreError::OutcomeUnknown) } else { Ok(reply) }
     }
 
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
@@ -274,11 +254,7 @@ impl ClusterService for FakeCluster {
                 settings_mismatch: None,
                 silent: Duration::from_secs(if silent { 95 } else { 0 }),
                 disk_at_reserve: *node == FULL,
-                spare_bytes: Some(if lock(&self.observed).disks.contains_key(node) {
-                    0
-                } else {
-                    u64::MAX
-                }),
+                spare_bytes: Some(if lock(&self.observed).disks.contains_key(node) { 0 } else { u64::MAX }),
                 disk_stall: Duration::ZERO,
                 replicas: if silent { Vec::new() } else { replicas.collect() },
                 backup: None,

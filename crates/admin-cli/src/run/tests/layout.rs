@@ -5,10 +5,9 @@ use super::run_on;
 
 #[tokio::test(start_paused = true)]
 async fn layout_apply_reports_abandoned_moves_with_their_node() {
-    for (fault, cause) in [
-        (Fault::Crash, "node-4 does not respond"),
-        (Fault::Decommission, "node-4 is leaving"),
-    ] {
+    for (fault, cause) in
+        [(Fault::Crash, "node-4 does not respond"), (Fault::Decommission, "node-4 is leaving")]
+    {
         let mut cluster = FakeCluster::default();
         cluster.fault = Some(fault);
         let text = run_on(&cluster, "layout apply --yes").await;
@@ -29,10 +28,7 @@ async fn commands_name_the_node_that_lacks_space() {
         ("layout watch", "[75]\n"),
     ] {
         let text = run_on(&cluster, command).await;
-        assert!(
-            text.contains("node-4 lacks the disk space") && text.ends_with(end),
-            "{text}"
-        );
+        assert!(text.contains("node-4 lacks the disk space") && text.ends_with(end), "{text}");
     }
 }
 
@@ -54,16 +50,10 @@ async fn layout_plan_distinguishes_blocked_moves_from_none() {
 async fn layout_watch_follows_a_repair_and_starts_nothing() {
     let cluster = FakeCluster::default();
     let text = run_on(&cluster, "layout watch").await;
-    assert!(
-        text.contains("no replica is being moved") && text.ends_with("[75]\n"),
-        "{text}"
-    );
+    assert!(text.contains("no replica is being moved") && text.ends_with("[75]\n"), "{text}");
     run_on(&cluster, "node replace node-3 --yes").await;
     let text = run_on(&cluster, "layout watch").await;
-    assert!(
-        text.contains("2 of 4 changes, 20.0 MiB of 40.0 MiB, about "),
-        "{text}"
-    );
+    assert!(text.contains("2 of 4 changes, 20.0 MiB of 40.0 MiB, about "), "{text}");
     assert!(text.contains("No replica changes are left."), "{text}");
 }
 
@@ -81,10 +71,7 @@ async fn layout_watch_shows_no_progress_while_a_change_is_blocked() {
         cluster.begin_move();
         fault(&cluster);
         let text = run_on(&cluster, "layout watch").await;
-        assert!(
-            text.contains(&format!("waiting, because {cause}")) && !text.contains("MiB"),
-            "{text}"
-        );
+        assert!(text.contains(&format!("waiting, because {cause}")) && !text.contains("MiB"), "{text}");
     }
 }
 
@@ -95,10 +82,7 @@ async fn decommission_ends_when_it_is_cancelled() {
         run_on(&cluster, "node decommission node-3 --yes"),
         run_on(&cluster, "node uncordon node-3")
     );
-    assert!(
-        text.contains("was cancelled") && text.ends_with("[75]\n"),
-        "{text}"
-    );
+    assert!(text.contains("was cancelled") && text.ends_with("[75]\n"), "{text}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,8 +90,5 @@ async fn replace_reports_its_outcome_when_the_reply_is_lost() {
     let mut cluster = FakeCluster::default();
     cluster.loses_replies = true;
     let text = run_on(&cluster, "node replace node-3 --yes").await;
-    assert!(
-        text.contains("node-3 is marked as lost") && !text.contains("[75]"),
-        "{text}"
-    );
+    assert!(text.contains("node-3 is marked as lost") && !text.contains("[75]"), "{text}");
 }

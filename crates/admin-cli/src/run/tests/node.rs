@@ -35,10 +35,7 @@ pub(super) struct Node {
 impl Node {
     /// Starts a node without accounts.
     pub(super) async fn empty() -> Self {
-        let mut world = World::new(&WorldOptions {
-            groups: 3,
-            ..WorldOptions::single(1)
-        });
+        let mut world = World::new(&WorldOptions { groups: 3, ..WorldOptions::single(1) });
         let options = simulation::sieve_options();
         let site_scripts = Arc::new(SiteScripts::new(None, options.language.clone()));
         let filter: Arc<dyn DeliveryFilter> = Arc::new(SieveFilter::new(options, site_scripts));
@@ -60,10 +57,7 @@ impl Node {
     }
 
     pub(super) async fn add_account(&self, address: &str) {
-        self.world
-            .add_account(address, PASSWORD)
-            .await
-            .expect("an account");
+        self.world.add_account(address, PASSWORD).await.expect("an account");
     }
 
     pub(super) async fn session(&self, address: &str) -> Session {
@@ -93,10 +87,7 @@ impl Node {
     pub(super) async fn activate(&self, name: &str, text: &'static str) {
         let (router, account) = (self.world.router(), AccountSelector::Address(demo()));
         let name = ScriptName::parse(name).expect("a name");
-        let script = Script {
-            name: name.clone(),
-            content: Bytes::from_static(text.as_bytes()),
-        };
+        let script = Script { name: name.clone(), content: Bytes::from_static(text.as_bytes()) };
         assert_eq!(router.script_put(&account, script).await, Ok(Vec::new()));
         assert_eq!(router.script_activate(&account, Some(name)).await, Ok(()));
     }
@@ -129,15 +120,10 @@ pub(super) fn message(sender: &str, subject: &str) -> Vec<u8> {
 /// Appends copies of a message to a mailbox, which is created if necessary.
 pub(super) async fn append(session: &mut Session, name: &str, content: &[u8], copies: usize) {
     let stored = session.upload(content).await.expect("uploaded");
-    let flags = NamedFlags {
-        system: FlagBits::system(SystemFlag::Deleted),
-        keywords: Vec::new(),
-    };
+    let flags = NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
     let append = MessageCommand::Append {
         mailbox: mailbox(name),
-        messages: (0..copies)
-            .map(|_| session.message(stored, flags.clone()))
-            .collect(),
+        messages: (0..copies).map(|_| session.message(stored, flags.clone())).collect(),
         create: true,
     };
     session.change(append).await.expect("appended");
@@ -145,9 +131,7 @@ pub(super) async fn append(session: &mut Session, name: &str, content: &[u8], co
 
 /// Expunges all messages that [`append`] added to a mailbox.
 pub(super) async fn expunge(session: &mut Session, name: &str) {
-    let changes = session
-        .changes(MailboxRef::Name(mailbox(name)), ModSeq::ZERO)
-        .await;
+    let changes = session.changes(MailboxRef::Name(mailbox(name)), ModSeq::ZERO).await;
     let mailbox = changes.expect("a mailbox").mailbox.id;
     let expunge = MessageCommand::Expunge { mailbox, uids: None };
     session.change(expunge).await.expect("expunged");
@@ -179,10 +163,7 @@ impl Connection for BusySmarthost {
             RecipientResult::Deferred(Refusal {
                 status: "4.2.1".to_owned(),
                 stage: RefusalStage::Envelope,
-                reply: Some(Reply {
-                    code: 450,
-                    lines: vec!["4.2.1 busy".to_owned()],
-                }),
+                reply: Some(Reply { code: 450, lines: vec!["4.2.1 busy".to_owned()] }),
             })
         };
         Ok(message.mail.recipients.iter().map(deferred).collect())

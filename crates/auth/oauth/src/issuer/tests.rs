@@ -39,10 +39,7 @@ fn issuer(options: IssuerOptions) -> (Arc<Script>, Issuer) {
 async fn check(issuer: &Issuer, token: &str, expected: Result<&str, AccessTokenFault>) {
     let user = issuer.user_of(&Secret::new(token.to_owned())).await;
     let user = user.expect("the issuer responds");
-    assert_eq!(
-        user.as_ref().map(|user| user.address.as_str()),
-        expected.as_ref().copied()
-    );
+    assert_eq!(user.as_ref().map(|user| user.address.as_str()), expected.as_ref().copied());
 }
 
 async fn is_unavailable(issuer: &Issuer, token: &str) -> bool {
@@ -77,24 +74,15 @@ async fn token_header_cannot_weaken_verification() {
     check(&issuer, &unsigned, Err(AccessTokenFault::Malformed)).await;
     let by_public_key = format!("{}.{claims}.AAAA", part(json!({"alg": "HS256", "kid": "a"})));
     check(&issuer, &by_public_key, Err(AccessTokenFault::Algorithm)).await;
-    let logout = Header {
-        typ: Some("logout+jwt".to_owned()),
-        ..key.header()
-    };
+    let logout = Header { typ: Some("logout+jwt".to_owned()), ..key.header() };
     let logout = key.sign(&logout, &good_claims());
     check(&issuer, &logout, Err(AccessTokenFault::Malformed)).await;
     // RFC 7515 §4.1.11.
-    let critical = Header {
-        crit: Some(vec!["exp".to_owned()]),
-        ..key.header()
-    };
+    let critical = Header { crit: Some(vec!["exp".to_owned()]), ..key.header() };
     let critical = key.sign(&critical, &good_claims());
     check(&issuer, &critical, Err(AccessTokenFault::Malformed)).await;
     // RFC 9068 §2.1.
-    let access = Header {
-        typ: Some("application/at+jwt".to_owned()),
-        ..key.header()
-    };
+    let access = Header { typ: Some("application/at+jwt".to_owned()), ..key.header() };
     check(&issuer, &key.sign(&access, &good_claims()), DEMO).await;
 }
 
@@ -127,10 +115,7 @@ async fn bad_signature_triggers_refresh_without_key_ids() {
         script.answer(&json!({ "keys": [key] }));
     };
     let token = |key: &SigningKey| {
-        let unnamed = Header {
-            kid: None,
-            ..key.header()
-        };
+        let unnamed = Header { kid: None, ..key.header() };
         key.sign(&unnamed, &good_claims())
     };
     publish(&old);
@@ -149,10 +134,7 @@ async fn bad_signature_triggers_refresh_without_key_ids() {
 async fn cached_keys_stay_valid_during_outage() {
     let (script, issuer) = issuer(options());
     let (key, new) = (SigningKey::new("a"), SigningKey::new("b"));
-    assert!(
-        is_unavailable(&issuer, &key.token()).await,
-        "no keys are cached yet"
-    );
+    assert!(is_unavailable(&issuer, &key.token()).await, "no keys are cached yet");
     assert!(is_unavailable(&issuer, &key.token()).await, "fails fast");
     assert_eq!(script.request_count(), 1);
     script.publish(&[&key]);
@@ -160,10 +142,7 @@ async fn cached_keys_stay_valid_during_outage() {
         tokio::time::sleep(INTERVAL * 3).await;
         assert!(script.request_count() > 4, "the refresh is retried");
         check(&issuer, &key.token(), DEMO).await;
-        assert!(
-            is_unavailable(&issuer, &new.token()).await,
-            "the issuer may have added this key"
-        );
+        assert!(is_unavailable(&issuer, &new.token()).await, "the issuer may have added this key");
         script.publish(&[&new]);
         tokio::time::sleep(INTERVAL).await;
         check(&issuer, &new.token(), DEMO).await;
@@ -217,10 +196,7 @@ async fn opaque_tokens_are_introspected() {
     assert_eq!(form.expose(), "token=a%2Fb&token_type_hint=access_token");
     // `mail%20server-1:a%3Ab_c.d*e`, RFC 6749 §2.3.1.
     let authorization = issuer_request.authorization.unwrap();
-    assert_eq!(
-        authorization.expose(),
-        "Basic bWFpbCUyMHNlcnZlci0xOmElM0FiX2MuZCpl"
-    );
+    assert_eq!(authorization.expose(), "Basic bWFpbCUyMHNlcnZlci0xOmElM0FiX2MuZCpl");
     tokio::time::advance(Duration::from_secs(31)).await;
     script.answer(&json!({"active": false}));
     check(&issuer, "a/b", Err(AccessTokenFault::Inactive)).await;
@@ -253,11 +229,7 @@ impl Transport for Slow {
 /// Every admitted login gets a result, even if queueing exceeds the request timeout; the others fail immediately.
 #[tokio::test(start_paused = true)]
 async fn introspection_is_concurrent_and_bounded() {
-    let issuer = Arc::new(Issuer::new(
-        introspection_options(),
-        Arc::new(Slow),
-        Clock::fixed(now()),
-    ));
+    let issuer = Arc::new(Issuer::new(introspection_options(), Arc::new(Slow), Clock::fixed(now())));
     let mut logins = JoinSet::new();
     for number in 0..300 {
         let (issuer, token) = (Arc::clone(&issuer), Secret::new(format!("token {number}")));
@@ -284,28 +256,14 @@ async fn issuer_failure_is_not_token_rejection() {
 /// If both are configured, JWTs are verified locally.
 #[tokio::test(start_paused = true)]
 async fn only_opaque_tokens_are_introspected() {
-    let (script, issuer) = issuer(IssuerOptions {
-        keys: options().keys,
-        ..introspection_options()
-    });
+    let (script, issuer) = issuer(IssuerOptions { keys: options().keys, ..introspection_options() });
     let key = SigningKey::new("a");
     script.publish(&[&key]);
     check(&issuer, &key.token(), DEMO).await;
     script.answer(&json!({"active": false}));
     check(&issuer, "opaque", Err(AccessTokenFault::Inactive)).await;
-    let asked = script
-        .requests
-        .lock()
-        .iter()
-        .map(|one| one.endpoint.to_string())
-        .collect::<Vec<_>>();
-    assert_eq!(
-        asked,
-        [
-            "https://id.example.org/certs",
-            "https://id.example.org/introspect"
-        ]
-    );
+    let asked = script.requests.lock().iter().map(|one| one.endpoint.to_string()).collect::<Vec<_>>();
+    assert_eq!(asked, ["https://id.example.org/certs", "https://id.example.org/introspect"]);
 }
 
 #[test]

@@ -45,11 +45,7 @@ impl LoggedWarnings {
 
     fn fail(&mut self, used_for: &str, reason: String) {
         if self.failures.get(used_for) != Some(&reason) {
-            tracing::warn!(
-                used_for,
-                reason,
-                "failed to load the new certificate; keeping the current one"
-            );
+            tracing::warn!(used_for, reason, "failed to load the new certificate; keeping the current one");
             self.failures.insert(used_for.to_owned(), reason);
         }
     }
@@ -66,11 +62,7 @@ impl Certificates {
             self.refresh_cluster(&in_use, authority.as_ref()),
         ];
         self.warn_of_expiry();
-        if outcomes.contains(&Reload::Replaced) {
-            Reload::Replaced
-        } else {
-            Reload::Unchanged
-        }
+        if outcomes.contains(&Reload::Replaced) { Reload::Replaced } else { Reload::Unchanged }
     }
 
     /// Returns why the files that were last found could not be loaded. A restart would use them.
@@ -169,11 +161,7 @@ impl Certificates {
             }
             match day {
                 Day::Before(days) => {
-                    tracing::warn!(
-                        used_for,
-                        days,
-                        "certificate expires soon and has not been renewed"
-                    );
+                    tracing::warn!(used_for, days, "certificate expires soon and has not been renewed");
                 }
                 Day::After(days) => {
                     tracing::error!(used_for, days, "certificate has expired and has not been renewed");
@@ -224,32 +212,21 @@ mod tests {
         let [proxy, storage] =
             [Role::Proxy, Role::Storage].map(|role| certificates.cluster(role, &node).expect("mutual TLS"));
         let ((near, far), from) = (pipe(), SocketAddr::from(([192, 0, 2, 1], 50_000)));
-        let expected = ExpectedPeer {
-            role: Role::Storage,
-            node: Some(node),
-        };
+        let expected = ExpectedPeer { role: Role::Storage, node: Some(node) };
         let (called, accepted) = tokio::join!(
             proxy.connect(near, "node-1:7700", &expected, DEADLINE),
             storage.accept(far, from, DEADLINE)
         );
         let day = calendar.0.load(Ordering::Relaxed);
-        assert!(
-            called.is_ok() && accepted.is_ok(),
-            "day {day}: {called:?} {accepted:?}"
-        );
+        assert!(called.is_ok() && accepted.is_ok(), "day {day}: {called:?} {accepted:?}");
         let trusted = std::fs::read(directory.join("tls/ca.pem")).expect("the authority");
         let client = MailClient::trusting(&trusted, OfferedVersions::All, calendar.clock());
         let client = client.expect("a client");
         let (server, _) = certificates.inner.in_use.lock().mail.clone().expect("a server");
         let (near, far) = pipe();
-        let (connected, served) = tokio::join!(
-            client.connect(near, "mx.example.org", DEADLINE),
-            server.accept(far, DEADLINE)
-        );
-        assert!(
-            connected.is_ok() && served.is_ok(),
-            "day {day}: {connected:?} {served:?}"
-        );
+        let (connected, served) =
+            tokio::join!(client.connect(near, "mx.example.org", DEADLINE), server.accept(far, DEADLINE));
+        assert!(connected.is_ok() && served.is_ok(), "day {day}: {connected:?} {served:?}");
     }
 
     /// Without any restart.
@@ -265,9 +242,7 @@ mod tests {
             calendar.0.store(day, Ordering::Relaxed);
             renewed += u32::from(certificates.poll() == Reload::Replaced);
             connect(directory.path(), &certificates, &calendar).await;
-            let overdue = certificates
-                .first_to_expire()
-                .is_some_and(|first| first.is_overdue);
+            let overdue = certificates.first_to_expire().is_some_and(|first| first.is_overdue);
             assert!(!overdue, "day {day}");
         }
         assert_eq!(renewed, 2, "all are renewed together, every 305 days");
@@ -288,9 +263,7 @@ mod tests {
                 let identity = identity.parse().expect("an identity");
                 issued.push(authority.role_certificate(&identity, calendar.now()));
             }
-            issued
-                .into_iter()
-                .for_each(|issued| drop(issued.expect("issued")));
+            issued.into_iter().for_each(|issued| drop(issued.expect("issued")));
         };
         let bring = |extension: &str| {
             std::fs::create_dir_all(&deployed).expect("a directory");
@@ -310,11 +283,7 @@ mod tests {
 
         calendar.0.store(340, Ordering::Relaxed);
         assert_eq!(certificates.poll(), Reload::Unchanged);
-        assert_eq!(
-            certificates.inner.warnings.lock().days.len(),
-            3,
-            "all expire in 25 days"
-        );
+        assert_eq!(certificates.inner.warnings.lock().days.len(), 3, "all expire in 25 days");
         issue();
         bring("pem");
         assert_eq!(certificates.poll(), Reload::Unchanged, "the keys are still old");

@@ -3,16 +3,10 @@
 use super::*;
 use crate::name::login_name;
 
-const LIMIT: RateLimit = RateLimit {
-    failures_max: 10,
-    window: Duration::from_secs(60),
-};
+const LIMIT: RateLimit = RateLimit { failures_max: 10, window: Duration::from_secs(60) };
 
 fn limiter() -> FailureLimiter {
-    let of = |failures_max| RateLimit {
-        failures_max,
-        ..LIMIT
-    };
+    let of = |failures_max| RateLimit { failures_max, ..LIMIT };
     FailureLimiter::new(LimiterOptions {
         per_user: LIMIT,
         per_address: of(20),
@@ -27,18 +21,12 @@ fn user(name: &str) -> Address {
 }
 
 fn from(address: &str) -> Origin {
-    Origin {
-        address: address.parse().unwrap(),
-        is_shared: false,
-    }
+    Origin { address: address.parse().unwrap(), is_shared: false }
 }
 
 /// A webmail server that is configured as shared.
 fn webmail() -> Origin {
-    Origin {
-        is_shared: true,
-        ..from("192.0.2.80")
-    }
+    Origin { is_shared: true, ..from("192.0.2.80") }
 }
 
 fn at(seconds: u64) -> Duration {
@@ -80,11 +68,7 @@ fn single_attacker_cannot_lock_user_out() {
             limiter.record_failure(&user("a"), from("192.0.2.1"), at(second));
             guesses += 1;
         }
-        assert_eq!(
-            refused(&mut limiter, "a", from("203.0.113.1"), second),
-            None,
-            "{second}"
-        );
+        assert_eq!(refused(&mut limiter, "a", from("203.0.113.1"), second), None, "{second}");
     }
     assert!((60..=77).contains(&guesses), "7 a minute: {guesses}");
 }
@@ -148,29 +132,19 @@ fn typos_behind_shared_address_lock_nobody_out() {
     let Admission::Allowed { failure_delay } = limiter.admit(&user("somebody"), webmail(), at(0)) else {
         panic!("refused");
     };
-    assert_eq!(
-        failure_delay,
-        Duration::from_millis(250),
-        "only the user's own failures add delay"
-    );
+    assert_eq!(failure_delay, Duration::from_millis(250), "only the user's own failures add delay");
     (0..99).for_each(|number| fail(&mut limiter, &format!("u{number}"), webmail(), 20));
     assert_eq!(refused(&mut limiter, "somebody", webmail(), 0), None);
     limiter.record_success(&user("regular"), webmail(), at(0));
     fail(&mut limiter, "u99", webmail(), 1);
     assert_eq!(refused(&mut limiter, "regular", webmail(), 0), None);
-    assert!(
-        refused(&mut limiter, "somebody", webmail(), 0).is_some(),
-        "the shared limit applies"
-    );
+    assert!(refused(&mut limiter, "somebody", webmail(), 0).is_some(), "the shared limit applies");
 }
 
 /// An unconfigured webmail server, contrasted with one user who logs in on every page load.
 #[test]
 fn address_with_many_users_counts_as_shared() {
-    for (users, limit) in [
-        (1, Some(LoginLimit::FailuresPerAddress)),
-        (SHARED_ADDRESS_USERS_MIN, None),
-    ] {
+    for (users, limit) in [(1, Some(LoginLimit::FailuresPerAddress)), (SHARED_ADDRESS_USERS_MIN, None)] {
         let mut limiter = limiter();
         let unnamed = from("192.0.2.80");
         for page in 0..SHARED_ADDRESS_USERS_MIN {
@@ -206,10 +180,7 @@ fn aborted_exchanges_count_against_address() {
     let mut limiter = limiter();
     (0..20).for_each(|_| limiter.record_abort(&user("a"), from("192.0.2.1"), at(0)));
     assert_eq!(refused(&mut limiter, "a", from("203.0.113.1"), 0), None);
-    assert_eq!(
-        refused(&mut limiter, "b", from("192.0.2.1"), 0),
-        Some(LoginLimit::FailuresPerAddress)
-    );
+    assert_eq!(refused(&mut limiter, "b", from("192.0.2.1"), 0), Some(LoginLimit::FailuresPerAddress));
 }
 
 #[test]
@@ -239,11 +210,7 @@ fn memory_is_bounded() {
         limiter.record_failure(&user(&format!("u{number}")), origin, at(0));
         limiter.record_success(&user(&format!("v{number}")), origin, at(0));
     }
-    let of_users = [
-        limiter.users.len(),
-        limiter.user_addresses.len(),
-        limiter.known_networks.len(),
-    ];
+    let of_users = [limiter.users.len(), limiter.user_addresses.len(), limiter.known_networks.len()];
     let of_addresses = [limiter.addresses.len(), limiter.users_by_address.len()];
     assert_eq!((of_users, of_addresses), ([4; 3], [4; 2]));
 }

@@ -38,11 +38,7 @@ pub(super) enum Crypt {
     /// `$1$`, MD5-CRYPT: salt and encoded hash.
     Md5(String, String),
     /// `$2a$`, `$2b$` and `$2y$`, BLF-CRYPT.
-    Blowfish {
-        cost: u32,
-        salt: [u8; 16],
-        hash: Vec<u8>,
-    },
+    Blowfish { cost: u32, salt: [u8; 16], hash: Vec<u8> },
     /// `$y$`, yescrypt.
     Yescrypt(String),
     /// DES-CRYPT: salt and encoded hash.
@@ -52,10 +48,8 @@ pub(super) enum Crypt {
 impl Crypt {
     /// Parses a hash that starts with `$`.
     pub(super) fn parse(text: &str) -> Result<Self, AuthError> {
-        let (kind, rest) = text
-            .strip_prefix('$')
-            .and_then(|text| text.split_once('$'))
-            .ok_or(AuthError::UnsupportedHash)?;
+        let (kind, rest) =
+            text.strip_prefix('$').and_then(|text| text.split_once('$')).ok_or(AuthError::UnsupportedHash)?;
         match kind {
             "5" => check_sha_crypt(rest, 43).map(|()| Self::Sha256(text.to_owned())),
             "6" => check_sha_crypt(rest, 86).map(|()| Self::Sha512(text.to_owned())),
@@ -77,10 +71,7 @@ impl Crypt {
     pub(super) fn parse_des(text: &str) -> Result<Self, AuthError> {
         let salt = text.get(..2).filter(|_| text.len() == 13 && is_in_alphabet(text));
         let salt = salt.ok_or(AuthError::MalformedHash)?;
-        let bits = salt
-            .bytes()
-            .rev()
-            .filter_map(|letter| ALPHABET.iter().position(|one| *one == letter));
+        let bits = salt.bytes().rev().filter_map(|letter| ALPHABET.iter().position(|one| *one == letter));
         let salt = bits.fold(0, |salt, bits| (salt << 6) | u16::try_from(bits).unwrap_or(0));
         Ok(Self::Des(salt, text.chars().skip(2).collect()))
     }
@@ -138,11 +129,7 @@ fn check_sha_crypt(rest: &str, hash_length: usize) -> Result<(), AuthError> {
         && hash.len() == hash_length
         && is_in_alphabet(hash)
         && fields.next().is_none();
-    if valid {
-        Ok(())
-    } else {
-        Err(AuthError::MalformedHash)
-    }
+    if valid { Ok(()) } else { Err(AuthError::MalformedHash) }
 }
 
 /// Parses `cost$`, followed by 22 characters of salt and 31 of hash.
@@ -153,11 +140,7 @@ fn blowfish(rest: &str) -> Result<Crypt, AuthError> {
     if !BCRYPT_COST.contains(&cost) {
         return Err(AuthError::ExcessiveHashCost);
     }
-    let decode = |letters: &str| {
-        BCRYPT_BASE64
-            .decode(letters)
-            .map_err(|_| AuthError::MalformedHash)
-    };
+    let decode = |letters: &str| BCRYPT_BASE64.decode(letters).map_err(|_| AuthError::MalformedHash);
     let (salt, hash) = letters.split_at_checked(22).ok_or(AuthError::MalformedHash)?;
     let salt = decode(salt)?.try_into().map_err(|_| AuthError::MalformedHash)?;
     let hash = Some(decode(hash)?).filter(|hash| hash.len() == 23);
@@ -195,13 +178,7 @@ fn md5_crypt(password: &[u8], salt: &[u8]) -> String {
     // A NUL or the first byte of the password for each bit of its length.
     let first = password.get(..1).unwrap_or_default();
     let bits = usize::BITS - password.len().leading_zeros();
-    parts.extend((0..bits).map(|bit| {
-        if (password.len() >> bit) & 1 == 1 {
-            &b"\0"[..]
-        } else {
-            first
-        }
-    }));
+    parts.extend((0..bits).map(|bit| if (password.len() >> bit) & 1 == 1 { &b"\0"[..] } else { first }));
     let mut hash = md5_of(&parts);
     for round in 0..1000 {
         let salt = if round % 3 == 0 { &[][..] } else { salt };
@@ -214,15 +191,9 @@ fn md5_crypt(password: &[u8], salt: &[u8]) -> String {
     }
     // Each permuted triple of bytes encodes to four characters, and the last byte to two.
     let triples = [[0, 6, 12], [1, 7, 13], [2, 8, 14], [3, 9, 15], [4, 10, 5]];
-    let bits = triples.map(|indices| {
-        indices
-            .iter()
-            .fold(0, |bits, at: &usize| (bits << 8) | u64::from(hash[*at]))
-    });
-    let groups = bits
-        .map(|bits| (bits, 4))
-        .into_iter()
-        .chain([(u64::from(hash[11]), 2)]);
+    let bits =
+        triples.map(|indices| indices.iter().fold(0, |bits, at: &usize| (bits << 8) | u64::from(hash[*at])));
+    let groups = bits.map(|bits| (bits, 4)).into_iter().chain([(u64::from(hash[11]), 2)]);
     let letters = groups.flat_map(|(bits, count)| (0..count).map(move |at| letter(bits >> (6 * at))));
     letters.collect()
 }

@@ -32,54 +32,14 @@ const ROUND_KEY_CHOICE: [u8; 48] = [
 ];
 /// The S-boxes: four rows each, with one entry per hex digit.
 const S_BOXES: [[u64; 4]; 8] = [
-    [
-        0xe4d1_2fb8_3a6c_5907,
-        0x0f74_e2d1_a6cb_9538,
-        0x41e8_d62b_fc97_3a50,
-        0xfc82_4917_5b3e_a06d,
-    ],
-    [
-        0xf18e_6b34_972d_c05a,
-        0x3d47_f28e_c01a_69b5,
-        0x0e7b_a4d1_58c6_932f,
-        0xd8a1_3f42_b67c_05e9,
-    ],
-    [
-        0xa09e_63f5_1dc7_b428,
-        0xd709_346a_285e_cbf1,
-        0xd649_8f30_b12c_5ae7,
-        0x1ad0_6987_4fe3_b52c,
-    ],
-    [
-        0x7de3_069a_1285_bc4f,
-        0xd8b5_6f03_472c_1ae9,
-        0xa690_cb7d_f13e_5284,
-        0x3f06_a1d8_945b_c72e,
-    ],
-    [
-        0x2c41_7ab6_853f_d0e9,
-        0xeb2c_47d1_50fa_3986,
-        0x421b_ad78_f9c5_630e,
-        0xb8c7_1e2d_6f09_a453,
-    ],
-    [
-        0xc1af_9268_0d34_e75b,
-        0xaf42_7c95_61de_0b38,
-        0x9ef5_28c3_704a_1db6,
-        0x432c_95fa_be17_608d,
-    ],
-    [
-        0x4b2e_f08d_3c97_5a61,
-        0xd0b7_491a_e35c_2f86,
-        0x14bd_c37e_af68_0592,
-        0x6bd8_14a7_950f_e23c,
-    ],
-    [
-        0xd284_6fb1_a93e_50c7,
-        0x1fd8_a374_c56b_0e92,
-        0x7b41_9ce2_06ad_f358,
-        0x21e7_4a8d_fc90_356b,
-    ],
+    [0xe4d1_2fb8_3a6c_5907, 0x0f74_e2d1_a6cb_9538, 0x41e8_d62b_fc97_3a50, 0xfc82_4917_5b3e_a06d],
+    [0xf18e_6b34_972d_c05a, 0x3d47_f28e_c01a_69b5, 0x0e7b_a4d1_58c6_932f, 0xd8a1_3f42_b67c_05e9],
+    [0xa09e_63f5_1dc7_b428, 0xd709_346a_285e_cbf1, 0xd649_8f30_b12c_5ae7, 0x1ad0_6987_4fe3_b52c],
+    [0x7de3_069a_1285_bc4f, 0xd8b5_6f03_472c_1ae9, 0xa690_cb7d_f13e_5284, 0x3f06_a1d8_945b_c72e],
+    [0x2c41_7ab6_853f_d0e9, 0xeb2c_47d1_50fa_3986, 0x421b_ad78_f9c5_630e, 0xb8c7_1e2d_6f09_a453],
+    [0xc1af_9268_0d34_e75b, 0xaf42_7c95_61de_0b38, 0x9ef5_28c3_704a_1db6, 0x432c_95fa_be17_608d],
+    [0x4b2e_f08d_3c97_5a61, 0xd0b7_491a_e35c_2f86, 0x14bd_c37e_af68_0592, 0x6bd8_14a7_950f_e23c],
+    [0xd284_6fb1_a93e_50c7, 0x1fd8_a374_c56b_0e92, 0x7b41_9ce2_06ad_f358, 0x21e7_4a8d_fc90_356b],
 ];
 
 /// Returns the characters that crypt(3) writes after the two-character salt. Only the first eight bytes of the password
@@ -99,10 +59,7 @@ pub(super) fn lanman(password: &str) -> [u8; 16] {
     let password = password.to_ascii_uppercase();
     let mut bytes = password.bytes().chain(std::iter::repeat(0));
     let mut half = || {
-        let bits = bytes
-            .by_ref()
-            .take(7)
-            .fold(0, |bits, byte| (bits << 8) | u64::from(byte));
+        let bits = bytes.by_ref().take(7).fold(0, |bits, byte| (bits << 8) | u64::from(byte));
         let key = (0..8).fold(0, |key, at| (key << 8) | (((bits >> (49 - 7 * at)) & 0x7f) << 1));
         encrypt(key, 0, 1, LANMAN_TEXT)
     };
@@ -146,9 +103,7 @@ fn round_keys(key: u64) -> [u64; 16] {
 fn feistel(right: u64, key: u64, swapped: u64) -> u64 {
     // Expansion E: each S-box gets four bits and their two neighbours.
     let doubled = (right << 32) | right;
-    let spread = (0..8).fold(0, |spread, at| {
-        (spread << 6) | (doubled.rotate_left(4 * at + 5) & 0x3f)
-    });
+    let spread = (0..8).fold(0, |spread, at| (spread << 6) | (doubled.rotate_left(4 * at + 5) & 0x3f));
     let exchanged = ((spread >> 24) ^ spread) & swapped;
     let mixed = spread ^ (exchanged << 24) ^ exchanged ^ key;
     let boxes = S_BOXES.iter().zip((0..8).rev());

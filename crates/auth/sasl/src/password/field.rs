@@ -59,10 +59,9 @@ pub fn is_tagged_hash(text: &str) -> bool {
     const FUNCTIONS: [&str; 7] = ["argon2", "bcrypt", "md5", "pbkdf2", "scram-", "scrypt", "sha"];
     let text = text.trim_matches(QUOTES);
     let is_hex_after = |prefix: &str| text.strip_prefix(prefix).is_some_and(is_hex_digest);
-    let names_function = FUNCTIONS.iter().any(|name| {
-        text.get(..name.len())
-            .is_some_and(|start| start.eq_ignore_ascii_case(name))
-    });
+    let names_function = FUNCTIONS
+        .iter()
+        .any(|name| text.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name)));
     has_scheme_prefix(text)
         || ["*", "md5", "\\x"].into_iter().any(is_hex_after)
         || (names_function && text.len() > 32 && text.matches('$').count() >= 2)
@@ -89,10 +88,7 @@ fn is_spreadsheet_damage(text: &str) -> bool {
         |text: &str, count| text.len() == count && text.bytes().all(|byte| byte.is_ascii_digit());
     let is_rounded = text.split_once("E+").is_some_and(|(mantissa, exponent)| {
         has_digits(exponent, 2)
-            && mantissa
-                .replace(',', ".")
-                .parse::<f64>()
-                .is_ok_and(|number| (1.0..10.0).contains(&number))
+            && mantissa.replace(',', ".").parse::<f64>().is_ok_and(|number| (1.0..10.0).contains(&number))
     });
     is_rounded || text.strip_prefix("Err:5").is_some_and(|code| has_digits(code, 2))
 }
@@ -112,9 +108,7 @@ fn is_scheme_name(name: &str) -> bool {
 
 /// Returns whether a scheme stores the password itself.
 pub fn is_plaintext_scheme(name: &str) -> bool {
-    ["PLAIN", "CLEAR", "CLEARTEXT"]
-        .iter()
-        .any(|plain| name.eq_ignore_ascii_case(plain))
+    ["PLAIN", "CLEAR", "CLEARTEXT"].iter().any(|plain| name.eq_ignore_ascii_case(plain))
 }
 
 #[cfg(test)]
@@ -126,31 +120,17 @@ mod tests {
         let markers = "* ! !! !* ******** x NULL null \\N #N/A #NV #REF! #WERT! FALSE 0 *LK* *NP* *LOCKED*$6$a$b !$6$a$b !!$y$a$b !{SSHA}abc \
                        !{PLAIN}secret {CRYPT}* {CRYPT}!$6$a$b !5f4dcc3b5aa765d61d8327deb882cf99 '* '!$6$a$b 'NULL' \"!\" ''";
         for marker in markers.split(' ') {
-            assert!(
-                is_lock_marker(marker, "PLAIN") && is_lock_marker(marker, "CRYPT"),
-                "{marker}"
-            );
+            assert!(is_lock_marker(marker, "PLAIN") && is_lock_marker(marker, "CRYPT"), "{marker}");
         }
         assert!(is_lock_marker("!ab4Tjsm4jt25g", "CRYPT"));
     }
 
     #[test]
     fn passwords_are_neither_markers_nor_hashes() {
-        for password in [
-            "!Summer2026",
-            "*star*",
-            "nullify",
-            "pa$$word",
-            "shark$$1",
-            "a=b=",
-            "'tis",
-        ] {
+        for password in ["!Summer2026", "*star*", "nullify", "pa$$word", "shark$$1", "a=b=", "'tis"] {
             assert!(!is_marker_or_hash(password), "{password}");
             assert!(!is_lock_marker(password, "PLAIN"), "{password}");
-            assert!(
-                !is_tagged_hash(password) && !looks_like_digest(password),
-                "{password}"
-            );
+            assert!(!is_tagged_hash(password) && !looks_like_digest(password), "{password}");
         }
         assert!(!is_lock_marker("{PLAIN}*", "CRYPT"));
     }

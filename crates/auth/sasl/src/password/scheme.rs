@@ -122,20 +122,11 @@ impl Scheme {
             "PBKDF2-SHA512" => read_ldap_pbkdf2(pbkdf2::PBKDF2_HMAC_SHA512, 64, text),
             "SCRAM-SHA-1" => {
                 let (rounds, salt, [stored_key, _]) = read_scram(&value.text()?)?;
-                Ok(Self::ScramSha1 {
-                    rounds,
-                    salt,
-                    stored_key,
-                })
+                Ok(Self::ScramSha1 { rounds, salt, stored_key })
             }
             "SCRAM-SHA-256" => {
                 let (iterations, salt, [stored_key, server_key]) = read_scram(&value.text()?)?;
-                Ok(Self::ScramSha256(ScramVerifier {
-                    iterations,
-                    salt: salt.into(),
-                    stored_key,
-                    server_key,
-                }))
+                Ok(Self::ScramSha256(ScramVerifier { iterations, salt: salt.into(), stored_key, server_key }))
             }
             _ => Err(AuthError::UnsupportedHash),
         }
@@ -178,10 +169,7 @@ impl Scheme {
                 counted.is_some_and(|counted| verify_argon2(text, counted))
             }
             Self::Crypt(crypt) => crypt.verify(password),
-            Self::Plain {
-                password: known,
-                is_truncated,
-            } => {
+            Self::Plain { password: known, is_truncated } => {
                 let counted = bytes.get(..known.len()).filter(|_| *is_truncated);
                 is(known.as_bytes(), counted.unwrap_or(bytes))
             }
@@ -200,17 +188,10 @@ impl Scheme {
             Self::Pbkdf2 { rounds, salt, key } => {
                 pbkdf2::verify(pbkdf2::PBKDF2_HMAC_SHA1, *rounds, salt.as_bytes(), bytes, key).is_ok()
             }
-            Self::LdapPbkdf2 {
-                algorithm,
-                rounds,
-                salt,
-                key,
-            } => pbkdf2::verify(*algorithm, *rounds, salt, bytes, key).is_ok(),
-            Self::ScramSha1 {
-                rounds,
-                salt,
-                stored_key,
-            } => {
+            Self::LdapPbkdf2 { algorithm, rounds, salt, key } => {
+                pbkdf2::verify(*algorithm, *rounds, salt, bytes, key).is_ok()
+            }
+            Self::ScramSha1 { rounds, salt, stored_key } => {
                 let mut salted = Zeroizing::new([0; 20]);
                 pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA1, *rounds, salt, bytes, &mut *salted);
                 let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, &*salted);
@@ -233,11 +214,7 @@ fn check_argon2(text: &str) -> Result<argon2::Params, AuthError> {
     let cost = argon2::Params::try_from(&hash).map_err(|_| AuthError::MalformedHash)?;
     let acceptable =
         cost.m_cost() <= MEMORY_KIB_MAX && cost.t_cost() <= PASSES_MAX && cost.p_cost() <= LANES_MAX;
-    if acceptable {
-        Ok(cost)
-    } else {
-        Err(AuthError::ExcessiveHashCost)
-    }
+    if acceptable { Ok(cost) } else { Err(AuthError::ExcessiveHashCost) }
 }
 
 fn plain(password: String, is_truncated: bool) -> Result<Scheme, AuthError> {
@@ -245,10 +222,7 @@ fn plain(password: String, is_truncated: bool) -> Result<Scheme, AuthError> {
     if password.is_empty() {
         Err(AuthError::MalformedHash)
     } else {
-        Ok(Scheme::Plain {
-            password,
-            is_truncated,
-        })
+        Ok(Scheme::Plain { password, is_truncated })
     }
 }
 
@@ -268,11 +242,7 @@ fn read_truncated_argon2(text: &str) -> Result<Scheme, AuthError> {
 }
 
 fn digest(function: HashFunction, value: &Value<'_>) -> Result<Scheme, AuthError> {
-    Ok(Scheme::Digest {
-        function,
-        hash: value.exactly(function.length())?,
-        salt: Vec::new(),
-    })
+    Ok(Scheme::Digest { function, hash: value.exactly(function.length())?, salt: Vec::new() })
 }
 
 fn salted(function: HashFunction, value: &Value<'_>) -> Result<Scheme, AuthError> {
@@ -286,11 +256,7 @@ fn salted(function: HashFunction, value: &Value<'_>) -> Result<Scheme, AuthError
 
 fn read_rounds(text: &str) -> Result<NonZeroU32, AuthError> {
     let rounds: NonZeroU32 = text.parse().map_err(|_| AuthError::MalformedHash)?;
-    if rounds.get() <= PBKDF2_ROUNDS_MAX {
-        Ok(rounds)
-    } else {
-        Err(AuthError::ExcessiveHashCost)
-    }
+    if rounds.get() <= PBKDF2_ROUNDS_MAX { Ok(rounds) } else { Err(AuthError::ExcessiveHashCost) }
 }
 
 /// Parses `$1$salt$rounds$key`.
@@ -335,9 +301,5 @@ fn read_scram<const N: usize>(text: &str) -> Result<ScramFields<N>, AuthError> {
         let key = base64(text)?;
         key.try_into().map_err(|_| AuthError::MalformedHash)
     };
-    Ok((
-        read_rounds(count)?,
-        base64(salt)?,
-        [key(stored_key)?, key(server_key)?],
-    ))
+    Ok((read_rounds(count)?, base64(salt)?, [key(stored_key)?, key(server_key)?]))
 }

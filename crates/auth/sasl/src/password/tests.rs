@@ -6,12 +6,7 @@ use super::*;
 
 /// The cheapest parameters that argon2 allows, for tests.
 pub(crate) fn cheap() -> HashParameters {
-    HashParameters {
-        argon2_kib: 8,
-        argon2_passes: 1,
-        argon2_lanes: 1,
-        scram_iterations: 4096,
-    }
+    HashParameters { argon2_kib: 8, argon2_passes: 1, argon2_lanes: 1, scram_iterations: 4096 }
 }
 
 const USER: &str = "you@example.org";
@@ -156,15 +151,7 @@ fn outdated_hashes_are_detected() {
 
 #[test]
 fn unknown_scheme_error_lists_supported_schemes() {
-    for hash in [
-        "",
-        "secret",
-        "ab4Tjsm4jt25g",
-        "$9$salt$hash",
-        "$2x$05$x",
-        "{OTP}x",
-        "{SSHA.UTF8}x",
-    ] {
+    for hash in ["", "secret", "ab4Tjsm4jt25g", "$9$salt$hash", "$2x$05$x", "{OTP}x", "{SSHA.UTF8}x"] {
         let refused = PasswordHash::parse(hash).map(drop).unwrap_err();
         assert!(matches!(refused, AuthError::UnsupportedHash), "{hash}");
         assert!(refused.to_string().contains("SSHA512"), "{refused}");
@@ -247,10 +234,7 @@ fn invalid_new_passwords_are_refused() {
         assert!(check_new_password(password).is_err_and(|error| error.to_string().ends_with(code)));
     }
     for password in ["", "\u{ad}", &"x".repeat(1025)] {
-        assert!(
-            matches!(prepare_new(password), Err(AuthError::ForbiddenPassword)),
-            "{password:?}"
-        );
+        assert!(matches!(prepare_new(password), Err(AuthError::ForbiddenPassword)), "{password:?}");
     }
     assert_eq!(prepare_new("with space").unwrap().expose(), "with space");
 }
@@ -271,13 +255,9 @@ proptest! {
 
 #[test]
 fn what_a_spreadsheet_made_of_a_password_is_none() {
-    for (text, expected) in [
-        ("Err:510", true),
-        ("1.23457E+11", true),
-        ("1,2E+15", true),
-        ("Err:5x0", false),
-        ("CAFE+11", false),
-    ] {
+    for (text, expected) in
+        [("Err:510", true), ("1.23457E+11", true), ("1,2E+15", true), ("Err:5x0", false), ("CAFE+11", false)]
+    {
         assert_eq!(is_lock_marker(text, "PLAIN"), expected, "{text}");
     }
 }

@@ -57,9 +57,7 @@ impl<'a> Value<'a> {
         let Some(encoding) = self.encoding else {
             return Ok(self.text.to_owned());
         };
-        let bytes = encoding
-            .decode(self.text.trim())
-            .ok_or(AuthError::MalformedHash)?;
+        let bytes = encoding.decode(self.text.trim()).ok_or(AuthError::MalformedHash)?;
         String::from_utf8(bytes).map_err(|_| AuthError::MalformedHash)
     }
 
@@ -96,15 +94,8 @@ pub(super) fn base64(text: &str) -> Result<Vec<u8>, AuthError> {
 
 /// Decodes hex, in either case.
 pub(super) fn hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> = text
-        .chars()
-        .map(|digit| digit.to_digit(16).and_then(|digit| u8::try_from(digit).ok()))
-        .collect();
+    let digits: Option<Vec<u8>> =
+        text.chars().map(|digit| digit.to_digit(16).and_then(|digit| u8::try_from(digit).ok())).collect();
     let digits = digits.filter(|digits| digits.len().is_multiple_of(2))?;
-    Some(
-        digits
-            .chunks(2)
-            .map(|pair| pair.iter().fold(0, |byte, digit| (byte << 4) | digit))
-            .collect(),
-    )
+    Some(digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| (byte << 4) | digit)).collect())
 }

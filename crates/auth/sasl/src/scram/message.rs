@@ -40,11 +40,7 @@ impl ClientFirst {
         // `reserved-mext` ("m=") is a mandatory extension and none is supported, so it fails here.
         let mut attributes = bare.split(',');
         let username = sasl_name(attributes.next()?.strip_prefix("n=")?)?;
-        let nonce = attributes
-            .next()?
-            .strip_prefix("r=")
-            .filter(|nonce| is_nonce(nonce))?
-            .to_owned();
+        let nonce = attributes.next()?.strip_prefix("r=").filter(|nonce| is_nonce(nonce))?.to_owned();
         attributes.all(is_extension).then_some(())?;
         let authzid = match authzid_text {
             "" => None,
@@ -83,19 +79,10 @@ impl ClientFinal {
         let (without_proof, proof) = text.rsplit_once(",p=")?;
         let mut attributes = without_proof.split(',');
         let binding = STANDARD.decode(attributes.next()?.strip_prefix("c=")?).ok()?;
-        let nonce = attributes
-            .next()?
-            .strip_prefix("r=")
-            .filter(|nonce| is_nonce(nonce))?
-            .to_owned();
+        let nonce = attributes.next()?.strip_prefix("r=").filter(|nonce| is_nonce(nonce))?.to_owned();
         attributes.all(is_extension).then_some(())?;
         let proof = STANDARD.decode(proof).ok()?.try_into().ok()?;
-        Some(Self {
-            binding,
-            nonce,
-            proof,
-            without_proof: without_proof.to_owned(),
-        })
+        Some(Self { binding, nonce, proof, without_proof: without_proof.to_owned() })
     }
 }
 
@@ -137,9 +124,7 @@ fn is_nonce(text: &str) -> bool {
 /// `m=` anywhere would be a mandatory one.
 fn is_extension(text: &str) -> bool {
     let mut characters = text.chars();
-    let name_allowed = characters
-        .next()
-        .is_some_and(|c| c.is_ascii_alphabetic() && c != 'm');
+    let name_allowed = characters.next().is_some_and(|c| c.is_ascii_alphabetic() && c != 'm');
     name_allowed && characters.next() == Some('=') && characters.next().is_some()
 }
 

@@ -109,13 +109,7 @@ impl ScramServer {
         let mut candidates = others;
         candidates.retain(|(_, other)| other.has_salt_of(verifier));
         candidates.push(chosen);
-        Self {
-            candidates,
-            nonce,
-            expected_binding,
-            first_bare: first.bare.clone(),
-            server_first,
-        }
+        Self { candidates, nonce, expected_binding, first_bare: first.bare.clone(), server_first }
     }
 
     /// Returns the server-first-message.
@@ -149,9 +143,6 @@ impl ScramServer {
 fn is_proven(verifier: &ScramVerifier, proof: [u8; 32], auth_message: &[u8]) -> bool {
     let client_signature = hmac_sha256(&verifier.stored_key, auth_message);
     let mut client_key = proof;
-    client_key
-        .iter_mut()
-        .zip(client_signature)
-        .for_each(|(key, signature)| *key ^= signature);
+    client_key.iter_mut().zip(client_signature).for_each(|(key, signature)| *key ^= signature);
     verify_slices_are_equal(&sha256(&client_key), &verifier.stored_key).is_ok()
 }

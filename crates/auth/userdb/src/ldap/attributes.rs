@@ -11,21 +11,9 @@ use crate::fields::restrict_networks;
 
 /// Returns the attributes to ask for. A server ignores those that it does not know (RFC 4511 §4.5.1.8).
 pub(super) fn wanted(options: &LdapOptions) -> Vec<String> {
-    let optional = [
-        &options.password,
-        &options.quota,
-        &options.aliases,
-        &options.networks,
-    ];
-    let configured = optional
-        .into_iter()
-        .flatten()
-        .chain([&options.address])
-        .chain(&options.ids);
-    configured
-        .cloned()
-        .chain(locks::attributes().map(str::to_owned))
-        .collect()
+    let optional = [&options.password, &options.quota, &options.aliases, &options.networks];
+    let configured = optional.into_iter().flatten().chain([&options.address]).chain(&options.ids);
+    configured.cloned().chain(locks::attributes().map(str::to_owned)).collect()
 }
 
 /// Returns the user of an entry. One without an address is not a mail user.
@@ -38,33 +26,22 @@ pub(super) fn entry(found: &SearchEntry, options: &LdapOptions) -> Option<Entry>
         None => StoredPassword::None,
     };
     // Active Directory's `proxyAddresses` have their type in front.
-    let aliases = others
-        .iter()
-        .chain(values(&options.aliases))
-        .map(|alias| match alias.split_once(':') {
-            Some((kind, address)) if kind.eq_ignore_ascii_case("smtp") => address.to_owned(),
-            _ => alias.clone(),
-        });
+    let aliases = others.iter().chain(values(&options.aliases)).map(|alias| match alias.split_once(':') {
+        Some((kind, address)) if kind.eq_ignore_ascii_case("smtp") => address.to_owned(),
+        _ => alias.clone(),
+    });
     let mut entry = Entry::new(address.clone(), password, aliases.collect());
-    entry.id = options
-        .ids
-        .iter()
-        .find_map(|name| Some((name.clone(), first_value(found, name)?.to_vec())));
+    entry.id = options.ids.iter().find_map(|name| Some((name.clone(), first_value(found, name)?.to_vec())));
     entry.restrictions = locks::restrictions(|name| first_value(found, name), jiff::Timestamp::now());
     if let (Some(name), networks @ [_, ..]) = (&options.networks, values(&options.networks)) {
         restrict_networks(&mut entry.restrictions, name, &networks.join(","));
     }
-    Some(entry.with_quota(
-        values(&options.quota).first().map(String::as_str),
-        options.quota_unit,
-    ))
+    Some(entry.with_quota(values(&options.quota).first().map(String::as_str), options.quota_unit))
 }
 
 /// Attribute names are case-insensitive.
 fn named<'a, V>(attributes: &'a HashMap<String, Vec<V>>, attribute: &str) -> Option<&'a [V]> {
-    let found = attributes
-        .iter()
-        .find(|(name, _)| name.eq_ignore_ascii_case(attribute));
+    let found = attributes.iter().find(|(name, _)| name.eq_ignore_ascii_case(attribute));
     found.map(|(_, values)| values.as_slice())
 }
 

@@ -15,9 +15,7 @@ const AD_SECONDS_BEFORE_1970: i64 = 11_644_473_600;
 
 const LOCKS: [(&str, Forbids); 11] = [
     // Active Directory.
-    ("userAccountControl", |value, _| {
-        Some(number(value)? & AD_DISABLED != 0)
-    }),
+    ("userAccountControl", |value, _| Some(number(value)? & AD_DISABLED != 0)),
     ("msDS-User-Account-Control-Computed", |value, _| {
         Some(number(value)? & (AD_LOCKED_OUT | AD_PASSWORD_EXPIRED) != 0)
     }),
@@ -27,21 +25,15 @@ const LOCKS: [(&str, Forbids); 11] = [
     }),
     ("logonHours", is_outside_logon_hours),
     // OpenLDAP's password policy, in which the year 0 marks a lock by an administrator.
-    ("pwdAccountLockedTime", |value, _| {
-        Some(value.starts_with(b"0000"))
-    }),
+    ("pwdAccountLockedTime", |value, _| Some(value.starts_with(b"0000"))),
     ("pwdStartTime", |value, now| Some(!has_passed(value, now)?)),
     ("pwdEndTime", has_passed),
     // 389 Directory Server and FreeIPA.
-    ("nsAccountLock", |value, _| {
-        Some(value.eq_ignore_ascii_case(b"true"))
-    }),
+    ("nsAccountLock", |value, _| Some(value.eq_ignore_ascii_case(b"true"))),
     ("accountUnlockTime", |value, now| Some(!has_passed(value, now)?)),
     ("krbPrincipalExpiration", has_passed),
     // Days since 1970.
-    ("shadowExpire", |value, now| {
-        Some((1..=now.as_second() / 86_400).contains(&number(value)?))
-    }),
+    ("shadowExpire", |value, now| Some((1..=now.as_second() / 86_400).contains(&number(value)?))),
 ];
 
 /// Attributes whose effect only the server knows: the duration of a lockout is in a policy, and a workstation is not a network.
@@ -58,10 +50,7 @@ pub(super) fn restrictions<'a>(value: impl Fn(&str) -> Option<&'a [u8]>, now: Ti
     };
     Restrictions {
         locked_by: LOCKS.into_iter().find(applies).map(|(name, _)| name.to_owned()),
-        bind_only_by: BIND_ONLY
-            .into_iter()
-            .find(|name| value(name).is_some())
-            .map(str::to_owned),
+        bind_only_by: BIND_ONLY.into_iter().find(|name| value(name).is_some()).map(str::to_owned),
         ..Restrictions::default()
     }
 }
@@ -106,11 +95,7 @@ mod tests {
             let lock = |value: &str| {
                 restrictions(|name| (name == attribute).then_some(value.as_bytes()), sunday).locked_by
             };
-            assert_eq!(
-                (lock(open), lock(locked).as_deref()),
-                (None, Some(attribute)),
-                "{open}"
-            );
+            assert_eq!((lock(open), lock(locked).as_deref()), (None, Some(attribute)), "{open}");
         }
     }
 }

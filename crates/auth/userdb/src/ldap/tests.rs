@@ -40,14 +40,9 @@ fn user() -> Vec<u8> {
         let values: Vec<u8> = values.iter().flat_map(|value| text(value)).collect();
         element(0x30, &[text(name), element(0x31, &values)].concat())
     };
-    let attributes = [
-        attribute("Mail", &["john.doe@example.org", "jd@example.org"]),
-        attribute("mailQuota", &["100"]),
-    ];
-    element(
-        SEARCH_ENTRY,
-        &[text(DN), element(0x30, &attributes.concat())].concat(),
-    )
+    let attributes =
+        [attribute("Mail", &["john.doe@example.org", "jd@example.org"]), attribute("mailQuota", &["100"])];
+    element(SEARCH_ENTRY, &[text(DN), element(0x30, &attributes.concat())].concat())
 }
 
 /// Reads a message and returns its id, operation tag and content.
@@ -106,11 +101,7 @@ impl Server {
                 clients.spawn(serve(stream));
             }
         });
-        Self {
-            connections,
-            directory,
-            _serving: serving,
-        }
+        Self { connections, directory, _serving: serving }
     }
 
     fn source(&self) -> LdapSource {
@@ -147,10 +138,7 @@ async fn finds_user_and_binds_as_them() {
         source.keep_alive().await;
         let found = source.find(&imap("jdoe@example.org")).await.expect("an answer");
         let found = found.expect("the user");
-        assert_eq!(
-            (found.address.as_str(), found.quota_bytes),
-            ("john.doe@example.org", Some(100 << 20))
-        );
+        assert_eq!((found.address.as_str(), found.quota_bytes), ("john.doe@example.org", Some(100 << 20)));
         assert_eq!(found.aliases, ["jd@example.org"]);
         let StoredPassword::BindDn(dn) = found.password else {
             panic!("expected a bind DN");
@@ -161,11 +149,7 @@ async fn finds_user_and_binds_as_them() {
             assert_eq!(checked.expect("an answer"), expected, "{password:?}");
         }
     }
-    assert_eq!(
-        server.connections.load(Ordering::Relaxed),
-        2,
-        "connections are reused"
-    );
+    assert_eq!(server.connections.load(Ordering::Relaxed), 2, "connections are reused");
 }
 
 #[tokio::test]

@@ -34,11 +34,7 @@ pub(super) enum Connection {
 impl Server {
     /// Returns the server in the URL, or another `host` of the same database.
     pub(super) fn new(options: &SqlOptions, host: Option<&str>) -> Result<Self, IdentityError> {
-        let parse = |text: &str| {
-            text.parse::<AnyConnectOptions>()
-                .ok()
-                .map(|parsed| parsed.database_url)
-        };
+        let parse = |text: &str| text.parse::<AnyConnectOptions>().ok().map(|parsed| parsed.database_url);
         let mut url = parse(&options.url).ok_or(IdentityError::DatabaseUrl)?;
         if let Some(host) = host {
             let other =
@@ -57,13 +53,8 @@ impl Server {
         let with_tls = |(mode, verifying), ca_parameter| {
             let mut url = url.clone();
             if options.tls && !url.host_str().is_none_or(is_this_machine) {
-                let ca_file = options
-                    .ca_file
-                    .iter()
-                    .map(|file| (ca_parameter, file.to_string_lossy()));
-                url.query_pairs_mut()
-                    .append_pair(mode, verifying)
-                    .extend_pairs(ca_file);
+                let ca_file = options.ca_file.iter().map(|file| (ca_parameter, file.to_string_lossy()));
+                url.query_pairs_mut().append_pair(mode, verifying).extend_pairs(ca_file);
             }
             url
         };
@@ -102,9 +93,7 @@ impl Server {
                 let bulkhead = Bulkhead::of_path(server.get_filename(), 1);
                 let server = server.clone();
                 let opened = bulkhead.run(async move { server.connect().await }).await;
-                opened
-                    .map_err(|_| sqlx::Error::WorkerCrashed)?
-                    .map(Connection::Sqlite)
+                opened.map_err(|_| sqlx::Error::WorkerCrashed)?.map(Connection::Sqlite)
             }
         }
     }
@@ -167,12 +156,10 @@ pub(super) fn is_charset_error(error: &sqlx::Error) -> bool {
     /// MySQL's "illegal mix of collations" for two, three and more operands, and its "conversion impossible".
     const MYSQL_NUMBERS: [u16; 4] = [1267, 1270, 1271, 3988];
     const POSTGRES_UNTRANSLATABLE_CHARACTER: &str = "22P05";
-    error
-        .as_database_error()
-        .is_some_and(|error| match error.try_downcast_ref::<MySqlDatabaseError>() {
-            Some(error) => MYSQL_NUMBERS.contains(&error.number()),
-            None => error.code().as_deref() == Some(POSTGRES_UNTRANSLATABLE_CHARACTER),
-        })
+    error.as_database_error().is_some_and(|error| match error.try_downcast_ref::<MySqlDatabaseError>() {
+        Some(error) => MYSQL_NUMBERS.contains(&error.number()),
+        None => error.code().as_deref() == Some(POSTGRES_UNTRANSLATABLE_CHARACTER),
+    })
 }
 
 pub(super) fn is_this_machine(host: &str) -> bool {

@@ -49,14 +49,8 @@ fn page() -> String {
     let everywhere = rows(&program);
     let status = program.find_subcommand("status").expect("an admin command");
     let admin = without(rows(status), &everywhere);
-    text += &format!(
-        "\n## Common options\n\nEvery command accepts these options:\n{}",
-        table(&everywhere)
-    );
-    text += &format!(
-        "\nThe commands that call a running server also accept these:\n{}",
-        table(&admin)
-    );
+    text += &format!("\n## Common options\n\nEvery command accepts these options:\n{}", table(&everywhere));
+    text += &format!("\nThe commands that call a running server also accept these:\n{}", table(&admin));
     for command in visible(&program) {
         describe(command, "", &everywhere, &admin, &mut text);
     }
@@ -69,12 +63,7 @@ fn describe(command: &Command, parent: &str, listed: &[String], admin: &[String]
     let about = command.get_long_about().or(command.get_about());
     let about = about.map(ToString::to_string).unwrap_or_default();
     let level = if parent.is_empty() { "##" } else { "###" };
-    write!(
-        text,
-        "\n{level} {name}\n\n{}.\n",
-        escaped(about.trim_end_matches('.'))
-    )
-    .expect("memory");
+    write!(text, "\n{level} {name}\n\n{}.\n", escaped(about.trim_end_matches('.'))).expect("memory");
     let mut own = without(rows(command), listed);
     if admin.iter().all(|row| own.contains(row)) {
         own = without(own, admin);
@@ -85,9 +74,7 @@ fn describe(command: &Command, parent: &str, listed: &[String], admin: &[String]
         let lines = examples.lines().map_while(|line| line.strip_prefix("  "));
         write!(text, "\n```console\n{}\n```\n", Vec::from_iter(lines).join("\n")).expect("memory");
     }
-    let inherited = command
-        .get_arguments()
-        .filter(|argument| argument.is_global_set());
+    let inherited = command.get_arguments().filter(|argument| argument.is_global_set());
     let listed = Vec::from_iter(inherited.map(row));
     for child in visible(command) {
         describe(child, &format!("{name} "), &listed, admin, text);
@@ -100,9 +87,7 @@ fn visible(command: &Command) -> impl Iterator<Item = &Command> {
 
 /// Returns the rows of the positional arguments, in order, and then those of the options.
 fn rows(command: &Command) -> Vec<String> {
-    let options = command
-        .get_arguments()
-        .filter(|argument| !argument.is_positional());
+    let options = command.get_arguments().filter(|argument| !argument.is_positional());
     let arguments = command.get_positionals().chain(options);
     let is_builtin = |argument: &Arg| ["help", "version"].contains(&argument.get_id().as_str());
     let shown = arguments.filter(|argument| !argument.is_hide_set() && !is_builtin(argument));

@@ -17,12 +17,8 @@ use settings::{Role, Settings, SmarthostTls};
 use tls::{CertificateFiles, Clock, ClusterFiles, PeerIdentity};
 
 /// Directories that systemd creates for `deploy/facteur.service` at each start, so they need not exist yet.
-const SERVICE_DIRECTORIES: [&str; 4] = [
-    "/var/lib/facteur",
-    "/run/facteur",
-    "/var/log/facteur",
-    "/var/cache/facteur",
-];
+const SERVICE_DIRECTORIES: [&str; 4] =
+    ["/var/lib/facteur", "/run/facteur", "/var/log/facteur", "/var/cache/facteur"];
 
 /// The settings whose files must hold a secret. A database or rspamd may need no password.
 const REQUIRED_SECRETS: [&str; 9] = [
@@ -82,19 +78,11 @@ impl FileCheck<'_> {
         let key = self.settings.written_key("tls.ca_dir");
         let has = |name: &str| directory.join(name).exists();
         if has("ca.key") {
-            self.pair(
-                &named(&directory, "ca"),
-                CertificateSetting::AuthorityDirectory(key),
-                found,
-            );
+            self.pair(&named(&directory, "ca"), CertificateSetting::AuthorityDirectory(key), found);
         } else if has("ca.pem") {
             let before = found.len();
             for name in self.names() {
-                self.pair(
-                    &named(&directory, &name),
-                    CertificateSetting::AuthorityDirectory(key),
-                    found,
-                );
+                self.pair(&named(&directory, &name), CertificateSetting::AuthorityDirectory(key), found);
             }
             if found.len() == before {
                 self.cluster_certificates(&directory, found);
@@ -117,11 +105,7 @@ impl FileCheck<'_> {
             };
             let CertificateFiles { chain, key } = named(directory, &name);
             let authorities = directory.join("ca.pem");
-            let files = ClusterFiles {
-                authorities,
-                chain,
-                key,
-            };
+            let files = ClusterFiles { authorities, chain, key };
             if let Err(failure) = pki::load_cluster_certificate(files, &identity, Clock::system()) {
                 found.push(failure.lines().join("; "));
             }
@@ -147,15 +131,7 @@ impl FileCheck<'_> {
 
     /// Returns the CA and password files of the external services that are in use, by setting.
     fn service_files(&self) -> impl Iterator<Item = (&'static str, Option<&PathBuf>)> {
-        let Settings {
-            tls,
-            oauth,
-            submission,
-            rspamd,
-            webhook,
-            passthrough,
-            ..
-        } = self.settings;
+        let Settings { tls, oauth, submission, rspamd, webhook, passthrough, .. } = self.settings;
         let stores = self.has_any_role(&[Role::Storage]);
         let console = &self.settings.console;
         let has_console = stores && console.enabled;
@@ -167,43 +143,22 @@ impl FileCheck<'_> {
         let forwards = self.has_any_role(&[Role::Proxy]) && options::passthrough::is_enabled(self.settings);
         let files = [
             ("tls.client_ca_file", tls.client_ca_file.as_ref()),
-            (
-                "oauth.client_secret_file",
-                oauth.client_secret_file.as_ref().filter(|_| uses_oauth),
-            ),
-            (
-                "console.client_secret_file",
-                console.client_secret_file.as_ref().filter(|_| has_console),
-            ),
-            (
-                "console.logo_file",
-                console.logo_file.as_ref().filter(|_| has_console),
-            ),
+            ("oauth.client_secret_file", oauth.client_secret_file.as_ref().filter(|_| uses_oauth)),
+            ("console.client_secret_file", console.client_secret_file.as_ref().filter(|_| has_console)),
+            ("console.logo_file", console.logo_file.as_ref().filter(|_| has_console)),
             ("oauth.ca_file", uses_oauth.then_some(&oauth.ca_file)),
             ("submission.ca_file", uses_tls.then_some(&submission.ca_file)),
-            (
-                "submission.password_file",
-                submission.password_file.as_ref().filter(|_| sends),
-            ),
-            (
-                "submission.srs_secret_file",
-                submission.srs_secret_file.as_ref().filter(|_| stores),
-            ),
+            ("submission.password_file", submission.password_file.as_ref().filter(|_| sends)),
+            ("submission.srs_secret_file", submission.srs_secret_file.as_ref().filter(|_| stores)),
             ("passthrough.ca_file", forwards.then_some(&passthrough.ca_file)),
             (
                 "passthrough.master_password_file",
                 passthrough.master_password_file.as_ref().filter(|_| forwards),
             ),
             ("webhook.ca_file", posts.then_some(&webhook.ca_file)),
-            (
-                "webhook.secret_file",
-                webhook.secret_file.as_ref().filter(|_| posts),
-            ),
+            ("webhook.secret_file", webhook.secret_file.as_ref().filter(|_| posts)),
             ("rspamd.ca_file", uses_rspamd.then_some(&rspamd.ca_file)),
-            (
-                "rspamd.password_file",
-                rspamd.password_file.as_ref().filter(|_| uses_rspamd),
-            ),
+            ("rspamd.password_file", rspamd.password_file.as_ref().filter(|_| uses_rspamd)),
         ];
         files.into_iter()
     }
@@ -212,9 +167,7 @@ impl FileCheck<'_> {
     fn others(&self, found: &mut Vec<String>) {
         let stores = self.has_any_role(&[Role::Storage]);
         let of_users = user_sources::files(self.settings);
-        let files = self
-            .service_files()
-            .chain(of_users.into_iter().filter(|_| stores));
+        let files = self.service_files().chain(of_users.into_iter().filter(|_| stores));
         let before = found.len();
         for (setting, file) in files.chain(options::destination::files(self.settings).filter(|_| stores)) {
             if let Some((file, Err(error))) = file.map(|file| (file, File::open(file))) {
@@ -280,9 +233,7 @@ impl FileCheck<'_> {
         }
         let name = name_in_cluster(self.settings, &host_name(self.settings))?;
         let roles = self.settings.server.roles.iter();
-        Ok(roles
-            .map(|role| format!("{}-{}", role.word(), name.as_str()))
-            .collect())
+        Ok(roles.map(|role| format!("{}-{}", role.word(), name.as_str())).collect())
     }
 
     fn pair(&self, files: &CertificateFiles, named_by: CertificateSetting<'_>, found: &mut Vec<String>) {
@@ -292,9 +243,7 @@ impl FileCheck<'_> {
 
     /// Checks the paths that the server writes to.
     fn writable_paths(&self, found: &mut Vec<String>) {
-        let Settings {
-            log, listen, server, ..
-        } = self.settings;
+        let Settings { log, listen, server, .. } = self.settings;
         let mut check = |setting: &str, path: &Path, writable: io::Result<()>, hint: &str| {
             if let Err(error) = writable {
                 let problem = match error.kind() {
@@ -336,11 +285,7 @@ impl FileCheck<'_> {
 
     /// Resolves a path relative to the data directory.
     fn in_data_dir(&self, path: &Path) -> Option<PathBuf> {
-        if path.is_absolute() {
-            Some(path.to_owned())
-        } else {
-            Some(self.data.as_ref()?.join(path))
-        }
+        if path.is_absolute() { Some(path.to_owned()) } else { Some(self.data.as_ref()?.join(path)) }
     }
 
     /// Checks that a file can be appended to or created.
@@ -357,11 +302,7 @@ impl FileCheck<'_> {
 
     /// Checks that files can be created in a directory that the server does not create itself.
     fn folder(&self, path: &Path) -> io::Result<()> {
-        let path = if path.as_os_str().is_empty() {
-            Path::new(".")
-        } else {
-            path
-        };
+        let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
         match fs::metadata(path) {
             Ok(metadata) if !metadata.is_dir() => Err(io::Error::from(io::ErrorKind::NotADirectory)),
             Ok(_) => Ok(access(path, Access::WRITE_OK | Access::EXEC_OK)?),
@@ -379,9 +320,7 @@ impl FileCheck<'_> {
     }
 
     fn is_made(&self, path: &Path) -> bool {
-        let made = SERVICE_DIRECTORIES
-            .iter()
-            .any(|directory| path.starts_with(directory));
+        let made = SERVICE_DIRECTORIES.iter().any(|directory| path.starts_with(directory));
         self.is_service && made
     }
 }

@@ -34,19 +34,12 @@ impl AccountList {
             let text = host::text_file::read(file).or_exit(Exit::Data, file.display())?;
             let (accounts, invalid) = import::read_accounts(&text);
             if accounts.is_empty() && invalid.is_empty() {
-                return Err(Failure::new(
-                    Exit::Data,
-                    format!("{}: lists no account", file.display()),
-                ));
+                return Err(Failure::new(Exit::Data, format!("{}: lists no account", file.display())));
             }
             let reason = "not an account: expected NAME [PASSWORD] ADDRESS, separated by spaces";
             let finding = |line| Finding::skipped(format!("{}:{line}", file.display()), reason);
             let findings = invalid.into_iter().map(finding).collect();
-            return Ok(Self {
-                accounts,
-                findings,
-                unavailable: 0,
-            });
+            return Ok(Self { accounts, findings, unavailable: 0 });
         }
         let address = arguments.account.clone();
         let address =
@@ -55,12 +48,7 @@ impl AccountList {
         let needs_password = logs_in && access.master.is_none();
         let password = needs_password.then(|| password(access, &user)).transpose()?;
         Ok(Self {
-            accounts: vec![AccountEntry {
-                user,
-                password,
-                address,
-                doubtful_line: None,
-            }],
+            accounts: vec![AccountEntry { user, password, address, doubtful_line: None }],
             ..Self::default()
         })
     }
@@ -69,24 +57,19 @@ impl AccountList {
     pub async fn verified(mut self, arguments: &AccountsArguments, storage: &dyn Storage) -> Self {
         let file = arguments.accounts.clone().unwrap_or_default();
         let file = &file.display();
-        let lookups = std::mem::take(&mut self.accounts)
-            .into_iter()
-            .map(|account| async move {
-                let Some(line) = account.doubtful_line else {
-                    return Ok(account);
-                };
-                match storage
-                    .account_show(&AccountSelector::Address(account.address.clone()))
-                    .await
-                {
-                    Ok(_) => Ok(account),
-                    Err(error) => {
-                        let mut finding = Finding::failed(format!("{file}:{line}"), &error);
-                        finding.reason += " (the last word of a line must be the address here)";
-                        Err((finding, error.is_retryable()))
-                    }
+        let lookups = std::mem::take(&mut self.accounts).into_iter().map(|account| async move {
+            let Some(line) = account.doubtful_line else {
+                return Ok(account);
+            };
+            match storage.account_show(&AccountSelector::Address(account.address.clone())).await {
+                Ok(_) => Ok(account),
+                Err(error) => {
+                    let mut finding = Finding::failed(format!("{file}:{line}"), &error);
+                    finding.reason += " (the last word of a line must be the address here)";
+                    Err((finding, error.is_retryable()))
                 }
-            });
+            }
+        });
         let mut lookups = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS);
         while let Some(lookup) = lookups.next().await {
             match lookup {
@@ -116,18 +99,15 @@ impl AccountList {
                     })
                 }
                 Ok((AccountState::Removed { .. }, address)) => {
-                    list.findings
-                        .push(Finding::notice(address, "a removed account; not exported"));
+                    list.findings.push(Finding::notice(address, "a removed account; not exported"));
                 }
                 Err(error) => {
-                    list.findings
-                        .push(Finding::failed("listing the accounts of a group", &error));
+                    list.findings.push(Finding::failed("listing the accounts of a group", &error));
                     list.unavailable += usize::from(error.is_retryable());
                 }
             }
         }
-        list.accounts
-            .sort_by(|one, other| one.address.cmp(&other.address));
+        list.accounts.sort_by(|one, other| one.address.cmp(&other.address));
         Ok(list)
     }
 }

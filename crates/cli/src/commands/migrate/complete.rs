@@ -45,16 +45,11 @@ pub(super) fn export(settings: &SettingsArguments, arguments: &ExportArguments) 
                 findings.push(Finding::failed("settings and history", &error));
                 serde_json::Map::new()
             });
-            description.insert(
-                "exported".to_owned(),
-                format!("{:.0}", jiff::Timestamp::now()).into(),
-            );
+            description.insert("exported".to_owned(), format!("{:.0}", jiff::Timestamp::now()).into());
             let identity = AccountIdentity::new(&info.account, cluster.id);
             let selector = AccountSelector::Id(info.account.id);
             let account = Account { storage, selector };
-            CompleteExport::new(account, identity, root, findings)?
-                .run(description)
-                .await
+            CompleteExport::new(account, identity, root, findings)?.run(description).await
         };
         let exported: Result<_, ImportError> = exported.await;
         let exit = match &exported {
@@ -88,13 +83,7 @@ fn gaps(account: &mailstore::account::Account) -> Vec<Finding> {
 }
 
 fn print(name: &str, exported: &CompleteReport, format: Format) -> Result<(), Failure> {
-    let CompleteReport {
-        report,
-        deleted,
-        queued,
-        checksums,
-        digest,
-    } = exported;
+    let CompleteReport { report, deleted, queued, checksums, digest } = exported;
     match format {
         Format::Json => {
             let mut value = report_json(report);

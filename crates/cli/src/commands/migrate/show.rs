@@ -44,10 +44,7 @@ impl Reporter {
             done: 0,
             incomplete: 0,
             unavailable: list.unavailable,
-            total: Report {
-                findings: list.findings.clone(),
-                ..Report::default()
-            },
+            total: Report { findings: list.findings.clone(), ..Report::default() },
         }
     }
 
@@ -56,11 +53,7 @@ impl Reporter {
         let done = self.done;
         let all = self.accounts;
         let bytes = human(counts.bytes);
-        let waiting = if counts.is_waiting {
-            "; waiting for offloading to free disk space"
-        } else {
-            ""
-        };
+        let waiting = if counts.is_waiting { "; waiting for offloading to free disk space" } else { "" };
         let line = format!(
             "{} of {} messages, {bytes}, {done} of {all} accounts{waiting}",
             counts.moved, counts.found
@@ -85,10 +78,7 @@ impl Reporter {
             let is_local = matches!(error, ImportError::Store(_));
             self.unavailable += usize::from(is_local && error.is_retryable());
             let subject = if is_local { "account" } else { "all mailboxes" };
-            Report {
-                findings: vec![Finding::failed(subject, &error)],
-                ..Report::default()
-            }
+            Report { findings: vec![Finding::failed(subject, &error)], ..Report::default() }
         });
         self.done += 1;
         self.incomplete += usize::from(!report.is_complete());
@@ -146,10 +136,9 @@ impl Reporter {
         let line = match (is_complete, self.incomplete) {
             (true, _) => return Ok(ExitCode::SUCCESS),
             (false, 0) => "the list of accounts is incomplete".to_owned(),
-            (false, count) => format!(
-                "items failed, were skipped or were changed in {}",
-                counted(count, "account")
-            ),
+            (false, count) => {
+                format!("items failed, were skipped or were changed in {}", counted(count, "account"))
+            }
         };
         let is_outage = self.unavailable > 0 && self.unavailable == self.incomplete + gaps;
         let failure = Failure::new(if is_outage { Exit::Unavailable } else { Exit::Data }, line);
@@ -178,32 +167,16 @@ pub fn finding_line(finding: &Finding) -> String {
         0 | 1 => String::new(),
         count => format!(" ({count} messages)"),
     };
-    let line = format!(
-        "{}: {}: {}{count}",
-        finding.kind.as_str(),
-        finding.subject,
-        finding.reason
-    );
+    let line = format!("{}: {}: {}{count}", finding.kind.as_str(), finding.subject, finding.reason);
     let escaped = |c: char| {
-        if c.is_control() {
-            c.escape_default().to_string()
-        } else {
-            c.to_string()
-        }
+        if c.is_control() { c.escape_default().to_string() } else { c.to_string() }
     };
     admin_cli::escape_controls(&line).chars().map(escaped).collect()
 }
 
 /// Returns the JSON object of an account or a total.
 pub fn report_json(report: &Report) -> Value {
-    let Balance {
-        found,
-        stored,
-        present,
-        skipped,
-        failed,
-        removed,
-    } = report.balance;
+    let Balance { found, stored, present, skipped, failed, removed } = report.balance;
     let findings = report.findings.iter().map(|finding| {
         json!({
             "kind": finding.kind.as_str(),
@@ -249,16 +222,12 @@ mod tests {
     fn outage_while_listing_accounts_is_not_a_data_error() {
         let outage = StoreError::unavailable("group 1 has no leader yet");
         let mut list = AccountList {
-            findings: vec![
-                Finding::failed("listing", &outage),
-                Finding::notice("ada", "removed"),
-            ],
+            findings: vec![Finding::failed("listing", &outage), Finding::notice("ada", "removed")],
             unavailable: 1,
             ..AccountList::default()
         };
         assert_eq!(exit_after(&list, Vec::new()), Some(Exit::Unavailable));
-        list.findings
-            .push(Finding::skipped("accounts.txt:3", "not an account"));
+        list.findings.push(Finding::skipped("accounts.txt:3", "not an account"));
         assert_eq!(exit_after(&list, vec![outage]), Some(Exit::Data));
     }
 

@@ -80,10 +80,7 @@ fn secret(directory: &Path, step: RotationStep) -> Result<String, Failure> {
 
 /// Returns the option that selects `directory`, quoted for a shell.
 fn directory_option(directory: &Path) -> String {
-    format!(
-        "--directory {}",
-        host::shell::quoted(&directory.to_string_lossy())
-    )
+    format!("--directory {}", host::shell::quoted(&directory.to_string_lossy()))
 }
 
 #[cfg(test)]

@@ -39,16 +39,10 @@ pub fn manifest(authority: &LocalCa, arguments: &SecretArguments) -> Result<Stri
 fn identities(arguments: &SecretArguments) -> Result<Vec<PeerIdentity>, Failure> {
     let identity = |role, node| PeerIdentity { role, node };
     let proxy = &arguments.proxy_name;
-    let mut all = vec![
-        identity(Role::Proxy, proxy.clone()),
-        identity(Role::Lmtp, proxy.clone()),
-    ];
+    let mut all = vec![identity(Role::Proxy, proxy.clone()), identity(Role::Lmtp, proxy.clone())];
     for number in 1..=arguments.storage_nodes {
         let node: Result<NodeName, _> = static_topology::node_name(number).parse();
-        all.push(identity(
-            Role::Storage,
-            node.or_exit(Exit::Software, "storage node name")?,
-        ));
+        all.push(identity(Role::Storage, node.or_exit(Exit::Software, "storage node name")?));
     }
     Ok(all)
 }
@@ -60,21 +54,15 @@ fn take(files: &mut BTreeMap<String, Vec<u8>>, certificate: &CertificateFiles) -
 
 fn take_file(files: &mut BTreeMap<String, Vec<u8>>, path: &Path) -> Result<(), Failure> {
     let content = fs::read(path).or_exit(Exit::Io, path.display())?;
-    let name = path
-        .file_name()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .into_owned();
+    let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     files.insert(name, content);
     Ok(())
 }
 
 /// Renders the YAML. No quoting is needed: names hold only letters, digits, hyphens and dots, and values are base64.
 fn render(arguments: &SecretArguments, files: &BTreeMap<String, Vec<u8>>) -> String {
-    let mut text = format!(
-        "apiVersion: v1\nkind: Secret\ntype: Opaque\nmetadata:\n  name: {}\n",
-        arguments.name
-    );
+    let mut text =
+        format!("apiVersion: v1\nkind: Secret\ntype: Opaque\nmetadata:\n  name: {}\n", arguments.name);
     if let Some(namespace) = &arguments.namespace {
         let _ = writeln!(text, "  namespace: {namespace}");
     }
@@ -114,10 +102,7 @@ mod tests {
     fn secret_has_pod_credentials_but_not_the_ca_key() {
         let directory = tempfile::tempdir().expect("a directory");
         let text = made(directory.path(), 2);
-        assert_eq!(
-            (value(&text, "name"), value(&text, "namespace")),
-            (Some("facteur-tls"), Some("mail"))
-        );
+        assert_eq!((value(&text, "name"), value(&text, "namespace")), (Some("facteur-tls"), Some("mail")));
         for name in [
             "ca.pem",
             "cluster.secret",
@@ -129,10 +114,7 @@ mod tests {
             let kept = fs::read(directory.path().join(name)).expect("kept");
             assert_eq!(value(&text, name), Some(&*STANDARD.encode(kept)), "{name}");
         }
-        assert_eq!(
-            (value(&text, "ca.key"), value(&text, "storage-node-3.pem")),
-            (None, None)
-        );
+        assert_eq!((value(&text, "ca.key"), value(&text, "storage-node-3.pem")), (None, None));
     }
 
     #[test]

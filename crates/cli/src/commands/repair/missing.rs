@@ -70,14 +70,10 @@ impl Missing {
                 "files are missing; put them back, or let the node start without them with --accept-missing";
             return Err(Failure::new(Exit::Data, line));
         }
-        let agreed = repair
-            .consent
-            .obtain(&mut TerminalPrompt, LOSS, Answer::Given("accept-missing"));
+        let agreed = repair.consent.obtain(&mut TerminalPrompt, LOSS, Answer::Given("accept-missing"));
         agreed.or_exit(Exit::Usage, "repair")?;
         let (engine, _) = open_blobs(data.disk(), settings, true).or_exit(Exit::Io, "blobs")?;
-        BlobStore::inline(engine)
-            .checkpoint()
-            .or_exit(Exit::Io, "blobs")?;
+        BlobStore::inline(engine).checkpoint().or_exit(Exit::Io, "blobs")?;
         output::print("the node can start without the missing files\n")
     }
 }

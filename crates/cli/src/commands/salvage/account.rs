@@ -59,16 +59,9 @@ pub(super) async fn salvage(
     let mut report = Report::default();
     match stored {
         Ok(stored) => {
-            report = write(
-                node,
-                account.id,
-                &stored,
-                &target(&directory),
-                mode,
-                since.is_none(),
-                may_lack_bodies,
-            )
-            .await
+            report =
+                write(node, account.id, &stored, &target(&directory), mode, since.is_none(), may_lack_bodies)
+                    .await
         }
         Err(error) => report.record([Finding::failed("mailboxes", &error)]),
     }
@@ -86,15 +79,10 @@ async fn write(
     has_extras: bool,
     may_lack_bodies: bool,
 ) -> Report {
-    let mut report = Report {
-        mailboxes: stored.len(),
-        ..Report::default()
-    };
+    let mut report = Report { mailboxes: stored.len(), ..Report::default() };
     let subject = "subscriptions, scripts, rights and annotations";
     let extras = node.stored_extras(account).await;
-    let extras = extras
-        .map_err(|error| report.record([Finding::failed(subject, &error)]))
-        .ok();
+    let extras = extras.map_err(|error| report.record([Finding::failed(subject, &error)])).ok();
     let subscribed: BTreeSet<_> = extras.iter().flat_map(|extras| &extras.subscriptions).collect();
     let found = stored.iter().map(|StoredMailbox { mailbox, .. }| FoundMailbox {
         name: mailbox.name.clone(),
@@ -112,17 +100,10 @@ async fn write(
         }
     }
     for (stored, found) in stored.iter().zip(&found) {
-        let mut copy = MailboxCopy {
-            node,
-            account,
-            stored,
-            may_lack_bodies,
-            report: Report::default(),
-        };
+        let mut copy = MailboxCopy { node, account, stored, may_lack_bodies, report: Report::default() };
         if let Err(error) = copy.run(found, target, mode).await {
             let rest = (stored.messages.len() as u64).saturating_sub(copy.report.balance.found);
-            copy.report
-                .record([Finding::failed(&found.name, &error).with_messages(rest)]);
+            copy.report.record([Finding::failed(&found.name, &error).with_messages(rest)]);
         }
         report += copy.report;
     }
@@ -139,12 +120,9 @@ async fn write(
 fn restrict_extras(written: &[FoundMailbox], extras: &mut AccountExtras) -> Vec<Finding> {
     let written: BTreeSet<&MailboxName> = written.iter().map(|found| &found.name).collect();
     extras.subscriptions.retain(|name| !written.contains(name));
-    let rights = extras
-        .rights
-        .extract_if(.., |grant| !written.contains(&grant.mailbox));
-    let mut findings: Vec<_> = rights
-        .map(|grant| Finding::skipped(grant.mailbox, "rights in a virtual mailbox"))
-        .collect();
+    let rights = extras.rights.extract_if(.., |grant| !written.contains(&grant.mailbox));
+    let mut findings: Vec<_> =
+        rights.map(|grant| Finding::skipped(grant.mailbox, "rights in a virtual mailbox")).collect();
     extras.annotations.retain(|annotation| {
         let unwritten = annotation.mailbox.as_ref().filter(|name| !written.contains(name));
         findings.extend(unwritten.map(|name| {
@@ -204,11 +182,7 @@ impl MailboxCopy<'_> {
             }
             let blob = record.blob;
             let size = record.size;
-            match self
-                .node
-                .stored_content(self.account, StoredBlob { blob, size })
-                .await
-            {
+            match self.node.stored_content(self.account, StoredBlob { blob, size }).await {
                 Ok(octets) => batch.push(MessageWithContent {
                     content: octets.into(),
                     flags: mailbox.named_flags(state.flags),
@@ -243,10 +217,8 @@ impl MailboxCopy<'_> {
         writer: &mut dyn Writer,
         batch: Vec<MessageWithContent>,
     ) -> Result<(), ImportError> {
-        let mut sizes: Vec<_> = batch
-            .iter()
-            .map(|message| (message.uid, message.content.len() as u64))
-            .collect();
+        let mut sizes: Vec<_> =
+            batch.iter().map(|message| (message.uid, message.content.len() as u64)).collect();
         for (uid, error) in writer.add(batch).await?.refused {
             sizes.retain(|(stored, _)| *stored != Some(uid));
             self.fail(uid, &error);
@@ -259,7 +231,6 @@ impl MailboxCopy<'_> {
 
     fn fail(&mut self, uid: mailstore::Uid, error: &dyn std::error::Error) {
         let subject = format!("{} UID {}", self.stored.mailbox.name, uid.get());
-        self.report
-            .record([Finding::failed(subject, error).with_messages(1)]);
+        self.report.record([Finding::failed(subject, error).with_messages(1)]);
     }
 }

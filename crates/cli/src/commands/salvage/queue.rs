@@ -26,10 +26,7 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
     queued.retain(|message| Some(message.created) >= salvage.since);
     let mut findings = Vec::new();
     for message in queued {
-        let file = salvage
-            .to
-            .join(DIRECTORY)
-            .join(format!("{account}-{}.eml", message.number));
+        let file = salvage.to.join(DIRECTORY).join(format!("{account}-{}.eml", message.number));
         let finding = match write(node, account, &message, (!salvage.dry_run).then_some(&*file)).await {
             Ok(()) => Finding::skipped(
                 file.display(),
@@ -38,10 +35,9 @@ pub(super) async fn salvage(node: &Node, account: AccountId, salvage: &SalvageAr
                     message.destination
                 ),
             ),
-            Err(error) => Finding::failed(
-                format!("mail that was queued for {}", message.destination),
-                &error,
-            ),
+            Err(error) => {
+                Finding::failed(format!("mail that was queued for {}", message.destination), &error)
+            }
         };
         findings.push(finding.with_messages(1));
     }
@@ -56,10 +52,9 @@ async fn write(
 ) -> io::Result<()> {
     let content = match &message.content {
         DeliveryContent::Inline(bytes) => bytes.to_vec(),
-        DeliveryContent::Stored(stored) => node
-            .stored_content(account, *stored)
-            .await
-            .map_err(io::Error::other)?,
+        DeliveryContent::Stored(stored) => {
+            node.stored_content(account, *stored).await.map_err(io::Error::other)?
+        }
     };
     let Some(file) = file else { return Ok(()) };
     file.parent().map_or(Ok(()), import::make_private)?;
@@ -76,10 +71,7 @@ async fn write(
             },
             has_survived: false,
         };
-        let command = Command::Outgoing(OutgoingCommand::Salvage {
-            origin,
-            mail: Box::new(mail),
-        });
+        let command = Command::Outgoing(OutgoingCommand::Salvage { origin, mail: Box::new(mail) });
         host::durable_file::replace(
             &file.with_extension("envelope"),
             &mailstore::codec::encode_command(&command),

@@ -38,10 +38,7 @@ impl Summary {
     }
 
     pub(super) fn add_account(&mut self, address: &Address, directory: &Path, report: &Report) {
-        self.total += Report {
-            findings: Vec::new(),
-            ..*report
-        };
+        self.total += Report { findings: Vec::new(), ..*report };
         self.incomplete_accounts += usize::from(!report.is_complete());
         let mut json = report_json(report);
         json["account"] = address.as_str().into();
@@ -53,10 +50,7 @@ impl Summary {
                 output::print_error(&format!("{address}: {}", finding_line(finding)));
             }
             let messages = counted(report.balance.stored + report.balance.present, "message");
-            let mut line = format!(
-                "{address}: {messages} in {}",
-                counted(report.mailboxes, "mailbox")
-            );
+            let mut line = format!("{address}: {messages} in {}", counted(report.mailboxes, "mailbox"));
             if directory.file_name() != Some(address.as_str().as_ref()) {
                 line += &format!(", in {}", directory.display());
             }

@@ -50,10 +50,7 @@ impl TestReport {
     }
 
     fn step_text(&self, step: &TraceStep) -> String {
-        let result = step
-            .result
-            .map(|result| format!(": {result}"))
-            .unwrap_or_default();
+        let result = step.result.map(|result| format!(": {result}")).unwrap_or_default();
         let value = step.value.as_ref().map(|value| format!(" ({value})"));
         let script = self.script_of(step);
         let line = step.line;
@@ -83,11 +80,7 @@ fn action_text(action: &Action) -> String {
             format!("{destination}{}{changed}", flags_text(&store.flags))
         }
         Action::Redirect(redirect) => {
-            let changed = if redirect.message.is_some() {
-                ", changed"
-            } else {
-                ""
-            };
+            let changed = if redirect.message.is_some() { ", changed" } else { "" };
             format!("redirect to {}{changed}", redirect.to)
         }
         Action::Reject(reject) => match &reject.report {
@@ -123,11 +116,7 @@ fn outgoing_text(outgoing: &Outgoing) -> String {
     let to = outgoing.to.join(", ");
     let copy = outgoing.copy.as_ref();
     let copy = copy.map(|(choice, _)| format!(", with a copy in {}", choice_text(choice)));
-    format!(
-        "send a {} to {to}{}",
-        kind_word(outgoing.kind),
-        copy.unwrap_or_default()
-    )
+    format!("send a {} to {to}{}", kind_word(outgoing.kind), copy.unwrap_or_default())
 }
 
 fn kind_word(kind: OutgoingKind) -> &'static str {
@@ -156,10 +145,7 @@ fn action_json(action: &Action) -> Value {
 }
 
 fn store_json(store: &Store) -> Value {
-    let inbox = MailboxChoice {
-        name: "INBOX".to_owned(),
-        ..MailboxChoice::default()
-    };
+    let inbox = MailboxChoice { name: "INBOX".to_owned(), ..MailboxChoice::default() };
     let choice = match &store.target {
         Target::Keep => &inbox,
         Target::Mailbox(choice) => choice,

@@ -49,10 +49,7 @@ fn issue_roles(authority: &LocalCa, member: &Member, directory: &Path) -> Result
         ProcessKind::Proxy => &[Role::Proxy, Role::Lmtp],
     };
     for role in roles {
-        let identity = PeerIdentity {
-            role: *role,
-            node: member.node(),
-        };
+        let identity = PeerIdentity { role: *role, node: member.node() };
         let issued = authority.authority().issue_role(&identity, validity());
         let issued = issued.or_exit(Exit::Software, &identity)?;
         write(&issued, directory, &format!("{role}-{}", identity.node))?;
@@ -62,21 +59,14 @@ fn issue_roles(authority: &LocalCa, member: &Member, directory: &Path) -> Result
 
 /// Issues a process's client-facing certificate.
 fn issue_server(authority: &LocalCa, member: &Member, directory: &Path) -> Result<(), Failure> {
-    let names = [
-        member.address().to_string(),
-        member.name(),
-        "localhost".to_owned(),
-    ];
+    let names = [member.address().to_string(), member.name(), "localhost".to_owned()];
     let issued = authority.authority().issue_server(&names, validity());
     let issued = issued.or_exit(Exit::Software, "client-facing certificate")?;
     write(&issued, directory, "server")
 }
 
 fn validity() -> Validity {
-    Validity {
-        issued: host::now(),
-        lasts: LIFETIME,
-    }
+    Validity { issued: host::now(), lasts: LIFETIME }
 }
 
 fn write(issued: &CertificatePem, directory: &Path, name: &str) -> Result<(), Failure> {

@@ -72,10 +72,7 @@ impl ClusterBanner {
     /// Returns the demo banner, followed by one line per process.
     pub async fn banner(&self, password: &str, started: &[Started], warning: Option<&str>) -> String {
         let first = self.proxies.first().map(|(_, addresses)| addresses.clone());
-        let addresses = Addresses {
-            admin_socket: self.admin_socket.clone(),
-            ..first.unwrap_or_default()
-        };
+        let addresses = Addresses { admin_socket: self.admin_socket.clone(), ..first.unwrap_or_default() };
         let token = staff_token::replace(self.admin_socket.as_deref(), self.pages).await;
         let banner = banner::Banner {
             addresses: &addresses,
@@ -96,20 +93,13 @@ impl ClusterBanner {
             }
             text.push('\n');
         }
-        let _ = writeln!(
-            text,
-            "logs: tail -f {}/*/facteur.log",
-            banner::word(self.directory.as_os_str())
-        );
+        let _ = writeln!(text, "logs: tail -f {}/*/facteur.log", banner::word(self.directory.as_os_str()));
         if let (Ok(program), Some(socket)) = (std::env::current_exe(), &self.admin_socket) {
             let [program, socket] = [&program, socket].map(|path| banner::word(path.as_os_str()));
             let _ = writeln!(text, "status: {program} cluster status --socket {socket}");
             if self.has_second_site {
                 let _ = writeln!(text, "sites: {program} site status --socket {socket}");
-                let _ = writeln!(
-                    text,
-                    "try: {program} site switchover {SECOND_SITE} --socket {socket}"
-                );
+                let _ = writeln!(text, "try: {program} site switchover {SECOND_SITE} --socket {socket}");
             }
         }
         if self.nodes >= FAULT_TOLERANT_NODES_MIN {
@@ -167,9 +157,7 @@ fn final_errors(log: &str) -> impl Iterator<Item = &str> {
     let words = |line: &&str| line.starts_with("facteur: ");
     let count = log.lines().rev().take_while(words).count();
     let before = log.lines().count() - count;
-    log.lines()
-        .skip(before)
-        .map(|line| line.trim_start_matches("facteur: "))
+    log.lines().skip(before).map(|line| line.trim_start_matches("facteur: "))
 }
 
 #[cfg(test)]
@@ -197,11 +185,8 @@ mod tests {
     fn failed_start_shows_the_final_errors() {
         let directory = tempfile::tempdir().expect("a directory");
         let log = directory.path().join("facteur.log");
-        std::fs::write(
-            &log,
-            "facteur: earlier\nopening\nfacteur: disk full\nfacteur: make room\n",
-        )
-        .expect("written");
+        std::fs::write(&log, "facteur: earlier\nopening\nfacteur: disk full\nfacteur: make room\n")
+            .expect("written");
         let failure = failed_start(&of("proxy-1", log.clone()));
         assert_eq!(
             failure.lines(),

@@ -86,11 +86,7 @@ impl Launch {
 
 fn open_log(member: &Member) -> io::Result<(File, File)> {
     let mut options = File::options();
-    let log = options
-        .create(true)
-        .append(true)
-        .mode(0o600)
-        .open(member.log_file())?;
+    let log = options.create(true).append(true).mode(0o600).open(member.log_file())?;
     Ok((log.try_clone()?, log))
 }
 

@@ -49,10 +49,7 @@ impl DemoLayout {
     pub fn prepare(data: DataDir, size: DemoSize, arguments: &SettingsArguments) -> Result<Self, Failure> {
         let directory = data.path().to_owned();
         if data.join(SETTINGS_FILE).exists() || data.join(USED_FILE).exists() {
-            let taken = format!(
-                "{}: holds the data of a single-process server",
-                directory.display()
-            );
+            let taken = format!("{}: holds the data of a single-process server", directory.display());
             return Err(Failure::new(Exit::Usage, taken).advise("choose another directory with --data-dir"));
         }
         // Once there is a second site, it may have become the primary one.
@@ -71,12 +68,7 @@ impl DemoLayout {
             Some(kept) => same_count(&directory, kept, size)?,
             None => layout.choose_addresses()?,
         };
-        for member in layout
-            .nodes
-            .iter()
-            .chain(&layout.second_site)
-            .chain(&layout.proxies)
-        {
+        for member in layout.nodes.iter().chain(&layout.second_site).chain(&layout.proxies) {
             layout.data.private(&member.name())?;
             if !member.settings_file().exists() {
                 member.write_settings(&addresses, &mut layout.ports)?;
@@ -97,10 +89,8 @@ impl DemoLayout {
 
     /// Returns the storage node addresses that an earlier start chose.
     fn kept_addresses(&self, arguments: &SettingsArguments) -> Result<Option<Vec<SocketAddr>>, Failure> {
-        let Some(settings) = first_node(self.data.path())
-            .map(|node| node.settings(arguments))
-            .transpose()?
-            .flatten()
+        let Some(settings) =
+            first_node(self.data.path()).map(|node| node.settings(arguments)).transpose()?.flatten()
         else {
             return Ok(None);
         };
@@ -114,10 +104,10 @@ impl DemoLayout {
 
     fn choose_addresses(&mut self) -> Result<Vec<SocketAddr>, Failure> {
         let choose = |node: &Member| {
-            let [port] = self.ports.pick(node.address()).or_exit(
-                Exit::Unavailable,
-                format_args!("failed to allocate ports on {}", node.address()),
-            )?;
+            let [port] = self
+                .ports
+                .pick(node.address())
+                .or_exit(Exit::Unavailable, format_args!("failed to allocate ports on {}", node.address()))?;
             Ok(SocketAddr::from((node.address(), port)))
         };
         self.nodes.iter().map(choose).collect()
@@ -153,11 +143,7 @@ mod tests {
         let data = DataDir::open(&settings)?;
         DemoLayout::prepare(
             data,
-            DemoSize {
-                nodes,
-                proxies,
-                has_second_site: false,
-            },
+            DemoSize { nodes, proxies, has_second_site: false },
             &SettingsArguments::default(),
         )
     }
@@ -166,9 +152,8 @@ mod tests {
     fn start_before(directory: &Path, nodes: u8) {
         let first = first_node(directory).expect("invariant: one was asked for");
         fs::create_dir_all(&first.directory).expect("made");
-        let addresses: Vec<String> = (1..=nodes)
-            .map(|number| format!("\"{number}=127.0.0.1{number}:7700\""))
-            .collect();
+        let addresses: Vec<String> =
+            (1..=nodes).map(|number| format!("\"{number}=127.0.0.1{number}:7700\"")).collect();
         let text = format!(
             "[server]\nroles = [\"storage\"]\n[listen]\nrpc = [\"127.0.0.11:7700\"]\n[cluster]\nnodes = [{}]\n",
             addresses.join(", ")
@@ -193,11 +178,7 @@ mod tests {
             fs::write(directory.path().join(file), "").expect("written");
             assert!(!is_cluster(directory.path()));
             let failure = prepare(directory.path(), 3, 2).err().expect("refused");
-            assert!(
-                failure.lines()[0].contains("single-process"),
-                "{:?}",
-                failure.lines()
-            );
+            assert!(failure.lines()[0].contains("single-process"), "{:?}", failure.lines());
             assert!(!directory.path().join("storage-1").exists());
         }
     }

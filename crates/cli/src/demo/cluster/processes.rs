@@ -60,17 +60,10 @@ impl Processes {
     ///
     /// Fails if one cannot be spawned.
     pub fn start(layout: &DemoLayout, launch: &Launch) -> Result<Self, Failure> {
-        let mut processes = Self {
-            nodes: Stage::default(),
-            proxies: Stage::default(),
-            started: Vec::new(),
-        };
+        let mut processes = Self { nodes: Stage::default(), proxies: Stage::default(), started: Vec::new() };
         for member in layout.members() {
             let child = launch.start(member)?;
-            processes.started.push(Started {
-                member: member.clone(),
-                pid: child.id().unwrap_or_default(),
-            });
+            processes.started.push(Started { member: member.clone(), pid: child.id().unwrap_or_default() });
             let stage = match member.part {
                 ProcessKind::Storage | ProcessKind::SecondSite => &mut processes.nodes,
                 ProcessKind::Proxy => &mut processes.proxies,
@@ -159,10 +152,7 @@ async fn wait_for_exit(child: &mut Child, stop: &CancellationToken) -> io::Resul
 
 /// Sends SIGTERM.
 fn terminate(child: &Child) {
-    let pid = child
-        .id()
-        .and_then(|id| i32::try_from(id).ok())
-        .and_then(Pid::from_raw);
+    let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
     // A process that has just exited needs no signal.
     if let Some(pid) = pid {
         let _ = kill_process(pid, Signal::TERM);

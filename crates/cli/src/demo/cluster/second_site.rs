@@ -23,10 +23,7 @@ pub async fn add(admin_socket: Option<&Path>) -> Result<(), Failure> {
         .ok_or_else(|| Failure::new(Exit::Config, "`--second-site` needs `listen.admin_socket`"))?;
     let mut command =
         Command::new(std::env::current_exe().or_exit(Exit::Software, "path of the executable")?);
-    command
-        .args(["site", "add", SECOND_SITE, "--socket"])
-        .arg(socket)
-        .kill_on_drop(true);
+    command.args(["site", "add", SECOND_SITE, "--socket"]).arg(socket).kill_on_drop(true);
     let deadline = Instant::now() + JOIN_TIME_MAX;
     loop {
         let ended = command.output().await.or_exit(Exit::Software, "site add")?;
@@ -35,15 +32,8 @@ pub async fn add(admin_socket: Option<&Path>) -> Result<(), Failure> {
         }
         if Instant::now() >= deadline {
             let errors = String::from_utf8_lossy(&ended.stderr);
-            let cause = errors
-                .lines()
-                .next_back()
-                .unwrap_or_default()
-                .trim_start_matches("facteur: ");
-            return Err(Failure::new(
-                Exit::Unavailable,
-                format!("failed to add the second site: {cause}"),
-            ));
+            let cause = errors.lines().next_back().unwrap_or_default().trim_start_matches("facteur: ");
+            return Err(Failure::new(Exit::Unavailable, format!("failed to add the second site: {cause}")));
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -76,9 +76,7 @@ async fn await_leaders(context: &ProcessContext, router: &AccountRouter) -> Resu
             if let Ok(nodes) = router.status().await {
                 let known = nodes.iter().flat_map(|node| &node.groups);
                 led.extend(
-                    known
-                        .filter(|group| group.leader == LeaderStatus::Local)
-                        .map(|group| group.group),
+                    known.filter(|group| group.leader == LeaderStatus::Local).map(|group| group.group),
                 );
                 let all = nodes.len() == context.topology.nodes.len();
                 if all && groups.iter().all(|group| led.contains(group)) {
@@ -90,10 +88,7 @@ async fn await_leaders(context: &ProcessContext, router: &AccountRouter) -> Resu
     };
     tokio::time::timeout(START_TIME_MAX, elected).await.map_err(|_| {
         let seconds = START_TIME_MAX.as_secs();
-        Failure::new(
-            Exit::Unavailable,
-            format!("some group has no leader after {seconds} s"),
-        )
-        .advise(format!("see the logs in {}/*/", context.data.path().display()))
+        Failure::new(Exit::Unavailable, format!("some group has no leader after {seconds} s"))
+            .advise(format!("see the logs in {}/*/", context.data.path().display()))
     })
 }

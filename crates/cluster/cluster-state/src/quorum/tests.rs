@@ -53,22 +53,14 @@ fn leader(cluster: &mut ClusterState) -> &mut ReplicaReport {
 
 fn stop(cluster: &mut ClusterState, node: u64) {
     let node = NodeId(node);
-    cluster.reports.insert(
-        node,
-        NodeReport {
-            node,
-            ..NodeReport::default()
-        },
-    );
+    cluster.reports.insert(node, NodeReport { node, ..NodeReport::default() });
 }
 
 /// Returns a cluster whose third replica is being moved to a fourth node, which is a learner.
 fn moving() -> ClusterState {
     let mut cluster = snapshot(FeatureLevel::NEWEST, Some(0));
-    let (mut node, mut report) = (
-        cluster.topology.nodes[&NodeId(3)].clone(),
-        cluster.reports[&NodeId(3)].clone(),
-    );
+    let (mut node, mut report) =
+        (cluster.topology.nodes[&NodeId(3)].clone(), cluster.reports[&NodeId(3)].clone());
     (node.name, report.node, report.replicas[0].replica) = ("node-4".to_owned(), NodeId(4), ReplicaId(4));
     cluster.topology.nodes.insert(NodeId(4), node);
     cluster.reports.insert(NodeId(4), report);
@@ -81,11 +73,7 @@ fn moving() -> ClusterState {
         reason: ChangeReason::Order,
         abandoned: false,
     });
-    leader(&mut cluster).members.push(MemberView {
-        replica: 4,
-        node: 4,
-        ..MemberView::default()
-    });
+    leader(&mut cluster).members.push(MemberView { replica: 4, node: 4, ..MemberView::default() });
     cluster
 }
 
@@ -97,11 +85,7 @@ fn unreachable_voter_counts_as_the_survivors_see_it() {
     assert_eq!(refusal(&cluster, replace), "", "a learner");
     let members = &mut leader(&mut cluster).members;
     (members[2].is_outgoing, members[3].is_incoming, members[3].votes) = (true, true, true);
-    assert_eq!(
-        refusal(&cluster, replace),
-        "",
-        "two of the old and of the new voters respond"
-    );
+    assert_eq!(refusal(&cluster, replace), "", "two of the old and of the new voters respond");
     let members = &mut leader(&mut cluster).members;
     (members[2].is_outgoing, members[3].is_incoming) = (false, false);
     leader(&mut cluster).leads = false;
@@ -130,16 +114,10 @@ fn diverged_replica_is_no_part_of_a_quorum() {
 
 #[test]
 fn node_is_not_forgotten_while_it_votes_even_by_force() {
-    let (mut cluster, forget) = (
-        snapshot(FeatureLevel::NEWEST, Some(0)),
-        Command::ForgetNode(NodeId(3)),
-    );
+    let (mut cluster, forget) = (snapshot(FeatureLevel::NEWEST, Some(0)), Command::ForgetNode(NodeId(3)));
     let group = cluster.topology.groups.get_mut(&GroupId(1)).expect("a group");
     group.replicas.remove(&ReplicaId(3));
-    assert!(matches!(
-        cluster.check_command(&forget, None),
-        Err(Refusal::StillVotes { .. })
-    ));
+    assert!(matches!(cluster.check_command(&forget, None), Err(Refusal::StillVotes { .. })));
     assert!(refusal(&cluster, Disruption::Replace(NodeId(2))).contains("node-3 has no replica"));
     leader(&mut cluster).members.truncate(2);
     let refused = cluster.check_command(&forget, None);
@@ -182,12 +160,6 @@ fn new_group_needs_a_running_node_and_gets_slots_only_with_all_its_voters() {
     let refused = cluster.check_command(&Command::BeginSlotMove { slots, to: group }, None);
     assert_eq!(refused, Err(Refusal::TooFewVoters { group: 2 }));
     stop(&mut cluster, 3);
-    let refused = cluster.check_command(
-        &Command::CreateGroup {
-            group: GroupId(3),
-            on,
-        },
-        None,
-    );
+    let refused = cluster.check_command(&Command::CreateGroup { group: GroupId(3), on }, None);
     assert!(matches!(refused, Err(Refusal::Silent { .. })));
 }

@@ -33,11 +33,7 @@ pub struct InlineGate {
 
 impl Default for InlineGate {
     fn default() -> Self {
-        Self {
-            origin: Instant::now(),
-            suspended_until: AtomicU64::new(0),
-            spent: AtomicU64::new(0),
-        }
+        Self { origin: Instant::now(), suspended_until: AtomicU64::new(0), spent: AtomicU64::new(0) }
     }
 }
 
@@ -58,11 +54,8 @@ impl InlineGate {
         let result = catch_unwind(AssertUnwindSafe(call));
         let ended = self.origin.elapsed();
         let passed = ended.saturating_sub(began);
-        let took = if passed > SHORT_MAX {
-            used.own_time(passed, ThreadUsage::by_this_thread())
-        } else {
-            passed
-        };
+        let took =
+            if passed > SHORT_MAX { used.own_time(passed, ThreadUsage::by_this_thread()) } else { passed };
         self.record(took, ended);
         result
     }
@@ -147,21 +140,12 @@ mod tests {
 
     #[test]
     fn preemption_is_not_counted_but_blocking_is() {
-        let before = ThreadUsage {
-            cpu_time: 7 * MS,
-            waits: 3,
-        };
-        let computed = ThreadUsage {
-            cpu_time: 8 * MS,
-            waits: 3,
-        };
+        let before = ThreadUsage { cpu_time: 7 * MS, waits: 3 };
+        let computed = ThreadUsage { cpu_time: 8 * MS, waits: 3 };
         assert_eq!(before.own_time(20 * MS, computed), MS);
         let waited = ThreadUsage { waits: 4, ..computed };
         assert_eq!(before.own_time(20 * MS, waited), 20 * MS);
-        assert_eq!(
-            ThreadUsage::default().own_time(20 * MS, ThreadUsage::default()),
-            20 * MS
-        );
+        assert_eq!(ThreadUsage::default().own_time(20 * MS, ThreadUsage::default()), 20 * MS);
     }
 
     #[test]

@@ -25,11 +25,7 @@ impl Group<MailMachine> {
     /// [`Error::Log`].
     pub async fn position_from(&self, index: u64) -> Result<LogPosition> {
         let log = self.log.clone();
-        Ok(self
-            .machine
-            .blocking
-            .run(move || position_from(&log, LogIndex(index)))
-            .await??)
+        Ok(self.machine.blocking.run(move || position_from(&log, LogIndex(index))).await??)
     }
 
     /// Returns applied entries after a position: about `bytes_max` bytes, but at least one entry if there is any.
@@ -65,9 +61,7 @@ impl Group<MailMachine> {
                 return Ok(None);
             };
             let entries = records.into_iter().map(|record| {
-                let entry = record.map_err(|error| Error::Failed {
-                    detail: error.to_string(),
-                })?;
+                let entry = record.map_err(|error| Error::Failed { detail: error.to_string() })?;
                 let command = match entry.payload {
                     EntryPayload::Normal(command) => Some(machine.read(&command.bytes)?.1),
                     EntryPayload::Blank | EntryPayload::Membership(_) => None,

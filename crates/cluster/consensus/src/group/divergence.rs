@@ -71,9 +71,7 @@ impl<M: Machine> Group<M> {
         }
         let term = claim.vote.leader_id.term;
         let is_rival = |vote: Vote| vote.is_committed() && vote.leader_id.term == term && vote != claim.vote;
-        let rival = vote
-            .is_some_and(is_rival)
-            .then_some(Divergence::TwoLeaders { term });
+        let rival = vote.is_some_and(is_rival).then_some(Divergence::TwoLeaders { term });
         match rival.or(self.find_divergence(claim.lineage, claim.positions, &log, applied)?) {
             Some(divergence) => {
                 if claim.has_quorum || matches!(divergence, Divergence::Forgot { .. }) {
@@ -82,9 +80,7 @@ impl<M: Machine> Group<M> {
                 Err(Error::Diverged(divergence))
             }
             None if claim.lineage.is_abridged && !self.history.has_accepted(claim.lineage) => {
-                Err(Error::Malformed {
-                    detail: "the leader's history is needed in full".to_owned(),
-                })
+                Err(Error::Malformed { detail: "the leader's history is needed in full".to_owned() })
             }
             None => {
                 self.history.adopt(&claim.lineage.origins);

@@ -18,9 +18,7 @@ impl<M: Machine> Group<M> {
             RaftError::APIError(
                 error
                 @ (ClientWriteError::ChangeMembershipError(_) | ClientWriteError::PreconditionFailed(_)),
-            ) => Error::Membership {
-                detail: error.to_string(),
-            },
+            ) => Error::Membership { detail: error.to_string() },
             // The entry may have been appended, and may be committed by another leader or after a restart.
             RaftError::Fatal(_) => Error::OutcomeUnknown,
         }
@@ -42,9 +40,7 @@ impl<M: Machine> Group<M> {
         error: RaftError<TypeConfig, InitializeError<TypeConfig>>,
     ) -> Error {
         match error {
-            RaftError::APIError(error) => Error::Membership {
-                detail: error.to_string(),
-            },
+            RaftError::APIError(error) => Error::Membership { detail: error.to_string() },
             RaftError::Fatal(fatal) => self.fatal(fatal),
         }
     }
@@ -56,9 +52,9 @@ impl<M: Machine> Group<M> {
         match (self.machine.applier.failure(), fatal) {
             (Some(cause), _) => cause,
             (None, Fatal::Stopped) => Error::Stopped,
-            (None, fatal @ (Fatal::StorageError(_) | Fatal::Panicked)) => Error::Failed {
-                detail: fatal.to_string(),
-            },
+            (None, fatal @ (Fatal::StorageError(_) | Fatal::Panicked)) => {
+                Error::Failed { detail: fatal.to_string() }
+            }
         }
     }
 
@@ -71,7 +67,5 @@ impl<M: Machine> Group<M> {
 
 fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> Error {
     let node = forward.leader_node.map(|host| host.node);
-    Error::NotLeader {
-        hint: forward.leader_id.map(|replica| LeaderHint { replica, node }),
-    }
+    Error::NotLeader { hint: forward.leader_id.map(|replica| LeaderHint { replica, node }) }
 }

@@ -109,10 +109,7 @@ impl<M: Machine> Group<M> {
     }
 
     fn campaign_in(&self, observed: &Observation, delay: Duration) -> Option<Campaign> {
-        observed.follows().map(|against| Campaign {
-            at: Instant::now() + delay,
-            against,
-        })
+        observed.follows().map(|against| Campaign { at: Instant::now() + delay, against })
     }
 
     /// Returns the election timeout of a follower that has stopped ticking, counted as if it had just heard from its
@@ -141,13 +138,8 @@ impl<M: Machine> Group<M> {
     /// Returns this replica's rank among the leader's possible successors. It varies by group, so that the groups of a
     /// dead node do not all fail over to the same node.
     fn rank(&self, observed: &Observation) -> u32 {
-        let successors = observed
-            .voters
-            .iter()
-            .filter(|voter| Some(**voter) != observed.leader);
-        let before = successors
-            .clone()
-            .take_while(|successor| **successor != self.replica);
+        let successors = observed.voters.iter().filter(|voter| Some(**voter) != observed.leader);
+        let before = successors.clone().take_while(|successor| **successor != self.replica);
         let [count, position] =
             [successors.count(), before.count()].map(|count| u32::try_from(count).unwrap_or(0));
         let count = count.max(1);
@@ -183,9 +175,7 @@ impl<M: Machine> Monitored for Group<M> {
     fn check_leader(&self, observed: &Observation, absent: &dyn Fn(&NodeId) -> bool, waits_for_disks: bool) {
         self.update_heartbeats(waits_for_disks || self.has_quorum_contact());
         let now = Instant::now();
-        let quiesce_point = observed
-            .quiesce_point()
-            .filter(|_| observed.is_complete(self.replica));
+        let quiesce_point = observed.quiesce_point().filter(|_| observed.is_complete(self.replica));
         let quiesce_point = quiesce_point.filter(|_| !observed.others.iter().any(absent));
         self.update_quiescence(|quiescence| match (quiescence.offered(), quiesce_point) {
             (Some(offered), Some(quiesce_point)) if offered == quiesce_point => {}

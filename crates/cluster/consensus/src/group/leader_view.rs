@@ -26,11 +26,7 @@ impl LeaderView {
         let members = self.observed.members.iter();
         let others = members.filter(|(_, node)| self.observed.others.contains(node));
         others.map(|(member, node)| {
-            let lag = if self.is_quiesced {
-                0
-            } else {
-                self.observed.lag(*member)
-            };
+            let lag = if self.is_quiesced { 0 } else { self.observed.lag(*member) };
             (*node, lag)
         })
     }
@@ -54,9 +50,7 @@ impl<M: Machine> Group<M> {
     /// quorum.
     pub fn leader_view(&self) -> Option<LeaderView> {
         let observed = self.observe();
-        (observed.leads && self.has_quorum_contact()).then(|| LeaderView {
-            observed,
-            is_quiesced: self.is_quiesced(),
-        })
+        (observed.leads && self.has_quorum_contact())
+            .then(|| LeaderView { observed, is_quiesced: self.is_quiesced() })
     }
 }

@@ -37,10 +37,7 @@ impl<M: Machine> Group<M> {
     ///   committed in this term are acknowledged by this replica, after it has applied them.
     pub(crate) fn has_read_lease(&self) -> bool {
         let metrics = self.metrics.borrow_watched();
-        let applied_in = metrics
-            .last_applied
-            .as_ref()
-            .map(|last| wire::position(last).term);
+        let applied_in = metrics.last_applied.as_ref().map(|last| wire::position(last).term);
         let is_leader = metrics.running_state.is_ok() && metrics.state == ServerState::Leader;
         if !is_leader || applied_in != Some(metrics.current_term) {
             return false;

@@ -21,8 +21,7 @@ impl<M: Machine> Group<M> {
     /// Returns the bytes of log that a snapshot at the applied position would free. Entries from `recent` on are kept as
     /// long as `kept_entries` allows.
     pub(super) fn reclaimable_bytes(&self, recent: u64) -> u64 {
-        self.log
-            .bytes_before(LogIndex(self.first_kept(self.applied_end(), recent)))
+        self.log.bytes_before(LogIndex(self.first_kept(self.applied_end(), recent)))
     }
 
     /// Requests a purge if the snapshot allows one, and otherwise a snapshot. Waits for neither.
@@ -35,19 +34,14 @@ impl<M: Machine> Group<M> {
         if first_kept <= purged_end {
             return self.trigger_snapshot().await;
         }
-        self.raft
-            .purge_log(first_kept - 1)
-            .await
-            .map_err(|error| self.fatal(error))
+        self.raft.purge_log(first_kept - 1).await.map_err(|error| self.fatal(error))
     }
 
     /// Returns the first entry that stays after a snapshot of those before `end`. Of the last `kept_entries`, those go that
     /// are neither within [`KEPT_BYTES_MIN`], nor recent, nor missing on a follower of this leader.
     fn first_kept(&self, end: u64, recent: u64) -> u64 {
         let start = end.saturating_sub(self.options.kept_entries);
-        let by_size = self
-            .log
-            .suffix_start(LogIndex(start)..LogIndex(end), KEPT_BYTES_MIN);
+        let by_size = self.log.suffix_start(LogIndex(start)..LogIndex(end), KEPT_BYTES_MIN);
         let metrics = self.metrics.borrow_watched();
         let matched = metrics.replication.iter().flat_map(|members| members.values());
         let missing = matched.map(LogIdOptionExt::next_index);

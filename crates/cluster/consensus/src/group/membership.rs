@@ -19,10 +19,7 @@ impl<M: Machine> Group<M> {
     /// # Errors
     /// [`crate::Error::Membership`] if the group is already initialized.
     pub async fn initialize(&self, voters: BTreeMap<ReplicaId, NodeId>) -> Result<()> {
-        self.raft
-            .initialize(hosts(voters))
-            .await
-            .map_err(|error| self.membership_error(error))
+        self.raft.initialize(hosts(voters)).await.map_err(|error| self.membership_error(error))
     }
 
     /// Initializes the group with these voters unless it already is, and returns whether it did. Call it on the same
@@ -103,9 +100,7 @@ impl<M: Machine> Group<M> {
     ) -> Result<LogId> {
         self.wake().await?;
         let expected = expected.map(|at| log_id(at.term, at.index));
-        let changed = self
-            .while_leader(self.raft.change_membership(change, expected))
-            .await?;
+        let changed = self.while_leader(self.raft.change_membership(change, expected)).await?;
         Ok(changed.map_err(|error| self.write_error(error))?.log_id)
     }
 }

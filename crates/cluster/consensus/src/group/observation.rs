@@ -56,9 +56,7 @@ impl Observation {
 
     /// Returns whether every other member has replicated the leader's whole log.
     pub(crate) fn is_complete(&self, this: ReplicaId) -> bool {
-        self.members
-            .keys()
-            .all(|member| *member == this || self.behind.get(member) == Some(&0))
+        self.members.keys().all(|member| *member == this || self.behind.get(member) == Some(&0))
     }
 
     /// Returns whether a member has replicated nearly all of the leader's log.
@@ -69,9 +67,9 @@ impl Observation {
     /// Returns a member's lag behind this leader, in entries. A member that has not responded yet lacks at least the
     /// entries of this leadership.
     pub(super) fn lag(&self, member: ReplicaId) -> u64 {
-        let unheard = self.leader_range.map_or(0, |leader_range| {
-            leader_range.last.saturating_sub(leader_range.since) + 1
-        });
+        let unheard = self
+            .leader_range
+            .map_or(0, |leader_range| leader_range.last.saturating_sub(leader_range.since) + 1);
         self.behind.get(&member).copied().unwrap_or(unheard)
     }
 
@@ -135,18 +133,12 @@ fn observe(metrics: &RaftMetrics<TypeConfig>, this: ReplicaId, before: Option<&O
         term: metrics.current_term,
         leads,
         leader: metrics.current_leader,
-        members: membership
-            .nodes()
-            .map(|(replica, host)| (*replica, host.node))
-            .collect(),
+        members: membership.nodes().map(|(replica, host)| (*replica, host.node)).collect(),
         voters: membership.voter_ids().collect(),
         others: others.map(|(_, host)| host.node).collect(),
         settled: last.filter(|_| settled),
         behind: behind.collect(),
         quorums: membership.get_joint_config().clone(),
-        leader_range: last.filter(|_| leads).map(|last| LeaderRange {
-            since: since.unwrap_or(last),
-            last,
-        }),
+        leader_range: last.filter(|_| leads).map(|last| LeaderRange { since: since.unwrap_or(last), last }),
     }
 }

@@ -49,14 +49,9 @@ impl RaftHandle {
         };
         Box::pin(async move {
             let (responder, response) = ProgressResponder::complete_only();
-            let write = self
-                .write(command)
-                .with_leader(CommittedLeaderIdOf::<C>::new(term));
+            let write = self.write(command).with_leader(CommittedLeaderIdOf::<C>::new(term));
             write.responder(responder).await?;
-            response
-                .await
-                .map_err(|_| Fatal::Stopped)?
-                .map_err(RaftError::APIError)
+            response.await.map_err(|_| Fatal::Stopped)?.map_err(RaftError::APIError)
         })
     }
 
@@ -84,9 +79,8 @@ impl RaftHandle {
         change: ChangeMembers<ReplicaId, Host>,
         expected: Option<LogId>,
     ) -> Write<'_> {
-        let expected = expected.map(|id| Precondition::LastMembershipLogId {
-            last_membership_log_id: Some(id),
-        });
+        let expected =
+            expected.map(|id| Precondition::LastMembershipLogId { last_membership_log_id: Some(id) });
         Box::pin(Raft::change_membership_if(self, change, false, expected))
     }
 

@@ -50,8 +50,7 @@ impl<M: Machine> Group<M> {
         T: Send + 'static,
         F: FnOnce(&SubjectRows<'_>, &SubjectRows<'_>) -> T + Send + 'static,
     {
-        self.with_view(cost, move |view| run_query(view, &subject, query))
-            .await
+        self.with_view(cost, move |view| run_query(view, &subject, query)).await
     }
 
     /// Like [`read_with_header`](Self::read_with_header), but blocks the calling thread.
@@ -79,12 +78,7 @@ impl<M: Machine> Group<M> {
     ) -> Result<SubjectChunk> {
         self.with_view(CallCost::Long, move |view| {
             let index = tables::subject_index_in(view, &subject)?;
-            chunk_of_all(
-                index,
-                &SubjectRows::reading(view, &subject),
-                after.as_ref(),
-                bytes_max,
-            )
+            chunk_of_all(index, &SubjectRows::reading(view, &subject), after.as_ref(), bytes_max)
         })
         .await
     }
@@ -203,11 +197,7 @@ fn chunk_of_all(
     after: Option<&Bytes>,
     bytes_max: usize,
 ) -> Result<SubjectChunk> {
-    let mut chunk = SubjectChunk {
-        index,
-        is_last: true,
-        ..SubjectChunk::default()
-    };
+    let mut chunk = SubjectChunk { index, is_last: true, ..SubjectChunk::default() };
     let mut bytes = 0;
     let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
     rows.scan(from, Bound::Unbounded, &mut |key, value| {
@@ -227,11 +217,7 @@ fn chunk_of_keys(
     keys: &[Bytes],
     bytes_max: usize,
 ) -> Result<SubjectChunk> {
-    let mut chunk = SubjectChunk {
-        index,
-        amends: true,
-        ..SubjectChunk::default()
-    };
+    let mut chunk = SubjectChunk { index, amends: true, ..SubjectChunk::default() };
     let mut key_bytes = 0;
     let mut value_bytes = 0;
     for key in keys {

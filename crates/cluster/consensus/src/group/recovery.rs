@@ -38,14 +38,7 @@ pub(super) async fn recover(
     let last = log.last_log_id;
     let snapshot = machine.snapshots.position();
     let applied = machine.applier.state().last;
-    tracing::debug!(
-        group = group.0,
-        ?snapshot,
-        ?applied,
-        ?purged,
-        ?last,
-        "recovering a replica"
-    );
+    tracing::debug!(group = group.0, ?snapshot, ?applied, ?purged, ?last, "recovering a replica");
     let gap = LogGap::between(snapshot.max(applied).next_index(), purged.next_index());
     // Without tables, nothing shows whether the snapshot was ahead of the log.
     if let Some(error) = &machine.snapshots.manifest_damage
@@ -56,9 +49,7 @@ pub(super) async fn recover(
     }
     restore_term(log_store, last.max(snapshot).max(applied)).await?;
     let snapshots = Arc::clone(&machine.snapshots);
-    let missing = machine
-        .blocking
-        .run(move || snapshots.missing_file(purged.is_some()));
+    let missing = machine.blocking.run(move || snapshots.missing_file(purged.is_some()));
     let missing = missing.await??;
     if let Some(error) = &missing {
         tracing::error!(group = group.0, %error, "the snapshot is incomplete; only intact tables can replace it");
@@ -88,18 +79,11 @@ pub(super) async fn recover(
 /// elect this replica in an earlier term, and append entries that sort before the existing ones.
 async fn restore_term(log_store: &mut LogStore, last: Option<LogId>) -> Result<()> {
     let term = last.map_or(0, |last| last.leader_id.term);
-    let voted = log_store
-        .vote()
-        .map_err(failed)?
-        .map_or(0, |vote| vote.leader_id.term);
+    let voted = log_store.vote().map_err(failed)?.map_or(0, |vote| vote.leader_id.term);
     if voted >= term {
         return Ok(());
     }
-    tracing::warn!(
-        voted,
-        term,
-        "the saved vote is older than the last entry; raising its term"
-    );
+    tracing::warn!(voted, term, "the saved vote is older than the last entry; raising its term");
     // No replica has this id, so none gets a second vote in the term.
     let vote = Vote::new(term, ReplicaId::default());
     log_store.save_vote(&vote).await.map_err(failed)
@@ -132,16 +116,11 @@ async fn restore_blobs(log_store: &mut LogStore, machine: &StateMachine) -> Resu
         };
         next = last.log_id.index + 1;
         let applier = Arc::clone(&machine.applier);
-        machine
-            .blocking
-            .run(move || applier.restore_blobs(&entries))
-            .await??;
+        machine.blocking.run(move || applier.restore_blobs(&entries)).await??;
     }
     Ok(())
 }
 
 fn failed(error: io::Error) -> Error {
-    Error::Failed {
-        detail: error.to_string(),
-    }
+    Error::Failed { detail: error.to_string() }
 }

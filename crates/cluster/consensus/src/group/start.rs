@@ -144,9 +144,8 @@ impl SharedContext {
     ) -> BoxFuture<'_, Result<OpenedReplica>> {
         Box::pin(async move {
             let task_guards = TaskGuards::default();
-            let (mut machine, mut log_store) = self
-                .storage(id, replica, machine, task_guards.task_guard())
-                .await?;
+            let (mut machine, mut log_store) =
+                self.storage(id, replica, machine, task_guards.task_guard()).await?;
             recover(id, &mut log_store, &machine, GapPolicy::Refuse).await?;
             let startup_state = startup_state(&mut log_store, &mut machine, replica).await?;
             let may_be_bound = startup_state.may_have_granted_lease && !startup_state.is_sole_voter;
@@ -173,9 +172,7 @@ impl SharedContext {
             let built = uptime::run_with(Arc::clone(&self.uptime), built).await;
             let raft = built.map_err(|error| match machine.applier.failure() {
                 Some(cause) => cause,
-                None => Error::Failed {
-                    detail: error.to_string(),
-                },
+                None => Error::Failed { detail: error.to_string() },
             })?;
             Ok(OpenedReplica {
                 raft: RaftHandle::new(raft),
@@ -282,9 +279,7 @@ pub(crate) fn snapshot_directory(replica: ReplicaId) -> Result<DiskPath> {
 
 /// Injects a defect: openraft assumes a lease only for the leader of a committed vote.
 async fn forget_lease(log_store: &mut LogStore) -> Result<()> {
-    let failed = |error: std::io::Error| Error::Failed {
-        detail: error.to_string(),
-    };
+    let failed = |error: std::io::Error| Error::Failed { detail: error.to_string() };
     let Some(mut vote) = log_store.vote().map_err(failed)? else {
         return Ok(());
     };
@@ -298,14 +293,8 @@ async fn startup_state(
     replica: ReplicaId,
 ) -> Result<StartupState> {
     let failed = |detail: String| Error::Failed { detail };
-    let may_have_granted_lease = log_store
-        .vote()
-        .map_err(|error| failed(error.to_string()))?
-        .is_some();
-    let snapshot = machine
-        .snapshots
-        .current()
-        .map(|stored| stored.state.membership.clone());
+    let may_have_granted_lease = log_store.vote().map_err(|error| failed(error.to_string()))?.is_some();
+    let snapshot = machine.snapshots.current().map(|stored| stored.state.membership.clone());
     let known = StorageHelper::new(log_store, machine).get_membership().await;
     let known = known.map_err(|error| failed(error.to_string()))?;
     // Tables that are to be rebuilt know no membership; the snapshot that fills them does.
@@ -314,8 +303,5 @@ async fn startup_state(
         .flatten()
         .max_by_key(|membership| *membership.log_id());
     let is_sole_voter = newest.is_some_and(|membership| membership.voter_ids().eq([replica]));
-    Ok(StartupState {
-        may_have_granted_lease,
-        is_sole_voter,
-    })
+    Ok(StartupState { may_have_granted_lease, is_sole_voter })
 }

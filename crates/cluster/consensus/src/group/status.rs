@@ -105,14 +105,9 @@ impl GroupWatch {
             {
                 let metrics = self.metrics.borrow_and_update();
                 let Some(replication) = &metrics.replication else {
-                    return Err(Error::NotLeader {
-                        hint: status(&metrics).leader,
-                    });
+                    return Err(Error::NotLeader { hint: status(&metrics).leader });
                 };
-                if replication
-                    .get(&replica)
-                    .is_some_and(|matched| *matched >= Some(upto))
-                {
+                if replication.get(&replica).is_some_and(|matched| *matched >= Some(upto)) {
                     return Ok(());
                 }
             }
@@ -137,10 +132,7 @@ impl<M: Machine> Group<M> {
     /// Returns the term, and whether this replica is its leader and has quorum contact. Cheap enough to poll.
     pub fn leadership(&self) -> (u64, bool) {
         let observed = self.observe();
-        (
-            observed.term,
-            observed.leads && !self.fence.is_set() && self.has_quorum_contact(),
-        )
+        (observed.term, observed.leads && !self.fence.is_set() && self.has_quorum_contact())
     }
 
     /// Returns whether this replica considers itself the leader.
@@ -171,11 +163,7 @@ impl<M: Machine> Group<M> {
     /// as contact.
     pub fn has_quorum_contact(&self) -> bool {
         let silence_max = self.options.election_timeout_max * 2;
-        if self
-            .quiescence
-            .lock()
-            .excuses_silence(Instant::now(), silence_max)
-        {
+        if self.quiescence.lock().excuses_silence(Instant::now(), silence_max) {
             return true;
         }
         let metrics = self.metrics.borrow_watched();
@@ -189,26 +177,19 @@ impl<M: Machine> Group<M> {
     /// another is elected. While the group is quiesced, node pings count as contact.
     pub fn has_leader_contact(&self) -> bool {
         let silence_max = self.options.election_timeout_max * 2;
-        self.quiescence
-            .lock()
-            .has_leader_contact(Instant::now(), silence_max)
+        self.quiescence.lock().has_leader_contact(Instant::now(), silence_max)
     }
 
     /// Returns a watch on the replica's status.
     pub fn watch(&self) -> GroupWatch {
-        GroupWatch {
-            metrics: self.metrics.clone(),
-        }
+        GroupWatch { metrics: self.metrics.clone() }
     }
 }
 
 fn status(metrics: &RaftMetrics<TypeConfig>) -> GroupStatus {
     let membership = metrics.membership_config.membership();
     let node = |replica: &ReplicaId| membership.get_node(replica).map(|host| host.node);
-    let leader = metrics.current_leader.map(|replica| LeaderHint {
-        replica,
-        node: node(&replica),
-    });
+    let leader = metrics.current_leader.map(|replica| LeaderHint { replica, node: node(&replica) });
     GroupStatus {
         role: role(metrics.state),
         term: metrics.current_term,
@@ -222,10 +203,7 @@ fn status(metrics: &RaftMetrics<TypeConfig>) -> GroupStatus {
         voters: membership.voter_ids().collect(),
         learners: membership.non_write_voter_ids().collect(),
         quorums: membership.get_joint_config().clone(),
-        members: membership
-            .nodes()
-            .map(|(replica, host)| (*replica, host.node))
-            .collect(),
+        members: membership.nodes().map(|(replica, host)| (*replica, host.node)).collect(),
         is_running: metrics.running_state.is_ok(),
     }
 }

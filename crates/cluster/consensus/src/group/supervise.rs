@@ -42,9 +42,7 @@ impl<M: Machine> Group<M> {
         while votes.changed().await.is_ok() {}
         match self.stop_cause() {
             // This is how openraft reports a panic while applying. The caller ignores a stop that was requested.
-            Error::Stopped => Error::Failed {
-                detail: "Raft has stopped unexpectedly".to_owned(),
-            },
+            Error::Stopped => Error::Failed { detail: "Raft has stopped unexpectedly".to_owned() },
             cause => cause,
         }
     }

@@ -42,11 +42,7 @@ impl<M: Machine> Group<M> {
             }
             was_deposed = !self.leads();
         }
-        tracing::debug!(
-            group = self.id.0,
-            was_deposed,
-            "abandoning a call whose outcome is unknown"
-        );
+        tracing::debug!(group = self.id.0, was_deposed, "abandoning a call whose outcome is unknown");
         Err(Error::OutcomeUnknown)
     }
 }

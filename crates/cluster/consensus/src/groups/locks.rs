@@ -21,11 +21,7 @@ pub(super) struct LifecycleLocks {
 
 impl LifecycleLocks {
     pub(super) fn new(count: ShardCount) -> Self {
-        Self {
-            groups: Mutex::default(),
-            count,
-            shards: count.shards().map(|_| RwLock::default()).collect(),
-        }
+        Self { groups: Mutex::default(), count, shards: count.shards().map(|_| RwLock::default()).collect() }
     }
 
     /// Locks a group against concurrent starts and stops.

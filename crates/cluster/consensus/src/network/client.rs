@@ -101,12 +101,7 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: ReplicaId, host: &Host) -> PeerClient {
-        PeerClient {
-            network: self.clone(),
-            target,
-            host: *host,
-            is_unacknowledged: false,
-        }
+        PeerClient { network: self.clone(), target, host: *host, is_unacknowledged: false }
     }
 }
 
@@ -117,13 +112,8 @@ impl PeerClient {
 
     async fn send(&self, kind: PeerCallKind, payload: Bytes, deadline: Duration) -> crate::Result<Bytes> {
         self.network.fence.check()?;
-        let call = PeerCall {
-            group: self.network.group,
-            target: self.target,
-            node: self.host.node,
-            kind,
-            payload,
-        };
+        let call =
+            PeerCall { group: self.network.group, target: self.target, node: self.host.node, kind, payload };
         let response = self.network.transport.call(call, deadline);
         self.network.task_guard.unless_stopped(response).await
     }
@@ -161,10 +151,7 @@ impl PeerClient {
             sender.send(read).await?;
             outgoing = rest;
         }
-        let end = WireChunk {
-            ends: true,
-            ..WireChunk::default()
-        };
+        let end = WireChunk { ends: true, ..WireChunk::default() };
         let outcome = sender.chunk(end).await?;
         messages::required_vote(outcome.vote).map_err(malformed)
     }
@@ -195,11 +182,7 @@ impl SnapshotSender<'_> {
             while let Some((part, _)) = read.next_if(is_small) {
                 batch.push(part);
             }
-            self.chunk(WireChunk {
-                batch,
-                ..WireChunk::default()
-            })
-            .await?;
+            self.chunk(WireChunk { batch, ..WireChunk::default() }).await?;
         }
         Ok(())
     }
@@ -233,10 +216,7 @@ impl SnapshotSender<'_> {
         };
         self.sequence += 1;
         let payload = chunk.encode_to_vec().into();
-        let response = self
-            .client
-            .call(PeerCallKind::Snapshot, payload, self.deadline)
-            .await?;
+        let response = self.client.call(PeerCallKind::Snapshot, payload, self.deadline).await?;
         let outcome: WireChunkOutcome =
             wire::decode(response, "a snapshot chunk response").map_err(malformed)?;
         self.accepts_batches = outcome.accepts_batches;
@@ -338,9 +318,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
         let payload = messages::encode_transfer(&request);
-        let response = self
-            .call(PeerCallKind::TransferLeader, payload, option.soft_ttl())
-            .await?;
+        let response = self.call(PeerCallKind::TransferLeader, payload, option.soft_ttl()).await?;
         messages::decode_transfer_outcome(response).map_err(malformed)
     }
 }

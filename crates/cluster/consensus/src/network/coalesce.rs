@@ -29,21 +29,18 @@ pub(super) fn coalesced<S>(requests: S, commit_delay: Duration) -> impl Stream<I
 where
     S: Stream<Item = Request> + Unpin + Send,
 {
-    let coalesced = stream::unfold(
-        (requests.fuse(), None),
-        move |(mut requests, last_sent)| async move {
-            let mut request = requests.next().await?;
-            let until = Instant::now() + commit_delay;
-            while last_sent.is_some()
-                && request.entries.is_empty()
-                && let Ok(Some(later)) = timeout_at(until, requests.next()).await
-            {
-                request = later;
-            }
-            let last_sent = defer_commit(&mut request, last_sent, commit_delay);
-            Some((request, (requests, Some(last_sent))))
-        },
-    );
+    let coalesced = stream::unfold((requests.fuse(), None), move |(mut requests, last_sent)| async move {
+        let mut request = requests.next().await?;
+        let until = Instant::now() + commit_delay;
+        while last_sent.is_some()
+            && request.entries.is_empty()
+            && let Ok(Some(later)) = timeout_at(until, requests.next()).await
+        {
+            request = later;
+        }
+        let last_sent = defer_commit(&mut request, last_sent, commit_delay);
+        Some((request, (requests, Some(last_sent))))
+    });
     Box::pin(coalesced)
 }
 
@@ -58,10 +55,7 @@ fn defer_commit(request: &mut Request, last_sent: Option<SentCommit>, commit_del
             request.leader_commit = last_sent.commit;
             last_sent
         }
-        _ => SentCommit {
-            commit: request.leader_commit,
-            at: now,
-        },
+        _ => SentCommit { commit: request.leader_commit, at: now },
     }
 }
 
@@ -78,10 +72,7 @@ mod tests {
 
     /// Returns a request with these entries and commit index.
     fn request(entries: Range<u64>, commit: u64) -> Request {
-        let entry = |index| Entry {
-            log_id: log_id(1, index),
-            payload: EntryPayload::Blank,
-        };
+        let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
         Request {
             vote: Vote::new_committed(1, ReplicaId(1)),
             prev_log_id: None,
@@ -120,14 +111,7 @@ mod tests {
         ];
         assert_eq!(
             sent(requests).await,
-            [
-                (0, 0, 1),
-                (10, 1, 1),
-                (12, 2, 1),
-                (32, 1, 4),
-                (58, 0, 5),
-                (132, 0, 5)
-            ]
+            [(0, 0, 1), (10, 1, 1), (12, 2, 1), (32, 1, 4), (58, 0, 5), (132, 0, 5)]
         );
     }
 

@@ -214,11 +214,7 @@ pub(super) fn encode_append_outcome(response: &AppendResult<TypeConfig>, last: O
         Err(AppendError::Conflict { log_id: _, hint: _ }) => WireAppended::Conflict(WireNothing {}),
         Err(AppendError::HigherVote(vote)) => WireAppended::HigherVote(WireVote::from(vote)),
     };
-    WireAppendOutcome {
-        outcome: Some(outcome),
-    }
-    .encode_to_vec()
-    .into()
+    WireAppendOutcome { outcome: Some(outcome) }.encode_to_vec().into()
 }
 
 pub(super) fn decode_append_outcome(
@@ -229,10 +225,9 @@ pub(super) fn decode_append_outcome(
     Ok(match wire.outcome.ok_or(MISSING)? {
         WireAppended::Success(WireNothing {}) => Ok(last_of(request)),
         WireAppended::PartialSuccess(wire) => Ok(wire.id.map(LogId::from)),
-        WireAppended::Conflict(WireNothing {}) => Err(AppendError::Conflict {
-            log_id: request.prev_log_id.ok_or(MISSING)?,
-            hint: None,
-        }),
+        WireAppended::Conflict(WireNothing {}) => {
+            Err(AppendError::Conflict { log_id: request.prev_log_id.ok_or(MISSING)?, hint: None })
+        }
         WireAppended::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
     })
 }
@@ -267,11 +262,7 @@ pub(super) fn encode_vote_outcome(response: &VoteResponse<TypeConfig>) -> Bytes 
 
 pub(super) fn decode_vote_outcome(payload: Bytes) -> Result<VoteResponse<TypeConfig>, DecodeError> {
     let wire: WireVoteResponse = wire::decode(payload, "a vote response")?;
-    Ok(VoteResponse::new(
-        required_vote(wire.vote)?,
-        wire.last.map(LogId::from),
-        wire.granted,
-    ))
+    Ok(VoteResponse::new(required_vote(wire.vote)?, wire.last.map(LogId::from), wire.granted))
 }
 
 pub(super) fn encode_transfer(request: &TransferLeaderRequest<TypeConfig>) -> Bytes {
@@ -300,18 +291,11 @@ pub(super) fn encode_transfer_outcome(response: &TransferLeaderResponse<TypeConf
             })
         }
         Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-            let ids = WireLogIds {
-                expected: to_wire(expected),
-                actual: to_wire(actual),
-            };
+            let ids = WireLogIds { expected: to_wire(expected), actual: to_wire(actual) };
             WireTransferred::LogNotFlushed(ids)
         }
     };
-    WireTransferOutcome {
-        outcome: Some(outcome),
-    }
-    .encode_to_vec()
-    .into()
+    WireTransferOutcome { outcome: Some(outcome) }.encode_to_vec().into()
 }
 
 pub(super) fn decode_transfer_outcome(
@@ -354,10 +338,7 @@ mod tests {
     #[test]
     fn append_messages_round_trip() {
         let payload = EntryPayload::Normal(Command::new(Bytes::from_static(b"x")));
-        let entries = vec![Entry {
-            log_id: log_id(5, 8),
-            payload,
-        }];
+        let entries = vec![Entry { log_id: log_id(5, 8), payload }];
         let request = AppendEntriesRequest {
             vote: vote(),
             prev_log_id: Some(log_id(4, 7)),
@@ -374,10 +355,7 @@ mod tests {
             Ok(Some(log_id(5, 8))),
             Ok(None),
             Ok(Some(log_id(1, 0))),
-            Err(AppendError::Conflict {
-                log_id: log_id(4, 7),
-                hint: None,
-            }),
+            Err(AppendError::Conflict { log_id: log_id(4, 7), hint: None }),
             Err(AppendError::HigherVote(vote())),
         ] {
             let encoded = encode_append_outcome(&outcome, last_of(&request));
@@ -404,19 +382,10 @@ mod tests {
         assert_eq!(decode_transfer(encode_transfer(&request)), Ok(request));
         for outcome in [
             Ok(()),
-            Err(TransferLeaderError::VoteChanged {
-                expected: vote(),
-                actual: Vote::new(9, ReplicaId(1)),
-            }),
-            Err(TransferLeaderError::LogNotFlushed {
-                expected: Some(log_id(2, 1)),
-                actual: None,
-            }),
+            Err(TransferLeaderError::VoteChanged { expected: vote(), actual: Vote::new(9, ReplicaId(1)) }),
+            Err(TransferLeaderError::LogNotFlushed { expected: Some(log_id(2, 1)), actual: None }),
         ] {
-            assert_eq!(
-                decode_transfer_outcome(encode_transfer_outcome(&outcome)),
-                Ok(outcome)
-            );
+            assert_eq!(decode_transfer_outcome(encode_transfer_outcome(&outcome)), Ok(outcome));
         }
     }
 

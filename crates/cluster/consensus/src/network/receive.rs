@@ -56,12 +56,7 @@ impl SnapshotReceiver {
 impl Transfer {
     fn begin(chunk: &WireChunk, store: &Arc<SnapshotStore>) -> Result<Self, Error> {
         let WireChunk { sender, transfer, .. } = *chunk;
-        Ok(Self {
-            sender,
-            transfer,
-            next: 0,
-            incoming: IncomingSnapshot::begin(Arc::clone(store))?,
-        })
+        Ok(Self { sender, transfer, next: 0, incoming: IncomingSnapshot::begin(Arc::clone(store))? })
     }
 
     fn is_followed_by(&self, chunk: &WireChunk) -> bool {
@@ -70,7 +65,5 @@ impl Transfer {
 }
 
 fn malformed(detail: &str) -> Error {
-    Error::Malformed {
-        detail: detail.to_owned(),
-    }
+    Error::Malformed { detail: detail.to_owned() }
 }

@@ -32,9 +32,9 @@ impl<M: Machine> Group<M> {
             PeerCallKind::Vote => self.serve_vote(call.payload).await,
             PeerCallKind::TransferLeader => self.serve_transfer(call.payload).await,
             PeerCallKind::Snapshot => self.serve_chunk(call.payload).await,
-            PeerCallKind::Ping => Err(Error::Malformed {
-                detail: "a ping must address a node, not a replica".to_owned(),
-            }),
+            PeerCallKind::Ping => {
+                Err(Error::Malformed { detail: "a ping must address a node, not a replica".to_owned() })
+            }
         }
     }
 
@@ -45,13 +45,8 @@ impl<M: Machine> Group<M> {
         // entries which the later leader has overwritten. A leader commits only by entries of its own term (Raft §5.4.2),
         // so any other commit can wait. `has_quorum` relies on that too.
         let term = request.vote.leader_id.term;
-        request
-            .leader_commit
-            .take_if(|commit| commit.leader_id.term != term);
-        let ids = request
-            .prev_log_id
-            .iter()
-            .chain(request.entries.iter().map(|entry| &entry.log_id));
+        request.leader_commit.take_if(|commit| commit.leader_id.term != term);
+        let ids = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
         self.check_leader_claim(&LeaderClaim {
             vote: request.vote,
             lineage: &lineage,
@@ -63,11 +58,7 @@ impl<M: Machine> Group<M> {
             self.check_space()?;
         }
         let last = messages::last_of(&request);
-        let response = self
-            .raft
-            .append_entries(request)
-            .await
-            .map_err(|error| self.stopped(error))?;
+        let response = self.raft.append_entries(request).await.map_err(|error| self.stopped(error))?;
         // Only after handling the message: the ticker must not see the lease that it renews as expired.
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.on_leader_message();
@@ -76,11 +67,7 @@ impl<M: Machine> Group<M> {
     }
 
     async fn serve_vote(&self, payload: Bytes) -> Result<Bytes> {
-        let VoteCall {
-            mut request,
-            is_pre_vote,
-            is_transfer,
-        } = messages::decode_vote(payload)?;
+        let VoteCall { mut request, is_pre_vote, is_transfer } = messages::decode_vote(payload)?;
         if self.withholds_votes() && !is_transfer {
             return Err(Error::VoteWithheld);
         }
@@ -93,23 +80,14 @@ impl<M: Machine> Group<M> {
             let is_previous = followed.leader_id.term + 1 == request.vote.leader_id.term;
             request.leadership_transfer_from = (followed.committed && is_previous).then_some(followed);
         }
-        let response = if is_pre_vote {
-            self.raft.pre_vote(request).await
-        } else {
-            self.raft.vote(request).await
-        };
-        Ok(messages::encode_vote_outcome(
-            &response.map_err(|error| self.stopped(error))?,
-        ))
+        let response =
+            if is_pre_vote { self.raft.pre_vote(request).await } else { self.raft.vote(request).await };
+        Ok(messages::encode_vote_outcome(&response.map_err(|error| self.stopped(error))?))
     }
 
     async fn serve_transfer(&self, payload: Bytes) -> Result<Bytes> {
         let request = messages::decode_transfer(payload)?;
-        let response = self
-            .raft
-            .handle_transfer_leader(request)
-            .await
-            .map_err(|error| self.fatal(error))?;
+        let response = self.raft.handle_transfer_leader(request).await.map_err(|error| self.fatal(error))?;
         self.on_leader_message();
         Ok(messages::encode_transfer_outcome(&response))
     }
@@ -128,12 +106,9 @@ impl<M: Machine> Group<M> {
             Received::Partial => None,
             Received::Complete(vote, snapshot) => Some(self.install(vote, snapshot).await?),
         };
-        Ok(WireChunkOutcome {
-            vote: vote.as_ref().map(WireVote::from),
-            accepts_batches: true,
-        }
-        .encode_to_vec()
-        .into())
+        Ok(WireChunkOutcome { vote: vote.as_ref().map(WireVote::from), accepts_batches: true }
+            .encode_to_vec()
+            .into())
     }
 
     /// Has openraft install a snapshot, and returns this replica's vote afterwards.
@@ -158,9 +133,7 @@ impl<M: Machine> Group<M> {
     fn stopped(&self, error: RaftError<TypeConfig>) -> Error {
         match error {
             RaftError::Fatal(fatal) => self.fatal(fatal),
-            RaftError::APIError(error) => Error::Failed {
-                detail: error.to_string(),
-            },
+            RaftError::APIError(error) => Error::Failed { detail: error.to_string() },
         }
     }
 }

@@ -20,10 +20,7 @@ pub(crate) struct SnapshotThrottle {
 
 impl SnapshotThrottle {
     pub(crate) fn new(bytes_per_second: NonZeroU64) -> Self {
-        Self {
-            pacer: Pacer::new(bytes_per_second),
-            node_locks: Mutex::default(),
-        }
+        Self { pacer: Pacer::new(bytes_per_second), node_locks: Mutex::default() }
     }
 
     /// Waits until no other snapshot is being sent to the node. None starts while the guard is held.

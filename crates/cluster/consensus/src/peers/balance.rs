@@ -18,10 +18,7 @@ pub(super) struct LeaderBalancer {
 
 impl LeaderBalancer {
     pub(super) fn new(now: Instant) -> Self {
-        Self {
-            ready: BTreeMap::new(),
-            next_at: now,
-        }
+        Self { ready: BTreeMap::new(), next_at: now }
     }
 
     /// Takes the groups whose preferred replica is ready now and returns the one to transfer: one that has been ready
@@ -33,8 +30,7 @@ impl LeaderBalancer {
         settled: Duration,
         interval: Duration,
     ) -> Option<(GroupId, ReplicaId)> {
-        self.ready
-            .retain(|group, (replica, _)| ready.get(group) == Some(replica));
+        self.ready.retain(|group, (replica, _)| ready.get(group) == Some(replica));
         for (group, replica) in ready {
             self.ready.entry(*group).or_insert((*replica, now));
         }
@@ -44,11 +40,7 @@ impl LeaderBalancer {
         let settled = |(_, (_, since)): &(&GroupId, &(ReplicaId, Instant))| {
             now.saturating_duration_since(*since) >= settled
         };
-        let oldest = self
-            .ready
-            .iter()
-            .filter(settled)
-            .min_by_key(|(_, (_, since))| *since);
+        let oldest = self.ready.iter().filter(settled).min_by_key(|(_, (_, since))| *since);
         let (group, replica) = oldest.map(|(group, (replica, _))| (*group, *replica))?;
         self.ready.remove(&group);
         self.next_at = now + interval;
@@ -90,9 +82,6 @@ mod tests {
         assert_eq!(balance.choose(at(9), &ready, SETTLED, INTERVAL), None);
         let other = BTreeMap::from([(GroupId(1), ReplicaId(8))]);
         assert_eq!(balance.choose(at(10), &other, SETTLED, INTERVAL), None);
-        assert_eq!(
-            balance.choose(at(15), &other, SETTLED, INTERVAL),
-            Some((GroupId(1), ReplicaId(8)))
-        );
+        assert_eq!(balance.choose(at(15), &other, SETTLED, INTERVAL), Some((GroupId(1), ReplicaId(8))));
     }
 }

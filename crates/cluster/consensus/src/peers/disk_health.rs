@@ -29,11 +29,7 @@ impl DiskHealth {
             self.slow = Some((now, self.slow.map_or(stall, |(_, longest)| longest.max(stall))));
         }
         self.slow.take_if(|(at, _)| now >= *at + RECOVERED_AFTER);
-        self.hung_at = self
-            .hang()
-            .map(|_| now)
-            .or(self.hung_at)
-            .filter(|at| now < *at + TRUSTED_AFTER);
+        self.hung_at = self.hang().map(|_| now).or(self.hung_at).filter(|at| now < *at + TRUSTED_AFTER);
         match (before, self.hang()) {
             (None, Some(stall)) => tracing::warn!(
                 seconds = stall.as_secs(),
@@ -50,9 +46,7 @@ impl DiskHealth {
 
     /// Returns the age of the longest call, while the disk is hung.
     pub(super) fn hang(&self) -> Option<Duration> {
-        self.slow
-            .map(|(_, longest)| longest)
-            .filter(|longest| *longest >= HUNG_AFTER)
+        self.slow.map(|(_, longest)| longest).filter(|longest| *longest >= HUNG_AFTER)
     }
 
     pub(super) fn has_hung_lately(&self) -> bool {

@@ -44,11 +44,7 @@ pub(super) type QuiesceLists = BTreeMap<NodeId, Arc<QuiesceList>>;
 
 impl QuiesceList {
     pub(super) fn new(quiesced: Vec<WireQuiesced>, is_settled: bool) -> Self {
-        Self {
-            digest: digest(&quiesced),
-            quiesced,
-            is_settled,
-        }
+        Self { digest: digest(&quiesced), quiesced, is_settled }
     }
 }
 
@@ -64,12 +60,7 @@ pub(super) struct IdleRound {
 impl IdleRound {
     /// Caches a round's result at the given activity count.
     pub(super) fn new(activity: u64, nodes: Vec<(NodeId, PeerHealth)>, lists: Arc<QuiesceLists>) -> Self {
-        Self {
-            activity,
-            nodes,
-            lists,
-            rounds: 0,
-        }
+        Self { activity, nodes, lists, rounds: 0 }
     }
 
     /// Starts another round and returns whether it may skip the scan.

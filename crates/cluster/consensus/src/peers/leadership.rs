@@ -51,10 +51,7 @@ impl Peers {
             Some(group.transfer_leadership(to))
         });
         let transfers: Vec<_> = transfers.collect();
-        futures::stream::iter(transfers)
-            .buffer_unordered(CONCURRENT_TRANSFERS)
-            .collect::<()>()
-            .await;
+        futures::stream::iter(transfers).buffer_unordered(CONCURRENT_TRANSFERS).collect::<()>().await;
     }
 
     /// Returns the groups whose preferred replica, or its substitute, is ready to take over, with that replica.
@@ -68,8 +65,7 @@ impl Peers {
             } else {
                 preferred
             };
-            self.may_take_over(observed, group.replica(), to)
-                .then_some((group.group(), to))
+            self.may_take_over(observed, group.replica(), to).then_some((group.group(), to))
         });
         ready.collect()
     }

@@ -62,11 +62,7 @@ impl LivenessTable {
     /// Starts a round and returns each node's health.
     pub(super) fn round(&mut self) -> Vec<(NodeId, PeerHealth)> {
         for peer in self.nodes.values_mut() {
-            peer.missed = if peer.heard {
-                0
-            } else {
-                peer.missed.saturating_add(1)
-            };
+            peer.missed = if peer.heard { 0 } else { peer.missed.saturating_add(1) };
             peer.silent = peer.silent.saturating_add(1);
             peer.heard = false;
         }
@@ -104,10 +100,7 @@ impl LivenessTable {
 
     /// Returns whether a node's disk is slow, or `None` unless it is a live peer.
     pub(super) fn is_disk_slow(&self, node: NodeId) -> Option<bool> {
-        self.nodes
-            .get(&node)
-            .filter(|_| !self.is_dead(node))
-            .map(|peer| peer.is_disk_slow)
+        self.nodes.get(&node).filter(|_| !self.is_dead(node)).map(|peer| peer.is_disk_slow)
     }
 
     /// Records the result of a ping.
@@ -162,10 +155,7 @@ impl LivenessTable {
 
     /// Returns the live nodes that decline leadership.
     pub(super) fn declining(&self) -> impl Iterator<Item = NodeId> {
-        let declining = self
-            .nodes
-            .iter()
-            .filter(|(node, peer)| peer.declines && !self.is_dead(**node));
+        let declining = self.nodes.iter().filter(|(node, peer)| peer.declines && !self.is_dead(**node));
         declining.map(|(node, _)| *node)
     }
 

@@ -57,12 +57,7 @@ impl Peers {
             if total <= self.options.log_bytes_max {
                 break;
             }
-            tracing::debug!(
-                group = replica.group().0,
-                bytes,
-                total,
-                "trimming the log of a group"
-            );
+            tracing::debug!(group = replica.group().0, bytes, total, "trimming the log of a group");
             trims.push(replica.trim_log(recent));
             total -= bytes;
         }

@@ -68,11 +68,7 @@ impl WireQuiesced {
     }
 
     pub(super) fn quiesce_point(&self) -> QuiescePoint {
-        QuiescePoint {
-            term: self.term,
-            leader: ReplicaId(self.leader),
-            last_index: self.last_index,
-        }
+        QuiescePoint { term: self.term, leader: ReplicaId(self.leader), last_index: self.last_index }
     }
 }
 
@@ -90,12 +86,7 @@ mod tests {
 
     #[test]
     fn digest_covers_every_field() {
-        let one = WireQuiesced {
-            group: 1,
-            term: 2,
-            leader: 3,
-            last_index: 4,
-        };
+        let one = WireQuiesced { group: 1, term: 2, leader: 3, last_index: 4 };
         let lists = [
             vec![],
             vec![one],
@@ -112,12 +103,7 @@ mod tests {
     /// Two releases must compute the same digest during a rolling upgrade.
     #[test]
     fn digest_is_stable() {
-        let one = WireQuiesced {
-            group: 1,
-            term: 2,
-            leader: 3,
-            last_index: 4,
-        };
+        let one = WireQuiesced { group: 1, term: 2, leader: 3, last_index: 4 };
         assert_eq!(
             digest(&[one]),
             xxh3_64(&{

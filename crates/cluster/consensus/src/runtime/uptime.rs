@@ -68,11 +68,7 @@ impl UptimeInstant {
 
 impl openraft::Instant for UptimeInstant {
     fn now() -> Self {
-        Self(
-            OF_THIS_TASK
-                .try_with(|uptime| uptime())
-                .unwrap_or_else(|_| of_timers()),
-        )
+        Self(OF_THIS_TASK.try_with(|uptime| uptime()).unwrap_or_else(|_| of_timers()))
     }
 
     fn checked_add(&self, duration: Duration) -> Option<Self> {

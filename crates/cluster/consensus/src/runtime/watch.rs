@@ -32,10 +32,7 @@ pub(crate) struct Receiver<T> {
 impl<T> Shared<T> {
     fn receiver(self: &Arc<Self>, seen: u64) -> Receiver<T> {
         self.receivers.fetch_add(1, Ordering::Relaxed);
-        Receiver {
-            shared: Arc::clone(self),
-            seen,
-        }
+        Receiver { shared: Arc::clone(self), seen }
     }
 
     fn version(&self) -> u64 {

@@ -64,10 +64,7 @@ impl SnapshotBuild {
         // Only after the header: a snapshot that is installed in between is then the base, and not one that it replaced.
         let previous = store.current().filter(|_| !store.is_damaged());
         let mut changed = changed_since(&tables, previous.as_deref())?;
-        let base = match previous
-            .map(|stored| Base::open(&store, stored, &changed))
-            .transpose()
-        {
+        let base = match previous.map(|stored| Base::open(&store, stored, &changed)).transpose() {
             Err(error @ SnapshotError::Damaged { .. }) => {
                 tracing::warn!(%error, "failed to read the previous snapshot; writing a complete one");
                 changed = changed_since(&tables, None)?;
@@ -165,31 +162,18 @@ impl SnapshotBuild {
     }
 
     fn may_stay(&self, part: &Part) -> bool {
-        self.base
-            .as_ref()
-            .is_some_and(|base| base.dense_packs.contains(&part.pack))
+        self.base.as_ref().is_some_and(|base| base.dense_packs.contains(&part.pack))
     }
 
     fn begin_capture(&mut self, subject: Subject) -> Result<(), SnapshotError> {
-        let superseded = self
-            .base
-            .as_mut()
-            .map(|base| std::mem::take(&mut base.superseded));
-        let reusable = superseded
-            .into_iter()
-            .flatten()
-            .filter(|part| self.may_stay(part));
-        let reusable = reusable
-            .map(|part| ((part.length as usize, part.crc), part))
-            .collect();
+        let superseded = self.base.as_mut().map(|base| std::mem::take(&mut base.superseded));
+        let reusable = superseded.into_iter().flatten().filter(|part| self.may_stay(part));
+        let reusable = reusable.map(|part| ((part.length as usize, part.crc), part)).collect();
         // A subject that has been deleted meanwhile is omitted: replay deletes it again.
         let index = self.tables.begin_capture(&subject)?;
         self.running = index.map(|index| Running {
             subject,
-            section: Section {
-                index,
-                parts: Vec::new(),
-            },
+            section: Section { index, parts: Vec::new() },
             cutter: Cutter::default(),
             reusable,
         });
@@ -197,9 +181,8 @@ impl SnapshotBuild {
     }
 
     fn capture_more(&mut self, mut running: Running) -> Result<(), SnapshotError> {
-        let replaced = || SnapshotError::Incomplete {
-            detail: "the tables were replaced during the build".to_owned(),
-        };
+        let replaced =
+            || SnapshotError::Incomplete { detail: "the tables were replaced during the build".to_owned() };
         let captured = self.tables.captured_rows(PART_BYTES)?.ok_or_else(replaced)?;
         for rows in running.cutter.cut(captured.rows, captured.is_last) {
             let bytes = pack::encode_rows(&running.subject, rows);
@@ -242,9 +225,7 @@ impl SnapshotBuild {
     }
 
     fn writer(&mut self) -> &mut SnapshotWriter {
-        self.writer
-            .as_mut()
-            .expect("invariant: a finished build takes no step")
+        self.writer.as_mut().expect("invariant: a finished build takes no step")
     }
 
     fn finish(&mut self) -> Result<Arc<StoredSnapshot>, SnapshotError> {
@@ -271,9 +252,8 @@ impl Base {
         let mut changed = changed.iter().rev().peekable();
         stored.manifest.scan(|subject, section| {
             while changed.next_if(|(other, _)| other < subject).is_some() {}
-            let is_unchanged = changed
-                .peek()
-                .is_none_or(|(other, index)| other != subject || *index == section.index);
+            let is_unchanged =
+                changed.peek().is_none_or(|(other, index)| other != subject || *index == section.index);
             // Most parts of a large subject outlive a change. The next snapshot counts those that do not.
             if is_unchanged || section.parts.len() > 1 {
                 for part in &section.parts {
@@ -289,13 +269,7 @@ impl Base {
             }
         }
         let mut sections = stored.manifest.sections();
-        Ok(Self {
-            _stored: stored,
-            next: sections.read()?,
-            sections,
-            superseded: Vec::new(),
-            dense_packs,
-        })
+        Ok(Self { _stored: stored, next: sections.read()?, sections, superseded: Vec::new(), dense_packs })
     }
 }
 

@@ -54,20 +54,17 @@ impl SnapshotError {
         match self {
             Self::Disk(error) => match &**error {
                 // After a failed fsync it is unknown what is durable.
-                disk::Error::NoSpace {
-                    operation: Operation::Sync | Operation::Directory,
-                    ..
-                } => ErrorKind::Fault,
-                disk::Error::Io {
-                    operation: Operation::Create | Operation::Open,
-                    source,
-                    ..
-                } if matches!(source.raw_os_error(), Some(EMFILE | ENFILE)) => ErrorKind::Transient,
+                disk::Error::NoSpace { operation: Operation::Sync | Operation::Directory, .. } => {
+                    ErrorKind::Fault
+                }
+                disk::Error::Io { operation: Operation::Create | Operation::Open, source, .. }
+                    if matches!(source.raw_os_error(), Some(EMFILE | ENFILE)) =>
+                {
+                    ErrorKind::Transient
+                }
                 error => disk_kind(error.kind()),
             },
-            Self::Tables {
-                engine: Some(error), ..
-            } if error.is_retryable() => ErrorKind::Transient,
+            Self::Tables { engine: Some(error), .. } if error.is_retryable() => ErrorKind::Transient,
             Self::Incomplete { .. } => ErrorKind::Transient,
             Self::Damaged { .. } | Self::UnknownVersion { .. } | Self::Tables { .. } => ErrorKind::Fault,
         }
@@ -79,10 +76,7 @@ impl SnapshotError {
     }
 
     pub(super) fn damaged(file: &disk::DiskPath, detail: impl Into<String>) -> Self {
-        Self::Damaged {
-            file: file.to_string(),
-            detail: detail.into(),
-        }
+        Self::Damaged { file: file.to_string(), detail: detail.into() }
     }
 }
 

@@ -17,20 +17,12 @@ pub(crate) struct SnapshotHandle {
 impl SnapshotHandle {
     /// Returns a handle on a snapshot that the store has published.
     pub(crate) fn published(store: Arc<SnapshotStore>, stored: Arc<StoredSnapshot>) -> Self {
-        Self {
-            store,
-            stored,
-            staged: None,
-        }
+        Self { store, stored, staged: None }
     }
 
     /// Returns a handle on a snapshot that is complete but not yet published.
     pub(super) fn staged(store: Arc<SnapshotStore>, staged: StagedSnapshot) -> Self {
-        Self {
-            store,
-            stored: Arc::clone(&staged.stored),
-            staged: Some(Arc::new(staged)),
-        }
+        Self { store, stored: Arc::clone(&staged.stored), staged: Some(Arc::new(staged)) }
     }
 
     /// Durably makes the snapshot the current one of `store`.

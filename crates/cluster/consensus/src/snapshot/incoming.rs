@@ -120,7 +120,5 @@ impl PartReceiver {
 }
 
 fn incomplete(detail: &str) -> SnapshotError {
-    SnapshotError::Incomplete {
-        detail: detail.to_owned(),
-    }
+    SnapshotError::Incomplete { detail: detail.to_owned() }
 }

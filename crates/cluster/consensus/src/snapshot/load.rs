@@ -18,9 +18,7 @@ pub(crate) fn load(
     tables: &GroupTables,
 ) -> Result<(), SnapshotError> {
     tables.reset()?;
-    let head = stored
-        .manifest
-        .scan(|subject, section| load_section(store, subject, section, tables))?;
+    let head = stored.manifest.scan(|subject, section| load_section(store, subject, section, tables))?;
     let mut batch = Batch::new();
     let header = Subject::header();
     for (key, value) in &head.header.rows {

@@ -113,10 +113,7 @@ struct WirePart {
 impl Head {
     /// Returns the fields that precede the sections.
     pub(super) fn encode(&self) -> Vec<u8> {
-        let row = |(key, value): &(Bytes, Bytes)| WireRow {
-            key: key.clone(),
-            value: value.clone(),
-        };
+        let row = |(key, value): &(Bytes, Bytes)| WireRow { key: key.clone(), value: value.clone() };
         let wire = WireManifest {
             last: self.state.last.as_ref().map(WireLogId::from),
             membership: Some(WireStoredMembership::from(&self.state.membership)),
@@ -134,20 +131,10 @@ impl Head {
             return Err(DecodeError::UnknownKind("a manifest"));
         }
         let membership = wire.membership.ok_or(DecodeError::MissingField("a manifest"))?;
-        let rows = wire
-            .header_rows
-            .into_iter()
-            .map(|row| (row.key, row.value))
-            .collect();
+        let rows = wire.header_rows.into_iter().map(|row| (row.key, row.value)).collect();
         Ok(Self {
-            state: AppliedState {
-                last: wire.last.map(LogId::from),
-                membership: membership.try_into()?,
-            },
-            header: Header {
-                index: wire.header_index,
-                rows,
-            },
+            state: AppliedState { last: wire.last.map(LogId::from), membership: membership.try_into()? },
+            header: Header { index: wire.header_index, rows },
         })
     }
 }
@@ -166,11 +153,7 @@ impl Section {
             index: self.index,
             parts: self.parts.iter().map(part).collect(),
         };
-        WireManifest {
-            sections: vec![section],
-            ..WireManifest::default()
-        }
-        .encode_to_vec()
+        WireManifest { sections: vec![section], ..WireManifest::default() }.encode_to_vec()
     }
 
     /// Decodes the value of a field.
@@ -184,13 +167,7 @@ impl Section {
             crc: part.crc,
         };
         let parts = wire.parts.into_iter().map(part).collect();
-        Ok((
-            subject,
-            Self {
-                index: wire.index,
-                parts,
-            },
-        ))
+        Ok((subject, Self { index: wire.index, parts }))
     }
 }
 
@@ -210,20 +187,13 @@ impl FieldPrefix {
             WireType::StartGroup | WireType::EndGroup => return None,
         };
         let start = bytes.len() - rest.len();
-        Some(Self {
-            section_start: (tag == SECTION_TAG).then_some(start),
-            end: start.checked_add(length)?,
-        })
+        Some(Self { section_start: (tag == SECTION_TAG).then_some(start), end: start.checked_add(length)? })
     }
 }
 
 /// Returns the field that follows the sections.
 pub(super) fn encode_version(version: u32) -> Vec<u8> {
-    WireManifest {
-        version,
-        ..WireManifest::default()
-    }
-    .encode_to_vec()
+    WireManifest { version, ..WireManifest::default() }.encode_to_vec()
 }
 
 pub(super) fn encode_file_header(version: u32, crc: u32) -> Vec<u8> {
@@ -245,10 +215,7 @@ pub(super) fn decode_file_header(
         return Err(SnapshotError::damaged(path, "not a manifest"));
     }
     if !(1..=version_max).contains(&version) {
-        return Err(SnapshotError::UnknownVersion {
-            file: path.to_string(),
-            version,
-        });
+        return Err(SnapshotError::UnknownVersion { file: path.to_string(), version });
     }
     Ok(number(12))
 }

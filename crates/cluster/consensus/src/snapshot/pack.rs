@@ -38,12 +38,7 @@ pub(super) struct PackWriter {
 impl PackWriter {
     pub(super) fn create(disk: &dyn Disk, directory: &DiskPath, id: u64) -> Result<Self, SnapshotError> {
         let file = disk.create_new(&pack_path(directory, id)?)?;
-        Ok(Self {
-            id,
-            file,
-            written: 0,
-            buffer: Vec::new(),
-        })
+        Ok(Self { id, file, written: 0, buffer: Vec::new() })
     }
 
     /// Adds encoded rows.
@@ -56,12 +51,7 @@ impl PackWriter {
         }
         let offset = self.written + self.buffer.len() as u64;
         self.append(bytes)?;
-        Ok(Part {
-            pack: self.id,
-            offset,
-            length,
-            crc: crc32c::crc32c(bytes),
-        })
+        Ok(Part { pack: self.id, offset, length, crc: crc32c::crc32c(bytes) })
     }
 
     /// Adds bytes that are not a part.
@@ -89,15 +79,10 @@ pub(super) fn read_part(disk: &dyn Disk, directory: &DiskPath, part: &Part) -> R
         return Err(SnapshotError::damaged(&path, "a part exceeds the size limit"));
     }
     let mut bytes = vec![0; part.length as usize];
-    let read = disk
-        .open(&path)
-        .and_then(|file| file.read_exact_at(&mut bytes, part.offset));
+    let read = disk.open(&path).and_then(|file| file.read_exact_at(&mut bytes, part.offset));
     match read {
         Ok(()) if crc32c::crc32c(&bytes) == part.crc => Ok(bytes.into()),
-        Ok(()) => Err(SnapshotError::damaged(
-            &path,
-            format!("checksum mismatch at byte {}", part.offset),
-        )),
+        Ok(()) => Err(SnapshotError::damaged(&path, format!("checksum mismatch at byte {}", part.offset))),
         Err(disk::Error::NotFound { .. }) => Err(SnapshotError::damaged(&path, "the file is missing")),
         Err(disk::Error::PastEnd { .. }) => Err(SnapshotError::damaged(&path, "the file is too short")),
         Err(error) => Err(error.into()),
@@ -106,18 +91,8 @@ pub(super) fn read_part(disk: &dyn Disk, directory: &DiskPath, part: &Part) -> R
 
 /// Encodes rows of a subject for a part.
 pub(super) fn encode_rows(subject: &Subject, rows: Vec<kv::Row>) -> Vec<u8> {
-    let rows = rows
-        .into_iter()
-        .map(|row| WireRow {
-            key: row.key,
-            value: row.value,
-        })
-        .collect();
-    WirePartRows {
-        subject: subject.name().clone(),
-        rows,
-    }
-    .encode_to_vec()
+    let rows = rows.into_iter().map(|row| WireRow { key: row.key, value: row.value }).collect();
+    WirePartRows { subject: subject.name().clone(), rows }.encode_to_vec()
 }
 
 /// Decodes rows and checks that they are the subject's.
@@ -134,6 +109,5 @@ pub(super) fn pack_path(directory: &DiskPath, id: u64) -> Result<DiskPath, Snaps
 }
 
 pub(super) fn parse_pack_name(name: &str) -> Option<u64> {
-    name.strip_prefix("pack-")
-        .and_then(|id| u64::from_str_radix(id, 16).ok())
+    name.strip_prefix("pack-").and_then(|id| u64::from_str_radix(id, 16).ok())
 }

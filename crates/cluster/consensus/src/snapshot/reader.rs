@@ -57,30 +57,15 @@ impl ManifestFile {
         let mut header = [0; FILE_HEADER_BYTES];
         file.read_exact_at(&mut header, 0)?;
         let crc = manifest::decode_file_header(&path, &header, version_max)?;
-        Ok(Self {
-            path,
-            file,
-            length,
-            crc,
-            version_max,
-        })
+        Ok(Self { path, file, length, crc, version_max })
     }
 
     pub(super) fn chunks(&self) -> ChunkReader {
-        ChunkReader {
-            manifest: self.clone(),
-            offset: FILE_HEADER_BYTES as u64,
-            crc: 0,
-        }
+        ChunkReader { manifest: self.clone(), offset: FILE_HEADER_BYTES as u64, crc: 0 }
     }
 
     pub(super) fn sections(&self) -> SectionReader {
-        SectionReader {
-            chunks: self.chunks(),
-            buffer: BytesMut::new(),
-            head: Vec::new(),
-            last: None,
-        }
+        SectionReader { chunks: self.chunks(), buffer: BytesMut::new(), head: Vec::new(), last: None }
     }
 
     /// Verifies the whole manifest, passing each section to `visit`, and returns its head.
@@ -147,11 +132,7 @@ impl SectionReader {
     fn decode(&mut self, bytes: Bytes) -> Result<(Subject, Section), SnapshotError> {
         let file = &self.chunks.manifest;
         let (subject, section) = Section::decode(bytes).map_err(|error| file.damaged(error))?;
-        if self
-            .last
-            .replace(subject.clone())
-            .is_some_and(|last| last >= subject)
-        {
+        if self.last.replace(subject.clone()).is_some_and(|last| last >= subject) {
             return Err(file.damaged("the sections are out of order"));
         }
         Ok((subject, section))

@@ -92,18 +92,13 @@ impl SnapshotStore {
             };
         let current = current.map(Arc::new);
         let present = names.iter().filter_map(|name| pack::parse_pack_name(name));
-        let newest = present
-            .chain(current.iter().flat_map(|stored| &stored.packs).copied())
-            .max();
+        let newest = present.chain(current.iter().flat_map(|stored| &stored.packs).copied()).max();
         let store = Self {
             disk,
             directory,
             formats,
             next_pack: AtomicU64::new(newest.map_or(1, |id| id.saturating_add(1))),
-            inner: Mutex::new(Inner {
-                current,
-                ..Inner::default()
-            }),
+            inner: Mutex::new(Inner { current, ..Inner::default() }),
             publishing: Mutex::default(),
             is_damaged: AtomicBool::new(manifest_damage.is_some()),
             manifest_damage,
@@ -124,11 +119,7 @@ impl SnapshotStore {
             let error = self.manifest_damage.clone().unwrap_or(missing);
             return Ok(is_needed.then_some(error));
         };
-        match current
-            .packs
-            .iter()
-            .try_for_each(|id| self.pack_bytes(*id).map(drop))
-        {
+        match current.packs.iter().try_for_each(|id| self.pack_bytes(*id).map(drop)) {
             Err(error @ SnapshotError::Damaged { .. }) => Ok(Some(error)),
             checked => checked.map(|()| None),
         }
@@ -173,10 +164,7 @@ impl SnapshotStore {
         };
         let found = ManifestFile::open(path, file, self.formats.snapshot_version_max())?;
         if found.crc != current.manifest.crc || found.length != current.manifest.length {
-            return Err(SnapshotError::damaged(
-                &found.path,
-                "its header or length has changed",
-            ));
+            return Err(SnapshotError::damaged(&found.path, "its header or length has changed"));
         }
         Ok(Some(current))
     }
@@ -244,10 +232,7 @@ impl SnapshotStore {
     pub(super) fn create_draft(self: &Arc<Self>) -> Result<(PackWriter, Draft), SnapshotError> {
         let id = self.next_pack.fetch_add(1, Ordering::Relaxed);
         self.inner.lock().writing.insert(id);
-        let draft = Draft {
-            store: Arc::clone(self),
-            id,
-        };
+        let draft = Draft { store: Arc::clone(self), id };
         Ok((PackWriter::create(&*self.disk, &self.directory, id)?, draft))
     }
 
@@ -351,11 +336,7 @@ fn read_manifest(
         packs.extend(section.parts.iter().map(|part| part.pack));
         Ok(())
     })?;
-    Ok(Some(StoredSnapshot {
-        state: head.state,
-        packs,
-        manifest,
-    }))
+    Ok(Some(StoredSnapshot { state: head.state, packs, manifest }))
 }
 
 fn remove_if_exists(disk: &dyn Disk, path: &DiskPath) -> Result<(), SnapshotError> {

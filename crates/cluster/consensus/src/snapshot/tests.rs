@@ -31,11 +31,7 @@ impl Replica {
     fn new() -> Self {
         let disk = Arc::new(SimDisk::new(1));
         let engine = MemoryEngine::new(ShardCount::new(1).expect("one shard"));
-        Self {
-            store: open(&disk),
-            disk,
-            tables: Arc::new(GroupTables::new(engine.table(TableId::new(1)))),
-        }
+        Self { store: open(&disk), disk, tables: Arc::new(GroupTables::new(engine.table(TableId::new(1)))) }
     }
 
     fn filled() -> Self {
@@ -54,10 +50,7 @@ impl Replica {
             tables::put_row(&mut batch, &subject, b"key", index.to_string().into());
             tables::put_subject_index(&mut batch, &subject, index);
         }
-        let state = AppliedState {
-            last: Some(log_id(1, index)),
-            ..AppliedState::default()
-        };
+        let state = AppliedState { last: Some(log_id(1, index)), ..AppliedState::default() };
         tables::put_applied(&mut batch, &state);
         self.tables.commit(&batch).expect("committed");
     }
@@ -86,14 +79,8 @@ impl Replica {
     }
 
     fn rows(&self) -> Vec<(Bytes, Bytes)> {
-        let rows = self
-            .tables
-            .table()
-            .range(&KeyRange::prefix(&[]), Direction::Forward)
-            .expect("read");
-        rows.map(|row| row.expect("read"))
-            .map(|row| (row.key, row.value))
-            .collect()
+        let rows = self.tables.table().range(&KeyRange::prefix(&[]), Direction::Forward).expect("read");
+        rows.map(|row| row.expect("read")).map(|row| (row.key, row.value)).collect()
     }
 
     /// Returns the rows that a start without tables loads.
@@ -183,23 +170,15 @@ fn invalid_transfer_is_rejected_and_leaves_no_files() {
         (vec![huge_section], "invalid encoding"),
         (vec![edited(|wire| wire.version = 2)], "unknown kind"),
         (vec![edited(|wire| wire.sections.swap(7, 8))], "out of order"),
-        (
-            vec![edited(|wire| wire.sections.clear()), "rows".into()],
-            "more parts",
-        ),
+        (vec![edited(|wire| wire.sections.clear()), "rows".into()], "more parts"),
         (vec![valid.clone(), "rows".into()], "does not match"),
         (vec![valid.clone()], "parts are missing"),
     ];
     for (pieces, expected) in cases {
         let incoming = IncomingSnapshot::begin(receiver.store.clone()).expect("begun");
-        let added = pieces
-            .iter()
-            .try_fold(incoming, |incoming, bytes| incoming.add(bytes, true));
+        let added = pieces.iter().try_fold(incoming, |incoming, bytes| incoming.add(bytes, true));
         let error = added.and_then(IncomingSnapshot::finish).err().expect(expected);
-        assert!(
-            error.is_retryable() && error.to_string().contains(expected),
-            "{error}"
-        );
+        assert!(error.is_retryable() && error.to_string().contains(expected), "{error}");
         assert_eq!(receiver.files(), [""; 0]);
     }
 }

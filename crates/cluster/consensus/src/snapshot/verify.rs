@@ -38,10 +38,7 @@ impl ReplicaSnapshot {
     /// Prepares a verification.
     #[must_use]
     pub fn check(&self) -> SnapshotCheck {
-        SnapshotCheck {
-            store: Arc::clone(&self.0),
-            reader: None,
-        }
+        SnapshotCheck { store: Arc::clone(&self.0), reader: None }
     }
 
     /// Has the replica replace it with a complete snapshot of the tables.
@@ -104,11 +101,7 @@ pub fn verify_snapshot(
 ) -> Result<(), Error> {
     let store = Arc::new(SnapshotStore::open(disk, snapshot_directory(replica)?, formats)?);
     let purged = log.group(wal::GroupId(replica.0)).state()?.purged;
-    if let Some(error) = store
-        .manifest_damage
-        .clone()
-        .or(store.missing_file(purged.is_some())?)
-    {
+    if let Some(error) = store.manifest_damage.clone().or(store.missing_file(purged.is_some())?) {
         return Err(error.into());
     }
     let snapshot_end = store.position().map_or(0, |last| last.index + 1);

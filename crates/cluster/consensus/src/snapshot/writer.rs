@@ -32,13 +32,7 @@ impl SnapshotWriter {
     pub(super) fn begin(store: &Arc<SnapshotStore>, head: Head) -> Result<Self, SnapshotError> {
         let mut manifest = ManifestWriter::create(store)?;
         manifest.append(&head.encode())?;
-        Ok(Self {
-            store: Arc::clone(store),
-            state: head.state,
-            manifest,
-            pack: None,
-            packs: BTreeSet::new(),
-        })
+        Ok(Self { store: Arc::clone(store), state: head.state, manifest, pack: None, packs: BTreeSet::new() })
     }
 
     /// Adds encoded rows to the pack.
@@ -64,16 +58,10 @@ impl SnapshotWriter {
         let version = self.store.formats.snapshot_version();
         self.manifest.append(&manifest::encode_version(version))?;
         let (manifest, draft) = self.manifest.finish(&self.store)?;
-        manifest
-            .file
-            .write_all_at(&manifest::encode_file_header(version, manifest.crc), 0)?;
+        manifest.file.write_all_at(&manifest::encode_file_header(version, manifest.crc), 0)?;
         manifest.file.sync_data()?;
         Ok(StagedSnapshot {
-            stored: Arc::new(StoredSnapshot {
-                state: self.state,
-                packs: self.packs,
-                manifest,
-            }),
+            stored: Arc::new(StoredSnapshot { state: self.state, packs: self.packs, manifest }),
             manifest: draft,
             pack: self.pack.map(|(_, draft)| draft),
         })
@@ -84,11 +72,7 @@ impl ManifestWriter {
     pub(super) fn create(store: &Arc<SnapshotStore>) -> Result<Self, SnapshotError> {
         let (mut writer, draft) = store.create_draft()?;
         writer.append(&[0; FILE_HEADER_BYTES])?;
-        Ok(Self {
-            writer,
-            draft,
-            crc: 0,
-        })
+        Ok(Self { writer, draft, crc: 0 })
     }
 
     pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {

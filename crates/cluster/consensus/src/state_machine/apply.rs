@@ -136,8 +136,7 @@ impl Applier {
     pub(crate) fn record_snapshot_bytes(&self, bytes: u64) {
         let due = &self.snapshot_due;
         let bytes_max = due.bytes_min.saturating_mul(SNAPSHOT_DELAY_FACTOR_MAX);
-        due.bytes_due
-            .store((bytes / 2).clamp(due.bytes_min, bytes_max), Ordering::Relaxed);
+        due.bytes_due.store((bytes / 2).clamp(due.bytes_min, bytes_max), Ordering::Relaxed);
     }
 
     /// Waits until a snapshot is due.

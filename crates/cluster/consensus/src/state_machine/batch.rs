@@ -58,11 +58,8 @@ enum Payload<M: Machine> {
 
 impl<M: Machine> ErasedMachine for M {
     fn decode(self: Arc<Self>, entries: Vec<Entry>) -> Result<Box<dyn DecodedBatch>, Error> {
-        let mut batch = TypedBatch {
-            machine: self,
-            entries: Vec::with_capacity(entries.len()),
-            log_bytes: 0,
-        };
+        let mut batch =
+            TypedBatch { machine: self, entries: Vec::with_capacity(entries.len()), log_bytes: 0 };
         for entry in entries {
             batch.log_bytes += ENTRY_OVERHEAD_BYTES;
             let payload = match entry.payload {
@@ -106,11 +103,7 @@ impl<M: Machine> TypedBatch<M> {
 impl<M: Machine> DecodedBatch for TypedBatch<M> {
     fn cost(&self) -> CallCost {
         let is_short = |command| self.machine.cost(command) == CallCost::Short;
-        if self.commands().all(is_short) {
-            CallCost::Short
-        } else {
-            CallCost::Long
-        }
+        if self.commands().all(is_short) { CallCost::Short } else { CallCost::Long }
     }
 
     fn apply(&mut self, applier: &Applier, budget: CallCost) -> Result<Option<Vec<Outcome>>, Error> {
@@ -128,10 +121,7 @@ impl<M: Machine> DecodedBatch for TypedBatch<M> {
         };
         let mut outcomes = Vec::with_capacity(self.entries.len());
         for (id, payload) in self.entries.drain(..) {
-            if let Some(gap) = state
-                .last
-                .and_then(|last| LogGap::between(last.index + 1, id.index))
-            {
+            if let Some(gap) = state.last.and_then(|last| LogGap::between(last.index + 1, id.index)) {
                 return Err(Error::LogGap(gap));
             }
             if changes.rows.bytes() >= PENDING_BYTES_MAX {

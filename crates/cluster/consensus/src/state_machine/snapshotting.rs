@@ -28,10 +28,7 @@ impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
         let mut failures = 0;
         loop {
             let pause = BACKOFF.pause(failures);
-            match (
-                self.write_snapshot(self.snapshot_reserve_bytes).await,
-                &self.task_guard,
-            ) {
+            match (self.write_snapshot(self.snapshot_reserve_bytes).await, &self.task_guard) {
                 (Ok(stored), _) => return Ok(self.published(stored)),
                 (Err(Error::Snapshot(error)), Some(task_guard)) if error.is_retryable() => {
                     tracing::warn!(
@@ -80,13 +77,7 @@ impl StateMachine {
                 let at = stored.state.last;
                 let bytes = rest.written_bytes();
                 let reused_bytes = rest.reused_bytes();
-                tracing::debug!(
-                    group = self.applier.group.0,
-                    ?at,
-                    bytes,
-                    reused_bytes,
-                    "wrote a snapshot"
-                );
+                tracing::debug!(group = self.applier.group.0, ?at, bytes, reused_bytes, "wrote a snapshot");
                 self.applier.record_snapshot_bytes(bytes + reused_bytes);
                 return Ok(stored);
             }

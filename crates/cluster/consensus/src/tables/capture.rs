@@ -29,11 +29,7 @@ pub(super) struct Capture {
 impl Capture {
     pub(super) fn new(prefix: Vec<u8>) -> Self {
         let rest = KeyRange::prefix(&prefix);
-        Self {
-            prefix,
-            rest,
-            before: BTreeMap::new(),
-        }
+        Self { prefix, rest, before: BTreeMap::new() }
     }
 
     /// Saves the rows that `batch` is about to overwrite.
@@ -75,14 +71,8 @@ impl Capture {
             };
         }
         let prefix = self.prefix.len();
-        let rows = found.into_iter().map(|(key, value)| Row {
-            key: key.slice(prefix..),
-            value,
-        });
-        Ok(CapturedRows {
-            rows: rows.collect(),
-            is_last,
-        })
+        let rows = found.into_iter().map(|(key, value)| Row { key: key.slice(prefix..), value });
+        Ok(CapturedRows { rows: rows.collect(), is_last })
     }
 
     /// Reads the current rows. Also returns the last key read, or `None` at the end of the subject.

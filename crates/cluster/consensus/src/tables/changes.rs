@@ -45,10 +45,7 @@ impl ChangeNotes {
 
     /// Starts following a subject that was last changed at `index`. No batch may be between its note and its write.
     pub(super) fn follow(&mut self, subject: &Subject, index: u64) {
-        self.subjects.entry(subject.clone()).or_insert(Followed {
-            since: index,
-            keys: BTreeMap::new(),
-        });
+        self.subjects.entry(subject.clone()).or_insert(Followed { since: index, keys: BTreeMap::new() });
     }
 
     pub(super) fn keep(&mut self) {
@@ -84,10 +81,7 @@ impl ChangeNotes {
 
     /// Returns the keys that have changed after an index, ascending, and forgets the others. `None` if they are not known.
     pub(super) fn changed_after(&mut self, subject: &Subject, index: u64) -> Option<Vec<Bytes>> {
-        let followed = self
-            .subjects
-            .get_mut(subject)
-            .filter(|followed| followed.since <= index)?;
+        let followed = self.subjects.get_mut(subject).filter(|followed| followed.since <= index)?;
         self.key_count -= followed.keys.len();
         followed.keys.retain(|_, changed| *changed > index);
         followed.since = index;

@@ -36,9 +36,7 @@ pub(super) fn parse_subject(key: &Bytes) -> Result<Option<Subject>, DecodeError>
         return Ok(None);
     }
     let name = key.slice_ref(name);
-    Subject::new(name)
-        .map(Some)
-        .ok_or(DecodeError::Encoding("a subject's key"))
+    Subject::new(name).map(Some).ok_or(DecodeError::Encoding("a subject's key"))
 }
 
 /// Returns the range of the subject's name in a key, which may be truncated inside the name.
@@ -53,9 +51,7 @@ pub(super) fn encode_index(index: u64) -> Vec<u8> {
 }
 
 pub(super) fn decode_index(row: &[u8]) -> Result<u64, DecodeError> {
-    row.try_into()
-        .map(u64::from_be_bytes)
-        .map_err(|_| DecodeError::Encoding("a subject's index"))
+    row.try_into().map(u64::from_be_bytes).map_err(|_| DecodeError::Encoding("a subject's index"))
 }
 
 fn named(kind: u8, subject: &Subject) -> Vec<u8> {

@@ -23,12 +23,7 @@ fn subject(name: &'static str) -> Subject {
 fn put(tables: &GroupTables, subject: &Subject, rows: &[(&str, &str)], index: u64) {
     let mut batch = Batch::new();
     for (key, value) in rows {
-        put_row(
-            &mut batch,
-            subject,
-            key.as_bytes(),
-            Bytes::from((*value).to_owned()),
-        );
+        put_row(&mut batch, subject, key.as_bytes(), Bytes::from((*value).to_owned()));
     }
     put_subject_index(&mut batch, subject, index);
     tables.commit(&batch).expect("committed");
@@ -58,11 +53,7 @@ fn changes_are_known_from_when_a_subject_is_followed_until_the_notes_are_dropped
     assert_eq!(tables.changed_keys(&followed, 4).expect("known"), ["x"]);
     assert_eq!(tables.changed_keys(&followed, 3), None, "forgotten");
     tables.follow_changes(2, &followed).expect("read");
-    assert_eq!(
-        tables.changed_keys(&followed, 4),
-        None,
-        "noted for another reader"
-    );
+    assert_eq!(tables.changed_keys(&followed, 4), None, "noted for another reader");
     assert_eq!(tables.changed_keys(&followed, 6), Some(Vec::new()));
     tables.reset().expect("reset");
     assert_eq!(tables.changed_keys(&followed, 6), None);
@@ -72,10 +63,7 @@ fn changes_are_known_from_when_a_subject_is_followed_until_the_notes_are_dropped
 fn applied_state_round_trips_and_is_cleared_by_reset() {
     let tables = tables();
     assert_eq!(tables.applied().expect("read"), AppliedState::default());
-    let state = AppliedState {
-        last: Some(crate::types::log_id(2, 9)),
-        ..AppliedState::default()
-    };
+    let state = AppliedState { last: Some(crate::types::log_id(2, 9)), ..AppliedState::default() };
     let mut batch = Batch::new();
     put_applied(&mut batch, &state);
     tables.commit(&batch).expect("committed");
@@ -90,10 +78,7 @@ fn subjects_are_listed_without_the_header_and_do_not_mix() {
     put(&tables, &Subject::header(), &[("h", "0")], 1);
     put(&tables, &subject("a"), &[("b1", "x")], 2);
     put(&tables, &subject("ab"), &[("1", "y")], 3);
-    assert_eq!(
-        tables.subjects(None).expect("listed"),
-        [(subject("a"), 2), (subject("ab"), 3)]
-    );
+    assert_eq!(tables.subjects(None).expect("listed"), [(subject("a"), 2), (subject("ab"), 3)]);
     let (_, index, rows) = tables.capture_header().expect("captured");
     assert_eq!((index, rows.len()), (Some(1), 1));
     let nothing = Batch::new();
@@ -108,9 +93,7 @@ fn subjects_between_lists_an_inclusive_range() {
         put(&tables, &subject(name), &[("k", "v")], 1);
     }
     let find = |first, last, count_max| {
-        tables
-            .subjects_between(&subject(first), &subject(last), count_max)
-            .expect("listed")
+        tables.subjects_between(&subject(first), &subject(last), count_max).expect("listed")
     };
     assert_eq!(find("a0", "a9", 9), ["a1", "a2", "a3"].map(subject));
     assert_eq!(find("a0", "a9", 2), ["a1", "a2"].map(subject));
@@ -140,22 +123,11 @@ impl RowCipher for CountingCipher {
     }
 
     fn encrypt_key_text(&self, text: &[u8]) -> Vec<u8> {
-        text.iter()
-            .rev()
-            .copied()
-            .chain([0; KEY_TEXT_OVERHEAD_BYTES])
-            .collect()
+        text.iter().rev().copied().chain([0; KEY_TEXT_OVERHEAD_BYTES]).collect()
     }
 
     fn decrypt_key_text(&self, hidden: &[u8]) -> Option<Vec<u8>> {
-        Some(
-            hidden
-                .iter()
-                .rev()
-                .skip(KEY_TEXT_OVERHEAD_BYTES)
-                .copied()
-                .collect(),
-        )
+        Some(hidden.iter().rev().skip(KEY_TEXT_OVERHEAD_BYTES).copied().collect())
     }
 }
 
@@ -199,16 +171,10 @@ fn text_in_key_finds_addresses_and_names() {
         assert_eq!(text, expected, "{key:?}");
     };
     check(keys::subject(&address), Some(b"demo@example.org"));
-    check(
-        [&keys::rows(&address)[..], &[12]].concat(),
-        Some(b"demo@example.org"),
-    );
+    check([&keys::rows(&address)[..], &[12]].concat(), Some(b"demo@example.org"));
     check(keys::subject(&account), None);
     // The name of a mailbox, and its counters.
-    check(
-        [&keys::rows(&account)[..], b"\x03Private/Old"].concat(),
-        Some(b"Private/Old"),
-    );
+    check([&keys::rows(&account)[..], b"\x03Private/Old"].concat(), Some(b"Private/Old"));
     check(
         [&keys::rows(&account)[..], &[37], &[7; 20], b"/private/comment"].concat(),
         Some(b"/private/comment"),

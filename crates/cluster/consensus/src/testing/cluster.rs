@@ -75,28 +75,14 @@ impl Cluster {
             reserves: disk::Reserves::new(1 << 20),
             log: Arc::clone(&log),
             engine: Arc::clone(&tables.engine),
-            transport: Arc::new(TestTransport {
-                from: number,
-                network: Arc::clone(&self.network),
-            }),
+            transport: Arc::new(TestTransport { from: number, network: Arc::clone(&self.network) }),
             blocking: Blocking::Inline,
             options: self.options.clone(),
             formats: crate::Formats::default(),
             uptime: self.clocks.of(number),
         }));
         self.network.insert(number, &groups);
-        self.nodes.insert(
-            number,
-            Node {
-                number,
-                disk,
-                log,
-                tables,
-                groups,
-                stall,
-                _log_writer: log_writer,
-            },
-        );
+        self.nodes.insert(number, Node { number, disk, log, tables, groups, stall, _log_writer: log_writer });
     }
 
     /// Returns a node's log, with the simulated disk latency.
@@ -140,16 +126,8 @@ impl Cluster {
         for node in cluster.nodes.values() {
             node.start().await.expect("an empty replica starts");
         }
-        let voters = cluster
-            .nodes
-            .keys()
-            .map(|number| (ReplicaId(*number), NodeId(*number)))
-            .collect();
-        cluster
-            .group(1)
-            .initialize(voters)
-            .await
-            .expect("the group is initialized");
+        let voters = cluster.nodes.keys().map(|number| (ReplicaId(*number), NodeId(*number))).collect();
+        cluster.group(1).initialize(voters).await.expect("the group is initialized");
         cluster.leader().await;
         cluster
     }
@@ -228,10 +206,7 @@ impl Cluster {
         let leader = self.group(old);
         leader.transfer_leader(ReplicaId(new)).await.expect("asked");
         let mut watch = self.group(new).watch();
-        watch
-            .wait_for(|status| status.role == Role::Leader)
-            .await
-            .expect("it becomes leader");
+        watch.wait_for(|status| status.role == Role::Leader).await.expect("it becomes leader");
         asked.elapsed()
     }
 
@@ -240,13 +215,7 @@ impl Cluster {
         let old = self.nodes.remove(&number).expect("a node of this number");
         self.network.remove(number);
         old.groups.shutdown().await.expect("the node stops");
-        let Node {
-            disk,
-            log,
-            tables,
-            groups,
-            ..
-        } = old;
+        let Node { disk, log, tables, groups, .. } = old;
         drop((log, groups));
         self.open(number, disk, tables);
     }
@@ -277,10 +246,7 @@ impl Node {
     /// Sets a register and returns its old value.
     pub(crate) async fn set(&self, subject: &str, key: &str, value: &str) -> Result<Option<String>> {
         let group = self.groups.get(GROUP)?;
-        group
-            .propose(Registers::set(subject, key, value))
-            .await
-            .map(|committed| committed.reply)
+        group.propose(Registers::set(subject, key, value)).await.map(|committed| committed.reply)
     }
 
     /// Returns a register, linearizably.
@@ -293,9 +259,7 @@ impl Node {
     pub(crate) async fn peek(&self, subject: &str, key: &str) -> Result<Option<String>> {
         let (subject, key) = (Subject::new(subject.to_owned()).expect("a name"), key.to_owned());
         let group = self.groups.get(GROUP)?;
-        let value = group
-            .read(subject, move |rows| rows.get(key.as_bytes()))
-            .await??;
+        let value = group.read(subject, move |rows| rows.get(key.as_bytes())).await??;
         Ok(value.map(|value| String::from_utf8_lossy(&value).into_owned()))
     }
 }
@@ -345,10 +309,7 @@ impl Tables {
     fn new() -> Self {
         let faults = FaultScript::new();
         let memory = MemoryEngine::new(ShardCount::new(1).expect("one shard"));
-        Self {
-            engine: Arc::new(FaultyEngine::new(memory, faults.clone())),
-            faults,
-        }
+        Self { engine: Arc::new(FaultyEngine::new(memory, faults.clone())), faults }
     }
 }
 
@@ -418,11 +379,7 @@ impl TestNetwork {
     /// Returns the number of calls so far, excluding pings.
     pub(crate) fn calls(&self) -> u64 {
         let calls = self.calls.lock();
-        calls
-            .iter()
-            .filter(|(kind, _)| **kind != "ping")
-            .map(|(_, count)| count)
-            .sum()
+        calls.iter().filter(|(kind, _)| **kind != "ping").map(|(_, count)| count).sum()
     }
 
     fn count(&self, kind: PeerCallKind) {
@@ -454,10 +411,7 @@ impl PeerTransport for TestTransport {
     async fn call(&self, call: PeerCall, deadline: Duration) -> Result<Bytes> {
         let node = call.node;
         self.network.count(call.kind);
-        let gone = || Error::Unreachable {
-            node,
-            detail: "partitioned".to_owned(),
-        };
+        let gone = || Error::Unreachable { node, detail: "partitioned".to_owned() };
         let latency = self.network.latency(call.payload.len());
         let exchange = async {
             tokio::time::sleep(latency).await;
@@ -470,8 +424,6 @@ impl PeerTransport for TestTransport {
             self.network.find(self.from, node.0).ok_or(Error::Timeout)?;
             answer
         };
-        tokio::time::timeout(deadline, exchange)
-            .await
-            .map_err(|_| Error::Timeout)?
+        tokio::time::timeout(deadline, exchange).await.map_err(|_| Error::Timeout)?
     }
 }

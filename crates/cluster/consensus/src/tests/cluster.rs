@@ -13,14 +13,8 @@ async fn committed_entry_is_applied_by_all_replicas() {
     for number in [1, 2, 3] {
         let mut watch = cluster.group(number).watch();
         let applied = cluster.group(leader).status().applied;
-        watch
-            .wait_for(|status| status.applied >= applied)
-            .await
-            .expect("applied");
-        assert_eq!(
-            cluster.node(number).peek("a", "k").await.expect("read"),
-            Some("1".to_owned())
-        );
+        watch.wait_for(|status| status.applied >= applied).await.expect("applied");
+        assert_eq!(cluster.node(number).peek("a", "k").await.expect("read"), Some("1".to_owned()));
     }
 }
 
@@ -65,14 +59,8 @@ async fn follower_returns_leader_hint() {
     let Err(Error::NotLeader { hint: Some(hint) }) = cluster.node(follower).set("a", "k", "1").await else {
         panic!("a follower must not propose");
     };
-    assert_eq!(
-        (hint.replica, hint.node),
-        (ReplicaId(leader), Some(NodeId(leader)))
-    );
-    assert!(matches!(
-        cluster.node(follower).get("a", "k").await,
-        Err(Error::NotLeader { .. })
-    ));
+    assert_eq!((hint.replica, hint.node), (ReplicaId(leader), Some(NodeId(leader))));
+    assert!(matches!(cluster.node(follower).get("a", "k").await, Err(Error::NotLeader { .. })));
 }
 
 #[tokio::test(start_paused = true)]
@@ -84,32 +72,16 @@ async fn group_survives_leader_loss_and_old_leader_follows() {
     let lost_at = tokio::time::Instant::now();
     let new = cluster.leader().await;
     assert_ne!(new, old);
-    assert!(
-        lost_at.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        lost_at.elapsed()
-    );
-    assert_eq!(
-        cluster.node(new).set("a", "k", "2").await.expect("committed"),
-        Some("1".to_owned())
-    );
+    assert!(lost_at.elapsed() < Duration::from_secs(5), "{:?}", lost_at.elapsed());
+    assert_eq!(cluster.node(new).set("a", "k", "2").await.expect("committed"), Some("1".to_owned()));
     // The old leader may still consider itself the leader, but it cannot serve reads.
     assert!(cluster.node(old).get("a", "k").await.is_err());
     cluster.network.cut(old, false);
     let mut watch = cluster.group(old).watch();
-    watch
-        .wait_for(|status| status.role == Role::Follower)
-        .await
-        .expect("it follows");
+    watch.wait_for(|status| status.role == Role::Follower).await.expect("it follows");
     let applied = cluster.group(new).status().applied;
-    watch
-        .wait_for(|status| status.applied >= applied)
-        .await
-        .expect("applied");
-    assert_eq!(
-        cluster.node(old).peek("a", "k").await.expect("read"),
-        Some("2".to_owned())
-    );
+    watch.wait_for(|status| status.applied >= applied).await.expect("applied");
+    assert_eq!(cluster.node(old).peek("a", "k").await.expect("read"), Some("2".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -120,10 +92,7 @@ async fn leadership_is_transferred_quickly() {
     cluster.node(old).set("a", "k", "1").await.expect("committed");
     let took = cluster.transfer_leader(old, new).await;
     assert!(took < Duration::from_millis(300), "{took:?}");
-    assert_eq!(
-        cluster.node(new).get("a", "k").await.expect("read"),
-        Some("1".to_owned())
-    );
+    assert_eq!(cluster.node(new).get("a", "k").await.expect("read"), Some("1".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -133,35 +102,17 @@ async fn a_group_grows_from_one_voter_to_three_and_shrinks() {
         node.start().await.expect("started");
     }
     let group = cluster.group(1);
-    group
-        .initialize([(ReplicaId(1), NodeId(1))].into())
-        .await
-        .expect("the group is initialized");
+    group.initialize([(ReplicaId(1), NodeId(1))].into()).await.expect("the group is initialized");
     cluster.leader().await;
     cluster.node(1).set("a", "k", "1").await.expect("committed");
     for number in [2, 3] {
-        group
-            .add_learner(ReplicaId(number), NodeId(number))
-            .await
-            .expect("it has caught up");
+        group.add_learner(ReplicaId(number), NodeId(number)).await.expect("it has caught up");
     }
-    group
-        .change_voters([1, 2, 3].map(ReplicaId), None)
-        .await
-        .expect("three voters");
+    group.change_voters([1, 2, 3].map(ReplicaId), None).await.expect("three voters");
     assert_eq!(group.status().voters.len(), 3);
-    group
-        .change_voters([1, 2].map(ReplicaId), None)
-        .await
-        .expect("two voters");
-    assert_eq!(
-        (group.status().voters.len(), group.status().learners.len()),
-        (2, 0)
-    );
-    assert_eq!(
-        cluster.node(2).peek("a", "k").await.expect("read"),
-        Some("1".to_owned())
-    );
+    group.change_voters([1, 2].map(ReplicaId), None).await.expect("two voters");
+    assert_eq!((group.status().voters.len(), group.status().learners.len()), (2, 0));
+    assert_eq!(cluster.node(2).peek("a", "k").await.expect("read"), Some("1".to_owned()));
     let again = group.initialize([(ReplicaId(1), NodeId(1))].into()).await;
     assert!(matches!(again, Err(Error::Membership { .. })));
 }
@@ -171,28 +122,12 @@ async fn a_group_grows_from_one_voter_to_three_and_shrinks() {
 #[tokio::test(start_paused = true)]
 async fn group_is_initialized_only_once() {
     let mut cluster = Cluster::new(3, GroupOptions::default());
-    let voters = || {
-        (1..=3)
-            .map(|number| (ReplicaId(number), NodeId(number)))
-            .collect()
-    };
+    let voters = || (1..=3).map(|number| (ReplicaId(number), NodeId(number))).collect();
     for node in cluster.nodes.values() {
         node.start().await.expect("started");
     }
-    assert!(
-        cluster
-            .group(1)
-            .initialize_if_needed(voters())
-            .await
-            .expect("begun")
-    );
-    assert!(
-        !cluster
-            .group(1)
-            .initialize_if_needed(voters())
-            .await
-            .expect("already initialized")
-    );
+    assert!(cluster.group(1).initialize_if_needed(voters()).await.expect("begun"));
+    assert!(!cluster.group(1).initialize_if_needed(voters()).await.expect("already initialized"));
     cluster.leader().await;
     for number in 1..=3 {
         cluster.crash(number).await;
@@ -200,12 +135,7 @@ async fn group_is_initialized_only_once() {
     for node in cluster.nodes.values() {
         let started = node.start().await.expect("started");
         // Immediately, before the status reflects the log.
-        assert!(
-            !started
-                .initialize_if_needed(voters())
-                .await
-                .expect("initialized before the crash")
-        );
+        assert!(!started.initialize_if_needed(voters()).await.expect("initialized before the crash"));
     }
     cluster.leader().await;
     assert!(matches!(
@@ -264,8 +194,5 @@ async fn a_call_for_a_replaced_replica_is_refused() {
         payload: bytes::Bytes::new(),
     };
     let refused = cluster.node(1).groups.serve(call).await;
-    assert!(matches!(
-        refused,
-        Err(Error::WrongReplica { target: ReplicaId(9) })
-    ));
+    assert!(matches!(refused, Err(Error::WrongReplica { target: ReplicaId(9) })));
 }

@@ -13,11 +13,7 @@ use crate::{Error, GroupOptions, RecoveryAction, SnapshotError};
 
 fn options() -> GroupOptions {
     // Small enough that every test writes several snapshots.
-    GroupOptions {
-        snapshot_log_bytes: 4096,
-        kept_entries: 5,
-        ..GroupOptions::default()
-    }
+    GroupOptions { snapshot_log_bytes: 4096, kept_entries: 5, ..GroupOptions::default() }
 }
 
 /// Writes registers and records which writes were acknowledged.
@@ -49,10 +45,7 @@ async fn acknowledged_writes_survive_loss_of_power_and_tables() {
         cluster.node(1).start().await.expect("started");
         check(&cluster, &acknowledged).await;
     }
-    assert!(
-        cluster.group(1).status().snapshot.is_some(),
-        "no snapshot was written"
-    );
+    assert!(cluster.group(1).status().snapshot.is_some(), "no snapshot was written");
 }
 
 /// Cuts the power at each of many points, also in the middle of snapshots and purges.
@@ -80,11 +73,7 @@ async fn power_may_be_cut_at_any_step() {
             }
         }
         cluster.crash(1).await;
-        cluster
-            .node(1)
-            .start()
-            .await
-            .unwrap_or_else(|error| panic!("cut at {step}: {error}"));
+        cluster.node(1).start().await.unwrap_or_else(|error| panic!("cut at {step}: {error}"));
         for (name, value) in &acknowledged {
             let (subject, key) = name.split_once(' ').expect("two words");
             let found = cluster.node(1).get(subject, key).await.expect("read");
@@ -102,23 +91,13 @@ async fn shard_lost_at_runtime_is_rebuilt_from_snapshot_and_log() {
         let mut acknowledged = BTreeMap::new();
         fill(&cluster, &mut acknowledged, 0).await;
         let operation = Some(Operation::ApplyBatch);
-        cluster.node(1).tables.faults.push(Fault {
-            skip: 3,
-            operation,
-            shard: None,
-            effect,
-        });
+        cluster.node(1).tables.faults.push(Fault { skip: 3, operation, shard: None, effect });
         fill(&cluster, &mut acknowledged, 1).await;
         let failure = cluster.node(1).groups.next_failure().await;
         let RecoveryAction::RebuildShard(shard) = failure.recovery_action() else {
             panic!("the failure must name the shard: {failure:?}");
         };
-        cluster
-            .node(1)
-            .groups
-            .rebuild_shard(shard)
-            .await
-            .expect("rebuilt");
+        cluster.node(1).groups.rebuild_shard(shard).await.expect("rebuilt");
         // Failed writes may or may not have been persisted, so repeat them.
         fill(&cluster, &mut acknowledged, 2).await;
         check(&cluster, &acknowledged).await;
@@ -134,19 +113,10 @@ async fn a_full_disk_refuses_writes_and_recovers_without_a_restart() {
     disk.set_capacity_bytes(1);
     let group = cluster.group(1);
     let refused = group.propose(Registers::set("a", "k", "2")).await;
-    assert!(
-        matches!(&refused, Err(error) if error.is_retryable()),
-        "{refused:?}"
-    );
-    assert_eq!(
-        node.get("a", "k").await.expect("reads still succeed"),
-        Some("1".to_owned())
-    );
+    assert!(matches!(&refused, Err(error) if error.is_retryable()), "{refused:?}");
+    assert_eq!(node.get("a", "k").await.expect("reads still succeed"), Some("1".to_owned()));
     disk.set_capacity_bytes(u64::MAX);
-    assert_eq!(
-        node.set("a", "k", "3").await.expect("committed"),
-        Some("1".to_owned())
-    );
+    assert_eq!(node.set("a", "k", "3").await.expect("committed"), Some("1".to_owned()));
 }
 
 /// After a failed fsync it is unknown what is durable, so the replica stops and acknowledges nothing more.
@@ -159,11 +129,7 @@ async fn a_failed_sync_stops_the_replica_and_loses_nothing_acknowledged() {
         cluster.node(1).disk.fail_sync_after(nth);
         fill(&cluster, &mut acknowledged, 1).await;
         let failure = cluster.node(1).groups.next_failure().await;
-        assert_eq!(
-            failure.recovery_action(),
-            RecoveryAction::StopProcess,
-            "{failure:?}"
-        );
+        assert_eq!(failure.recovery_action(), RecoveryAction::StopProcess, "{failure:?}");
         assert!(cluster.node(1).set("a", "k", "after").await.is_err());
         cluster.crash(1).await;
         cluster.node(1).start().await.expect("started");
@@ -178,12 +144,7 @@ async fn shard_loss_detected_by_read_is_reported() {
     let node = cluster.node(1);
     node.set("a", "k", "1").await.expect("committed");
     let operation = Some(Operation::Get);
-    node.tables.faults.push(Fault {
-        skip: 0,
-        operation,
-        shard: None,
-        effect: Effect::Panic,
-    });
+    node.tables.faults.push(Fault { skip: 0, operation, shard: None, effect: Effect::Panic });
     assert!(matches!(node.peek("a", "k").await, Err(Error::Tables(_))));
     let RecoveryAction::RebuildShard(shard) = node.groups.next_failure().await.recovery_action() else {
         panic!("the failure must name the shard");
@@ -203,12 +164,7 @@ async fn tables_that_fail_at_the_start_are_rebuilt() {
     for skip in 0..6 {
         cluster.restart(1).await;
         let faults = &cluster.node(1).tables.faults;
-        faults.push(Fault {
-            skip,
-            operation: None,
-            shard: None,
-            effect: Effect::LoseBefore,
-        });
+        faults.push(Fault { skip, operation: None, shard: None, effect: Effect::LoseBefore });
         cluster.node(1).start().await.expect("started");
         if cluster.node(1).tables.faults.remaining() == 0 {
             check(&cluster, &acknowledged).await;
@@ -232,18 +188,12 @@ fn files(disk: &SimDisk, directory: &str) -> Vec<(disk::DiskPath, u64)> {
     let names = disk.list(&directory).expect("a directory");
     let path = |name: &String| directory.join(name).expect("a plain name");
     let length = |path: &disk::DiskPath| disk.open(path).and_then(|file| file.len()).expect("a length");
-    names
-        .iter()
-        .map(path)
-        .map(|path| (path.clone(), length(&path)))
-        .collect()
+    names.iter().map(path).map(|path| (path.clone(), length(&path))).collect()
 }
 
 /// The segments of the log, oldest first.
 fn segments(disk: &SimDisk) -> impl Iterator<Item = (disk::DiskPath, u64)> {
-    files(disk, "wal")
-        .into_iter()
-        .filter(|(file, _)| file.file_name().ends_with(".wal"))
+    files(disk, "wal").into_iter().filter(|(file, _)| file.file_name().ends_with(".wal"))
 }
 
 /// Every byte of the manifest and packs is checksummed, and corruption is reported before anything is served.
@@ -270,20 +220,14 @@ async fn corrupt_snapshot_is_reported_and_never_served() {
                 Err(other) => panic!("{file} at {offset}: {other}"),
             }
             let _ = cluster.node(1).groups.shutdown().await;
-            assert!(
-                !disk
-                    .open(&file)
-                    .is_ok_and(|_| !disk.flip_bits(&file, offset, 0x10))
-            );
+            assert!(!disk.open(&file).is_ok_and(|_| !disk.flip_bits(&file, offset, 0x10)));
         }
     }
 }
 
 fn content(disk: &SimDisk, file: &disk::DiskPath, length: u64) -> Vec<u8> {
     let mut bytes = vec![0; usize::try_from(length).expect("a small file")];
-    disk.open(file)
-        .and_then(|file| file.read_exact_at(&mut bytes, 0))
-        .expect("readable");
+    disk.open(file).and_then(|file| file.read_exact_at(&mut bytes, 0)).expect("readable");
     bytes
 }
 
@@ -297,18 +241,11 @@ async fn corrupt_log_is_reported_and_not_truncated() {
     let (segment, length) = segments(&disk).next().expect("a segment");
     let written = content(&disk, &segment, length);
     // Zeros may be padding, which nothing depends on.
-    let offsets = (0_u64..)
-        .zip(&written)
-        .filter(|(_, byte)| **byte != 0)
-        .map(|(offset, _)| offset);
+    let offsets = (0_u64..).zip(&written).filter(|(_, byte)| **byte != 0).map(|(offset, _)| offset);
     for offset in offsets.step_by(401) {
         assert!(disk.flip_bits(&segment, offset, 0x01));
         let opened = Wal::open(Arc::new(disk.clone()), path("wal"), wal_options());
-        assert!(
-            matches!(opened, Err(wal::Error::Damaged(_))),
-            "at {offset}: {:?}",
-            opened.map(|_| ())
-        );
+        assert!(matches!(opened, Err(wal::Error::Damaged(_))), "at {offset}: {:?}", opened.map(|_| ()));
         assert!(disk.flip_bits(&segment, offset, 0x01));
         assert!(content(&disk, &segment, length) == written, "the log was changed");
     }
@@ -325,15 +262,9 @@ async fn garbage_after_last_synced_byte_is_ignored() {
         let newest = segments(&disk).last();
         let (segment, length) = newest.expect("a segment");
         let bytes = content(&disk, &segment, length);
-        let end = bytes
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |at| at as u64 + 64);
+        let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at as u64 + 64);
         cluster.crash(1).await;
-        disk.open(&segment)
-            .expect("opens")
-            .write_all_at(&garbage, end)
-            .expect("scribbled");
+        disk.open(&segment).expect("opens").write_all_at(&garbage, end).expect("scribbled");
         cluster.node(1).start().await.expect("started");
         check(&cluster, &acknowledged).await;
     }

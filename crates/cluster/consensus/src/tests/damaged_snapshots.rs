@@ -30,28 +30,16 @@ fn file(cluster: &Cluster, prefix: &str) -> DiskPath {
 }
 
 fn flip(cluster: &Cluster, prefix: &str, offset: u64) {
-    assert!(
-        cluster
-            .node(1)
-            .disk
-            .flip_bits(&file(cluster, prefix), offset, 0x10)
-    );
+    assert!(cluster.node(1).disk.flip_bits(&file(cluster, prefix), offset, 0x10));
 }
 
 fn remove(cluster: &Cluster, prefix: &str) {
-    cluster
-        .node(1)
-        .disk
-        .remove(&file(cluster, prefix))
-        .expect("removed");
+    cluster.node(1).disk.remove(&file(cluster, prefix)).expect("removed");
 }
 
 /// Returns two nodes. The first leads alone, and has purged its log up to its only snapshot. The second is not started.
 async fn with_snapshot() -> Cluster {
-    let options = GroupOptions {
-        kept_entries: 5,
-        ..GroupOptions::default()
-    };
+    let options = GroupOptions { kept_entries: 5, ..GroupOptions::default() };
     let cluster = Cluster::new(2, options);
     let group = cluster.node(1).start().await.expect("started");
     let voters = [(ReplicaId(1), NodeId(1))];
@@ -59,18 +47,11 @@ async fn with_snapshot() -> Cluster {
     cluster.leader().await;
     for number in 0..SUBJECTS {
         let subject = format!("s{number}");
-        cluster
-            .node(1)
-            .set(&subject, "key", "value")
-            .await
-            .expect("committed");
+        cluster.node(1).set(&subject, "key", "value").await.expect("committed");
     }
     group.trigger_snapshot().await.expect("asked");
     let mut watch = group.watch();
-    watch
-        .wait_for(|status| status.purged.is_some())
-        .await
-        .expect("purged");
+    watch.wait_for(|status| status.purged.is_some()).await.expect("purged");
     cluster
 }
 
@@ -137,10 +118,7 @@ async fn leader_rewrites_the_damaged_snapshot_that_a_new_replica_needs() {
     flip(&cluster, "pack-", 500);
     cluster.node(2).start().await.expect("started");
     let leader = cluster.group(1);
-    let filled = tokio::time::timeout(
-        Duration::from_secs(60),
-        leader.add_learner(ReplicaId(2), NodeId(2)),
-    );
+    let filled = tokio::time::timeout(Duration::from_secs(60), leader.add_learner(ReplicaId(2), NodeId(2)));
     filled.await.expect("in time").expect("caught up");
     assert_has_all_rows(&cluster, 2).await;
 }
@@ -151,9 +129,6 @@ async fn files_of_an_erased_replica_do_not_count_as_damaged() {
     let mut check = cluster.group(1).snapshot().check();
     assert!(matches!(check.step(1), Ok(CheckStep::Read(_))));
     let groups = &cluster.node(1).groups;
-    groups
-        .erase(crate::testing::GROUP, ReplicaId(1))
-        .await
-        .expect("erased");
+    groups.erase(crate::testing::GROUP, ReplicaId(1)).await.expect("erased");
     assert_eq!(check.step(u64::MAX).expect("ended"), CheckStep::Finished(0));
 }

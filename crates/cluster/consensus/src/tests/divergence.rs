@@ -50,20 +50,14 @@ async fn divergence(cluster: &Cluster, node: u64) -> Divergence {
 
 /// Returns a cluster, and the node that alone has the lost entries. That node is cut off.
 async fn forked(fork: Fork) -> (Cluster, u64) {
-    let options = GroupOptions {
-        kept_entries: if fork.is_purged { 0 } else { 1000 },
-        ..GroupOptions::default()
-    };
+    let options =
+        GroupOptions { kept_entries: if fork.is_purged { 0 } else { 1000 }, ..GroupOptions::default() };
     let mut cluster = Cluster::started(3, options).await;
     write(&cluster, "common", 1).await;
     sleep(Duration::from_millis(200)).await;
     let first = cluster.leader().await;
     let (second, absent) = (first % 3 + 1, (first + 1) % 3 + 1);
-    let (lone, restored) = if fork.reuses_term {
-        (second, first)
-    } else {
-        (first, second)
-    };
+    let (lone, restored) = if fork.reuses_term { (second, first) } else { (first, second) };
     let copy = cluster.node(restored).disk.snapshot();
     cluster.network.cut(absent, true);
     cluster.crash(absent).await;
@@ -87,12 +81,7 @@ async fn forked(fork: Fork) -> (Cluster, u64) {
 fn forks() -> impl Iterator<Item = Fork> {
     let sizes = [(5, 8), (8, 5), (5, 5)].into_iter();
     sizes.flat_map(|(lost, kept)| {
-        (0..4).map(move |bits| Fork {
-            lost,
-            kept,
-            reuses_term: bits & 1 != 0,
-            is_purged: bits & 2 != 0,
-        })
+        (0..4).map(move |bits| Fork { lost, kept, reuses_term: bits & 1 != 0, is_purged: bits & 2 != 0 })
     })
 }
 
@@ -106,10 +95,7 @@ async fn replica_that_differs_stops_with_its_data_and_the_quorum_continues() {
             cluster.node(lone).start().await.expect("started");
         }
         cluster.network.cut(lone, false);
-        kinds.insert(matches!(
-            divergence(&cluster, lone).await,
-            Divergence::TwoLeaders { .. }
-        ));
+        kinds.insert(matches!(divergence(&cluster, lone).await, Divergence::TwoLeaders { .. }));
         assert!(cluster.node(lone).get("a", "0").await.is_err(), "{fork:?}");
         let leader = cluster.node(cluster.leader().await);
         let old = leader.set("a", "0", "later").await.expect("committed");
@@ -118,10 +104,7 @@ async fn replica_that_differs_stops_with_its_data_and_the_quorum_continues() {
         cluster.network.cut(lone, true);
         cluster.crash(lone).await;
         let node = cluster.node(lone);
-        node.groups
-            .force_single_voter(crate::ReplicaId(lone), 0)
-            .await
-            .expect("durable");
+        node.groups.force_single_voter(crate::ReplicaId(lone), 0).await.expect("durable");
         node.start().await.expect("started");
         for key in 0..fork.lost {
             let value = node.get("a", &key.to_string()).await.expect("read");
@@ -141,10 +124,7 @@ async fn histories_that_differ_never_form_a_quorum() {
         cluster.network.cut(lone, false);
         sleep(MINUTE).await;
         for node in (1..=3).filter(|node| *node != down) {
-            assert!(
-                cluster.node(node).set("a", "0", "mixed").await.is_err(),
-                "{fork:?}"
-            );
+            assert!(cluster.node(node).set("a", "0", "mixed").await.is_err(), "{fork:?}");
         }
         cluster.network.cut(down, false);
         divergence(&cluster, lone).await;
@@ -164,10 +144,7 @@ async fn follower_that_forgets_acknowledged_entries_stops() {
     cluster.restore(follower, &copy).await;
     cluster.node(follower).start().await.expect("started");
     write(&cluster, "later", 1).await;
-    assert!(matches!(
-        divergence(&cluster, follower).await,
-        Divergence::Forgot { .. }
-    ));
+    assert!(matches!(divergence(&cluster, follower).await, Divergence::Forgot { .. }));
     write(&cluster, "last", 1).await;
 }
 
@@ -179,11 +156,7 @@ async fn uncommitted_entries_are_no_divergence() {
     assert!(cluster.node(old).set("a", "0", "unknown").await.is_err());
     write(&cluster, "kept", 3).await;
     cluster.network.cut(old, false);
-    assert!(
-        timeout(MINUTE, cluster.node(old).groups.next_failure())
-            .await
-            .is_err()
-    );
+    assert!(timeout(MINUTE, cluster.node(old).groups.next_failure()).await.is_err());
     let value = cluster.node(old).peek("a", "0").await.expect("read");
     assert_eq!(value.as_deref(), Some("kept"));
 }

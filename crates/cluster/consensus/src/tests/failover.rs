@@ -71,9 +71,7 @@ async fn kill_during_restart(seed: u64) -> Duration {
     let used = [1000, 20_000][usize::from(seed.is_multiple_of(5))];
     sleep(Duration::from_millis(used + seed * 7)).await;
     cluster.network.cut(leader, true);
-    let other = (1..=3)
-        .filter(|number| *number != leader)
-        .nth(usize::from(seed.is_multiple_of(2)));
+    let other = (1..=3).filter(|number| *number != leader).nth(usize::from(seed.is_multiple_of(2)));
     let other = other.expect("a follower");
     cluster.crash(other).await;
     let since = tokio::time::Instant::now();
@@ -100,10 +98,7 @@ async fn failover_during_follower_restart_avoids_split_vote() {
 /// Partitions five nodes so that the leader reaches only one bridge node, which two others also reach. Returns how long
 /// writes stall, up to half a minute.
 async fn bridged(pauses_heartbeats: bool) -> Duration {
-    let options = GroupOptions {
-        pauses_heartbeats,
-        ..GroupOptions::default()
-    };
+    let options = GroupOptions { pauses_heartbeats, ..GroupOptions::default() };
     let cluster = Cluster::started(5, options).await;
     let leader = cluster.leader().await;
     cluster.node(leader).set("a", "k", "1").await.expect("committed");
@@ -137,10 +132,7 @@ async fn bridged(pauses_heartbeats: bool) -> Duration {
 /// The old leader's heartbeats renew the lease at the one voter that the others need for a quorum.
 #[tokio::test(start_paused = true)]
 async fn three_connected_voters_of_five_elect_a_leader() {
-    assert!(
-        bridged(false).await >= HALF_A_MINUTE,
-        "the control case must stall"
-    );
+    assert!(bridged(false).await >= HALF_A_MINUTE, "the control case must stall");
     let stalled = bridged(true).await;
     assert!(stalled < Duration::from_secs(6), "{stalled:?}");
 }

@@ -22,14 +22,9 @@ async fn last_replica_continues_alone_with_its_data() {
     let forced = node.groups.force_single_voter(ReplicaId(last), 100).await;
     assert!(forced.expect("durable"));
     let group = node.start().await.expect("started");
-    assert_eq!(
-        (group.status().role, group.status().voters.len()),
-        (Role::Leader, 1)
-    );
+    assert_eq!((group.status().role, group.status().voters.len()), (Role::Leader, 1));
     assert_eq!(node.get("a", "k").await.expect("read"), Some("1".to_owned()));
-    node.set("a", "k", "2")
-        .await
-        .expect("committed by the sole voter");
+    node.set("a", "k", "2").await.expect("committed by the sole voter");
 }
 
 #[tokio::test(start_paused = true)]

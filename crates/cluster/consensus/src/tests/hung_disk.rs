@@ -40,25 +40,16 @@ async fn another_node_leads_within_15_seconds_and_for_a_minute_afterwards() {
                 }
                 sleep(SECOND).await;
             }
-            let new = cluster
-                .presumed_leader()
-                .filter(|new| *new != old)
-                .expect("another leader");
+            let new = cluster.presumed_leader().filter(|new| *new != old).expect("another leader");
             cluster.node(new).set("a", "k", "late").await.expect("committed");
-            assert!(matches!(
-                cluster.node(old).get("a", "k").await,
-                Err(Error::DiskHung)
-            ));
+            assert!(matches!(cluster.node(old).get("a", "k").await, Err(Error::DiskHung)));
             assert!(cluster.node(old).groups.disk_hang() > Some(SECOND * 14));
             new
         };
         let ((), new) = tokio::join!(stall(&cluster, old, 30), clients);
         sleep(SECOND * 55).await;
         assert_eq!(cluster.node(old).groups.disk_hang(), None);
-        assert_eq!(
-            cluster.node(old).peek("a", "k").await.expect("read").as_deref(),
-            Some("late")
-        );
+        assert_eq!(cluster.node(old).peek("a", "k").await.expect("read").as_deref(), Some("late"));
         assert_eq!(cluster.presumed_leader(), Some(new));
         sleep(SECOND * 30).await;
         assert_eq!(cluster.presumed_leader(), Some(old));
@@ -83,11 +74,7 @@ async fn leadership_stays_while_all_disks_are_slow() {
             }
         });
         let _ = tokio::join!(disks, writes);
-        assert_eq!(
-            [1, 2, 3].map(|node| cluster.group(node).status().term),
-            [term; 3],
-            "{seconds} s"
-        );
+        assert_eq!([1, 2, 3].map(|node| cluster.group(node).status().term), [term; 3], "{seconds} s");
         cluster.node(*leader).set("a", "k", "v").await.expect("committed");
     }
 }

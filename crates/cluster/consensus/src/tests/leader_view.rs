@@ -45,15 +45,8 @@ async fn a_silent_replica_falls_behind_and_catches_up() {
         written.expect("two are a majority");
     }
     let other = 6 - leader - silent;
-    assert_eq!(
-        (lag(&cluster, leader, silent), lag(&cluster, leader, other)),
-        (10, 0)
-    );
-    assert_eq!(
-        leader_view(&cluster, leader).lags().count(),
-        2,
-        "not the leader itself"
-    );
+    assert_eq!((lag(&cluster, leader, silent), lag(&cluster, leader, other)), (10, 0));
+    assert_eq!(leader_view(&cluster, leader).lags().count(), 2, "not the leader itself");
     cluster.network.cut(silent, false);
     sleep(SILENCE).await;
     // The returning replica may have campaigned meanwhile.
@@ -90,27 +83,16 @@ async fn new_leader_counts_lag_from_its_election() {
 #[tokio::test(start_paused = true)]
 async fn group_is_at_risk_when_one_more_failure_loses_quorum() {
     // Voters, how many are silent, and whether that puts the group at risk.
-    let cases = [
-        (1, 0, false),
-        (2, 0, false),
-        (3, 0, false),
-        (3, 1, true),
-        (5, 1, false),
-        (5, 2, true),
-    ];
+    let cases = [(1, 0, false), (2, 0, false), (3, 0, false), (3, 1, true), (5, 1, false), (5, 2, true)];
     for (count, silent, expected) in cases {
         let (cluster, leader) = started(count).await;
         let others = (1..=count).filter(|number| *number != leader);
         let silent: Vec<u64> = others.take(silent).collect();
-        silent
-            .iter()
-            .for_each(|number| cluster.network.cut(*number, true));
+        silent.iter().for_each(|number| cluster.network.cut(*number, true));
         sleep(SILENCE).await;
         assert_eq!(is_at_risk(&cluster, leader), expected, "{count}, {silent:?}");
         assert_eq!(leader_view(&cluster, leader).voters().count() as u64, count);
-        silent
-            .iter()
-            .for_each(|number| cluster.network.cut(*number, false));
+        silent.iter().for_each(|number| cluster.network.cut(*number, false));
         sleep(SILENCE).await;
         let leader = cluster.leader().await;
         assert!(!is_at_risk(&cluster, leader));

@@ -57,11 +57,7 @@ async fn transfer_to_preferred_replica_barely_stalls_writes() {
     assert!(longest < STALL_MAX, "{longest:?}");
     let term = cluster.group(preferred).status().term;
     sleep(Duration::from_secs(60)).await;
-    assert_eq!(
-        cluster.group(preferred).status().term,
-        term,
-        "leadership is stable"
-    );
+    assert_eq!(cluster.group(preferred).status().term, term, "leadership is stable");
 }
 
 #[tokio::test(start_paused = true)]
@@ -102,9 +98,7 @@ async fn stopping_node_transfers_to_healthy_replica() {
         sleep(Duration::from_secs(1)).await;
         cluster.node(leader).groups.decline_leadership(true);
         let handed_over = cluster.node(leader).groups.transfer_leadership();
-        timeout(STALL_MAX, handed_over)
-            .await
-            .expect("it does not wait for an unreachable replica");
+        timeout(STALL_MAX, handed_over).await.expect("it does not wait for an unreachable replica");
         let longest = write_for(&cluster, Duration::from_secs(1)).await;
         assert!(longest < STALL_MAX, "{longest:?}");
         let now = cluster.leader().await;
@@ -145,8 +139,5 @@ async fn proposal_ends_promptly_on_a_former_leader() {
     };
     assert_eq!(group.raft.append_entries(heartbeat).await, Ok(Ok(None)));
     let outcome = timeout(Duration::from_secs(1), proposal).await;
-    assert!(
-        matches!(outcome, Ok(Err(crate::Error::OutcomeUnknown))),
-        "{outcome:?}"
-    );
+    assert!(matches!(outcome, Ok(Err(crate::Error::OutcomeUnknown))), "{outcome:?}");
 }

@@ -28,19 +28,13 @@ async fn restarted_follower_honours_granted_lease() {
             let leads = |number: &u64| *number != old && cluster.group(*number).status().role == Role::Leader;
             let new = (1..=3).find(leads);
             if let Some(new) = new {
-                assert!(
-                    !matches!(answered, Ok(Ok(_))),
-                    "two leaders serve reads, seed {seed}"
-                );
+                assert!(!matches!(answered, Ok(Ok(_))), "two leaders serve reads, seed {seed}");
                 break new;
             }
             rounds += u32::from(matches!(answered, Ok(Ok(_))));
             tokio::time::sleep(Duration::from_millis(5)).await;
         };
-        assert!(
-            rounds > 0,
-            "the old leader must serve reads for a while, or the test is vacuous"
-        );
+        assert!(rounds > 0, "the old leader must serve reads for a while, or the test is vacuous");
         while cluster.node(new).set("a", "k", "new").await.is_err() {
             // The election may still be in progress.
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -68,11 +62,7 @@ async fn votes_are_withheld_until_every_lease_has_expired() {
     assert!((1..=3).all(|number| cluster.group(number).withholds_votes()));
     cluster.leader().await;
     assert!(started.elapsed() >= withholding, "{:?}", started.elapsed());
-    assert!(
-        started.elapsed() < Duration::from_secs(5),
-        "{:?}",
-        started.elapsed()
-    );
+    assert!(started.elapsed() < Duration::from_secs(5), "{:?}", started.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,32 +90,16 @@ async fn withholding_rejects_vote_but_allows_transfer() {
         kind: crate::PeerCallKind::Vote,
         payload: crate::network::vote_for_tests(99, leader),
     };
-    assert!(matches!(
-        cluster.node(restarted).groups.serve(call).await,
-        Err(Error::VoteWithheld)
-    ));
+    assert!(matches!(cluster.node(restarted).groups.serve(call).await, Err(Error::VoteWithheld)));
     // openraft transfers only to a replica whose log has advanced since it started.
     cluster.node(leader).set("a", "k", "2").await.expect("committed");
     let applied = cluster.group(leader).status().applied;
     let mut watch = cluster.group(restarted).watch();
-    watch
-        .wait_for(|status| status.applied >= applied)
-        .await
-        .expect("applied");
+    watch.wait_for(|status| status.applied >= applied).await.expect("applied");
     assert!(cluster.group(restarted).withholds_votes());
-    cluster
-        .group(leader)
-        .transfer_leader(crate::ReplicaId(restarted))
-        .await
-        .expect("asked");
-    watch
-        .wait_for(|status| status.role == Role::Leader)
-        .await
-        .expect("it leads");
-    assert!(
-        cluster.group(restarted).withholds_votes(),
-        "the transfer did not wait"
-    );
+    cluster.group(leader).transfer_leader(crate::ReplicaId(restarted)).await.expect("asked");
+    watch.wait_for(|status| status.role == Role::Leader).await.expect("it leads");
+    assert!(cluster.group(restarted).withholds_votes(), "the transfer did not wait");
 }
 
 /// Lease reads bypass openraft's task, so they must be correct from its published metrics alone.
@@ -137,10 +111,7 @@ async fn leader_has_read_lease_until_it_expires() {
     let leader = cluster.leader().await;
     cluster.node(leader).set("a", "k", "1").await.expect("committed");
     let has_lease = |number| cluster.group(number).has_read_lease();
-    assert_eq!(
-        (1..=3).filter(|number| has_lease(*number)).collect::<Vec<_>>(),
-        [leader]
-    );
+    assert_eq!((1..=3).filter(|number| has_lease(*number)).collect::<Vec<_>>(), [leader]);
     cluster.network.cut(leader, true);
     tokio::time::sleep(lease + crate::testing::LATENCY).await;
     assert!(!has_lease(leader), "the lease was not renewed");
@@ -148,10 +119,7 @@ async fn leader_has_read_lease_until_it_expires() {
 
 #[tokio::test(start_paused = true)]
 async fn read_index_policy_ignores_lease() {
-    let options = GroupOptions {
-        read_policy: crate::ReadPolicy::ReadIndex,
-        ..GroupOptions::default()
-    };
+    let options = GroupOptions { read_policy: crate::ReadPolicy::ReadIndex, ..GroupOptions::default() };
     let cluster = Cluster::started(3, options).await;
     let leader = cluster.leader().await;
     cluster.node(leader).set("a", "k", "1").await.expect("committed");
@@ -166,15 +134,8 @@ async fn leadership_transfer_revokes_read_lease() {
     cluster.node(leader).set("a", "k", "1").await.expect("committed");
     let successor = (1..=3).find(|number| *number != leader).expect("another");
     let group = cluster.group(leader);
-    group
-        .transfer_leader(crate::ReplicaId(successor))
-        .await
-        .expect("asked");
-    assert_eq!(
-        group.status().role,
-        Role::Leader,
-        "it has not heard from its successor yet"
-    );
+    group.transfer_leader(crate::ReplicaId(successor)).await.expect("asked");
+    assert_eq!(group.status().role, Role::Leader, "it has not heard from its successor yet");
     assert!(!group.has_read_lease());
 }
 
@@ -218,11 +179,7 @@ async fn read_on_waking(clock_pauses: bool) -> Option<String> {
 
 #[tokio::test(start_paused = true)]
 async fn resumed_leader_serves_no_stale_read() {
-    assert_eq!(
-        read_on_waking(true).await.as_deref(),
-        Some("old"),
-        "the control case must read stale data"
-    );
+    assert_eq!(read_on_waking(true).await.as_deref(), Some("old"), "the control case must read stale data");
     let answer = read_on_waking(false).await;
     assert!(answer.is_none() || answer.as_deref() == Some("new"), "{answer:?}");
 }

@@ -15,30 +15,18 @@ const MIB: u64 = 1024 * 1024;
 const SETTLED: Duration = Duration::from_secs(15);
 
 fn options(log_bytes_max: u64, kept_entries: u64) -> GroupOptions {
-    GroupOptions {
-        log_bytes_max,
-        kept_entries,
-        snapshot_log_bytes: u64::MAX,
-        ..GroupOptions::default()
-    }
+    GroupOptions { log_bytes_max, kept_entries, snapshot_log_bytes: u64::MAX, ..GroupOptions::default() }
 }
 
 async fn start_groups(cluster: &Cluster, count: u32) -> Vec<Arc<Group<Registers>>> {
     let mut groups = Vec::new();
     for number in 1..=count {
         let replica = ReplicaId(number.into());
-        let started = cluster
-            .node(1)
-            .groups
-            .start(GroupId(number), replica, Arc::default());
+        let started = cluster.node(1).groups.start(GroupId(number), replica, Arc::default());
         let group = started.await.expect("started");
         let voters = [(replica, NodeId(1))].into();
         group.initialize_if_needed(voters).await.expect("initialized");
-        group
-            .watch()
-            .wait_for(|status| status.role == Role::Leader)
-            .await
-            .expect("elected");
+        group.watch().wait_for(|status| status.role == Role::Leader).await.expect("elected");
         groups.push(group);
     }
     groups
@@ -46,10 +34,7 @@ async fn start_groups(cluster: &Cluster, count: u32) -> Vec<Arc<Group<Registers>
 
 async fn write(group: &Group<Registers>, entries: usize, bytes: usize) {
     for _ in 0..entries {
-        group
-            .propose(Registers::set("s", "k", &"x".repeat(bytes)))
-            .await
-            .expect("committed");
+        group.propose(Registers::set("s", "k", &"x".repeat(bytes))).await.expect("committed");
     }
 }
 
@@ -70,10 +55,7 @@ async fn log_of_48_groups_stays_bounded_and_survives_a_crash() {
     drop(groups);
     cluster.crash(1).await;
     for group in start_groups(&cluster, 48).await {
-        let old = group
-            .propose(Registers::set("s", "k", ""))
-            .await
-            .expect("committed");
+        let old = group.propose(Registers::set("s", "k", "")).await.expect("committed");
         assert_eq!(old.reply.map(|value| value.len()), Some(4039));
     }
 }
@@ -86,10 +68,7 @@ async fn only_the_group_with_the_most_log_is_snapshotted() {
         write(group, entries, 10_000).await;
     }
     sleep(SETTLED).await;
-    let snapshots: Vec<_> = groups
-        .iter()
-        .map(|group| group.status().snapshot.is_some())
-        .collect();
+    let snapshots: Vec<_> = groups.iter().map(|group| group.status().snapshot.is_some()).collect();
     assert_eq!(snapshots, [false, true, false]);
 }
 

@@ -24,10 +24,7 @@ fn entry(index: u64) -> Entry {
 #[tokio::test(start_paused = true)]
 async fn append_yields_while_the_queue_is_full() {
     let disk = Arc::new(SimDisk::new(1));
-    let options = WalOptions {
-        queue_operations_max: 1,
-        ..wal_options()
-    };
+    let options = WalOptions { queue_operations_max: 1, ..wal_options() };
     let log = Log::spawn(Wal::open(disk.clone(), path("wal"), options).expect("opened")).expect("a thread");
     let engine = MemoryEngine::new(ShardCount::new(1).expect("one shard"));
     let mut storage = TestStorage::new(disk, &engine, log, Blocking::Inline);
@@ -37,17 +34,9 @@ async fn append_yields_while_the_queue_is_full() {
         writer.wait();
         writer.wait();
     });
-    storage
-        .log
-        .group(wal::GroupId(2))
-        .append([], hold_writer)
-        .expect("queued");
+    storage.log.group(wal::GroupId(2)).append([], hold_writer).expect("queued");
     stall.wait();
-    storage
-        .log_store
-        .append([entry(0)], IOFlushed::noop())
-        .await
-        .expect("queued");
+    storage.log_store.append([entry(0)], IOFlushed::noop()).await.expect("queued");
     storage.log_store.save_committed(None).await.expect("not delayed");
     let mut append = pin!(storage.log_store.append([entry(1)], IOFlushed::noop()));
     let early = append.as_mut().now_or_never();
@@ -60,11 +49,7 @@ async fn append_yields_while_the_queue_is_full() {
 async fn committed_entries_are_read_a_mebibyte_at_a_time() {
     let mut storage = TestStorage::in_memory();
     for index in 0..30 {
-        storage
-            .log_store
-            .append([entry(index)], IOFlushed::noop())
-            .await
-            .expect("appended");
+        storage.log_store.append([entry(index)], IOFlushed::noop()).await.expect("appended");
     }
     let entries = storage.log_store.entries_stream(2..27).await;
     let indexes = entries.map(|entry| entry.expect("read").log_id.index);
@@ -82,10 +67,7 @@ async fn entries_that_wait_to_be_applied_hold_bounded_memory() {
     }
     let mut read_ahead = async |range| {
         let entries = storage.log_store.entries_stream(range).await;
-        entries
-            .map(|entry| entry.expect("read"))
-            .collect::<Vec<_>>()
-            .await
+        entries.map(|entry| entry.expect("read")).collect::<Vec<_>>().await
     };
     let in_memory = |entries: &[Entry]| {
         let has_bytes = |entry: &&Entry| matches!(&entry.payload, EntryPayload::Normal(command) if !command.bytes.is_empty());
@@ -95,11 +77,7 @@ async fn entries_that_wait_to_be_applied_hold_bounded_memory() {
     assert_eq!((in_memory(&first), in_memory(&second)), (40, 0));
     assert_eq!(second.iter().map(prefetch::size).sum::<usize>(), 10_000_000);
     assert_eq!(prefetch::complete(first).await.expect("read"), written[..100]);
-    assert_eq!(
-        in_memory(&read_ahead(100..110).await),
-        10,
-        "the room is free again"
-    );
+    assert_eq!(in_memory(&read_ahead(100..110).await), 10, "the room is free again");
     storage.log_store.purge(log_id(1, 150)).await.expect("purged");
     assert!(prefetch::complete(second).await.is_err());
 }

@@ -57,20 +57,13 @@ fn replica() -> Replica {
         Formats::default(),
     ));
     let applier = Applier::open(GroupId(1), machine, Arc::clone(&tables), u64::MAX).expect("empty tables");
-    Replica {
-        applier,
-        tables,
-        sink,
-    }
+    Replica { applier, tables, sink }
 }
 
 impl Replica {
     fn apply(&self, entries: &[types::Entry]) -> Vec<Outcome> {
         let mut batch = self.applier.decode(entries.to_vec()).expect("valid entries");
-        batch
-            .apply(&self.applier, crate::CallCost::Long)
-            .expect("valid rows")
-            .expect("a long call")
+        batch.apply(&self.applier, crate::CallCost::Long).expect("valid rows").expect("a long call")
     }
 
     /// Returns a hash over the rows of every account and address, and of the header.
@@ -85,10 +78,7 @@ impl Replica {
         };
         let empty =
             mailstore_engine::read::state_hash(&mailstore_engine::rows::MemoryRows::new()).expect("no rows");
-        subjects
-            .map(|(subject, _)| hash(subject))
-            .filter(|(_, hash)| *hash != empty)
-            .collect()
+        subjects.map(|(subject, _)| hash(subject)).filter(|(_, hash)| *hash != empty).collect()
     }
 }
 
@@ -109,29 +99,16 @@ fn message(size: u32) -> NewMessage {
         blob: BlobId([7; 32]),
         size,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 5,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 5, zone_minutes: 0 },
         email_id: EmailId([2; 12]),
     }
 }
 
 fn log_entry(index: u64, subject: Subject, command: Command) -> types::Entry {
     let time = Timestamp(1_700_000_000_000 + index * 1000);
-    let entry = Entry {
-        subject,
-        request: None,
-        time,
-        command,
-        inline_blobs: Vec::new(),
-        policy: None,
-    };
+    let entry = Entry { subject, request: None, time, command, inline_blobs: Vec::new(), policy: None };
     let payload = EntryPayload::Normal(types::Command::new(codec::encode_entry(&entry)));
-    types::Entry {
-        log_id: types::log_id(1, index),
-        payload,
-    }
+    types::Entry { log_id: types::log_id(1, index), payload }
 }
 
 fn create(number: u8) -> Command {
@@ -156,19 +133,13 @@ fn store(flag: SystemFlag, uid: u32) -> Command {
         mailbox: MailboxId(1),
         uids: Uid::new(uid).into_iter().collect(),
         operation: FlagOperation::Add,
-        flags: NamedFlags {
-            system: FlagBits::EMPTY.with(FlagBits::system(flag)),
-            keywords: Vec::new(),
-        },
+        flags: NamedFlags { system: FlagBits::EMPTY.with(FlagBits::system(flag)), keywords: Vec::new() },
         unchanged_since: None,
     })
 }
 
 fn command() -> impl Strategy<Value = Command> {
-    let make = |text: &str| MailboxCommand::Create {
-        name: name(text),
-        special_use: SpecialUse::NONE,
-    };
+    let make = |text: &str| MailboxCommand::Create { name: name(text), special_use: SpecialUse::NONE };
     prop_oneof![
         2 => any::<u8>().prop_map(|number| create(number % 4)),
         6 => (1..70_usize).prop_map(append),
@@ -187,9 +158,7 @@ fn entry() -> impl Strategy<Value = (Subject, Command)> {
     let of_account =
         (0..4_u8, command()).prop_map(|(number, command)| (Subject::Account(account(number)), command));
     let of_address = (0..4_u8, 0..4_u8).prop_map(|(number, owner)| {
-        let command = AddressCommand::Reserve {
-            account: account(owner),
-        };
+        let command = AddressCommand::Reserve { account: account(owner) };
         (Subject::Address(address(number)), Command::Address(command))
     });
     prop_oneof![8 => of_account, 1 => of_address, 3 => step(), 3 => rows_command()]
@@ -203,10 +172,7 @@ fn step() -> impl Strategy<Value = (Subject, Command)> {
         Just(SlotStep::Refuse),
         Just(SlotStep::Freeze { to: GroupId(2) }),
         Just(SlotStep::Thaw),
-        Just(SlotStep::Release {
-            epoch: 3,
-            to: GroupId(2)
-        }),
+        Just(SlotStep::Release { epoch: 3, to: GroupId(2) }),
     ];
     (1..5_u64, 0..4_u8, any::<bool>(), step).prop_map(|(moving, number, both, step)| {
         let of_account = account(number).slot();
@@ -241,11 +207,8 @@ fn rows_command() -> impl Strategy<Value = (Subject, Command)> {
     });
     let command = prop_oneof![4 => install, 1 => Just(RowsCommand::Remove)];
     (0..4_u8, any::<bool>(), command).prop_map(|(number, of_account, command)| {
-        let subject = if of_account {
-            Subject::Account(account(number))
-        } else {
-            Subject::Address(address(number))
-        };
+        let subject =
+            if of_account { Subject::Account(account(number)) } else { Subject::Address(address(number)) };
         (subject, Command::Rows(command))
     })
 }
@@ -253,9 +216,7 @@ fn rows_command() -> impl Strategy<Value = (Subject, Command)> {
 fn log(commands: Vec<(Subject, Command)>) -> Vec<types::Entry> {
     let first = (0..3).map(|number| (Subject::Account(account(number)), create(number)));
     let numbered = (0..).zip(first.chain(commands));
-    numbered
-        .map(|(index, (subject, command))| log_entry(index, subject, command))
-        .collect()
+    numbered.map(|(index, (subject, command))| log_entry(index, subject, command)).collect()
 }
 
 proptest! {
@@ -309,13 +270,8 @@ fn account_purged_during_snapshot_stays_purged() {
         SnapshotStore::open(disk, path("snapshots/1"), Formats::default()).expect("an empty directory"),
     );
     let subject = || Subject::Account(account(0));
-    let remove = Command::Account(AccountCommand::Remove {
-        purge_after: Timestamp(0),
-    });
-    let before = [
-        log_entry(1, subject(), create(0)),
-        log_entry(2, subject(), remove),
-    ];
+    let remove = Command::Account(AccountCommand::Remove { purge_after: Timestamp(0) });
+    let before = [log_entry(1, subject(), create(0)), log_entry(2, subject(), remove)];
     let meanwhile = [
         log_entry(3, subject(), create(0)),
         log_entry(4, subject(), Command::Account(AccountCommand::Purge)),
@@ -344,16 +300,13 @@ fn replies_and_events_are_delivered() {
     let replies: Vec<_> = outcomes
         .into_iter()
         .map(|outcome| match outcome {
-            Outcome::Reply(reply) => *reply
-                .downcast::<Result<mailstore::Reply, mailstore::Rejection>>()
-                .expect("ours"),
+            Outcome::Reply(reply) => {
+                *reply.downcast::<Result<mailstore::Reply, mailstore::Rejection>>().expect("ours")
+            }
             other => panic!("{other:?}"),
         })
         .collect();
-    assert!(matches!(
-        replies.first(),
-        Some(Err(mailstore::Rejection::NoSuchAccount))
-    ));
+    assert!(matches!(replies.first(), Some(Err(mailstore::Rejection::NoSuchAccount))));
     assert!(matches!(replies.get(1), Some(Ok(mailstore::Reply::Done))));
     let Some(Ok(mailstore::Reply::Appended(appended))) = replies.get(2) else {
         panic!("{replies:?}");
@@ -393,23 +346,13 @@ fn frozen_slot_rejects_change_in_same_batch() {
         log_entry(2, Subject::Header, freeze),
         log_entry(3, Subject::Account(account(1)), append(3)),
     ]);
-    assert!(
-        replica
-            .sink
-            .0
-            .lock()
-            .iter()
-            .all(|event| !matches!(event, Event::MailboxChanged { .. }))
-    );
+    assert!(replica.sink.0.lock().iter().all(|event| !matches!(event, Event::MailboxChanged { .. })));
 }
 
 #[test]
 fn only_a_change_of_a_few_messages_is_short() {
     let replica = replica();
-    let all = Command::Message(MessageCommand::Expunge {
-        mailbox: MailboxId(1),
-        uids: None,
-    });
+    let all = Command::Message(MessageCommand::Expunge { mailbox: MailboxId(1), uids: None });
     let cases = [
         (append(1), CallCost::Short),
         (store(SystemFlag::Seen, 7), CallCost::Short),
@@ -428,9 +371,6 @@ fn only_a_change_of_a_few_messages_is_short() {
 fn undecodable_entry_stops_the_replica() {
     let replica = replica();
     let payload = EntryPayload::Normal(types::Command::new(Bytes::from_static(b"\xff\xff")));
-    let outcome = replica.applier.decode(vec![types::Entry {
-        log_id: types::log_id(1, 0),
-        payload,
-    }]);
+    let outcome = replica.applier.decode(vec![types::Entry { log_id: types::log_id(1, 0), payload }]);
     assert!(matches!(outcome, Err(crate::Error::Machine { .. })));
 }

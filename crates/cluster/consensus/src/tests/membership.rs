@@ -23,10 +23,7 @@ async fn change_planned_for_an_earlier_membership_is_refused() {
     let cluster = voter_and_learner().await;
     let group = cluster.group(1);
     let planned_for = group.status().membership;
-    group
-        .change_voters([ReplicaId(1)], planned_for)
-        .await
-        .expect("the voters are confirmed");
+    group.change_voters([ReplicaId(1)], planned_for).await.expect("the voters are confirmed");
     let delayed = group.change_voters([1, 2].map(ReplicaId), planned_for).await;
     assert!(delayed.is_err());
     assert_eq!(group.status().voters.len(), 1);
@@ -45,10 +42,7 @@ async fn sole_voter_serves_no_stale_read_after_handing_over() {
             for _ in 0..500 {
                 if cluster.node(2).set("a", "k", "2").await.is_ok() {
                     handed_over += 1;
-                    assert!(
-                        cluster.node(1).get("a", "k").await.is_err(),
-                        "cut after {delay} ms"
-                    );
+                    assert!(cluster.node(1).get("a", "k").await.is_err(), "cut after {delay} ms");
                     return;
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;

@@ -43,14 +43,7 @@ impl Run {
     async fn begin(seed: u64, options: GroupOptions) -> Self {
         let cluster = Cluster::started(3, options).await;
         let random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-        Self {
-            cluster,
-            random,
-            next: 1,
-            acknowledged: BTreeMap::new(),
-            answered: 0,
-            quiesced: 0,
-        }
+        Self { cluster, random, next: 1, acknowledged: BTreeMap::new(), answered: 0, quiesced: 0 }
     }
 
     /// Writes every key once through some node, while a fault may strike.
@@ -62,11 +55,8 @@ impl Run {
         let writes: Vec<_> = (0..KEYS).map(|key| (key, self.next + key)).collect();
         self.next += KEYS;
         let proposals = writes.iter().map(|(key, number)| {
-            let entry = Registers::set(
-                &format!("s{}", key % 3),
-                &format!("k{key}"),
-                &format!("{number:010}"),
-            );
+            let entry =
+                Registers::set(&format!("s{}", key % 3), &format!("k{key}"), &format!("{number:010}"));
             let group = group.clone();
             async move {
                 let committed = tokio::time::timeout(WRITE_TIMEOUT, group?.propose(entry)).await;
@@ -91,11 +81,7 @@ impl Run {
         let leads = |number: &u64| self.cluster.group(*number).status().role == Role::Leader;
         let leader = (1..=3).find(leads);
         let any = 1 + self.random.below(3);
-        if self.random.below(4) == 0 {
-            any
-        } else {
-            leader.unwrap_or(any)
-        }
+        if self.random.below(4) == 0 { any } else { leader.unwrap_or(any) }
     }
 
     async fn inject_fault(&mut self) {
@@ -114,9 +100,7 @@ impl Run {
             }
             6 => {
                 let leader = self.cluster.group(target);
-                let _ = leader
-                    .transfer_leader(crate::ReplicaId(1 + self.random.below(3)))
-                    .await;
+                let _ = leader.transfer_leader(crate::ReplicaId(1 + self.random.below(3))).await;
             }
             _ => {}
         }
@@ -134,36 +118,18 @@ impl Run {
         for number in 1..=3 {
             let mut watch = self.cluster.group(number).watch();
             let applied = watch.wait_for(|status| status.applied >= Some(at));
-            tokio::time::timeout(Duration::from_secs(60), applied)
-                .await
-                .expect("it heals")
-                .expect("it runs");
+            tokio::time::timeout(Duration::from_secs(60), applied).await.expect("it heals").expect("it runs");
         }
         for key in 0..KEYS {
             let (subject, name) = (format!("s{}", key % 3), format!("k{key}"));
             let mut values = Vec::new();
             for number in 1..=3 {
-                values.push(
-                    self.cluster
-                        .node(number)
-                        .peek(&subject, &name)
-                        .await
-                        .expect("readable"),
-                );
+                values.push(self.cluster.node(number).peek(&subject, &name).await.expect("readable"));
             }
-            assert!(
-                values.windows(2).all(|pair| pair.first() == pair.last()),
-                "replicas differ: {values:?}"
-            );
-            let value = values
-                .pop()
-                .flatten()
-                .map_or(0, |value| value.parse::<u64>().expect("a number"));
+            assert!(values.windows(2).all(|pair| pair.first() == pair.last()), "replicas differ: {values:?}");
+            let value = values.pop().flatten().map_or(0, |value| value.parse::<u64>().expect("a number"));
             let newest = self.acknowledged.get(&key).copied().unwrap_or(0);
-            assert!(
-                value >= newest,
-                "key {key}: {newest} was acknowledged, but the value is {value}"
-            );
+            assert!(value >= newest, "key {key}: {newest} was acknowledged, but the value is {value}");
         }
     }
 
@@ -181,11 +147,7 @@ impl Run {
 }
 
 fn options() -> GroupOptions {
-    GroupOptions {
-        snapshot_log_bytes: 3000,
-        kept_entries: 3,
-        ..GroupOptions::default()
-    }
+    GroupOptions { snapshot_log_bytes: 3000, kept_entries: 3, ..GroupOptions::default() }
 }
 
 /// Runs with pauses of up to `pause_max` milliseconds between the steps.
@@ -198,11 +160,7 @@ async fn run(seed: u64, options: GroupOptions, pause_max: u64) -> Run {
         tokio::time::sleep(pause).await;
     }
     run.heal().await;
-    assert!(
-        run.answered > 50,
-        "seed {seed} completed too few writes: {}",
-        run.answered
-    );
+    assert!(run.answered > 50, "seed {seed} completed too few writes: {}", run.answered);
     run
 }
 
@@ -217,15 +175,8 @@ async fn nothing_acknowledged_is_lost_under_crashes_and_partitions() {
 #[tokio::test(start_paused = true)]
 async fn nothing_acknowledged_is_lost_when_groups_are_quiesced_all_the_time() {
     for seed in 11..=16 {
-        let options = GroupOptions {
-            quiesce_after: Duration::from_millis(50),
-            ..options()
-        };
+        let options = GroupOptions { quiesce_after: Duration::from_millis(50), ..options() };
         let run = run(seed, options, 900).await;
-        assert!(
-            run.quiesced > 20,
-            "seed {seed} was quiesced {} times",
-            run.quiesced
-        );
+        assert!(run.quiesced > 20, "seed {seed} was quiesced {} times", run.quiesced);
     }
 }

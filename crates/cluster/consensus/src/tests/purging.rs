@@ -41,11 +41,7 @@ async fn inject_fault(cluster: &Cluster, leader: u64, draw: u64) {
         8..30 => (1..=3).for_each(|number| cluster.network.cut(number, false)),
         30..32 => {
             let asked = cluster.group(leader);
-            let _ = timeout(
-                Duration::from_millis(500),
-                asked.transfer_leader(ReplicaId(other)),
-            )
-            .await;
+            let _ = timeout(Duration::from_millis(500), asked.transfer_leader(ReplicaId(other))).await;
         }
         32..34 => cluster.network.cut(leader, true),
         _ => {}
@@ -55,11 +51,7 @@ async fn inject_fault(cluster: &Cluster, leader: u64, draw: u64) {
 async fn write(cluster: &Cluster, leader: u64) {
     let group = cluster.group(leader);
     let writes = (0..30).map(|number| {
-        let entry = Registers::set(
-            &format!("s{}", number % 3),
-            &format!("k{}", number % 7),
-            "some value",
-        );
+        let entry = Registers::set(&format!("s{}", number % 3), &format!("k{}", number % 7), "some value");
         let proposed = group.propose(entry);
         async move { drop(timeout(Duration::from_millis(60), proposed).await) }
     });
@@ -85,10 +77,7 @@ async fn only_applied_entries_are_purged() {
             for number in 1..=3 {
                 // A replica that has panicked still reports that it is running.
                 let failure = cluster.node(number).groups.next_failure().now_or_never();
-                assert!(
-                    failure.is_none(),
-                    "{failure:?}, seed {seed}, round {round}, node {number}"
-                );
+                assert!(failure.is_none(), "{failure:?}, seed {seed}, round {round}, node {number}");
                 let status = cluster.group(number).status();
                 let [purged, applied] = [status.purged, status.applied].map(|at| at.map_or(0, |at| at.index));
                 assert!(purged <= applied, "{purged} of {applied}, seed {seed}");
@@ -96,10 +85,7 @@ async fn only_applied_entries_are_purged() {
             }
         }
     }
-    assert!(
-        purged_most > 100,
-        "too little was purged for a meaningful test: {purged_most}"
-    );
+    assert!(purged_most > 100, "too little was purged for a meaningful test: {purged_most}");
 }
 
 /// Writes on the first node and returns a snapshot that includes the writes.
@@ -109,20 +95,15 @@ async fn snapshot(cluster: &Cluster) -> Snapshot {
     let last = group.status().last_index;
     group.trigger_snapshot().await.expect("asked");
     let mut watch = group.watch();
-    watch
-        .wait_for(|status| status.snapshot.map(|at| at.index) >= last)
-        .await
-        .expect("written");
+    watch.wait_for(|status| status.snapshot.map(|at| at.index) >= last).await.expect("written");
     let newest = group.machine.clone().get_current_snapshot().await;
     newest.expect("readable").expect("a snapshot exists")
 }
 
 /// Sends a replica entries after `previous`, like a leader that waits only briefly for the response.
 async fn append(group: &Group<Registers>, vote: Vote, previous: LogId, count: u64) {
-    let entry = |index| Entry {
-        log_id: log_id(previous.leader_id.term, index),
-        payload: EntryPayload::Blank,
-    };
+    let entry =
+        |index| Entry { log_id: log_id(previous.leader_id.term, index), payload: EntryPayload::Blank };
     let request = AppendEntriesRequest {
         vote,
         prev_log_id: Some(previous),
@@ -152,10 +133,7 @@ async fn second_snapshot_can_arrive_during_an_installation() {
         .external_state_machine_request(move |_| Box::pin(async move { awaited.notified().await }));
     busy.await.expect("it runs");
     let term = covered.leader_id.term;
-    let (old, new) = (
-        Vote::new_committed(term, ReplicaId(1)),
-        Vote::new_committed(term + 1, ReplicaId(3)),
-    );
+    let (old, new) = (Vote::new_committed(term, ReplicaId(1)), Vote::new_committed(term + 1, ReplicaId(3)));
     let _ = timeout(SHORT_WAIT, follower.install(old, first.snapshot)).await;
     append(&follower, old, covered, 8).await;
     append(&follower, new, covered, 2).await;

@@ -26,10 +26,7 @@ async fn idle_group_sends_nothing_and_keeps_its_leader() {
     assert_eq!(cluster.network.calls(), calls);
     for number in 1..=3 {
         let status = cluster.group(number).status();
-        assert_eq!(
-            (status.term, status.role == Role::Leader),
-            (term, number == leader)
-        );
+        assert_eq!((status.term, status.role == Role::Leader), (term, number == leader));
         assert!(cluster.group(number).is_quiesced());
         assert!(number == leader || cluster.group(number).has_leader_contact());
     }
@@ -51,10 +48,7 @@ async fn isolated_follower_loses_leader_contact() {
 async fn single_voter_quiesces_and_responds_immediately() {
     let (cluster, leader) = quiesced(1).await;
     let group = cluster.group(leader);
-    assert_eq!(
-        cluster.node(leader).get("a", "k").await.expect("read"),
-        Some("1".to_owned())
-    );
+    assert_eq!(cluster.node(leader).get("a", "k").await.expect("read"), Some("1".to_owned()));
     cluster.quiesced().await;
     cluster.node(leader).set("a", "k", "2").await.expect("committed");
     assert!(!group.is_quiesced());
@@ -70,11 +64,7 @@ async fn write_wakes_group_immediately() {
     for written in futures::future::join_all(writes).await {
         written.expect("committed");
     }
-    assert!(
-        asked.elapsed() < Duration::from_millis(10),
-        "{:?}",
-        asked.elapsed()
-    );
+    assert!(asked.elapsed() < Duration::from_millis(10), "{:?}", asked.elapsed());
     for _ in 0..100 {
         sleep(Duration::from_millis(50)).await;
         assert_eq!(cluster.group(leader).status().term, term);
@@ -87,10 +77,7 @@ async fn write_wakes_group_immediately() {
 async fn read_wakes_group_and_confirms_with_quorum() {
     let (cluster, leader) = quiesced(3).await;
     let calls = cluster.network.calls();
-    assert_eq!(
-        cluster.node(leader).get("a", "k").await.expect("read"),
-        Some("1".to_owned())
-    );
+    assert_eq!(cluster.node(leader).get("a", "k").await.expect("read"), Some("1".to_owned()));
     assert!(cluster.network.calls() > calls, "it must not serve a lease read");
     assert!(!cluster.group(leader).is_quiesced());
     // From now on it has a lease again.
@@ -119,24 +106,17 @@ async fn isolated_quiesced_leader_serves_nothing_after_failover() {
         sleep(Duration::from_millis(delay)).await;
         let new = cluster.leader().await;
         cluster.node(new).set("a", "k", "2").await.expect("committed");
-        let read = timeout(MINUTE, cluster.node(old).get("a", "k"))
-            .await
-            .expect("a response");
+        let read = timeout(MINUTE, cluster.node(old).get("a", "k")).await.expect("a response");
         assert!(
             matches!(read, Err(Error::NoQuorum | Error::NotLeader { .. })),
             "{delay} ms after the partition: {read:?}"
         );
-        let written = timeout(MINUTE, cluster.node(old).set("a", "k", "3"))
-            .await
-            .expect("a response");
+        let written = timeout(MINUTE, cluster.node(old).set("a", "k", "3")).await.expect("a response");
         assert!(written.is_err(), "{delay} ms after the partition");
         cluster.network.cut(old, false);
         cluster.quiesced().await;
         let now = cluster.leader().await;
-        assert_eq!(
-            cluster.node(now).get("a", "k").await.expect("read"),
-            Some("2".to_owned())
-        );
+        assert_eq!(cluster.node(now).get("a", "k").await.expect("read"), Some("2".to_owned()));
     }
 }
 
@@ -215,10 +195,7 @@ async fn group_quiesces_only_while_all_members_are_reachable() {
     cluster.node(leader).set("a", "k", "2").await.expect("committed");
     cluster.network.cut(isolated, false);
     cluster.quiesced().await;
-    assert_eq!(
-        cluster.node(isolated).peek("a", "k").await.expect("read"),
-        Some("2".to_owned())
-    );
+    assert_eq!(cluster.node(isolated).peek("a", "k").await.expect("read"), Some("2".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -246,9 +223,5 @@ async fn restarted_replica_takes_over_immediately() {
     cluster.network.cut(old, true);
     let refused = cluster.group(new).transfer_leader(ReplicaId(old)).await;
     assert!(matches!(refused, Err(Error::Timeout)), "{refused:?}");
-    cluster
-        .node(new)
-        .set("a", "k", "3")
-        .await
-        .expect("it still leads");
+    cluster.node(new).set("a", "k", "3").await.expect("it still leads");
 }

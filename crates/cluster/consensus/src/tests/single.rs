@@ -16,10 +16,7 @@ async fn single_voter_leads_and_serves_immediately() {
     let cluster = Cluster::started(1, GroupOptions::default()).await;
     let node = cluster.node(1);
     assert_eq!(node.set("a", "k", "1").await.expect("committed"), None);
-    assert_eq!(
-        node.set("a", "k", "2").await.expect("committed"),
-        Some("1".to_owned())
-    );
+    assert_eq!(node.set("a", "k", "2").await.expect("committed"), Some("1".to_owned()));
     assert_eq!(node.get("a", "k").await.expect("read"), Some("2".to_owned()));
     let status = cluster.group(1).status();
     assert_eq!((status.role, status.voters.len()), (Role::Leader, 1));
@@ -29,10 +26,7 @@ async fn single_voter_leads_and_serves_immediately() {
 /// While the vote is being persisted, openraft's timers must not fill the queue that reports its completion.
 #[tokio::test(start_paused = true)]
 async fn stalled_disk_only_delays_election() {
-    let options = GroupOptions {
-        heartbeat_interval: Duration::from_millis(10),
-        ..GroupOptions::default()
-    };
+    let options = GroupOptions { heartbeat_interval: Duration::from_millis(10), ..GroupOptions::default() };
     let started = Cluster::with_slow_disks(1, options, Duration::from_secs(15));
     let started = tokio::time::timeout(Duration::from_secs(600), started).await;
     assert!(started.is_ok(), "no leader was elected");
@@ -45,11 +39,7 @@ async fn restart_preserves_state() {
     for round in 2..5 {
         cluster.restart(1).await;
         cluster.node(1).start().await.expect("started");
-        let old = cluster
-            .node(1)
-            .set("a", "k", &round.to_string())
-            .await
-            .expect("committed");
+        let old = cluster.node(1).set("a", "k", &round.to_string()).await.expect("committed");
         assert_eq!(old, Some((round - 1).to_string()));
     }
 }
@@ -85,10 +75,7 @@ async fn concurrent_entries_are_applied_in_order() {
     let group = cluster.group(1);
     let proposals = (0..2000).map(|at| group.propose(Registers::set("a", "k", &at.to_string())));
     let committed = join_all(proposals).await;
-    let mut committed: Vec<_> = committed
-        .into_iter()
-        .map(|outcome| outcome.expect("committed"))
-        .collect();
+    let mut committed: Vec<_> = committed.into_iter().map(|outcome| outcome.expect("committed")).collect();
     committed.sort_by_key(|committed| committed.at);
     let last = cluster.node(1).get("a", "k").await.expect("read");
     assert_eq!(committed.len(), 2000);
@@ -128,10 +115,7 @@ async fn subjects_per_view_are_bounded() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_proposal_is_rejected() {
-    let options = GroupOptions {
-        entry_bytes_max: 16,
-        ..GroupOptions::default()
-    };
+    let options = GroupOptions { entry_bytes_max: 16, ..GroupOptions::default() };
     let cluster = Cluster::started(1, options).await;
     let refused = cluster.node(1).set("a", "k", "much too long a value").await;
     assert!(matches!(refused, Err(Error::EntryTooLarge { bytes_max: 16, .. })));
@@ -150,8 +134,5 @@ async fn an_unknown_entry_stops_the_replica() {
     assert_eq!(failure.group, GROUP);
     assert!(matches!(failure.error, Error::Machine { .. }), "{failure:?}");
     assert_eq!(failure.recovery_action(), RecoveryAction::StopProcess);
-    assert_eq!(
-        cluster.node(1).peek("a", "k").await.expect("read"),
-        Some("1".to_owned())
-    );
+    assert_eq!(cluster.node(1).peek("a", "k").await.expect("read"), Some("1".to_owned()));
 }

@@ -9,21 +9,14 @@ use crate::testing::{Cluster, path};
 use crate::{GroupOptions, NodeId, ReplicaId};
 
 fn options() -> GroupOptions {
-    GroupOptions {
-        snapshot_log_bytes: 4096,
-        kept_entries: 5,
-        ..GroupOptions::default()
-    }
+    GroupOptions { snapshot_log_bytes: 4096, kept_entries: 5, ..GroupOptions::default() }
 }
 
 /// Returns two nodes, of which the first leads alone and the second is not started.
 async fn first_of_two(options: GroupOptions) -> Cluster {
     let cluster = Cluster::new(2, options);
     let group = cluster.node(1).start().await.expect("started");
-    group
-        .initialize([(ReplicaId(1), NodeId(1))].into())
-        .await
-        .expect("begins");
+    group.initialize([(ReplicaId(1), NodeId(1))].into()).await.expect("begins");
     cluster.leader().await;
     cluster
 }
@@ -31,11 +24,7 @@ async fn first_of_two(options: GroupOptions) -> Cluster {
 async fn write(cluster: &Cluster, node: u64, entries: u32) {
     for at in 0..entries {
         let (subject, key) = (format!("s{}", at % 50), format!("k{at}"));
-        cluster
-            .node(node)
-            .set(&subject, &key, "some value")
-            .await
-            .expect("committed");
+        cluster.node(node).set(&subject, &key, "some value").await.expect("committed");
     }
 }
 
@@ -44,16 +33,10 @@ async fn log_is_purged_after_snapshot() {
     let cluster = Cluster::started(1, options()).await;
     write(&cluster, 1, 500).await;
     let mut watch = cluster.group(1).watch();
-    let status = watch
-        .wait_for(|status| status.purged.is_some())
-        .await
-        .expect("purged");
+    let status = watch.wait_for(|status| status.purged.is_some()).await.expect("purged");
     assert!(status.purged <= status.snapshot, "{status:?}");
     assert!(status.snapshot <= status.applied, "{status:?}");
-    assert!(
-        status.purged.is_some_and(|purged| purged.index > 100),
-        "{status:?}"
-    );
+    assert!(status.purged.is_some_and(|purged| purged.index > 100), "{status:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -63,11 +46,7 @@ async fn a_new_replica_is_filled_by_a_snapshot() {
     write(&cluster, 1, 500).await;
     // One value larger than a snapshot chunk.
     let large = "x".repeat(500_000);
-    cluster
-        .node(1)
-        .set("large", "k", &large)
-        .await
-        .expect("committed");
+    cluster.node(1).set("large", "k", &large).await.expect("committed");
     group.trigger_snapshot().await.expect("asked");
     let position = group.status().applied;
     group
@@ -76,29 +55,14 @@ async fn a_new_replica_is_filled_by_a_snapshot() {
         .await
         .expect("written");
     cluster.node(2).start().await.expect("started");
-    group
-        .add_learner(ReplicaId(2), NodeId(2))
-        .await
-        .expect("caught up");
-    assert!(
-        cluster.group(2).status().snapshot.is_some(),
-        "it caught up without a snapshot"
-    );
-    assert_eq!(
-        cluster.node(2).peek("large", "k").await.expect("read"),
-        Some(large.clone())
-    );
+    group.add_learner(ReplicaId(2), NodeId(2)).await.expect("caught up");
+    assert!(cluster.group(2).status().snapshot.is_some(), "it caught up without a snapshot");
+    assert_eq!(cluster.node(2).peek("large", "k").await.expect("read"), Some(large.clone()));
     // The received snapshot is on the replica's own disk and survives a crash.
     cluster.crash(2).await;
     cluster.node(2).start().await.expect("started");
-    assert_eq!(
-        cluster.node(2).peek("large", "k").await.expect("read"),
-        Some(large)
-    );
-    assert_eq!(
-        cluster.node(2).peek("s3", "k3").await.expect("read"),
-        Some("some value".to_owned())
-    );
+    assert_eq!(cluster.node(2).peek("large", "k").await.expect("read"), Some(large));
+    assert_eq!(cluster.node(2).peek("s3", "k3").await.expect("read"), Some("some value".to_owned()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,24 +71,15 @@ async fn small_subjects_are_sent_in_batches() {
     let group = cluster.group(1);
     let value = |number: usize| "x".repeat(if number == 250 { 100_000 } else { 1000 + number });
     for number in 0..500 {
-        let written = cluster
-            .node(1)
-            .set(&format!("s{number}"), "k", &value(number))
-            .await;
+        let written = cluster.node(1).set(&format!("s{number}"), "k", &value(number)).await;
         written.expect("committed");
     }
     cluster.node(2).start().await.expect("started");
     let before = cluster.network.calls();
-    group
-        .add_learner(ReplicaId(2), NodeId(2))
-        .await
-        .expect("caught up");
+    group.add_learner(ReplicaId(2), NodeId(2)).await.expect("caught up");
     let calls = cluster.network.calls() - before;
     let snapshot = cluster.group(2).status().snapshot.expect("a snapshot");
-    assert!(
-        snapshot.index > 400 && calls < 40,
-        "{snapshot:?} in {calls} calls"
-    );
+    assert!(snapshot.index > 400 && calls < 40, "{snapshot:?} in {calls} calls");
     for number in 0..400 {
         let read = cluster.node(2).peek(&format!("s{number}"), "k").await;
         assert_eq!(read.expect("read"), Some(value(number)));
@@ -134,31 +89,18 @@ async fn small_subjects_are_sent_in_batches() {
 /// Clients share the same disk and network.
 #[tokio::test(start_paused = true)]
 async fn snapshot_transfer_is_rate_limited() {
-    let options = GroupOptions {
-        snapshot_bytes_per_second: NonZeroU64::new(50_000).expect("not zero"),
-        ..options()
-    };
+    let options =
+        GroupOptions { snapshot_bytes_per_second: NonZeroU64::new(50_000).expect("not zero"), ..options() };
     let cluster = first_of_two(options).await;
     let group = cluster.group(1);
     let large = "x".repeat(500_000);
-    cluster
-        .node(1)
-        .set("large", "k", &large)
-        .await
-        .expect("committed");
+    cluster.node(1).set("large", "k", &large).await.expect("committed");
     write(&cluster, 1, 100).await;
     group.trigger_snapshot().await.expect("asked");
-    group
-        .watch()
-        .wait_for(|status| status.purged.is_some())
-        .await
-        .expect("written");
+    group.watch().wait_for(|status| status.purged.is_some()).await.expect("written");
     cluster.node(2).start().await.expect("started");
     let begun = tokio::time::Instant::now();
-    group
-        .add_learner(ReplicaId(2), NodeId(2))
-        .await
-        .expect("caught up");
+    group.add_learner(ReplicaId(2), NodeId(2)).await.expect("caught up");
     let elapsed = begun.elapsed().as_secs_f64();
     assert!((8.0..20.0).contains(&elapsed), "{elapsed} s");
 }
@@ -174,10 +116,7 @@ async fn follower_catches_up_after_long_partition() {
     let applied = cluster.group(leader).status().applied;
     let mut watch = cluster.group(isolated).watch();
     let caught_up = watch.wait_for(|status| status.applied >= applied);
-    tokio::time::timeout(Duration::from_secs(30), caught_up)
-        .await
-        .expect("in time")
-        .expect("running");
+    tokio::time::timeout(Duration::from_secs(30), caught_up).await.expect("in time").expect("running");
     assert_eq!(
         cluster.node(isolated).peek("s49", "k499").await.expect("read"),
         Some("some value".to_owned())
@@ -189,20 +128,12 @@ async fn follower_catches_up_after_long_partition() {
 async fn snapshots_are_incremental_and_old_packs_are_removed() {
     let cluster = Cluster::started(1, options()).await;
     let large = "y".repeat(200_000);
-    cluster
-        .node(1)
-        .set("still", "k", &large)
-        .await
-        .expect("committed");
+    cluster.node(1).set("still", "k", &large).await.expect("committed");
     let used = || {
         let directory = path("snapshots/replica-1");
         let names = cluster.node(1).disk.list(&directory).expect("a directory");
         let length = |name: &String| {
-            let file = cluster
-                .node(1)
-                .disk
-                .open(&directory.join(name).expect("a name"))
-                .expect("opens");
+            let file = cluster.node(1).disk.open(&directory.join(name).expect("a name")).expect("opens");
             file.len().expect("a length")
         };
         (names.len(), names.iter().map(length).sum::<u64>())
@@ -216,11 +147,7 @@ async fn snapshots_are_incremental_and_old_packs_are_removed() {
 }
 
 fn files(cluster: &Cluster, node: u64) -> Vec<String> {
-    cluster
-        .node(node)
-        .disk
-        .list(&path(&format!("snapshots/replica-{node}")))
-        .expect("listed")
+    cluster.node(node).disk.list(&path(&format!("snapshots/replica-{node}"))).expect("listed")
 }
 
 #[tokio::test(start_paused = true)]
@@ -228,9 +155,7 @@ async fn snapshot_that_does_not_fit_is_deferred_and_frees_its_space() {
     let cluster = Cluster::started(1, GroupOptions::default()).await;
     let (node, group) = (cluster.node(1), cluster.group(1));
     for subject in 0..8 {
-        node.set(&subject.to_string(), "k", &"x".repeat(500_000))
-            .await
-            .expect("committed");
+        node.set(&subject.to_string(), "k", &"x".repeat(500_000)).await.expect("committed");
     }
     let used = u64::MAX / 2 - node.disk.free_bytes(&disk::DiskPath::root()).expect("known");
     node.disk.set_capacity_bytes(used + 2_000_000);
@@ -239,11 +164,7 @@ async fn snapshot_that_does_not_fit_is_deferred_and_frees_its_space() {
     assert_eq!((group.status().snapshot, files(&cluster, 1)), (None, vec![]));
     write(&cluster, 1, 1).await;
     node.disk.set_capacity_bytes(u64::MAX / 2);
-    group
-        .watch()
-        .wait_for(|status| status.snapshot.is_some())
-        .await
-        .expect("written");
+    group.watch().wait_for(|status| status.snapshot.is_some()).await.expect("written");
 }
 
 #[tokio::test(start_paused = true)]
@@ -269,12 +190,7 @@ async fn check_deferred(operation: sim_kv::Operation) {
         effect: sim_kv::Effect::Fail,
     });
     cluster.group(1).trigger_snapshot().await.expect("asked");
-    cluster
-        .group(1)
-        .watch()
-        .wait_for(|status| status.snapshot.is_some())
-        .await
-        .expect("written");
+    cluster.group(1).watch().wait_for(|status| status.snapshot.is_some()).await.expect("written");
     assert_eq!(faults.remaining(), 0);
 }
 

@@ -18,10 +18,7 @@ const TERM: u64 = 3;
 async fn applies_entries(commit: LogId) -> bool {
     let cluster = Cluster::new(2, GroupOptions::default());
     let follower = cluster.node(2).start().await.expect("started");
-    let entry = |index| Entry {
-        log_id: log_id(TERM, index),
-        payload: EntryPayload::Blank,
-    };
+    let entry = |index| Entry { log_id: log_id(TERM, index), payload: EntryPayload::Blank };
     let request = AppendEntriesRequest {
         vote: Vote::new_committed(TERM, ReplicaId(1)),
         prev_log_id: None,

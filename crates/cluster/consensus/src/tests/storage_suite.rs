@@ -44,10 +44,7 @@ impl RaftStateMachine<TypeConfig> for SkippingMachine {
     {
         while let Some(entry) = entries.try_next().await? {
             let id = entry.0.log_id;
-            let previous = id
-                .index
-                .checked_sub(1)
-                .map(|index| LogId::new(id.leader_id, index));
+            let previous = id.index.checked_sub(1).map(|index| LogId::new(id.leader_id, index));
             self.0.applier.skip_to(previous).map_err(io::Error::other)?;
             self.0.apply(stream::iter([Ok(entry)])).await?;
         }
@@ -74,11 +71,7 @@ impl StoreBuilder<TypeConfig, LogStore, SkippingMachine, Resources> for Storage 
     async fn build(&self) -> Result<(Resources, LogStore, SkippingMachine), StorageError<TypeConfig>> {
         let directory = matches!(self, Self::OnDisk).then(|| TempDir::new().expect("a temporary directory"));
         let storage = directory.as_ref().map_or_else(TestStorage::in_memory, on_disk);
-        Ok((
-            (storage.log, directory),
-            storage.log_store,
-            SkippingMachine(storage.machine),
-        ))
+        Ok(((storage.log, directory), storage.log_store, SkippingMachine(storage.machine)))
     }
 }
 
@@ -99,9 +92,7 @@ fn on_disk(directory: &TempDir) -> TestStorage {
 
 #[tokio::test(start_paused = true)]
 async fn openraft_suite_passes_in_memory() {
-    Suite::test_all(Storage::InMemory)
-        .await
-        .expect("the suite passes");
+    Suite::test_all(Storage::InMemory).await.expect("the suite passes");
 }
 
 #[tokio::test(start_paused = true)]

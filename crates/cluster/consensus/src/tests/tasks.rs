@@ -89,16 +89,8 @@ async fn shutdown_waits_for_running_snapshot_build() {
     group.shutdown().await.expect("stopped");
     let then = cluster.node(1).disk.step_count();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(
-        cluster.node(1).disk.step_count(),
-        then,
-        "a task wrote after shutdown"
-    );
-    assert_eq!(
-        group.status().snapshot,
-        None,
-        "the snapshot finished before shutdown"
-    );
+    assert_eq!(cluster.node(1).disk.step_count(), then, "a task wrote after shutdown");
+    assert_eq!(group.status().snapshot, None, "the snapshot finished before shutdown");
 }
 
 /// Failure reports are never consumed, and their queue is full.
@@ -118,11 +110,7 @@ async fn unconsumed_failures_do_not_block_shutdown() {
         let lost = cluster.node(1).set("a", "k", "1").await;
         assert!(lost.is_err(), "{lost:?}");
         let group = cluster.group(1);
-        group
-            .watch()
-            .wait_for(|status| !status.is_running)
-            .await
-            .expect("it fails");
+        group.watch().wait_for(|status| !status.is_running).await.expect("it fails");
         let shard = group.shard();
         let groups = &cluster.node(1).groups;
         groups.rebuild_shard(shard).await.expect("rebuilt");

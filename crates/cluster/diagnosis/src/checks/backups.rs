@@ -44,15 +44,12 @@ fn distinct(state: &ClusterState) -> impl Iterator<Item = Reported<'_>> {
         let Some(backup) = &report.backup else { continue };
         let Some(cause) = &backup.problem else { continue };
         let name = state.name(*node);
-        found
-            .entry(cause)
-            .and_modify(|known| known.names += &format!(", {name}"))
-            .or_insert(Reported {
-                cause,
-                is_restoring: backup.is_restoring,
-                first: *node,
-                names: name,
-            });
+        found.entry(cause).and_modify(|known| known.names += &format!(", {name}")).or_insert(Reported {
+            cause,
+            is_restoring: backup.is_restoring,
+            first: *node,
+            names: name,
+        });
     }
     found.into_values()
 }
@@ -87,11 +84,7 @@ let advice =
         let text = format!("the backup of the groups that {} leads is overdue", process.name);
         let advice =
             "Back up now, which shows any error. If runs take too long, raise `backup.bytes_per_second_max`.";
-        Some(Problem::new(
-            Check::Backups,
-            &text,
-            Fix::new(advice, "facteur backup"),
-        ))
+        Some(Problem::new(Check::Backups, &text, Fix::new(advice, "facteur backup")))
     });
     failing.chain(overdue).collect()
 }
@@ -100,27 +93,16 @@ let advice =
 pub(super) fn unsaved_groups(cluster: &Diagnosis) -> Option<Problem> {
     let first = cluster.first_backups()?;
     let is_new_and_empty = |group: &GroupId| {
-        let leader = cluster
-            .state
-            .leader(*group)
-            .and_then(|(node, _)| cluster.report_of(node));
+        let leader = cluster.state.leader(*group).and_then(|(node, _)| cluster.report_of(node));
         let waited = leader.and_then(|leader| leader.last_backup).map(|last| last.age);
         cluster.state.known_size(*group) == Some(0) && waited < Some(EMPTY_GROUP_GRACE)
     };
     if first.pending.iter().all(is_new_and_empty) {
         return None;
     }
-    let text = format!(
-        "{} cannot be restored yet: {}",
-        format_groups(&first.pending)?,
-        first.describe()
-    );
+    let text = format!("{} cannot be restored yet: {}", format_groups(&first.pending)?, first.describe());
     let advice = "Each node saves its groups one after the other. Wait, or follow the progress. To speed it up, raise `backup.bytes_per_second_max`.";
-    Some(Problem::new(
-        Check::Backups,
-        &text,
-        Fix::new(advice, "facteur backup"),
-    ))
+    Some(Problem::new(Check::Backups, &text, Fix::new(advice, "facteur backup")))
 }
 
 pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
@@ -129,11 +111,7 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
         let advice =
             format!("Wait for the restore. If it has ended, repeat it with the same arguments. {GIVE_UP}");
         let fix = Fix::new(advice, format!("facteur restore --all --from {from}"));
-        Problem::new(
-            Check::Backups,
-            &format!("{DEFERRED} until all accounts are restored"),
-            fix,
-        )
+        Problem::new(Check::Backups, &format!("{DEFERRED} until all accounts are restored"), fix)
     });
     let catch_up = (!state.forks.is_empty()).then(|| {
         let is_behind = state
@@ -165,22 +143,14 @@ pub(super) fn missing_accounts(cluster: &Diagnosis) -> Vec<Problem> {
             "List them, and decide each. With `--dry-run`, the command lists them again later.",
             CATCH_UP,
         );
-        Problem::new(
-            Check::Backups,
-            "the catch-up has left conflicts that nobody has seen",
-            fix,
-        )
+        Problem::new(Check::Backups, "the catch-up has left conflicts that nobody has seen", fix)
     });
     let doubts = predecessor(state).into_iter().chain(held_mail(state));
     doubts.chain(restores).chain(catch_up).chain(conflicts).collect()
 }
 
 fn what_waits(state: &BackupState) -> String {
-    let whose = if state.awaited.accounts.is_some() {
-        "the failed accounts"
-    } else {
-        "all accounts"
-    };
+    let whose = if state.awaited.accounts.is_some() { "the failed accounts" } else { "all accounts" };
     format!(
         "Until then, the scheduled mail, expiry and purge of {whose} wait, and so do new groups and the pruning of the backup."
     )
@@ -191,10 +161,7 @@ fn predecessor(state: &BackupState) -> Option<Problem> {
     let (cause, fix) = match state.predecessor.filter(|_| state.restores.is_empty())? {
         PredecessorCluster::Unknown => (
             "has yet to read its backup",
-            Fix::new(
-                format!("Make the backup destination work. {IF_NEW}"),
-                "facteur config check --connect",
-            ),
+            Fix::new(format!("Make the backup destination work. {IF_NEW}"), "facteur config check --connect"),
         ),
         PredecessorCluster::Found(cluster) => (
             "has found another one in its backup",
@@ -215,19 +182,12 @@ fn held_mail(state: &BackupState) -> Option<Problem> {
     let advice = "In a drill, leave it so. Otherwise stop that cluster, and remove what it has sent meanwhile with `facteur queue remove`, \
                   or that is sent twice. Then send the rest from here.";
     let text = "restored outgoing mail is held, because the cluster that it came from was still running";
-    Some(Problem::new(
-        Check::Backups,
-        text,
-        Fix::new(advice, "facteur backup claim"),
-    ))
+    Some(Problem::new(Check::Backups, text, Fix::new(advice, "facteur backup claim")))
 }
 
 fn after_yielding(cluster: &Diagnosis) -> Fix {
     let Fix { advice, command, .. } = crate::remedy(&cluster.state.topology, |_| true);
-    Fix::new(
-        format!("If this cluster was reverted to a snapshot, {advice} {IF_NOT_REVERTED}"),
-        command,
-    )
+    Fix::new(format!("If this cluster was reverted to a snapshot, {advice} {IF_NOT_REVERTED}"), command)
 }
 
 fn test_destination(cluster: &Diagnosis, node: NodeId) -> Fix {

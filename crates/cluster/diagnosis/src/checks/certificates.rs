@@ -41,15 +41,8 @@ pub(super) fn rejected(cluster: &Diagnosis) -> Vec<Problem> {
         this cluster's CA. While you replace the CA, every `ca.pem`, or the chart's `tls.trustBundle`, needs both. Then check again.";
     let problems = cluster.running().filter_map(|process| {
         let peer = process.rejected_certificate.as_ref()?;
-        let text = format!(
-            "a certificate is rejected between {} and {peer}",
-            Process::from(process).name
-        );
-        Some(Problem::new(
-            Check::Certificates,
-            &text,
-            Fix::new(advice, "facteur doctor"),
-        ))
+        let text = format!("a certificate is rejected between {} and {peer}", Process::from(process).name);
+        Some(Problem::new(Check::Certificates, &text, Fix::new(advice, "facteur doctor")))
     });
     problems.collect()
 }
@@ -95,11 +88,7 @@ fn reissue(process: &Process, role: &str, subject: &str, then: &str) -> Fix {
                 "Issue the certificate, and copy the two files that the command names to `tls.ca_dir` of {}. {then}",
                 word(&process.name)
             ),
-            format!(
-                "facteur pki issue {} {} --renew --directory .",
-                word(role),
-                word(subject)
-            ),
+            format!("facteur pki issue {} {} --renew --directory .", word(role), word(subject)),
         ),
     }
 }
@@ -107,9 +96,6 @@ fn reissue(process: &Process, role: &str, subject: &str, then: &str) -> Fix {
 fn at_ca(advice: &str, command: String) -> Fix {
     Fix {
         on: Some("the CA's machine".to_owned()),
-        ..Fix::new(
-            format!("Change to the directory that has `ca.key`. {advice}"),
-            command,
-        )
+        ..Fix::new(format!("Change to the directory that has `ca.key`. {advice}"), command)
     }
 }

@@ -12,27 +12,17 @@ use crate::verdict::Diagnosis;
 
 pub(super) fn disagreements(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
-    let names = |nodes: &[NodeId]| {
-        nodes
-            .iter()
-            .map(|node| state.name(*node))
-            .collect::<Vec<_>>()
-            .join(", ")
-    };
+    let names = |nodes: &[NodeId]| nodes.iter().map(|node| state.name(*node)).collect::<Vec<_>>().join(", ");
     let mut findings: BTreeMap<(bool, String), Vec<GroupId>> = BTreeMap::new();
     for id in state.topology.groups.keys() {
         let Some(found) = state.disagreement(*id) else {
             continue;
         };
-        let parts = [
-            ("voters without a replica", &found.unplaced),
-            ("replicas without a vote", &found.not_voting),
-        ];
+        let parts =
+            [("voters without a replica", &found.unplaced), ("replicas without a vote", &found.not_voting)];
         let parts = parts.iter().filter(|(_, nodes)| !nodes.is_empty());
-        let detail = parts
-            .map(|(kind, nodes)| format!("{kind}: {}", names(nodes)))
-            .collect::<Vec<_>>()
-            .join("; ");
+        let detail =
+            parts.map(|(kind, nodes)| format!("{kind}: {}", names(nodes))).collect::<Vec<_>>().join("; ");
         let can_heal = found.has_quorum || state.leader(*id).is_some();
         findings.entry((can_heal, detail)).or_default().push(*id);
     }

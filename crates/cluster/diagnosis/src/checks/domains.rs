@@ -10,24 +10,13 @@ use crate::verdict::Diagnosis;
 const NAMED_MAX: usize = 20;
 
 pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
-    let reported = cluster
-        .processes
-        .iter()
-        .flat_map(|process| &process.leftover_domains);
-    let names: Vec<_> = reported
-        .map(String::as_str)
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .collect();
+    let reported = cluster.processes.iter().flat_map(|process| &process.leftover_domains);
+    let names: Vec<_> = reported.map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect();
     let Some(first) = names.first() else {
         return Vec::new();
     };
     let text = "tokens, aliases, grants or removed accounts name a domain that does not exist, and its next customer would inherit them";
-    let more = if names.len() > NAMED_MAX {
-        " and others"
-    } else {
-        ""
-    };
+    let more = if names.len() > NAMED_MAX { " and others" } else { "" };
     let shown = names.get(..NAMED_MAX).unwrap_or(&names).join(", ");
     let advice = "Add each domain. If it is no longer in use, then end its leftovers with `facteur domain remove`, after \
                   `facteur cluster finalize-upgrade`. The report follows within a minute.";
@@ -36,24 +25,13 @@ pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
 }
 
 pub(super) fn orphaned_targets(cluster: &Diagnosis) -> Vec<Problem> {
-    let reported = cluster
-        .processes
-        .iter()
-        .flat_map(|process| &process.orphaned_targets);
-    let names: Vec<_> = reported
-        .map(String::as_str)
-        .collect::<BTreeSet<_>>()
-        .into_iter()
-        .collect();
+    let reported = cluster.processes.iter().flat_map(|process| &process.orphaned_targets);
+    let names: Vec<_> = reported.map(String::as_str).collect::<BTreeSet<_>>().into_iter().collect();
     if names.is_empty() {
         return Vec::new();
     }
     let text = "team addresses or forwards have targets that get no mail, since the upgrade or since a move to another domain";
-    let more = if names.len() > NAMED_MAX {
-        " and others"
-    } else {
-        ""
-    };
+    let more = if names.len() > NAMED_MAX { " and others" } else { "" };
     let shown = names.get(..NAMED_MAX).unwrap_or(&names).join(", ");
     let advice = "Remove each target with `facteur team exclude`, `team set` or `forward set`. If its address belongs to the right person \
                   now, set it again instead.";

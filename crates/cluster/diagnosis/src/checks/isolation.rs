@@ -13,10 +13,7 @@ use crate::verdict::Diagnosis;
 
 /// Returns the names of the processes that belong to another cluster.
 pub(super) fn foreign(cluster: &Diagnosis) -> BTreeSet<&str> {
-    let callers = cluster
-        .processes
-        .iter()
-        .flat_map(|process| &process.foreign_callers);
+    let callers = cluster.processes.iter().flat_map(|process| &process.foreign_callers);
     callers.map(String::as_str).collect()
 }
 
@@ -36,26 +33,16 @@ pub(super) fn other_cluster(cluster: &Diagnosis) -> Vec<Problem> {
         "If this cluster has replaced that one on purpose, restart those processes."
     };
     let text = format!("processes of another cluster are calling: {}", names.join(", "));
-    vec![Problem::new(
-        Check::Nodes,
-        &text,
-        Fix::new(advice, "facteur cluster members"),
-    )]
+    vec![Problem::new(Check::Nodes, &text, Fix::new(advice, "facteur cluster members"))]
 }
 
 /// Returns the node that collected the reports if its handshakes with all the others fail, and the cause of one. With
 /// only one other node, either could be at fault.
 pub(super) fn locked_out(cluster: &Diagnosis) -> Option<(&ProcessReport, &str)> {
     let nodes = cluster.state.topology.nodes.values();
-    let others = nodes
-        .filter(|node| node.state != NodeState::Lost)
-        .count()
-        .saturating_sub(1);
+    let others = nodes.filter(|node| node.state != NodeState::Lost).count().saturating_sub(1);
     cluster.processes.iter().find_map(|process| {
-        let causes = process
-            .absences
-            .iter()
-            .filter_map(|absence| absence.handshake.as_deref());
+        let causes = process.absences.iter().filter_map(|absence| absence.handshake.as_deref());
         let causes: Vec<&str> = causes.collect();
         let cause = causes.first().filter(|_| others > 1 && causes.len() == others)?;
         Some((process, *cause))
@@ -79,29 +66,17 @@ pub(super) fn rejected_certificate(cluster: &Diagnosis) -> Vec<Problem> {
 pub(crate) fn partition(cluster: &Diagnosis) -> Option<(Vec<NodeId>, Vec<NodeId>)> {
     let state = &cluster.state;
     let foreign = foreign(cluster);
-    let absences: Vec<_> = cluster
-        .processes
-        .iter()
-        .flat_map(|process| &process.absences)
-        .collect();
+    let absences: Vec<_> = cluster.processes.iter().flat_map(|process| &process.absences).collect();
     let responds = |node: &NodeId| {
         let name = state.name(*node);
         state.is_reachable(*node)
             || foreign.contains(name.as_str())
             || absences.iter().any(|absence| absence.node == name)
     };
-    let is_member = |node: &NodeId| {
-        state
-            .topology
-            .nodes
-            .get(node)
-            .is_some_and(|node| node.state != NodeState::Lost)
-    };
-    let (reached, others): (Vec<_>, Vec<_>) = state
-        .topology
-        .primary_nodes()
-        .filter(is_member)
-        .partition(responds);
+    let is_member =
+        |node: &NodeId| state.topology.nodes.get(node).is_some_and(|node| node.state != NodeState::Lost);
+    let (reached, others): (Vec<_>, Vec<_>) =
+        state.topology.primary_nodes().filter(is_member).partition(responds);
     (!reached.is_empty() && others.len() >= reached.len().max(2)).then_some((reached, others))
 }
 

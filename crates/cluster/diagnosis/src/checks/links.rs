@@ -5,9 +5,8 @@ use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 
 pub(super) fn broken(cluster: &Diagnosis) -> Vec<Problem> {
-    let links = cluster
-        .running()
-        .flat_map(|process| process.broken_links.iter().map(move |node| (process, node)));
+    let links =
+        cluster.running().flat_map(|process| process.broken_links.iter().map(move |node| (process, node)));
     let problems = links.map(|(process, node)| {
         let text = format!(
             "{} cannot reach {node}, which responds through another node",

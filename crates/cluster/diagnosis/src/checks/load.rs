@@ -55,9 +55,7 @@ impl Resource {
 
     /// Returns `None` for a resource of a later version.
     fn of(waits: &WaitReport) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|known| known.as_str() == waits.resource)
+        Self::ALL.into_iter().find(|known| known.as_str() == waits.resource)
     }
 
     fn subject(self) -> &'static str {
@@ -79,10 +77,7 @@ impl Resource {
                 "Give the node more CPU or a higher CPU limit, transfer some of its groups, or add a node.",
                 "facteur group list",
             ),
-            Self::Cpu => (
-                "Add a proxy, or give this one more CPU. Then check again.",
-                "facteur doctor",
-            ),
+            Self::Cpu => ("Add a proxy, or give this one more CPU. Then check again.", "facteur doctor"),
             Self::Memory => (
                 "Add a proxy, or give this one more memory or a higher `limits.buffered_bytes_max`. Then check again.",
                 "facteur doctor",
@@ -136,10 +131,7 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         let resource = (owner, &one.waits.resource, &one.waits.node);
         by_resource.entry(resource).or_default().push(*one);
     }
-    by_resource
-        .values()
-        .filter_map(|waiting| problem(waiting))
-        .collect()
+    by_resource.values().filter_map(|waiting| problem(waiting)).collect()
 }
 
 /// Returns whether every process reports its waits. One that does so names a resource even if nothing has waited for it.
@@ -150,10 +142,7 @@ pub(crate) fn is_reported(cluster: &Diagnosis) -> bool {
 impl Waiting<'_> {
     /// Returns whether the process waits for storage nodes, and not for a resource of its own.
     fn is_for_storage(self) -> bool {
-        matches!(
-            Resource::of(self.waits),
-            Some(Resource::Storage | Resource::Content)
-        )
+        matches!(Resource::of(self.waits), Some(Resource::Storage | Resource::Content))
     }
 
     fn is_cut_off(self) -> bool {
@@ -168,10 +157,7 @@ impl Waiting<'_> {
             !state.topology.sites.reconciliation.lost.is_empty()
                 || groups.any(|group| state.leader(*group).is_none())
         };
-        let mut hung = state
-            .reports
-            .values()
-            .filter(|report| !report.disk_stall.is_zero());
+        let mut hung = state.reports.values().filter(|report| !report.disk_stall.is_zero());
         // More capacity would not end an outage.
         (Resource::of(self.waits) == Some(Resource::Storage) && is_outage())
             || hung.any(|report| self.may_be_for(&state.name(report.node)))
@@ -212,9 +198,8 @@ fn problem(waiting: &[Waiting<'_>]) -> Option<Problem> {
         (sum(|waits| waits.long), "kept waiting for 5 seconds or more"),
     ];
     let outcomes = outcomes.into_iter().filter(|(count, _)| *count > 0);
-    let outcomes: Vec<_> = outcomes
-        .map(|(count, outcome)| format!("{} {outcome}", counted(count, "request")))
-        .collect();
+    let outcomes: Vec<_> =
+        outcomes.map(|(count, outcome)| format!("{} {outcome}", counted(count, "request"))).collect();
     let processes = match waiting.len() {
         1 => Process::from(first.process).name,
         count => counted(count, "process"),
@@ -227,17 +212,12 @@ fn problem(waiting: &[Waiting<'_>]) -> Option<Problem> {
         outcomes.join(", ")
     );
     let fix = match resource {
-        _ if first.is_cut_off() => Fix::new(
-            "Repair its broken link first. Then check again.",
-            "facteur doctor",
-        ),
+        _ if first.is_cut_off() => {
+            Fix::new("Repair its broken link first. Then check again.", "facteur doctor")
+        }
         Some(resource) => resource.fix(first.process),
         None => Fix::new("Read the log of the process. Then check again.", "facteur doctor"),
     };
-    let check = if resource == Some(Resource::Disk) {
-        Check::Disks
-    } else {
-        Check::Load
-    };
+    let check = if resource == Some(Resource::Disk) { Check::Disks } else { Check::Load };
     Some(Problem::new(check, &text, fix))
 }

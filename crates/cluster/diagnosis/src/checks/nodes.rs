@@ -18,9 +18,8 @@ pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
     let groups = &cluster.state.topology.groups;
     // The controller replaces a disposable group, and nobody misses it meanwhile.
-    let without = groups
-        .keys()
-        .filter(|id| state.leader(**id).is_none() && !state.topology.is_disposable(**id));
+    let without =
+        groups.keys().filter(|id| state.leader(**id).is_none() && !state.topology.is_disposable(**id));
     let without: Vec<GroupId> = without.copied().collect();
     let Some((which, first)) = format_groups(&without).zip(without.first()) else {
         return Vec::new();
@@ -61,10 +60,7 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         }
         let mut absences = cluster.processes.iter().flat_map(|process| &process.absences);
         match absences.find(|absence| absence.node == name && !is_lost) {
-            Some(Absence {
-                handshake: Some(reason),
-                ..
-            }) => {
+            Some(Absence { handshake: Some(reason), .. }) => {
                 let text = format!("the TLS handshake with {name} fails: {reason}");
                 return (text, reissue_rejected(&cluster.node_process(node)));
             }
@@ -75,37 +71,21 @@ pub(super) fn absent(cluster: &Diagnosis) -> Vec<Problem> {
         if state.topology.awaited_nodes().any(|awaited| awaited.name == name) {
             advice +=
                 " It has never joined this cluster; if it has data, follow \"Two clusters\" in the manual.";
-        } else if has_leaders
-            && state
-                .reports
-                .get(&node)
-                .is_none_or(|report| report.diverged.is_empty())
-        {
-            advice += &format!(
-                " If its disk is lost, run `facteur node replace {}`.",
-                word(&name)
-            );
+        } else if has_leaders && state.reports.get(&node).is_none_or(|report| report.diverged.is_empty()) {
+            advice += &format!(" If its disk is lost, run `facteur node replace {}`.", word(&name));
         }
-        let fix = if is_lost {
-            replace_disk(cluster, node)
-        } else {
-            cluster.node_process(node).start(advice)
-        };
+        let fix =
+            if is_lost { replace_disk(cluster, node) } else { cluster.node_process(node).start(advice) };
         (format!("{name} has been unreachable for at least {silent}"), fix)
     });
     let lost = nodes
         .iter()
         .filter(|(_, node)| node.state == NodeState::Lost && !foreign.contains(node.name.as_str()));
     let lost = lost.map(|(id, node)| {
-        (
-            format!("{} is lost and not replaced yet", node.name),
-            replace_disk(cluster, *id),
-        )
+        (format!("{} is lost and not replaced yet", node.name), replace_disk(cluster, *id))
     });
     let found = unreachable.chain(lost);
-    found
-        .map(|(text, fix)| Problem::new(Check::Nodes, &text, fix))
-        .collect()
+    found.map(|(text, fix)| Problem::new(Check::Nodes, &text, fix)).collect()
 }
 
 /// Returns the fix for a node that was declared lost.
@@ -119,31 +99,19 @@ fn replace_disk(cluster: &Diagnosis, lost: NodeId) -> Fix {
     }
     let mut groups = cluster.state.topology.replicas_on(lost);
     // Once another node has the name, the volume is that node's.
-    let is_name_free = cluster
-        .state
-        .topology
-        .node_named(&cluster.state.name(lost))
-        .is_none();
-    let pod = cluster
-        .node_process(lost)
-        .pod
-        .filter(|_| is_name_free)
-        .map(|pod| word(&pod));
+    let is_name_free = cluster.state.topology.node_named(&cluster.state.name(lost)).is_none();
+    let pod = cluster.node_process(lost).pod.filter(|_| is_name_free).map(|pod| word(&pod));
     if groups.any(|(group, _)| cluster.state.destinations(group).next().is_some()) {
-        Fix::new(
-            "Its replicas are rebuilt on other nodes automatically.",
-            "facteur layout watch",
-        )
+        Fix::new("Its replicas are rebuilt on other nodes automatically.", "facteur layout watch")
     } else {
         match pod {
             Some(pod) => Fix::new(
                 "Give its pod an empty volume; it then joins by itself.",
                 format!("kubectl delete --wait=false pvc/data-{pod} pod/{pod}"),
             ),
-            None => Fix::new(
-                "Start it with an empty data directory, or add another node.",
-                "facteur node add",
-            ),
+            None => {
+                Fix::new("Start it with an empty data directory, or add another node.", "facteur node add")
+            }
         }
     }
 }
@@ -165,24 +133,14 @@ fn blank(cluster: &Diagnosis, name: &str, has_leaders: bool) -> (String, Fix) {
             "facteur cluster members",
         )
     };
-    (
-        format!("{name} cannot rejoin: it has started with an empty data directory"),
-        fix,
-    )
+    (format!("{name} cannot rejoin: it has started with an empty data directory"), fix)
 }
 
 /// Names the nodes that still have their data, and the page on recovering from one.
 fn recovery_advice(cluster: &Diagnosis) -> String {
     let state = &cluster.state;
-    let survivors = state
-        .topology
-        .nodes
-        .keys()
-        .filter(|node| state.is_reachable(**node));
-    let survivors = survivors
-        .map(|node| word(&state.name(*node)))
-        .collect::<Vec<_>>()
-        .join(", ");
+    let survivors = state.topology.nodes.keys().filter(|node| state.is_reachable(**node));
+    let survivors = survivors.map(|node| word(&state.name(*node))).collect::<Vec<_>>().join(", ");
     let remedy = crate::remedy(&state.topology, |node| state.is_reachable(node)).advice;
     format!("Keep the data of {survivors}. Only if that of the others is permanently lost, {remedy}")
 }
@@ -201,26 +159,17 @@ fn outdated(name: &str, has_leaders: bool) -> (String, Fix) {
             "facteur cluster members",
         )
     };
-    (
-        format!("{name} does not start: its data directory is an older copy"),
-        fix,
-    )
+    (format!("{name} does not start: its data directory is an older copy"), fix)
 }
 
 /// Finds the decommissions that do not end by themselves.
 pub(super) fn stalled_decommissions(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
-    let leaving = state
-        .topology
-        .nodes
-        .iter()
-        .filter(|(_, node)| node.state == NodeState::Leaving);
+    let leaving = state.topology.nodes.iter().filter(|(_, node)| node.state == NodeState::Leaving);
     let problems = leaving.filter_map(|(id, node)| {
         let obstacle = state.obstacle_to_leaving(*id)?;
-        let cancel = format!(
-            "To cancel the decommission instead, run `facteur node uncordon {}`.",
-            word(&node.name)
-        );
+        let cancel =
+            format!("To cancel the decommission instead, run `facteur node uncordon {}`.", word(&node.name));
         let fix = match obstacle {
             Obstacle::Closed(spare, _) => Fix::new(
                 format!("Let that node accept replicas, or add another. {cancel}"),
@@ -228,16 +177,11 @@ pub(super) fn stalled_decommissions(cluster: &Diagnosis) -> Vec<Problem> {
             ),
             // This is a finding of its own.
             Obstacle::Full(_) => return None,
-            Obstacle::Silent(_) => Fix::new(
-                format!("It continues once that node responds. {cancel}"),
-                "facteur cluster members",
-            ),
+            Obstacle::Silent(_) => {
+                Fix::new(format!("It continues once that node responds. {cancel}"), "facteur cluster members")
+            }
         };
-        let text = format!(
-            "the decommission of {} waits, because {}",
-            node.name,
-            state.describe(obstacle)
-        );
+        let text = format!("the decommission of {} waits, because {}", node.name, state.describe(obstacle));
         Some(Problem::new(Check::Nodes, &text, fix))
     });
     problems.collect()

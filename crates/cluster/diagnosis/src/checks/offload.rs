@@ -12,11 +12,7 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let mut affected: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     // A failed test has the cause, and a finding of its own.
     for process in cluster.running().filter(|process| !fails_its_test(process)) {
-        if let Some(cause) = process
-            .offload
-            .as_ref()
-            .and_then(|offload| offload.problem.as_ref())
-        {
+        if let Some(cause) = process.offload.as_ref().and_then(|offload| offload.problem.as_ref()) {
             affected.entry(cause).or_default().push(&process.name);
         }
     }
@@ -32,18 +28,11 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let lacks = |process: &&ProcessReport| {
         process.has_role("storage") && process.offload.is_none() && !fails_its_test(process)
     };
-    let unset = cluster
-        .running()
-        .filter(|_| is_begun)
-        .filter(lacks)
-        .map(|process| {
-            let text = format!(
-                "{} has no `offload.destination`, unlike other storage nodes",
-                process.name
-            );
-            let fix = Process::from(process).restart("Give it their `[offload]` settings, and restart it.");
-            Problem::new(Check::Offload, &text, fix)
-        });
+    let unset = cluster.running().filter(|_| is_begun).filter(lacks).map(|process| {
+        let text = format!("{} has no `offload.destination`, unlike other storage nodes", process.name);
+        let fix = Process::from(process).restart("Give it their `[offload]` settings, and restart it.");
+        Problem::new(Check::Offload, &text, fix)
+    });
     unset.chain(failing).collect()
 }
 

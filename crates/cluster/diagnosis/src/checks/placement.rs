@@ -42,9 +42,8 @@ fn long_pause(state: &ClusterState) -> Option<Problem> {
 /// Returns what gives a split the room that it waits for.
 fn room_for_splits(state: &ClusterState) -> Fix {
     let garbage = state.garbage_in_the_way().into_iter();
-    let garbage: Vec<_> = garbage
-        .map(|(node, bytes)| format!("{} on {}", human(bytes), state.name(node)))
-        .collect();
+    let garbage: Vec<_> =
+        garbage.map(|(node, bytes)| format!("{} on {}", human(bytes), state.name(node))).collect();
     let advice = if garbage.is_empty() {
         "Return cordoned and drained nodes to service. If none has the room, enlarge a volume or add a node."
             .to_owned()
@@ -61,16 +60,9 @@ fn room_for_splits(state: &ClusterState) -> Fix {
 /// Returns what makes room on these nodes. Another machine is the last resort.
 pub(super) fn relief_of(state: &ClusterState, nodes: &[NodeId]) -> Fix {
     let helps = |change: &dyn Fn(&mut Topology)| {
-        let mut changed = ClusterState {
-            topology: state.topology.clone(),
-            reports: state.reports.clone(),
-        };
+        let mut changed = ClusterState { topology: state.topology.clone(), reports: state.reports.clone() };
         change(&mut changed.topology);
-        let mut moves = changed
-            .rebalance_plan()
-            .steps
-            .into_iter()
-            .filter(|step| step.group.0 != 0);
+        let mut moves = changed.rebalance_plan().steps.into_iter().filter(|step| step.group.0 != 0);
         moves.any(|step| step.from.is_some_and(|from| nodes.contains(&from)))
     };
     let topology = &state.topology;
@@ -114,24 +106,13 @@ fn has_room_for_parts(state: &ClusterState, node: NodeId) -> bool {
         return false;
     };
     let topology = &state.topology;
-    let zone = |node: &NodeId| {
-        topology
-            .nodes
-            .get(node)
-            .map(|node| &node.zone)
-            .filter(|zone| !zone.is_empty())
-    };
-    let mut groups = topology
-        .groups
-        .iter()
-        .filter(|(id, group)| id.0 != 0 && group.on(node).is_some());
+    let zone =
+        |node: &NodeId| topology.nodes.get(node).map(|node| &node.zone).filter(|zone| !zone.is_empty());
+    let mut groups = topology.groups.iter().filter(|(id, group)| id.0 != 0 && group.on(node).is_some());
     groups.any(|(id, group)| {
         state.destinations(*id).any(|to| {
             let mut staying = group.replicas.values().filter(|other| **other != node);
-            let is_full = state
-                .reports
-                .get(&to)
-                .is_some_and(|report| report.disk_at_reserve);
+            let is_full = state.reports.get(&to).is_some_and(|report| report.disk_at_reserve);
             !is_full
                 && shares.used(to) < ROOMY
                 && (zone(&to).is_none() || staying.all(|other| zone(other) != zone(&to)))
@@ -142,10 +123,7 @@ fn has_room_for_parts(state: &ClusterState, node: NodeId) -> bool {
 /// Returns the command that lets optional steps start, or that shows them if they do.
 fn starting(state: &ClusterState, finding: &str) -> Fix {
     if state.topology.layout.is_paused {
-        Fix::new(
-            format!("{finding} The layout is paused, so resume it."),
-            "facteur layout resume",
-        )
+        Fix::new(format!("{finding} The layout is paused, so resume it."), "facteur layout resume")
     } else if state.balances() {
         Fix::new(format!("{finding} Replicas are moving there."), WATCH)
     } else {
@@ -161,19 +139,12 @@ fn filling_disks(state: &ClusterState) -> Vec<Problem> {
     let Some(shares) = state.shares() else {
         return Vec::new();
     };
-    let reports = state
-        .reports
-        .values()
-        .filter(|report| report.reachable && !report.disk_at_reserve);
-    let filling = reports
-        .map(|report| report.node)
-        .filter(|node| shares.is_filling(*node));
+    let reports = state.reports.values().filter(|report| report.reachable && !report.disk_at_reserve);
+    let filling = reports.map(|report| report.node).filter(|node| shares.is_filling(*node));
     let problems = filling.map(|node| {
         let percent = shares.used(node).as_percent();
-        let text = format!(
-            "the replicas on {} use {percent} % of the space above its reserve",
-            state.name(node)
-        );
+        let text =
+            format!("the replicas on {} use {percent} % of the space above its reserve", state.name(node));
         Problem::new(Check::Disks, &text, relief_of(state, &[node]))
     });
     problems.filter(|problem| problem.fix.command != WATCH).collect()
@@ -181,18 +152,12 @@ fn filling_disks(state: &ClusterState) -> Vec<Problem> {
 
 /// Reports limits that differ. The controller's applies, and a node without one does not measure the groups that it leads.
 fn differing_limits(state: &ClusterState) -> Option<Problem> {
-    let reports = state
-        .reports
-        .values()
-        .filter(|report| !state.topology.is_remote(report.node));
+    let reports = state.reports.values().filter(|report| !state.topology.is_remote(report.node));
     let limits = reports.filter_map(|report| Some((report.node, report.layout.as_ref()?.group_bytes_max)));
     let (lowest, low) = limits.clone().min_by_key(|(_, limit)| *limit)?;
     let (highest, high) = limits.max_by_key(|(_, limit)| *limit)?;
-    let text = format!(
-        "{} differs from {} in `cluster.group_bytes_max`",
-        state.name(lowest),
-        state.name(highest)
-    );
+    let text =
+        format!("{} differs from {} in `cluster.group_bytes_max`", state.name(lowest), state.name(highest));
     let fix = Fix::new(
         "Give all storage nodes the same value, and restart those that change.",
         "facteur config show",
@@ -204,11 +169,7 @@ fn differing_limits(state: &ClusterState) -> Option<Problem> {
 fn large_groups(state: &ClusterState) -> Option<Problem> {
     let topology = &state.topology;
     let problem = |groups: Vec<GroupId>, text: &str, fix| {
-        Some(Problem::new(
-            Check::Disks,
-            &format!("{}: {text}", format_groups(&groups)?),
-            fix,
-        ))
+        Some(Problem::new(Check::Disks, &format!("{}: {text}", format_groups(&groups)?), fix))
     };
     // Only the controller's settings count.
     state.leader(GroupId(0)).filter(|_| topology.records_layout())?;
@@ -244,29 +205,18 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
     }
     let waiting = splits.filter(|split| split.hold == Some(Hold::NoSpace));
     let waiting = format_groups(&waiting.map(|split| split.from).collect::<Vec<_>>())?;
-    let text = format!(
-        "{waiting}: the split waits for room, because {}",
-        state.describe_hold(Hold::NoSpace)
-    );
+    let text = format!("{waiting}: the split waits for room, because {}", state.describe_hold(Hold::NoSpace));
     Some(Problem::new(Check::Disks, &text, room_for_splits(state)))
 }
 
 /// Returns the groups that exceed the recommended limit, or all that one node should lead. A single node moves no replicas.
 fn worth_splitting(state: &ClusterState) -> Vec<GroupId> {
-    let sizes: Vec<_> = state
-        .topology
-        .groups
-        .keys()
-        .map(|id| (*id, state.size(*id)))
-        .collect();
+    let sizes: Vec<_> = state.topology.groups.keys().map(|id| (*id, state.size(*id))).collect();
     let nodes = state.topology.primary_nodes().count() as u64;
     let per_node = sizes.iter().map(|(_, size)| size).sum::<u64>() / nodes.max(1);
     let has_idle_nodes = sizes.len() as u64 <= nodes;
-    let limit = if has_idle_nodes {
-        per_node.clamp(GROUP_BYTES_MIN, GROUP_BYTES_MAX)
-    } else {
-        GROUP_BYTES_MAX
-    };
+    let limit =
+        if has_idle_nodes { per_node.clamp(GROUP_BYTES_MIN, GROUP_BYTES_MAX) } else { GROUP_BYTES_MAX };
     let large = sizes.into_iter().filter(|(_, size)| nodes > 1 && *size > limit);
     large.map(|(id, _)| id).collect()
 }

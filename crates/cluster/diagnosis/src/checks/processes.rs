@@ -31,19 +31,11 @@ pub(super) fn proxies(cluster: &Diagnosis) -> Vec<Problem> {
             on: command.starts_with("systemctl").then(|| "a proxy".to_owned()),
             ..Fix::new(advice, command)
         };
-        problems.push(Problem::new(
-            Check::Proxies,
-            "no proxy is running, so users cannot log in",
-            fix,
-        ));
+        problems.push(Problem::new(Check::Proxies, "no proxy is running, so users cannot log in", fix));
     }
     for report in &cluster.processes {
         let process = Process::from(report);
-        let check = if report.has_role("storage") {
-            Check::Nodes
-        } else {
-            Check::Proxies
-        };
+        let check = if report.has_role("storage") { Check::Nodes } else { Check::Proxies };
         if !is_running(report) {
             let silent = span(report.silent);
             let advice =
@@ -64,9 +56,7 @@ fn without_report(cluster: &Diagnosis) -> impl Iterator<Item = NodeId> {
     let nodes = cluster.state.topology.nodes.iter();
     let present =
         nodes.filter(|(id, node)| node.state != NodeState::Lost && cluster.state.is_reachable(**id));
-    present
-        .map(|(id, _)| *id)
-        .filter(|id| cluster.report_of(*id).is_none())
+    present.map(|(id, _)| *id).filter(|id| cluster.report_of(*id).is_none())
 }
 
 /// An earlier version neither reports, nor collects the reports of others.
@@ -78,17 +68,10 @@ fn has_earlier_nodes(cluster: &Diagnosis) -> bool {
 pub(super) fn missing_reports(cluster: &Diagnosis) -> Vec<Problem> {
     let missing = without_report(cluster).filter(|_| !has_earlier_nodes(cluster));
     let problems = missing.map(|node| {
-        let text = format!(
-            "{} did not report the checks of its services",
-            cluster.state.name(node)
-        );
+        let text = format!("{} did not report the checks of its services", cluster.state.name(node));
         let advice =
             "It is starting or overloaded. If this persists, read its log, and test the services there.";
-        Problem::new(
-            Check::Nodes,
-            &text,
-            cluster.node_process(node).run(advice, "config check --connect"),
-        )
+        Problem::new(Check::Nodes, &text, cluster.node_process(node).run(advice, "config check --connect"))
     });
     problems.collect()
 }
@@ -96,24 +79,17 @@ pub(super) fn missing_reports(cluster: &Diagnosis) -> Vec<Problem> {
 /// Describes what cannot be checked until an upgrade is complete.
 pub(crate) fn unchecked(cluster: &Diagnosis) -> Vec<String> {
     let mut unchecked = Vec::new();
-    let nodes: Vec<String> = without_report(cluster)
-        .map(|node| cluster.state.name(node))
-        .collect();
+    let nodes: Vec<String> = without_report(cluster).map(|node| cluster.state.name(node)).collect();
     if !nodes.is_empty() && has_earlier_nodes(cluster) {
         let nodes = nodes.join(", ");
-        unchecked.push(format!(
-            "the external services of {nodes}, until all storage nodes are upgraded"
-        ));
+        unchecked.push(format!("the external services of {nodes}, until all storage nodes are upgraded"));
     }
     let nodes = cluster.state.topology.nodes.values();
     let earlier = nodes.filter(|node| {
         node.state != NodeState::Lost
             && (REPORTS..FeatureLevel::CUSTOMER_BORDERS).contains(&node.feature_level_max)
     });
-    let earlier = earlier
-        .map(|node| node.name.as_str())
-        .collect::<Vec<_>>()
-        .join(", ");
+    let earlier = earlier.map(|node| node.name.as_str()).collect::<Vec<_>>().join(", ");
     if !earlier.is_empty() {
         unchecked.push(format!("the token issuer, rspamd, the backends and the next restart of {earlier}, until they are upgraded"));
     }

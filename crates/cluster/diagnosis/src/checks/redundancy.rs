@@ -18,10 +18,8 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
     let voters = nodes.flat_map(|node| incomplete_voters(state, *node));
     let zones = format_groups(&state.topology.zone_violations()).map(|groups| {
         let text = format!("{groups}: voters share a zone although another zone has a node (layout apply)");
-        let fix = Fix::new(
-            "Move the replicas apart; `facteur layout plan` shows how.",
-            "facteur layout apply",
-        );
+        let fix =
+            Fix::new("Move the replicas apart; `facteur layout plan` shows how.", "facteur layout apply");
         Problem::new(Check::Zones, &text, fix)
     });
     voters.chain(zones).collect()
@@ -31,19 +29,13 @@ pub(super) fn missing_voters(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
     let topology = &cluster.state.topology;
     let wanted = usize::try_from(topology.voters).unwrap_or(usize::MAX);
-    let fewer = topology
-        .groups
-        .iter()
-        .filter(|(_, group)| group.current_voters().len() < wanted);
+    let fewer = topology.groups.iter().filter(|(_, group)| group.current_voters().len() < wanted);
     let fewer: Vec<GroupId> = fewer.map(|(id, _)| *id).collect();
     // A single-node server is not expected to have more voters.
     let Some(which) = format_groups(&fewer).filter(|_| topology.primary_nodes().count() > 1) else {
         return Vec::new();
     };
-    let usable = topology
-        .primary_nodes()
-        .filter(|node| state.is_usable(*node))
-        .count();
+    let usable = topology.primary_nodes().filter(|node| state.is_usable(*node)).count();
     let mut text = format!("{which}: fewer than {wanted} voters");
     let fix = if usable < wanted {
         text += &format!("; usable nodes: {usable}");
@@ -69,9 +61,7 @@ fn incomplete_voters(state: &ClusterState, id: NodeId) -> Vec<Problem> {
     let mut has_no_peer = false;
     for (group, placed) in &topology.groups {
         let is_moving = |replica| {
-            placed
-                .change
-                .is_some_and(|change| [change.add, change.remove].contains(&Some(replica)))
+            placed.change.is_some_and(|change| [change.add, change.remove].contains(&Some(replica)))
         };
         let Some(replica) = placed.on(id).filter(|replica| !is_moving(*replica)) else {
             continue;
@@ -115,10 +105,7 @@ pub fn zone_summary(topology: &Topology) -> String {
     match zones.len() {
         0 => "none set".to_owned(),
         count if count < topology.voters_among(topology.primary_nodes().count()) => {
-            format!(
-                "{}; fewer than the voters of a group, so some share one",
-                zones.join(", ")
-            )
+            format!("{}; fewer than the voters of a group, so some share one", zones.join(", "))
         }
         _ => zones.join(", "),
     }

@@ -15,9 +15,7 @@ pub(super) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
         for service in &process.services {
             let Some(cause) = &service.problem else { continue };
             // A later version may check more.
-            let check = Check::ALL
-                .into_iter()
-                .find(|check| check.as_str() == service.check);
+            let check = Check::ALL.into_iter().find(|check| check.as_str() == service.check);
             let check = check.unwrap_or(Check::Nodes);
             if check != Check::Backups || !reports_backup_failure(cluster, process) {
                 affected.entry((check, cause)).or_default().push(process.into());

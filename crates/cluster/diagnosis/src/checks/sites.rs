@@ -27,11 +27,7 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     if let Some((silent, site)) = state.silent_site() {
         let advice = "Start its nodes, or repair the link. If it is lost, the command shows what a takeover would lose.";
         let fix = Fix::new(advice, format!("facteur site takeover {} --dry-run", word(site)));
-        return vec![Problem::new(
-            Check::Site,
-            &format!("site {silent} does not respond"),
-            fix,
-        )];
+        return vec![Problem::new(Check::Site, &format!("site {silent} does not respond"), fix)];
     }
     let switching = topology.switching_groups();
     let groups = |is_wanted: fn(Standby) -> bool| {
@@ -41,12 +37,8 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     };
     let unfilled = groups(|standby| standby.recovery_point().is_none());
     let behind = groups(|standby| standby.recovery_point().is_some() && !standby.is_current());
-    let obstacle = (unfilled.is_some() || !switching.is_empty())
-        .then(|| state.obstacle_to_sites())
-        .flatten();
-    let stalled = obstacle
-        .as_ref()
-        .and_then(|cause| stalled_switchover(cluster, cause));
+    let obstacle = (unfilled.is_some() || !switching.is_empty()).then(|| state.obstacle_to_sites()).flatten();
+    let stalled = obstacle.as_ref().and_then(|cause| stalled_switchover(cluster, cause));
     let unfilled = unfilled.map(|groups| {
         let text =
             format!("site {site} has no filled standby of {groups}, which a loss of {primary} would lose");
@@ -55,10 +47,7 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
                 format!("{text}: {cause}"),
                 "Remove the cause; the standbys then fill by themselves.".to_owned(),
             ),
-            None => (
-                text,
-                "They fill by themselves; the command shows how far they are.".to_owned(),
-            ),
+            None => (text, "They fill by themselves; the command shows how far they are.".to_owned()),
         }
     });
     let behind = behind.zip(state.recovery_point()).map(|(groups, point)| {
@@ -73,10 +62,7 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
     let mut short = state.groups_short_of_standbys();
     short.retain(|group| switching.is_empty() && state.standby(*group).is_current());
     let short = format_groups(&short).map(|groups| {
-        let cause = state
-            .obstacle_to_sites()
-            .map(|cause| format!(": {cause}"))
-            .unwrap_or_default();
+        let cause = state.obstacle_to_sites().map(|cause| format!(": {cause}")).unwrap_or_default();
         let text = format!("site {site} has too few current standbys of {groups}{cause}");
         (
             text,
@@ -85,9 +71,7 @@ pub(super) fn standbys(cluster: &Diagnosis) -> Vec<Problem> {
         )
     });
     let found = [stalled, behind, unfilled, short, small].into_iter().flatten();
-    found
-        .map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS)))
-        .collect()
+    found.map(|(text, advice)| Problem::new(Check::Site, &text, Fix::new(advice, STATUS))).collect()
 }
 
 /// Returns the finding and the advice, if a switchover is under way.
@@ -100,11 +84,7 @@ fn stalled_switchover(cluster: &Diagnosis, cause: &str) -> Option<(String, Strin
     } else {
         topology.sites.standby.as_ref()?
     };
-    let way_out = if topology
-        .groups
-        .keys()
-        .all(|group| cluster.state.leader(*group).is_some())
-    {
+    let way_out = if topology.groups.keys().all(|group| cluster.state.leader(*group).is_some()) {
         format!("To turn back, run `facteur site switchover {}`.", word(origin))
     } else {
         "If most nodes of one site are lost, stop the rest of that site, and run `facteur site takeover` in the other.".to_owned()
@@ -118,10 +98,7 @@ fn stalled_switchover(cluster: &Diagnosis, cause: &str) -> Option<(String, Strin
 pub(super) fn idle_nodes(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
     let topology = &cluster.state.topology;
-    let unused = topology
-        .site_names()
-        .into_iter()
-        .filter(|site| !topology.sites.contains(site));
+    let unused = topology.site_names().into_iter().filter(|site| !topology.sites.contains(site));
     let problems = unused.map(|site| {
         let nodes = topology.nodes_in(site).map(|node| state.name(node));
         let text = format!("site {site} is not added, so it gets no mail: {}", nodes.into_iter().collect::<Vec<_>>().join(", "));
@@ -142,11 +119,7 @@ pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
     if let Some(groups) = groups(&left.lost) {
         let text =
             format!("the accounts of {groups} are closed until their restore from the backup has finished");
-        return vec![Problem::new(
-            Check::Site,
-            &text,
-            Fix::new(RESTORE_ADVICE, "facteur group list"),
-        )];
+        return vec![Problem::new(Check::Site, &text, Fix::new(RESTORE_ADVICE, "facteur group list"))];
     }
     if let Some(groups) = groups(&left.unchecked) {
         let text = format!(
@@ -155,19 +128,14 @@ pub(super) fn takeover(cluster: &Diagnosis) -> Vec<Problem> {
         return vec![Problem::new(
             Check::Site,
             &text,
-            Fix::new(
-                "It continues by itself while every group has a leader.",
-                "facteur group list",
-            ),
+            Fix::new("It continues by itself while every group has a leader.", "facteur group list"),
         )];
     }
     if let Some((groups, site)) = groups(&left.given_up).zip(topology.sites.former.as_ref()) {
         let text =
             format!("the accounts and domain settings of {groups} were given up, and their mail bounces");
-        let advice = format!(
-            "{} Add them again, and then acknowledge the loss.",
-            describe_lost_domains(topology)
-        );
+        let advice =
+            format!("{} Add them again, and then acknowledge the loss.", describe_lost_domains(topology));
         return vec![Problem::new(
             Check::Site,
             &text,
@@ -196,13 +164,7 @@ pub(super) fn duplicates(cluster: &Diagnosis) -> Vec<Problem> {
 #[must_use]
 pub fn describe_lost_domains(topology: &Topology) -> String {
     let unknown = "Alias domains and others without a surviving account leave no trace, so compare `facteur domain list` with your records.";
-    let names: Vec<_> = topology
-        .sites
-        .reconciliation
-        .lost_domains
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let names: Vec<_> = topology.sites.reconciliation.lost_domains.iter().map(ToString::to_string).collect();
     if names.is_empty() {
         unknown.to_owned()
     } else {
@@ -217,15 +179,9 @@ pub fn describe_lost_domains(topology: &Topology) -> String {
 #[must_use]
 pub fn describe_salvage(topology: &Topology) -> Option<String> {
     // The time to salvage from depends on the backup.
-    if let Some(groups) = format_groups(
-        &topology
-            .sites
-            .reconciliation
-            .lost
-            .iter()
-            .copied()
-            .collect::<Vec<_>>(),
-    ) {
+    if let Some(groups) =
+        format_groups(&topology.sites.reconciliation.lost.iter().copied().collect::<Vec<_>>())
+    {
         return Some(format!(
             "The accounts of {groups} are being restored from the backup; `{STATUS}` shows when that is done."
         ));

@@ -26,10 +26,7 @@ pub(super) fn overdue(cluster: &Diagnosis) -> Vec<Problem> {
         format!("{} {}", token.name, describe_time_left(left))
     });
     let named = named.collect::<Vec<_>>().join(", ");
-    let text = format!(
-        "the replacement of {} is overdue",
-        counted(overdue.len(), "API token")
-    );
+    let text = format!("the replacement of {} is overdue", counted(overdue.len(), "API token"));
     let fix = Fix::new(ADVICE, "facteur token list");
     vec![Problem::new(Check::Certificates, &text, fix).in_detail(&format!("{text}: {named}"))]
 }

@@ -11,13 +11,10 @@ pub(super) fn text(text: impl AsRef<str>) -> Html {
 
 /// Escapes text, and sets what it has in backticks as code.
 pub(super) fn prose(sentences: &str) -> Html {
-    let parts = sentences
-        .split('`')
-        .enumerate()
-        .map(|(index, part)| match index % 2 {
-            0 => text(part),
-            _ => element("code", "", [text(part)]),
-        });
+    let parts = sentences.split('`').enumerate().map(|(index, part)| match index % 2 {
+        0 => text(part),
+        _ => element("code", "", [text(part)]),
+    });
     joined(parts)
 }
 
@@ -37,11 +34,7 @@ pub(super) fn element(
 pub(super) fn table<const N: usize>(titles: [&str; N], rows: impl Iterator<Item = [Html; N]>) -> Html {
     let row = |tag, cells: [Html; N]| element("tr", "", cells.map(|cell| element(tag, "", [cell])));
     let head = element("thead", "", [row("th", titles.map(text))]);
-    element(
-        "table",
-        "",
-        [head, element("tbody", "", rows.map(|cells| row("td", cells)))],
-    )
+    element("table", "", [head, element("tbody", "", rows.map(|cells| row("td", cells)))])
 }
 
 pub(super) fn document(title: &str, body: impl IntoIterator<Item = Html>) -> String {

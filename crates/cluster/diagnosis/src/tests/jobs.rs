@@ -18,9 +18,7 @@ fn failing(names: &[&str]) -> Vec<FailingJob> {
 
 fn named_jobs(diagnosis: &Diagnosis) -> Vec<&str> {
     let texts = diagnosis.problems.iter().map(|problem| &problem.text);
-    texts
-        .filter_map(|text| text.strip_prefix("the background job `")?.split('`').next())
-        .collect()
+    texts.filter_map(|text| text.strip_prefix("the background job `")?.split('`').next()).collect()
 }
 
 #[test]

@@ -50,11 +50,7 @@ fn slow_resource_of_a_node_is_one_finding() {
 
 #[test]
 fn processes_that_wait_for_one_node_are_one_finding() {
-    let all = [
-        (0, "storage", Some("node-2")),
-        (PROXY, "storage", Some("node-2")),
-        (PROXY, "content", None),
-    ];
+    let all = [(0, "storage", Some("node-2")), (PROXY, "storage", Some("node-2")), (PROXY, "content", None)];
     let text = "users of 2 processes wait for node-2: 2 requests kept waiting for 5 seconds or more in the last 30 seconds";
     check(&waiting(&all, |_| {}), &[(text, "facteur group list")]);
 }
@@ -64,10 +60,7 @@ fn slow_node_does_not_hide_another() {
     let all = [(NODE_2, "disk", None), (PROXY, "storage", Some("node-3"))];
     check_causes(
         &waiting(&all, |_| {}),
-        &[
-            "users of mail-1 wait for node-3",
-            "users of node-2 wait for its disk",
-        ],
+        &["users of mail-1 wait for node-3", "users of node-2 wait for its disk"],
     );
 }
 
@@ -89,9 +82,7 @@ fn hung_disk_explains_the_waits_for_its_node() {
 
 #[test]
 fn wait_for_a_restore_says_what_users_cannot_do() {
-    let restoring = waiting(&[], |state| {
-        state.topology.backup.restores = [state.topology.cluster].into()
-    });
+    let restoring = waiting(&[], |state| state.topology.backup.restores = [state.topology.cluster].into());
     let text = "users without an account cannot log in and mail to unknown addresses is deferred until all accounts are restored";
     check_causes(&restoring, &[text]);
 }

@@ -21,26 +21,15 @@ fn problems(capacities: [u64; 4], change: Change) -> Vec<Problem> {
         let mut node = state.topology.nodes[&NodeId(3)].clone();
         node.name = "node-4".to_owned();
         state.topology.nodes.insert(NodeId(4), node);
-        state.reports.insert(
-            NodeId(4),
-            NodeReport {
-                node: NodeId(4),
-                reachable: true,
-                ..NodeReport::default()
-            },
-        );
+        state
+            .reports
+            .insert(NodeId(4), NodeReport { node: NodeId(4), reachable: true, ..NodeReport::default() });
         processes.push(process("node-4", "storage"));
         for (report, capacity) in state.reports.values_mut().zip(capacities) {
-            report
-                .replicas
-                .iter_mut()
-                .for_each(|replica| replica.content_bytes = Some(80 * GIB));
+            report.replicas.iter_mut().for_each(|replica| replica.content_bytes = Some(80 * GIB));
             report.spare_bytes = Some((capacity - 90 * report.replicas.len() as u64) * GIB);
             report.disk_at_reserve = report.spare_bytes == Some(0);
-            report.layout = Some(LayoutReport {
-                capacity_bytes: capacity * GIB,
-                ..LayoutReport::default()
-            });
+            report.layout = Some(LayoutReport { capacity_bytes: capacity * GIB, ..LayoutReport::default() });
         }
         change(state);
     });
@@ -71,11 +60,7 @@ fn set_limit(state: &mut ClusterState, rebalances: bool) {
         stuck_accounts: Vec::new(),
     }];
     report.rebalances = rebalances;
-    for report in state
-        .reports
-        .values_mut()
-        .filter_map(|report| report.layout.as_mut())
-    {
+    for report in state.reports.values_mut().filter_map(|report| report.layout.as_mut()) {
         report.group_bytes_max = 500 * GIB;
     }
 }
@@ -86,68 +71,36 @@ fn another_node_is_advised_only_if_no_existing_space_would_do() {
         (|_| {}, "layout apply"),
         (|state| state.topology.balancing = true, "layout watch"),
         (|state| state.topology.layout.is_paused = true, "layout resume"),
-        (
-            |state| state.topology.feature_level = FeatureLevel::EMAIL_EDITS,
-            "cluster finalize-upgrade",
-        ),
+        (|state| state.topology.feature_level = FeatureLevel::EMAIL_EDITS, "cluster finalize-upgrade"),
         (
             |state| {
-                _ = state
-                    .topology
-                    .nodes
-                    .entry(NodeId(4))
-                    .and_modify(|node| node.state = NodeState::Cordoned)
+                _ = state.topology.nodes.entry(NodeId(4)).and_modify(|node| node.state = NodeState::Cordoned)
             },
             "node uncordon node-4",
         ),
         (
-            |state| {
-                state
-                    .topology
-                    .nodes
-                    .iter_mut()
-                    .for_each(|(id, node)| node.zone = (id.0 % 3).to_string())
-            },
+            |state| state.topology.nodes.iter_mut().for_each(|(id, node)| node.zone = (id.0 % 3).to_string()),
             "node add",
         ),
     ];
     for (change, command) in cases {
-        assert_eq!(
-            advice([400, 400, 90, 400], change)[0],
-            format!("facteur {command}")
-        );
+        assert_eq!(advice([400, 400, 90, 400], change)[0], format!("facteur {command}"));
     }
-    assert_eq!(
-        advice([400, 400, 90, 60], |_| {}),
-        ["facteur layout apply"],
-        "half of the group would fit"
-    );
+    assert_eq!(advice([400, 400, 90, 60], |_| {}), ["facteur layout apply"], "half of the group would fit");
 }
 
 #[test]
 fn filling_disk_is_a_problem_unless_it_is_being_relieved() {
     assert_eq!(advice([400, 400, 95, 400], |_| {}), ["facteur layout apply"]);
-    assert_eq!(
-        advice([400, 400, 95, 400], |state| state.topology.balancing = true),
-        [""; 0]
-    );
+    assert_eq!(advice([400, 400, 95, 400], |state| state.topology.balancing = true), [""; 0]);
     assert_eq!(advice([400, 400, 110, 400], |_| {}), [""; 0]);
 }
 
 #[test]
 fn large_group_is_a_problem_unless_it_will_split() {
-    assert_eq!(
-        advice([400; 4], |state| controller(state).group_bytes_max = GIB),
-        ["facteur config show"]
-    );
-    assert_eq!(
-        advice([400; 4], |state| _ = controller(state)),
-        ["facteur layout plan"]
-    );
-    assert_eq!(
-        advice([400; 4], |state| set_limit(state, false)),
-        ["facteur layout apply"]
-    );
+    assert_eq!(advice([400; 4], |state| controller(state).group_bytes_max = GIB), ["facteur config show"]);
+    assert_eq!(advice([400; 4], |state| _ = controller(state)), ["facteur layout plan"]);
+    assert_eq!(advice([400; 4], |state| set_limit(state, false)), ["facteur layout apply"]);
     assert_eq!(advice([400; 4], |state| set_limit(state, true)), [""; 0]);
 }
 
@@ -169,9 +122,7 @@ fn split_that_waits_for_room_names_the_garbage_before_a_purchase() {
         }
     });
     for (found, advice) in [(purchase, "add a node"), (garbage, " on node-1")] {
-        let [problem] = &found[..] else {
-            panic!("{found:?}")
-        };
+        let [problem] = &found[..] else { panic!("{found:?}") };
         assert!(format!("{problem:?}").contains("waits for room"), "{problem:?}");
         assert!(problem.fix.advice.contains(advice), "{problem:?}");
     }
@@ -184,8 +135,5 @@ fn pause_is_a_problem_after_a_day() {
         third(state).layout.as_mut().expect("a report").paused = Duration::from_hours(hours);
     }
     assert_eq!(advice([400; 4], |state| pause(state, 23)), [""; 0]);
-    assert_eq!(
-        advice([400; 4], |state| pause(state, 25)),
-        ["facteur layout resume"]
-    );
+    assert_eq!(advice([400; 4], |state| pause(state, 25)), ["facteur layout resume"]);
 }

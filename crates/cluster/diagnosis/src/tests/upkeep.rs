@@ -16,10 +16,7 @@ fn unsaved(
         for replica in state.reports.values_mut().flat_map(|report| &mut report.replicas) {
             replica.content_bytes = Some(mail_bytes);
         }
-        processes[0].last_backup = Some(LastBackup {
-            age: Duration::from_secs(seconds),
-            is_overdue: false,
-        });
+        processes[0].last_backup = Some(LastBackup { age: Duration::from_secs(seconds), is_overdue: false });
         processes[0].unsaved_groups = vec![GroupId(1)];
         change(state, processes);
     })
@@ -27,19 +24,13 @@ fn unsaved(
 
 #[test]
 fn group_without_a_first_backup_is_a_problem_unless_it_is_new_and_empty() {
-    let problem = [(
-        "group 1 cannot be restored yet: 0 of 1 group has its first backup",
-        "facteur backup",
-    )];
+    let problem = [("group 1 cannot be restored yet: 0 of 1 group has its first backup", "facteur backup")];
     let with_mail = unsaved(1, 0, |_, _| {});
     check(&with_mail, &problem);
     assert!(status_page(&with_mail, "node-1", "now").contains("1 group pending"));
     check(&unsaved(0, 59, |_, _| {}), &[]);
     check(&unsaved(0, 60, |_, _| {}), &problem);
-    check(
-        &unsaved(1, 60, |_, processes| processes[1].saved_groups = vec![GroupId(1)]),
-        &[],
-    );
+    check(&unsaved(1, 60, |_, processes| processes[1].saved_groups = vec![GroupId(1)]), &[]);
 }
 
 #[test]
@@ -56,10 +47,7 @@ fn new_group_of_a_split_needs_no_first_backup_yet() {
     let splitting = unsaved(1, 60, |state, processes| {
         let group = state.topology.groups[&GroupId(1)].clone();
         state.topology.groups.insert(GroupId(2), group);
-        let split = Split {
-            from: GroupId(1),
-            slots: Default::default(),
-        };
+        let split = Split { from: GroupId(1), slots: Default::default() };
         state.topology.layout.splits.insert(GroupId(2), split);
         processes[0].saved_groups = vec![GroupId(1)];
         processes[0].unsaved_groups = vec![GroupId(2)];
@@ -72,21 +60,14 @@ fn new_group_of_a_split_needs_no_first_backup_yet() {
 #[test]
 fn garbage_and_scrub_are_shown_without_being_problems() {
     let scrub = |verified_bytes, remaining_bytes, finished_seconds| {
-        Some(ScrubReport {
-            verified_bytes,
-            remaining_bytes,
-            finished_seconds,
-        })
+        Some(ScrubReport { verified_bytes, remaining_bytes, finished_seconds })
     };
     let diagnosis = after(|state, processes| {
         processes[0].scrub = scrub(0, 800, None);
         processes[1].scrub = scrub(300, 500, None);
         processes[2].scrub = scrub(800, 0, Some(7_230));
         third(state).spare_bytes = Some(90 << 30);
-        third(state).layout = Some(LayoutReport {
-            capacity_bytes: 92 << 30,
-            ..LayoutReport::default()
-        });
+        third(state).layout = Some(LayoutReport { capacity_bytes: 92 << 30, ..LayoutReport::default() });
     });
     check(&diagnosis, &[]);
     let upkeep = diagnosis.upkeep();

@@ -19,26 +19,17 @@ const AUDIT_INTERVAL: Duration = Duration::from_secs(20);
 impl Repairs {
     /// Finds the groups whose members differ from their replicas. Wakes no quiesced group unless something differs.
     pub(super) async fn audit_if_due(&mut self, known: &Topology) -> Result<(), StoreError> {
-        if self
-            .last_audit
-            .is_some_and(|last| last.elapsed() < AUDIT_INTERVAL)
-        {
+        if self.last_audit.is_some_and(|last| last.elapsed() < AUDIT_INTERVAL) {
             return Ok(());
         }
         self.controller.replace_foreign_topology(known).await?;
-        let settled = known
-            .groups
-            .iter()
-            .filter(|(_, group)| group.founder.is_none() && group.change.is_none());
+        let settled =
+            known.groups.iter().filter(|(_, group)| group.founder.is_none() && group.change.is_none());
         let settled: Vec<_> = settled.map(|(id, group)| (*id, group.clone())).collect();
         let replicas = &self.controller.replicas;
         let compared = stream::iter(settled).map(|(id, placed)| async move {
             let view = replicas.find_leader(id, &placed.replicas).await.ok()?.view;
-            let learners = view
-                .members
-                .iter()
-                .filter(|member| !member.votes)
-                .map(|member| member.replica);
+            let learners = view.members.iter().filter(|member| !member.votes).map(|member| member.replica);
             let has_standbys = learners.eq(placed.standbys.keys().map(|standby| standby.0));
             let agrees = !view.changing && has_standbys && voters_of(&view) == placed.replicas;
             (!agrees).then_some(id)

@@ -67,41 +67,29 @@ impl Controller {
         for _ in 0..STEPS_MAX {
             let leader = self.replicas.find_leader(id, placed).await?;
             let topology = self.replicas.read_topology().await?;
-            let Some((topology, group)) = topology
-                .as_ref()
-                .and_then(|known| Some((known, known.groups.get(&id)?)))
+            let Some((topology, group)) =
+                topology.as_ref().and_then(|known| Some((known, known.groups.get(&id)?)))
             else {
                 return Ok(Progress::Agrees);
             };
             let GroupLeader { control, view } = &leader;
             let preferred = topology.preferred_leaders().get(&id).copied();
-            let step = next_step(group, view, preferred, |node| {
-                self.prospect(topology, observed, node)
-            });
+            let step = next_step(group, view, preferred, |node| self.prospect(topology, observed, node));
             tracing::debug!(group = id.0, ?step, change = ?group.change, "next step of a replica change");
             match step {
                 Step::AddLearner(replica, node) => {
-                    control
-                        .add_learner(id, replica.0, node.0, view.membership)
-                        .await?
+                    control.add_learner(id, replica.0, node.0, view.membership).await?
                 }
                 Step::RemoveLearner(replica) => control.remove_learner(id, replica.0).await?,
                 Step::ChangeVoters(voters) => {
                     control.change_voters(id, ids(&voters), view.membership).await?
                 }
                 Step::TransferLeader(to) => {
-                    return control
-                        .transfer_leader(id, to.0)
-                        .await
-                        .map(|()| Progress::Continues);
+                    return control.transfer_leader(id, to.0).await.map(|()| Progress::Continues);
                 }
                 Step::Abandon => {
                     let is_current = |now: &Topology| unchanged(now.groups.get(&id) == Some(group));
-                    if self
-                        .submit_if(&Command::AbandonChange(id), &is_current)
-                        .await?
-                        .is_committed()
-                    {
+                    if self.submit_if(&Command::AbandonChange(id), &is_current).await?.is_committed() {
                         tracing::info!(
                             group = id.0,
                             "abandoning a replica change, because a node that it needs is gone, leaving or in the standby site"
@@ -137,24 +125,15 @@ impl Controller {
         let has_no_new_slots =
             |topology: &Topology| topology.slots == earlier.slots && !awaits_slot_move(topology, id);
         if !has_no_new_slots(earlier) {
-            return Ok(Progress::Waits(
-                "a move of slots to the group has yet to be closed",
-            ));
+            return Ok(Progress::Waits("a move of slots to the group has yet to be closed"));
         }
         let voters = voters_of(&leader.view);
         let upto = leader.view.last_index.unwrap_or_default();
         self.replicas.check_quorum_complete(id, &voters, upto).await?;
-        leader
-            .control
-            .change_voters(id, ids(&voters), leader.view.membership)
-            .await?;
+        leader.control.change_voters(id, ids(&voters), leader.view.membership).await?;
         let is_current =
             |now: &Topology| unchanged(now.groups.get(&id) == Some(group) && has_no_new_slots(now));
-        if !self
-            .submit_if(&Command::FinishChange(id), &is_current)
-            .await?
-            .is_committed()
-        {
+        if !self.submit_if(&Command::FinishChange(id), &is_current).await?.is_committed() {
             return Ok(Progress::Continues);
         }
         tracing::info!(group = id.0, "replica change ended");
@@ -191,11 +170,7 @@ fn next_step(
         let added: Vec<_> = change.add.iter().chain(&group.incoming).collect();
         let added_on = added.iter().filter_map(|replica| group.replicas.get(replica));
         let gone = wanted.values().filter(|node| prospect(**node) == Prospect::Gone);
-        let is_doomed = added_on
-            .filter(|node| prospect(**node) != Prospect::Stays)
-            .count()
-            * 2
-            > added.len()
+        let is_doomed = added_on.filter(|node| prospect(**node) != Prospect::Stays).count() * 2 > added.len()
             || gone.count() * 2 >= wanted.len();
         // What Raft has begun is completed: the old replica may no longer be there to go back to.
         let has_begun = if added.is_empty() {
@@ -205,10 +180,7 @@ fn next_step(
         };
         if is_doomed && !has_begun {
             // Without the learner, a delayed promotion fails.
-            return change
-                .add
-                .filter(is_member)
-                .map_or(Step::Abandon, Step::RemoveLearner);
+            return change.add.filter(is_member).map_or(Step::Abandon, Step::RemoveLearner);
         }
     }
     // A replica on a node that is gone cannot be promoted. The planner replaces it later.
@@ -243,9 +215,7 @@ fn next_step(
             || (group.is_swapping() && group.replicas.contains_key(&replica))
     };
     let learner = learners.find(|member| !stays(ReplicaId(member.replica)));
-    learner.map_or(Step::Finish, |learner| {
-        Step::RemoveLearner(ReplicaId(learner.replica))
-    })
+    learner.map_or(Step::Finish, |learner| Step::RemoveLearner(ReplicaId(learner.replica)))
 }
 
 fn ids(members: &Members) -> Vec<u64> {
@@ -255,10 +225,7 @@ fn ids(members: &Members) -> Vec<u64> {
 /// Picks the successor of a departing leader: the preferred replica if it has all committed entries, otherwise the one
 /// with the longest log. A dead replica falls behind at the latest after one transfer attempt.
 fn successor(view: &GroupView, wanted: &BTreeSet<u64>, preferred: Option<ReplicaId>) -> Option<u64> {
-    let staying = view
-        .members
-        .iter()
-        .filter(|member| wanted.contains(&member.replica));
+    let staying = view.members.iter().filter(|member| wanted.contains(&member.replica));
     let best = staying.max_by_key(|member| {
         let is_caught_up = member.matched_index >= view.committed_index;
         let preferred = preferred == Some(ReplicaId(member.replica));

@@ -16,16 +16,10 @@ impl Controller {
                 return self.submit(&Command::AbandonSlotMove(*id)).await;
             }
             // The mover cannot close the move without its target, and nothing would thaw the source once the move is gone.
-            let thaw = SlotCommand {
-                move_id: *id,
-                slots: moved.slots.clone(),
-                step: SlotStep::Thaw,
-            };
+            let thaw = SlotCommand { move_id: *id, slots: moved.slots.clone(), step: SlotStep::Thaw };
             self.replicas.commit_slot_step(moved.from, &thaw).await?;
             if !self.replicas.standby_barrier(moved.from).await {
-                return Err(StoreError::unavailable(
-                    "the second site has not confirmed the end of a pause",
-                ));
+                return Err(StoreError::unavailable("the second site has not confirmed the end of a pause"));
             }
         }
         let is_thawed = |now: &Topology| {

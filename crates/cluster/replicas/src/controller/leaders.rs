@@ -64,12 +64,7 @@ impl Leaders {
             let is_current = |now: &Topology| {
                 unchanged(now.nodes == known.nodes && now.layout.is_paused == known.layout.is_paused)
             };
-            if !self
-                .controller
-                .submit_if(&change.into(), &is_current)
-                .await?
-                .is_committed()
-            {
+            if !self.controller.submit_if(&change.into(), &is_current).await?.is_committed() {
                 break;
             }
             tracing::info!(

@@ -45,11 +45,8 @@ impl LivenessTracker {
         let asked = nodes.into_iter().map(|node| async move {
             (
                 node,
-                tokio::time::timeout(
-                    PROBE_TIMEOUT,
-                    probe(replicas, node, short_of_room.contains(&node)),
-                )
-                .await,
+                tokio::time::timeout(PROBE_TIMEOUT, probe(replicas, node, short_of_room.contains(&node)))
+                    .await,
             )
         });
         let mut observed = NodeLiveness::default();
@@ -57,13 +54,7 @@ impl LivenessTracker {
             let last_seen = self.last_seen.entry(node).or_insert(now);
             if let Ok(Ok(disk)) = response {
                 if let Some(disk) = disk {
-                    observe_node(
-                        &mut observed,
-                        node,
-                        disk.spare_bytes,
-                        disk.groups,
-                        disk.layout.as_ref(),
-                    );
+                    observe_node(&mut observed, node, disk.spare_bytes, disk.groups, disk.layout.as_ref());
                     observed.current_standbys.extend(disk.current_standbys);
                 }
                 *last_seen = now;

@@ -116,16 +116,12 @@ impl Repairs {
 
     /// Logs why the next optional move does not start.
     fn explain_planned_wait(&mut self, topology: &Topology, observed: &NodeLiveness) {
-        if self
-            .last_explanation
-            .is_some_and(|last| last.elapsed() < EXPLANATION_INTERVAL)
-        {
+        if self.last_explanation.is_some_and(|last| last.elapsed() < EXPLANATION_INTERVAL) {
             return;
         }
         self.last_explanation = Some(Instant::now());
         let next = self.controller.held_move(topology, observed);
-        self.planned_waits
-            .retain(|group| next.is_some_and(|(next, _)| next == group));
+        self.planned_waits.retain(|group| next.is_some_and(|(next, _)| next == group));
         if let Some((group, hold)) = next {
             let state = ClusterState::new(topology.clone(), Vec::new());
             self.planned_waits.set(group, &state.describe_hold(hold));
@@ -152,10 +148,7 @@ impl Repairs {
         failures: &mut GroupFailures,
     ) {
         let changing = topology.groups.iter().filter(|(_, group)| group.change.is_some());
-        let mut due: Vec<GroupId> = changing
-            .map(|(id, _)| *id)
-            .chain(self.disagreeing.clone())
-            .collect();
+        let mut due: Vec<GroupId> = changing.map(|(id, _)| *id).chain(self.disagreeing.clone()).collect();
         // Group 0 comes last, since changing it may end this controller's leadership.
         due.sort_by_key(|id| (*id == TOPOLOGY, *id));
         due.dedup();
@@ -170,10 +163,7 @@ impl Repairs {
             match advanced {
                 Ok(Progress::Agrees) => {
                     // A demoted voter has left Raft's membership, and returns as a learner.
-                    let had_change = topology
-                        .groups
-                        .get(&id)
-                        .is_some_and(|group| group.change.is_some());
+                    let had_change = topology.groups.get(&id).is_some_and(|group| group.change.is_some());
                     if had_change && topology.sites.standby.is_some() {
                         self.disagreeing.insert(id);
                     } else {
@@ -202,10 +192,7 @@ impl Controller {
             return Ok(());
         };
         let mut changes = plan(&topology, observed, &self.limits());
-        if changes
-            .iter()
-            .any(|planned| planned.reason == ChangeReason::Balance)
-        {
+        if changes.iter().any(|planned| planned.reason == ChangeReason::Balance) {
             // Splits come first: balancing would move a group that is too large, and hold up its split.
             let mut splitter = self.splitter.lock().await;
             splitter.advance(self, Arc::new(topology), observed).await;
@@ -252,9 +239,7 @@ impl Controller {
             return None;
         }
         let group = plan_ahead(topology, observed, &self.limits()).first()?.group;
-        let hold = topology
-            .hold_on_balancing(observed)
-            .or_else(|| topology.hold_by_voters(group, observed));
+        let hold = topology.hold_on_balancing(observed).or_else(|| topology.hold_by_voters(group, observed));
         Some((group, hold?))
     }
 
@@ -278,13 +263,8 @@ impl Controller {
 
     /// Marks new groups as initialized once they have a leader.
     async fn mark_initialized(&self, topology: &Topology, failures: &mut GroupFailures) {
-        let beginning = topology
-            .groups
-            .iter()
-            .filter(|(_, group)| group.founder.is_some());
-        let beginning: Vec<_> = beginning
-            .map(|(id, group)| (*id, group.replicas.clone()))
-            .collect();
+        let beginning = topology.groups.iter().filter(|(_, group)| group.founder.is_some());
+        let beginning: Vec<_> = beginning.map(|(id, group)| (*id, group.replicas.clone())).collect();
         let marks = stream::iter(beginning).map(|(id, placed)| async move {
             self.replicas.find_leader(id, &placed).await.ok()?;
             let error = self.submit(&Command::MarkGroupInitialized(id)).await.err()?;
@@ -298,10 +278,7 @@ impl Controller {
 
     /// Removes lost nodes whose replicas have all been replaced.
     async fn remove_lost_nodes(&self, topology: &Topology) -> Result<(), StoreError> {
-        let lost = topology
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.state == NodeState::Lost);
+        let lost = topology.nodes.iter().filter(|(_, node)| node.state == NodeState::Lost);
         let lost: Vec<NodeId> = lost.map(|(id, _)| *id).collect();
         for id in lost {
             if topology.replicas_on(id).next().is_none() {

@@ -73,12 +73,7 @@ impl SlotLedger for TopologyLedger {
         let topology = self.0.read_topology().await?;
         let moves = topology.map(|topology| topology.moves).unwrap_or_default();
         let recorded = moves.into_iter().map(|(moving, moved)| RecordedMove {
-            slots: SlotMove {
-                moving,
-                from: moved.from,
-                to: moved.to,
-                slots: moved.slots,
-            },
+            slots: SlotMove { moving, from: moved.from, to: moved.to, slots: moved.slots },
             stage: match moved.outcome {
                 MoveOutcome::Open => SlotStage::Open,
                 MoveOutcome::Done(epoch) => SlotStage::Decided { epoch: epoch.0 },
@@ -90,23 +85,14 @@ impl SlotLedger for TopologyLedger {
 
     async fn decide(&self, moving: MoveId, holders: &[ReplicaId]) -> Result<u64, StoreError> {
         let still_holds = |topology: &Topology| {
-            let target = topology
-                .moves
-                .get(&moving)
-                .and_then(|moved| topology.groups.get(&moved.to));
+            let target = topology.moves.get(&moving).and_then(|moved| topology.groups.get(&moved.to));
             target
                 .is_none_or(|target| holders.iter().all(|holder| target.replicas.contains_key(holder)))
                 .then_some(())
-                .ok_or(StoreError::unavailable(
-                    "the target has lost a replica that fetched the bodies",
-                ))
+                .ok_or(StoreError::unavailable("the target has lost a replica that fetched the bodies"))
         };
         let command = Command::FinishSlotMove(moving);
-        Ok(
-            applied(&command, self.0.change_topology_if(&command, &still_holds).await?)?
-                .epoch
-                .0,
-        )
+        Ok(applied(&command, self.0.change_topology_if(&command, &still_holds).await?)?.epoch.0)
     }
 
     async fn abort(&self, moving: MoveId) -> Result<(), StoreError> {

@@ -112,19 +112,12 @@ impl Splitter {
         mut known: Arc<Topology>,
         observed: &NodeLiveness,
     ) -> Arc<Topology> {
-        self.attempts
-            .retain(|to, _| known.layout.splits.contains_key(to) || !known.groups.contains_key(to));
-        for (_, attempt) in self
-            .attempts
-            .iter_mut()
-            .filter(|(to, _)| known.is_moving_slots(**to))
-        {
+        self.attempts.retain(|to, _| known.layout.splits.contains_key(to) || !known.groups.contains_key(to));
+        for (_, attempt) in self.attempts.iter_mut().filter(|(to, _)| known.is_moving_slots(**to)) {
             attempt.ended = Instant::now();
         }
-        while let Some(command) = controller
-            .split_steps(&known, observed)
-            .into_iter()
-            .find(|step| self.begin_attempt(&known, step))
+        while let Some(command) =
+            controller.split_steps(&known, observed).into_iter().find(|step| self.begin_attempt(&known, step))
         {
             let outcome = controller.submit_split_step(&command, observed).await;
             if let Some(attempt) = target_of(&command).and_then(|to| self.attempts.get_mut(&to)) {
@@ -148,28 +141,13 @@ impl Splitter {
         let Some(to) = target_of(command) else {
             return false;
         };
-        let slots_left = topology
-            .layout
-            .splits
-            .get(&to)
-            .map(|split| topology.slots_left(split).count());
-        let last = self
-            .attempts
-            .get(&to)
-            .filter(|last| last.slots_left == slots_left);
+        let slots_left = topology.layout.splits.get(&to).map(|split| topology.slots_left(split).count());
+        let last = self.attempts.get(&to).filter(|last| last.slots_left == slots_left);
         if last.is_some_and(|last| last.ended.elapsed() < last.delay) {
             return false;
         }
         let delay = last.map_or(RETRY_DELAY_MIN, |last| (last.delay * 2).min(RETRY_DELAY_MAX));
-        self.attempts.insert(
-            to,
-            Attempt {
-                slots_left,
-                ended: Instant::now(),
-                delay,
-                outcome: None,
-            },
-        );
+        self.attempts.insert(to, Attempt { slots_left, ended: Instant::now(), delay, outcome: None });
         true
     }
 }
@@ -178,9 +156,7 @@ impl Controller {
     /// Returns whether a group is being split, or may have to be.
     pub(super) fn has_splits_ahead(&self, topology: &Topology, observed: &NodeLiveness) -> bool {
         let planner = SplitPlanner::new(topology, observed);
-        let limit = planner
-            .limit(self.options.group_bytes_max)
-            .filter(|_| topology.next_group().is_some());
+        let limit = planner.limit(self.options.group_bytes_max).filter(|_| topology.next_group().is_some());
         !topology.layout.splits.is_empty()
             || limit.is_some_and(|limit| !planner.is_measured() || !planner.due(limit).is_empty())
     }
@@ -192,20 +168,14 @@ impl Controller {
         observed: &'a NodeLiveness,
     ) -> Option<(SplitPlanner<'a>, u64)> {
         let may_begin = self.options.rebalances || topology.balancing;
-        let bytes_max = if may_begin {
-            self.options.group_bytes_max
-        } else {
-            0
-        };
+        let bytes_max = if may_begin { self.options.group_bytes_max } else { 0 };
         (bytes_max > 0 || !topology.layout.splits.is_empty())
             .then(|| (SplitPlanner::new(topology, observed), bytes_max))
     }
 
     /// Has the next probes start the thorough compaction where an optional copy waits for it.
     async fn request_room(&self, topology: &Topology, observed: &NodeLiveness) {
-        let bytes_max = self
-            .split_planner(topology, observed)
-            .map_or(0, |(_, bytes_max)| bytes_max);
+        let bytes_max = self.split_planner(topology, observed).map_or(0, |(_, bytes_max)| bytes_max);
         let nodes = nodes_to_compact(topology, observed, &self.limits(), bytes_max);
         let short_of_room = &mut self.liveness.lock().await.short_of_room;
         for node in nodes.difference(short_of_room) {
@@ -229,11 +199,7 @@ impl Controller {
             return BTreeMap::new();
         };
         // A split whose batch is moving does not wait.
-        let resting = topology
-            .layout
-            .splits
-            .iter()
-            .filter(|(to, _)| !topology.is_moving_slots(**to));
+        let resting = topology.layout.splits.iter().filter(|(to, _)| !topology.is_moving_slots(**to));
         let begun = resting.filter_map(|(to, split)| Some((split.from, planner.advance(*to, split).err()?)));
         let next = planner.limit(bytes_max).and_then(|limit| {
             let from = *planner.due(limit).first()?;
@@ -244,10 +210,7 @@ impl Controller {
             return BTreeMap::new();
         }
         let state = ClusterState::new(topology.clone(), Vec::new());
-        holds
-            .into_iter()
-            .map(|(from, hold)| (from, state.describe_hold(hold)))
-            .collect()
+        holds.into_iter().map(|(from, hold)| (from, state.describe_hold(hold))).collect()
     }
 
     /// Commits a step if it is still planned, and passes the checks of an administrator's command.
@@ -292,10 +255,7 @@ fn target_of(command: &Command) -> Option<GroupId> {
 
 fn log_stuck_slots(logged: &mut SlotSet, stuck: &SlotSet) {
     for slot in stuck.iter().filter(|slot| !logged.contains(*slot)) {
-        tracing::warn!(
-            slot = slot.0,
-            "a slot has failed to move three times; splits leave it alone"
-        );
+        tracing::warn!(slot = slot.0, "a slot has failed to move three times; splits leave it alone");
     }
     logged.clone_from(stuck);
 }

@@ -28,11 +28,8 @@ impl Repairs {
         };
         let checks =
             stream::iter(plan_standbys(topology, observed, &limits)).map(|(id, change)| async move {
-                let checked = timeout(
-                    CHECK_TIMEOUT,
-                    controller.check_standbys(topology, observed, id, change),
-                )
-                .await;
+                let checked =
+                    timeout(CHECK_TIMEOUT, controller.check_standbys(topology, observed, id, change)).await;
                 (checked == Ok(Ok(()))).then_some((id, change))
             });
         let checked: Vec<_> = checks.buffered(CHECKS_MAX).collect().await;
@@ -65,12 +62,8 @@ impl Controller {
             return Ok(());
         };
         let mut filled = group.filled_standbys();
-        let is_lost = |node: NodeId| {
-            topology
-                .nodes
-                .get(&node)
-                .is_none_or(|node| node.state == NodeState::Lost)
-        };
+        let is_lost =
+            |node: NodeId| topology.nodes.get(&node).is_none_or(|node| node.state == NodeState::Lost);
         match change {
             StandbyChange::Promote => {}
             // The first has nothing to keep, and another only has to catch up itself.

@@ -44,10 +44,7 @@ impl Submitted {
 
     fn of(command: &Command, reply: Result<CommandApplied, Rejection>) -> Self {
         log_rejection(command, reply);
-        reply.map_or_else(
-            |rejection| Self::Rejected(Objection::Invalid(rejection)),
-            |_| Self::Committed,
-        )
+        reply.map_or_else(|rejection| Self::Rejected(Objection::Invalid(rejection)), |_| Self::Committed)
     }
 }
 

@@ -28,9 +28,7 @@ struct Others(Vec<Other>);
 impl TopologyNodes for Others {
     async fn seeds(&self) -> Vec<Arc<dyn TopologyNode>> {
         let nodes = self.0.iter().cloned();
-        nodes
-            .map(|node| Arc::new(node) as Arc<dyn TopologyNode>)
-            .collect()
+        nodes.map(|node| Arc::new(node) as Arc<dyn TopologyNode>).collect()
     }
 
     fn node(&self, _name: &str, _address: &str) -> Option<Arc<dyn TopologyNode>> {
@@ -40,23 +38,13 @@ impl TopologyNodes for Others {
 
 /// Returns the initial placement of `node-1` and two others.
 fn three() -> Placement {
-    let nodes = (1..=3).map(|number| NodeAddress {
-        name: format!("node-{number}"),
-        address: String::new(),
-    });
-    let layout = FixedLayout {
-        nodes: nodes.collect(),
-        replicas: std::collections::BTreeMap::new(),
-    };
+    let nodes = (1..=3).map(|number| NodeAddress { name: format!("node-{number}"), address: String::new() });
+    let layout = FixedLayout { nodes: nodes.collect(), replicas: std::collections::BTreeMap::new() };
     layout.placement("node-1").expect("one of the three")
 }
 
 fn blank(name: &str) -> Other {
-    Other(NodeDescription {
-        name: name.to_owned(),
-        blank: true,
-        ..NodeDescription::default()
-    })
+    Other(NodeDescription { name: name.to_owned(), blank: true, ..NodeDescription::default() })
 }
 
 /// Returns what a node decides within a minute.
@@ -69,13 +57,9 @@ async fn decided(
     let nodes = Arc::new(Others(others.to_vec()));
     let access = TopologyAccess::new(Arc::<Others>::clone(&nodes), TopologyCache::default());
     let joining = JoiningNode::new("node-1", listed, has_only_seeds, &access, &*nodes);
-    joining
-        .bootstrap_requested
-        .store(bootstrap_requested, Ordering::Relaxed);
+    joining.bootstrap_requested.store(bootstrap_requested, Ordering::Relaxed);
     let minute = Duration::from_secs(60);
-    tokio::time::timeout(minute, joining.discover_cluster())
-        .await
-        .ok()
+    tokio::time::timeout(minute, joining.discover_cluster()).await.ok()
 }
 
 #[tokio::test(start_paused = true)]
@@ -157,10 +141,7 @@ async fn wiped_node_reports_why_it_cannot_join() {
     let joined = tokio::time::timeout(Duration::from_secs(1), joining.join(&announcement)).await;
     assert!(joined.is_err());
     let reason = reason.lock().clone();
-    assert!(
-        reason.contains("`facteur node replace ") && !reason.contains("NAME"),
-        "{reason}"
-    );
+    assert!(reason.contains("`facteur node replace ") && !reason.contains("NAME"), "{reason}");
 }
 
 #[test]
@@ -179,10 +160,7 @@ fn bootstrap_counts_only_peers_that_list_this_node() {
 
 #[tokio::test(start_paused = true)]
 async fn a_majority_waits_longer_than_all_nodes() {
-    for (others, delay) in [
-        (vec![blank("node-2")], 5),
-        (vec![blank("node-2"), blank("node-3")], 1),
-    ] {
+    for (others, delay) in [(vec![blank("node-2")], 5), (vec![blank("node-2"), blank("node-3")], 1)] {
         let began = tokio::time::Instant::now();
         assert!(decided(Some(three()), false, false, &others).await.is_some());
         assert_eq!(began.elapsed().as_secs(), delay);
@@ -195,12 +173,7 @@ async fn empty_nodes_wait_for_the_operator_if_one_has_heard_of_a_cluster() {
     witness.0.has_heard_of_cluster = true;
     for others in [vec![witness.clone()], vec![witness, blank("node-3")]] {
         for is_requested in [false, true] {
-            assert_eq!(
-                decided(Some(three()), false, is_requested, &others)
-                    .await
-                    .is_some(),
-                is_requested
-            );
+            assert_eq!(decided(Some(three()), false, is_requested, &others).await.is_some(), is_requested);
         }
     }
 }

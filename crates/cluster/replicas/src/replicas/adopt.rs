@@ -27,10 +27,7 @@ impl Replicas {
             let _guard = self.inner.adopting.lock().await;
             let current = self.placement();
             if placement.this != current.this {
-                return Err(StartError::OtherNode {
-                    this: current.this,
-                    owner: placement.this,
-                });
+                return Err(StartError::OtherNode { this: current.this, owner: placement.this });
             }
             if placement.epoch < current.epoch {
                 return Ok(false);
@@ -62,8 +59,7 @@ impl Replicas {
             placed.replicas.insert(replica, assigned.this);
             placed.founder = None;
         }
-        self.apply_placement(PersistedPlacement { placement, leaving })
-            .await
+        self.apply_placement(PersistedPlacement { placement, leaving }).await
     }
 
     /// Persists a placement and reconciles the running replicas with it. After a crash, the next start completes the work.
@@ -97,10 +93,7 @@ impl Replicas {
             let generations = Arc::clone(&self.inner.generations);
             generations.announce_diverged(self.diverged_groups());
             generations.ask_peers().await?;
-            self.inner
-                .reporting
-                .lock()
-                .spawn(async move { generations.run().await });
+            self.inner.reporting.lock().spawn(async move { generations.run().await });
         }
         Ok(())
     }

@@ -147,10 +147,7 @@ impl Backfill {
     /// Resets the state if it belongs to a different replica.
     fn reset_for(&mut self, replica: ReplicaId) {
         if self.replica != replica {
-            *self = Self {
-                replica,
-                ..Self::default()
-            };
+            *self = Self { replica, ..Self::default() };
         }
     }
 
@@ -188,8 +185,7 @@ impl Backfill {
                 self.unowned.insert(blob);
             }
         }
-        self.unowned
-            .retain(|blob| self.missing.contains(blob) || self.lost.contains(blob));
+        self.unowned.retain(|blob| self.missing.contains(blob) || self.lost.contains(blob));
         if self.missing.is_empty() && self.lost.is_empty() {
             self.owners.clear();
         }
@@ -197,10 +193,7 @@ impl Backfill {
     }
 
     fn filled(&self) -> BackfillProgress {
-        BackfillProgress {
-            checked: self.checked.map(|checked| checked.index),
-            missing: self.missing.len(),
-        }
+        BackfillProgress { checked: self.checked.map(|checked| checked.index), missing: self.missing.len() }
     }
 }
 
@@ -270,10 +263,7 @@ impl Replicas {
         Box::pin(async move {
             let mut runner = Runner::new(&self.inner.jobs);
             self.spawn_for_each_replica(&mut runner, JobName::LearnerBackfill, Self::fill_learner);
-            tokio::join!(
-                runner.run(stop.clone()),
-                stop.run_until_cancelled(self.keep_standbys())
-            );
+            tokio::join!(runner.run(stop.clone()), stop.run_until_cancelled(self.keep_standbys()));
         })
     }
 
@@ -284,10 +274,7 @@ impl Replicas {
             let mut runner = Runner::new(&self.inner.jobs);
             self.spawn_for_each_replica(&mut runner, JobName::BodyCheck, Self::count_for_voter);
             self.spawn_for_each_replica(&mut runner, JobName::VoterBackfill, Self::fetch_for_voter);
-            tokio::join!(
-                runner.run(stop.clone()),
-                stop.run_until_cancelled(self.keep_positions_saved())
-            );
+            tokio::join!(runner.run(stop.clone()), stop.run_until_cancelled(self.keep_positions_saved()));
             self.save_positions().await;
         })
     }

@@ -22,10 +22,7 @@ impl Replicas {
         let placement = &self.placement();
         let requests = self.other_nodes().into_iter().map(|(node, name)| async move {
             let control = self.peer(node)?.control;
-            let hosted = placement
-                .groups
-                .iter()
-                .filter(|(_, group)| group.on(node).is_some());
+            let hosted = placement.groups.iter().filter(|(_, group)| group.on(node).is_some());
             let hosted: Vec<_> = hosted.map(|(id, _)| *id).collect();
             let request = async {
                 for group in hosted {

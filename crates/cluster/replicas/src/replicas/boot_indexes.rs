@@ -31,28 +31,15 @@ impl Replicas {
         ends: &BTreeMap<GroupId, u64>,
     ) -> Result<BTreeMap<GroupId, u64>, StartError> {
         let disk = Arc::clone(&self.inner.disk);
-        let read = self
-            .inner
-            .blocking
-            .run(move || FILE.read_message::<Saved>(&*disk));
+        let read = self.inner.blocking.run(move || FILE.read_message::<Saved>(&*disk));
         match read.await.map_err(StartError::PersistInterrupted)? {
-            Ok(Some(saved)) if saved.since == since.0 => Ok(saved
-                .indexes
-                .into_iter()
-                .map(|(group, index)| (GroupId(group), index))
-                .collect()),
+            Ok(Some(saved)) if saved.since == since.0 => {
+                Ok(saved.indexes.into_iter().map(|(group, index)| (GroupId(group), index)).collect())
+            }
             Err(error) if !error.is_damage() => Err(error),
             Ok(_) | Err(_) => {
                 let indexes = ends.iter().map(|(group, index)| (group.0, *index)).collect();
-                self.write_file(
-                    FILE,
-                    Saved {
-                        since: since.0,
-                        indexes,
-                    }
-                    .encode_to_vec(),
-                )
-                .await?;
+                self.write_file(FILE, Saved { since: since.0, indexes }.encode_to_vec()).await?;
                 Ok(ends.clone())
             }
         }

@@ -52,10 +52,7 @@ impl Job for Bootstrap {
 impl Replicas {
     /// Starts the job that initializes the new groups which no other replica has initialized in time.
     pub(crate) fn spawn_bootstrap(&self, runner: &mut Runner) {
-        let job = Bootstrap {
-            replicas: self.clone(),
-            blank_since: BTreeMap::new(),
-        };
+        let job = Bootstrap { replicas: self.clone(), blank_since: BTreeMap::new() };
         runner.spawn(SCHEDULE, job);
     }
 

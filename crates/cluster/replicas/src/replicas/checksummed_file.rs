@@ -24,10 +24,7 @@ impl ChecksummedFile {
 
     /// Returns the error for a corrupt file.
     pub(super) fn corrupt(&self, detail: &str) -> StartError {
-        StartError::Damaged {
-            file: format!("{PLACEMENT_DIR}/{}", self.name),
-            detail: detail.to_owned(),
-        }
+        StartError::Damaged { file: format!("{PLACEMENT_DIR}/{}", self.name), detail: detail.to_owned() }
     }
 
     /// Reads and verifies the content; `None` if the file does not exist. Blocks.
@@ -57,9 +54,7 @@ impl ChecksummedFile {
         disk: &dyn Disk,
     ) -> Result<Option<M>, StartError> {
         let message = self.read(disk)?.map(|content| M::decode(&content[..]));
-        message
-            .transpose()
-            .map_err(|error| self.corrupt(&error.to_string()))
+        message.transpose().map_err(|error| self.corrupt(&error.to_string()))
     }
 
     /// Replaces the file atomically and durably. Blocks.

@@ -27,10 +27,7 @@ impl ReplicaPlacement {
     /// Returns a placement that is not attached to any replicas yet.
     #[must_use]
     pub fn new(peers: Peers) -> Self {
-        Self {
-            replicas: Arc::default(),
-            peers,
-        }
+        Self { replicas: Arc::default(), peers }
     }
 
     /// Attaches the replicas. Later calls have no effect.
@@ -54,12 +51,7 @@ impl ContentPlacement for ReplicaPlacement {
             return Err(StoreError::NotLeader { hint });
         }
         let known = replicas.inner.known.get();
-        Ok(followers(
-            &self.peers,
-            replicas.inner.groups.node(),
-            &status,
-            known.as_deref(),
-        ))
+        Ok(followers(&self.peers, replicas.inner.groups.node(), &status, known.as_deref()))
     }
 
     fn holders(&self, group: GroupId) -> Vec<Arc<dyn ContentPeer>> {
@@ -69,9 +61,7 @@ impl ContentPlacement for ReplicaPlacement {
         // A member that is no longer in the placement may hold the only copy of a blob.
         let placement = replicas.placement();
         let placed = placement.groups.get(&group).into_iter();
-        let mut nodes: BTreeSet<NodeId> = placed
-            .flat_map(|group| group.replicas.values().copied())
-            .collect();
+        let mut nodes: BTreeSet<NodeId> = placed.flat_map(|group| group.replicas.values().copied()).collect();
         if let Ok(group) = replicas.group(group) {
             nodes.extend(group.status().members.values());
         }
@@ -85,12 +75,8 @@ impl ContentPlacement for ReplicaPlacement {
         nodes.sort_by_key(|node| dead.contains(node));
         // A lost node never returns, so waiting for it would keep a repair from ending.
         if let Some(topology) = replicas.inner.known.get() {
-            let is_lost = |node: &NodeId| {
-                topology
-                    .nodes
-                    .get(node)
-                    .is_some_and(|node| node.state == NodeState::Lost)
-            };
+            let is_lost =
+                |node: &NodeId| topology.nodes.get(node).is_some_and(|node| node.state == NodeState::Lost);
             // Nor does anything wait for the link to a standby.
             let placed = topology.groups.get(&group);
             let is_standby = |node: NodeId| placed.is_some_and(|placed| placed.standby_on(node).is_some());
@@ -113,9 +99,8 @@ impl ContentPlacement for ReplicaPlacement {
             return Ok(keys?);
         };
         // The bodies of a moving account are summarised as they arrive, which is after its rows and before its slot.
-        let arrived = replicas
-            .group(group)?
-            .read_blocking(&mail_subject(&subject), |_, rows| read::body_keys(rows));
+        let arrived =
+            replicas.group(group)?.read_blocking(&mail_subject(&subject), |_, rows| read::body_keys(rows));
         match arrived {
             Ok(Ok(keys)) if !keys.is_empty() => Ok(keys),
             Ok(_) | Err(_) => Err(refusal),
@@ -135,9 +120,7 @@ fn followers(peers: &Peers, this: NodeId, status: &GroupStatus, known: Option<&T
         }
     }
     for voters in &status.quorums {
-        let counts_this = voters
-            .iter()
-            .any(|replica| status.members.get(replica) == Some(&this));
+        let counts_this = voters.iter().any(|replica| status.members.get(replica) == Some(&this));
         let majority = voters.len() / 2 + 1;
         followers.require(voters.clone(), majority - usize::from(counts_this));
     }

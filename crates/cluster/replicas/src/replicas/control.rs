@@ -66,9 +66,8 @@ impl Replicas {
         let upto = status.committed.map_or(0, |committed| committed.index);
         // A swap must not depend on every node of its site.
         let is_swap = !status.voters.iter().any(|voter| voters.contains(voter));
-        for (replica, node) in members
-            .iter()
-            .filter(|(replica, _)| !is_swap && !status.voters.contains(replica))
+        for (replica, node) in
+            members.iter().filter(|(replica, _)| !is_swap && !status.voters.contains(replica))
         {
             self.check_complete(id, *replica, *node, upto).await?;
         }
@@ -99,9 +98,7 @@ impl GroupControl for Replicas {
             term: status.term,
             leader: status.leader.map(|leader| leader.replica.0),
             members: members.collect(),
-            membership: status
-                .membership
-                .map(|LogPosition { term, index }| MembershipId { term, index }),
+            membership: status.membership.map(|LogPosition { term, index }| MembershipId { term, index }),
             changing: status.quorums.len() > 1,
             last_index: status.last_index,
             committed_index: status.committed.map(|committed| committed.index),
@@ -141,11 +138,7 @@ impl GroupControl for Replicas {
             replica: group.replica().0,
             applied_index: group.status().applied.map(|applied| applied.index),
             // No other replica of its site has what a standby has not synced.
-            checked_index: if self.is_standby(id) {
-                group.synced_up_to(checked)
-            } else {
-                checked
-            },
+            checked_index: if self.is_standby(id) { group.synced_up_to(checked) } else { checked },
             missing_blobs: u64::try_from(missing).unwrap_or(u64::MAX),
         })
     }
@@ -169,9 +162,7 @@ impl GroupControl for Replicas {
     async fn commit_takeover(&self, number: u64) -> Result<(), StoreError> {
         match self.commit_order(mailstore::Takeover(number)).await {
             Ok(true) => Ok(()),
-            Ok(false) => Err(StoreError::unavailable(
-                "this takeover has not been prepared here",
-            )),
+            Ok(false) => Err(StoreError::unavailable("this takeover has not been prepared here")),
             Err(error) => Err(StoreError::Unavailable(error.to_string().into())),
         }
     }
@@ -216,10 +207,7 @@ impl GroupControl for Replicas {
         is_starting: bool,
         diverged: Vec<GroupId>,
     ) -> Result<bool, StoreError> {
-        Ok(self
-            .inner
-            .generations
-            .record(node, generation, is_starting, &diverged))
+        Ok(self.inner.generations.record(node, generation, is_starting, &diverged))
     }
 
     async fn add_learner(
@@ -230,9 +218,7 @@ impl GroupControl for Replicas {
         expected: Option<MembershipId>,
     ) -> Result<(), StoreError> {
         let (group, _) = self.require_leader(id)?;
-        let admitted = group
-            .admit(ReplicaId(replica), NodeId(node), expected.map(position))
-            .await;
+        let admitted = group.admit(ReplicaId(replica), NodeId(node), expected.map(position)).await;
         admitted.map_err(|error| self.change_error(id, &error))
     }
 

@@ -45,10 +45,7 @@ impl Job for Erasure {
 impl Replicas {
     /// Starts the job that does what [`erase_departed`](Self::erase_departed) does, whenever there is something to erase.
     pub fn spawn_erasure(&self, runner: &mut Runner) {
-        runner.spawn(
-            Schedule::new(JobName::ReplicaErasure, RETRY_DELAY, RETRY_DELAY),
-            Erasure(self.clone()),
-        );
+        runner.spawn(Schedule::new(JobName::ReplicaErasure, RETRY_DELAY, RETRY_DELAY), Erasure(self.clone()));
     }
 
     /// Erases each departed replica that Raft no longer counts, if a quorum of the voters holds its log and the bodies.
@@ -69,11 +66,7 @@ impl Replicas {
         let assigned = &assigned;
         let count = departed.len();
         let checks = stream::iter(departed).map(|(replica, group)| async move {
-            (
-                replica,
-                group,
-                self.reason_to_keep(assigned, group, replica).await,
-            )
+            (replica, group, self.reason_to_keep(assigned, group, replica).await)
         });
         let mut released = BTreeSet::new();
         for (replica, group, reason) in checks.buffer_unordered(CHECKS_MAX).collect::<Vec<_>>().await {
@@ -91,8 +84,7 @@ impl Replicas {
         if !released.is_empty() || !self.inner.leaving.lock().is_empty() {
             let _guard = self.inner.adopting.lock().await;
             let newest = self.inner.assigned.lock().clone();
-            self.reconcile(newest.as_deref().unwrap_or(assigned), &released)
-                .await?;
+            self.reconcile(newest.as_deref().unwrap_or(assigned), &released).await?;
         }
         Ok(count - released.len())
     }
@@ -108,12 +100,7 @@ impl Replicas {
             return Ok(Some("it has diverged, and is kept for salvage"));
         }
         // It never had a slot, and has no leader to ask.
-        if self
-            .inner
-            .known
-            .get()
-            .is_some_and(|known| known.layout.retired.contains(&id))
-        {
+        if self.inner.known.get().is_some_and(|known| known.layout.retired.contains(&id)) {
             return Ok(None);
         }
         let group = self.any_group(id)?;
@@ -122,9 +109,7 @@ impl Replicas {
         members.extend(assigned.groups.get(&id).iter().flat_map(|group| &group.replicas));
         let GroupLeader { control, view } = self.find_leader(id, &members).await?;
         match within(control.group_history(id)).await {
-            Ok(history) => group
-                .check_history(history)
-                .map_err(|error| self.store_error(&error))?,
+            Ok(history) => group.check_history(history).map_err(|error| self.store_error(&error))?,
             // An earlier version records none.
             Err(StoreError::Internal(_)) => {}
             Err(error) => return Err(error),

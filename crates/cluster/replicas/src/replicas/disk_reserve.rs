@@ -43,13 +43,10 @@ impl Replicas {
             return 0;
         }
         let content = &self.inner.content;
-        let tables = DiskPath::new("tables")
-            .ok()
-            .filter(|_| content.reserves().are_several());
+        let tables = DiskPath::new("tables").ok().filter(|_| content.reserves().are_several());
         let tables = tables.and_then(|path| content.reserves().space(&*self.inner.disk, &path).ok());
-        let room = tables.map_or(u64::MAX, |space| {
-            space.spare_bytes().saturating_mul(BODY_BYTES_PER_TABLE_BYTE)
-        });
+        let room =
+            tables.map_or(u64::MAX, |space| space.spare_bytes().saturating_mul(BODY_BYTES_PER_TABLE_BYTE));
         content.spare_bytes().min(room)
     }
 
@@ -77,13 +74,7 @@ impl Replicas {
             // A disk whose free space cannot be read is treated as full.
             let root = DiskPath::root();
             let reserve_bytes = reserves.of(&root);
-            (
-                root,
-                Space {
-                    free_bytes: 0,
-                    reserve_bytes,
-                },
-            )
+            (root, Space { free_bytes: 0, reserve_bytes })
         })
     }
 
@@ -96,8 +87,7 @@ impl Replicas {
             1 => "new mail is rejected",
             _ => "it accepts no new mail, and other nodes lead while they have free space",
         };
-        self.disk_at_reserve()
-            .then(|| format!("the disk of {name} has reached its reserve: {others}"))
+        self.disk_at_reserve().then(|| format!("the disk of {name} has reached its reserve: {others}"))
     }
 
     /// See [`Replication::has_full_followers`](crate::Replication::has_full_followers).
@@ -123,20 +113,11 @@ impl Replicas {
     }
 
     async fn check_disk_space(&self) {
-        let (
-            directory,
-            Space {
-                free_bytes,
-                reserve_bytes,
-            },
-        ) = self.tightest_space();
+        let (directory, Space { free_bytes, reserve_bytes }) = self.tightest_space();
         let lacked = self.disk_at_reserve();
         let lacks = is_low_on_space(free_bytes, reserve_bytes, lacked);
         if lacks != lacked {
-            self.inner
-                .step_down
-                .disk_at_reserve
-                .store(lacks, Ordering::Relaxed);
+            self.inner.step_down.disk_at_reserve.store(lacks, Ordering::Relaxed);
             self.publish_step_down();
             if lacks {
                 tracing::warn!(

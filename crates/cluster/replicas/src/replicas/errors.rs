@@ -12,9 +12,7 @@ pub(super) fn store_error(
     match error {
         Error::NotLeader { hint } => {
             let node = hint.as_ref().and_then(|hint| hint.node);
-            StoreError::NotLeader {
-                hint: node.and_then(name),
-            }
+            StoreError::NotLeader { hint: node.and_then(name) }
         }
         Error::NoSuchGroup { .. } | Error::WrongReplica { .. } | Error::DiskHung => {
             StoreError::NotLeader { hint: None }
@@ -163,10 +161,9 @@ impl StartError {
         use consensus::{Error, SnapshotError};
         match self {
             Self::Damaged { .. } => true,
-            Self::Replica { source, .. } => matches!(
-                source,
-                Error::Snapshot(SnapshotError::Damaged { .. }) | Error::LogGap(_)
-            ),
+            Self::Replica { source, .. } => {
+                matches!(source, Error::Snapshot(SnapshotError::Damaged { .. }) | Error::LogGap(_))
+            }
             Self::UnknownNode { .. }
             | Self::OtherNode { .. }
             | Self::Removal { .. }

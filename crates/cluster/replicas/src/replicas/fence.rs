@@ -96,10 +96,7 @@ struct Rank {
 
 impl Rank {
     fn of(topology: &Topology) -> Self {
-        Self {
-            takeover: topology.takeover.0,
-            claim: topology.backup.claim.0,
-        }
+        Self { takeover: topology.takeover.0, claim: topology.backup.claim.0 }
     }
 }
 
@@ -128,13 +125,9 @@ impl Fence {
 /// When the file is corrupt or the disk fails.
 pub fn recorded_contradiction(disk: &dyn Disk) -> Result<Option<Contradiction>, StartError> {
     let saved: Saved = FILE.read_message(disk)?.unwrap_or_default();
-    let superseded = saved
-        .superseded_by
-        .map(|number| Contradiction::Superseded(Takeover(number)));
+    let superseded = saved.superseded_by.map(|number| Contradiction::Superseded(Takeover(number)));
     let rolled_back = saved.is_rolled_back.then_some(Contradiction::RolledBack);
-    Ok(superseded
-        .or(rolled_back)
-        .or(saved.is_recovering.then_some(Contradiction::Recovering)))
+    Ok(superseded.or(rolled_back).or(saved.is_recovering.then_some(Contradiction::Recovering)))
 }
 
 /// Lets a stopped node start although its backup is ahead, and has it claim the backup. Replaces the recorded contradiction. Returns
@@ -148,10 +141,7 @@ pub fn overrule_rollback(disk: &dyn Disk) -> Result<bool, StartError> {
     else {
         return Ok(false);
     };
-    let saved = Saved {
-        overruled: Some(Rank::of(&known)),
-        ..Saved::default()
-    };
+    let saved = Saved { overruled: Some(Rank::of(&known)), ..Saved::default() };
     FILE.write(disk, &saved.encode_to_vec()).map(|()| true)
 }
 
@@ -159,10 +149,7 @@ impl Replicas {
     /// Returns whether this node has yet to claim the backup after [`overrule_rollback`].
     #[must_use]
     pub fn is_rollback_overruled(&self) -> bool {
-        self.inner
-            .known
-            .get()
-            .is_some_and(|known| self.inner.fence.overruled == Some(Rank::of(&known)))
+        self.inner.known.get().is_some_and(|known| self.inner.fence.overruled == Some(Rank::of(&known)))
     }
 
     /// Returns whether some node has found a rollback, which no operator has overruled here.
@@ -177,11 +164,7 @@ impl Replicas {
     /// Returns this node's takeover number.
     #[must_use]
     pub fn takeover(&self) -> Takeover {
-        self.inner
-            .known
-            .get()
-            .map(|known| known.takeover)
-            .unwrap_or_default()
+        self.inner.known.get().map(|known| known.takeover).unwrap_or_default()
     }
 
     /// Refuses all requests from now on, and ends [`await_contradiction`](Self::await_contradiction).
@@ -220,10 +203,8 @@ impl Replicas {
 
     /// Has the local replica serve only once its log is known to include a position that the backup has.
     pub fn expect_history(&self, group: GroupId, saved: LogPosition) {
-        let logged = self
-            .placement()
-            .replica_here(group)
-            .map(|replica| self.inner.groups.logged_position(replica));
+        let logged =
+            self.placement().replica_here(group).map(|replica| self.inner.groups.logged_position(replica));
         // A rollback only shortens a log. If this one is as long and differs, a copy of the node has written to the backup.
         if logged.is_none_or(|logged| {
             logged.index >= saved.index && !Takeover::lies_between(logged.term, saved.term)
@@ -263,15 +244,7 @@ impl Replicas {
             while self.is_history_in_doubt() && self.leads(id) {
                 self.check_unfenced()?;
                 let now = Instant::now();
-                if now
-                    >= *self
-                        .inner
-                        .fence
-                        .state
-                        .lock()
-                        .hold_until
-                        .get_or_insert(now + HOLD_TIME_MAX)
-                {
+                if now >= *self.inner.fence.state.lock().hold_until.get_or_insert(now + HOLD_TIME_MAX) {
                     break;
                 }
                 tokio::time::sleep(POLL_INTERVAL / 4).await;
@@ -343,24 +316,13 @@ impl Replicas {
 
     async fn compare_histories(&self) {
         let placement = self.placement();
-        self.inner.fence.change(|state| {
-            state
-                .unconfirmed
-                .retain(|id, _| placement.replica_here(*id).is_some())
-        });
-        let groups: Vec<_> = self
-            .inner
+        self.inner
             .fence
-            .state
-            .lock()
-            .unconfirmed
-            .keys()
-            .copied()
-            .collect();
+            .change(|state| state.unconfirmed.retain(|id, _| placement.replica_here(*id).is_some()));
+        let groups: Vec<_> = self.inner.fence.state.lock().unconfirmed.keys().copied().collect();
         // A follower fails until it has caught up.
-        let compared = groups
-            .into_iter()
-            .map(|id| tokio::time::timeout(5 * POLL_INTERVAL, self.compare_history(id)));
+        let compared =
+            groups.into_iter().map(|id| tokio::time::timeout(5 * POLL_INTERVAL, self.compare_history(id)));
         futures::future::join_all(compared).await;
     }
 
@@ -396,11 +358,6 @@ async fn has_applied(group: &Group<MailMachine>, saved: LogPosition) -> consensu
         return Ok(false);
     }
     // An entry that a snapshot covers may have been purged.
-    let is_covered = || {
-        group
-            .status()
-            .snapshot
-            .is_some_and(|snapshot| snapshot.index >= saved.index)
-    };
+    let is_covered = || group.status().snapshot.is_some_and(|snapshot| snapshot.index >= saved.index);
     Ok(group.applied_after(saved, 1).await?.is_some() || is_covered())
 }

@@ -24,9 +24,7 @@ impl Replicas {
     #[must_use]
     pub fn highest_number(&self) -> u64 {
         let placement = self.placement();
-        let terms = placement
-            .here()
-            .map(|(_, replica)| self.inner.groups.logged_position(replica).term);
+        let terms = placement.here().map(|(_, replica)| self.inner.groups.logged_position(replica).term);
         terms.fold(placement.epoch.0.max(self.takeover().0), u64::max)
     }
 
@@ -92,14 +90,11 @@ impl Replicas {
         losses: &mut ForcedLosses,
     ) -> Result<(), StartError> {
         match error {
-            StartError::Replica {
-                group,
-                source: Error::Snapshot(error @ SnapshotError::Damaged { .. }),
-            } if policy == GapPolicy::Skip && !losses.unreadable.contains_key(&group) => {
+            StartError::Replica { group, source: Error::Snapshot(error @ SnapshotError::Damaged { .. }) }
+                if policy == GapPolicy::Skip && !losses.unreadable.contains_key(&group) =>
+            {
                 tracing::warn!(group = group.0, %error, "leaving out a group whose snapshot is damaged");
-                Arc::make_mut(&mut self.inner.placement.write())
-                    .groups
-                    .remove(&group);
+                Arc::make_mut(&mut self.inner.placement.write()).groups.remove(&group);
                 losses.unreadable.insert(group, error);
                 Ok(())
             }
@@ -115,15 +110,9 @@ impl Replicas {
     ) -> Result<Option<LogGap>, Error> {
         let inner = &self.inner;
         if group == TOPOLOGY {
-            inner
-                .topology
-                .recover(group, replica, Arc::new(TopologyMachine), policy)
-                .await
+            inner.topology.recover(group, replica, Arc::new(TopologyMachine), policy).await
         } else {
-            inner
-                .groups
-                .recover(group, replica, Arc::clone(&inner.machine), policy)
-                .await
+            inner.groups.recover(group, replica, Arc::clone(&inner.machine), policy).await
         }
     }
 
@@ -174,27 +163,18 @@ impl Replicas {
         Box::pin(async move {
             let this = self.placement().this;
             let known = &self.inner.known;
-            while let Some(group) = known
-                .get()
-                .and_then(|known| known.next_group())
-                .filter(|next| *next <= last)
+            while let Some(group) =
+                known.get().and_then(|known| known.next_group()).filter(|next| *next <= last)
             {
-                self.commit_forced(&Command::SetNodeState(this, NodeState::Active))
-                    .await?;
-                let created = self
-                    .commit_forced(&Command::CreateGroup { group, on: this })
-                    .await?;
+                self.commit_forced(&Command::SetNodeState(this, NodeState::Active)).await?;
+                let created = self.commit_forced(&Command::CreateGroup { group, on: this }).await?;
                 self.adopt(Placement::of(&created, this)).await?;
                 let running = self.inner.groups.get(group).map_err(failed)?;
                 let mut watch = running.watch();
                 let elected = watch.wait_for(|status| !status.is_running || status.role == Role::Leader);
                 elected.await.map(drop).map_err(failed)?;
                 self.inner.groups.stop(group).await.map_err(failed)?;
-                self.inner
-                    .groups
-                    .force_single_voter(running.replica(), takeover.0)
-                    .await
-                    .map_err(failed)?;
+                self.inner.groups.force_single_voter(running.replica(), takeover.0).await.map_err(failed)?;
                 let initialized = self.commit_forced(&Command::MarkGroupInitialized(group)).await?;
                 self.persist_topology(&initialized).await?;
                 self.adopt(Placement::of(&initialized, this)).await?;
@@ -255,10 +235,5 @@ fn reinstated(lost: Topology, this: NodeId, replica: ReplicaId) -> Result<Topolo
 }
 
 fn failed(error: impl std::fmt::Display) -> StartError {
-    StartError::Replica {
-        group: TOPOLOGY,
-        source: Error::Failed {
-            detail: error.to_string(),
-        },
-    }
+    StartError::Replica { group: TOPOLOGY, source: Error::Failed { detail: error.to_string() } }
 }

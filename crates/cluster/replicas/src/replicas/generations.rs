@@ -126,17 +126,10 @@ impl Generations {
         if is_outdated {
             return Err(StartError::Outdated);
         }
-        let generation = Generation {
-            run,
-            batch: self.batches_at_start,
-        };
+        let generation = Generation { run, batch: self.batches_at_start };
         let diverged = &self.state.lock().diverged.clone();
         let asked = self.peers.links().into_iter().map(|(node, link)| async move {
-            match within(
-                link.control
-                    .report_generation(self.this, generation, true, diverged.clone()),
-            )
-            .await
+            match within(link.control.report_generation(self.this, generation, true, diverged.clone())).await
             {
                 Ok(is_outdated) => Some((node, is_outdated)),
                 // An earlier version remembers nothing.
@@ -146,11 +139,7 @@ impl Generations {
         });
         let answers: Vec<(NodeId, bool)> = join_all(asked).await.into_iter().flatten().collect();
         if let Some((witness, _)) = answers.iter().find(|(_, is_outdated)| *is_outdated) {
-            tracing::error!(
-                witness = witness.0,
-                ?generation,
-                "a peer has seen this node with later data"
-            );
+            tracing::error!(witness = witness.0, ?generation, "a peer has seen this node with later data");
             self.state.lock().current.is_outdated = true;
             self.outdated.cancel();
             self.save().await;
@@ -162,10 +151,7 @@ impl Generations {
         // The new run outranks what an absent peer remembers of the old one, if that was a different copy.
         self.state.lock().current.run = run + 1;
         if self.save().await {
-            tracing::debug!(
-                peers = answers.len(),
-                "no peer has seen this node with later data"
-            );
+            tracing::debug!(peers = answers.len(), "no peer has seen this node with later data");
             self.peers.admit();
             self.report_due.notify_one();
         } else {
@@ -198,19 +184,14 @@ impl Generations {
         let generation = {
             // The lock keeps the run from changing before its batch is read.
             let state = self.state.lock();
-            Generation {
-                run: state.current.run,
-                batch: (self.durable_batches)(),
-            }
+            Generation { run: state.current.run, batch: (self.durable_batches)() }
         };
         let mut links = self.peers.links();
         links.retain(|(node, _)| self.state.lock().reported.get(node) < Some(&generation));
         take_turn(&mut links, &mut self.state.lock().last_told);
         let diverged = &self.state.lock().diverged.clone();
         let reports = links.into_iter().map(|(node, link)| async move {
-            let report = link
-                .control
-                .report_generation(self.this, generation, false, diverged.clone());
+            let report = link.control.report_generation(self.this, generation, false, diverged.clone());
             if let Ok(Ok(_) | Err(StoreError::Internal(_))) = timeout(REPORT_INTERVAL, report).await {
                 let mut state = self.state.lock();
                 if state.diverged == *diverged {
@@ -245,10 +226,7 @@ impl Generations {
         }
         let Generation { run, batch } = generation;
         let diverged = diverged.iter().map(|group| group.0).collect();
-        state
-            .current
-            .seen
-            .insert(node.0, SavedGeneration { run, batch, diverged });
+        state.current.seen.insert(node.0, SavedGeneration { run, batch, diverged });
         state.refused.remove(&node);
         if is_starting {
             // It may not have saved the last report.
@@ -270,10 +248,7 @@ impl Generations {
     pub(super) fn diverged_on(&self, node: NodeId) -> Vec<GroupId> {
         let state = self.state.lock();
         let seen = state.current.seen.get(&node.0).into_iter();
-        seen.flat_map(|seen| &seen.diverged)
-            .copied()
-            .map(GroupId)
-            .collect()
+        seen.flat_map(|seen| &seen.diverged).copied().map(GroupId).collect()
     }
 
     /// Returns whether this node has refused the last start of a peer.

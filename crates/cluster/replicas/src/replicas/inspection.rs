@@ -24,9 +24,7 @@ pub(crate) struct GroupLeader {
 /// Returns the voters in a view; during a change, both old and new.
 pub(crate) fn voters_of(view: &GroupView) -> Members {
     let voting = view.members.iter().filter(|member| member.votes);
-    voting
-        .map(|member| (ReplicaId(member.replica), NodeId(member.node)))
-        .collect()
+    voting.map(|member| (ReplicaId(member.replica), NodeId(member.node))).collect()
 }
 
 impl Replicas {
@@ -58,9 +56,7 @@ impl Replicas {
         voters: &Members,
         upto: u64,
     ) -> Result<(), StoreError> {
-        let checks = voters
-            .iter()
-            .map(|(replica, node)| self.check_complete(id, *replica, *node, upto));
+        let checks = voters.iter().map(|(replica, node)| self.check_complete(id, *replica, *node, upto));
         let mut checks: FuturesUnordered<_> = checks.collect();
         let mut complete = 0;
         while let Some(checked) = checks.next().await {
@@ -81,15 +77,13 @@ impl Replicas {
         upto: u64,
     ) -> Result<(), StoreError> {
         let unreachable = StoreError::unavailable("the new voter's node is unreachable");
-        let progress = self
-            .control_of(node)
-            .ok_or(unreachable)?
-            .replica_progress(id, upto)
-            .await
-            .map_err(|error| match error {
-                // The node has not created its replica yet, and reports itself if it cannot.
-                StoreError::NotLeader { .. } => StoreError::from(Outage::NewVoterBehind),
-                error => error,
+        let progress =
+            self.control_of(node).ok_or(unreachable)?.replica_progress(id, upto).await.map_err(|error| {
+                match error {
+                    // The node has not created its replica yet, and reports itself if it cannot.
+                    StoreError::NotLeader { .. } => StoreError::from(Outage::NewVoterBehind),
+                    error => error,
+                }
             })?;
         if progress.replica == replica.0 && progress.is_complete(upto) {
             return Ok(());

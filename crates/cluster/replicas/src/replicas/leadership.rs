@@ -36,10 +36,7 @@ impl Replicas {
 
     /// Tells the other nodes whether this one declines leadership.
     pub(super) fn publish_step_down(&self) {
-        let StepDownReasons {
-            stopping,
-            disk_at_reserve,
-        } = &self.inner.step_down;
+        let StepDownReasons { stopping, disk_at_reserve } = &self.inner.step_down;
         let declines = stopping.load(Ordering::Relaxed) || disk_at_reserve.load(Ordering::Relaxed);
         self.inner.groups.decline_leadership(declines);
     }

@@ -55,10 +55,7 @@ struct SavedTail {
 
 impl From<SavedTail> for LogTail {
     fn from(saved: SavedTail) -> Self {
-        let entries = saved
-            .entries
-            .into_iter()
-            .map(|(index, hash)| (index, Fingerprint(hash)));
+        let entries = saved.entries.into_iter().map(|(index, hash)| (index, Fingerprint(hash)));
         Self {
             after: saved.after,
             end: saved.end,
@@ -80,9 +77,7 @@ impl Replicas {
     pub fn log_tails(&self) -> BoxFuture<'_, Result<LogTails, StartError>> {
         Box::pin(async move {
             let tails = self.read_tails().await?.tails.into_iter();
-            Ok(tails
-                .map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into()))
-                .collect())
+            Ok(tails.map(|saved| ((Takeover(saved.takeover), GroupId(saved.group)), saved.into())).collect())
         })
     }
 
@@ -92,11 +87,7 @@ impl Replicas {
     /// Disk errors.
     pub async fn record_discards(&self, groups: &[GroupId]) -> Result<(), StartError> {
         let mut saved = self.read_tails().await?;
-        for tail in saved
-            .tails
-            .iter_mut()
-            .filter(|tail| tail.takeover == self.takeover().0)
-        {
+        for tail in saved.tails.iter_mut().filter(|tail| tail.takeover == self.takeover().0) {
             tail.has_discards |= groups.contains(&GroupId(tail.group));
         }
         self.write_tails(saved).await
@@ -107,8 +98,7 @@ impl Replicas {
     pub fn log_ends(&self) -> BTreeMap<GroupId, u64> {
         let placement = self.placement();
         let here = placement.here().filter(|(group, _)| *group != TOPOLOGY);
-        here.map(|(group, replica)| (group, self.inner.groups.logged_position(replica).index))
-            .collect()
+        here.map(|(group, replica)| (group, self.inner.groups.logged_position(replica).index)).collect()
     }
 
     /// Returns the heads of the current history.
@@ -130,10 +120,7 @@ impl Replicas {
         let takeover = self.takeover().0;
         let mut saved = Saved::default();
         for (&id, start) in starts {
-            let kept = before
-                .tails
-                .iter()
-                .find(|head| head.group == id.0 && head.takeover == takeover);
+            let kept = before.tails.iter().find(|head| head.group == id.0 && head.takeover == takeover);
             let after = kept.map_or(start.saturating_sub(HEAD_ENTRIES), |head| head.after);
             let last = after + 2 * HEAD_ENTRIES;
             let mut head = kept.cloned();
@@ -142,19 +129,11 @@ impl Replicas {
                 && let Ok(read) = read_entries(&group, after, |at| at.index <= last).await
                 && kept.is_none_or(|head| head.after == read.after)
             {
-                head = Some(SavedTail {
-                    takeover,
-                    group: id.0,
-                    ..read
-                });
+                head = Some(SavedTail { takeover, group: id.0, ..read });
             }
             saved.tails.extend(head);
         }
-        if saved == before {
-            Ok(())
-        } else {
-            self.write_file(HEADS_FILE, saved.encode_to_vec()).await
-        }
+        if saved == before { Ok(()) } else { self.write_file(HEADS_FILE, saved.encode_to_vec()).await }
     }
 
     /// Returns what the local replica of a group has committed at an index.
@@ -186,8 +165,7 @@ impl Replicas {
     /// Keeps the tails of a recovery, which must not have changed any account yet, and returns the number of its first attempt.
     pub(super) async fn keep_recovered_tails(&self) -> Result<Takeover, StartError> {
         let takeover = Takeover(self.read_tails().await?.first_attempt.unwrap_or_default());
-        self.keep_tails(takeover, &self.mail_groups_here(), RECOVERY_ENTRIES)
-            .await?;
+        self.keep_tails(takeover, &self.mail_groups_here(), RECOVERY_ENTRIES).await?;
         Ok(takeover)
     }
 
@@ -204,12 +182,7 @@ impl Replicas {
         Box::pin(async move {
             // This adds the groups that the recovery has created.
             let takeover = self.keep_recovered_tails().await?;
-            if self
-                .inner
-                .known
-                .get()
-                .is_some_and(|known| known.feature_level >= FeatureLevel::BACKUP_FORKS)
-            {
+            if self.inner.known.get().is_some_and(|known| known.feature_level >= FeatureLevel::BACKUP_FORKS) {
                 let fork = Fork::Uncompared(self.placement().this);
                 let forks = self.mail_groups_here().into_iter().map(|group| (group, fork));
                 let step = if catches_up {
@@ -224,17 +197,13 @@ impl Replicas {
                     .get()
                     .is_some_and(|known| known.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP)
                 {
-                    self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable))
-                        .await?;
+                    self.commit_recovered(BackupStep::CatchUp(CatchUpStep::Enable)).await?;
                 }
                 if !is_forced {
                     self.commit_recovered(BackupStep::MarkUnforced).await?;
                 }
             }
-            let saved = Saved {
-                first_attempt: None,
-                ..self.read_tails().await?
-            };
+            let saved = Saved { first_attempt: None, ..self.read_tails().await? };
             self.write_tails(saved).await?;
             self.record_contradiction(None).await
         })
@@ -266,17 +235,9 @@ impl Replicas {
                 |number| number > known.backup.settled || known.backup.forks.contains_key(&number);
             saved.tails.retain(|tail| is_needed(Takeover(tail.takeover)));
         }
-        let heads = if self.is_taking_over() {
-            Vec::new()
-        } else {
-            self.read_saved(HEADS_FILE).await?.tails
-        };
+        let heads = if self.is_taking_over() { Vec::new() } else { self.read_saved(HEADS_FILE).await?.tails };
         for &group in groups {
-            if !saved
-                .tails
-                .iter()
-                .any(|tail| tail.takeover == takeover.0 && tail.group == group.0)
-            {
+            if !saved.tails.iter().any(|tail| tail.takeover == takeover.0 && tail.group == group.0) {
                 let tail = self.read_tail(takeover, group, count).await;
                 let tail = tail.map_err(|source| StartError::Replica { group, source })?;
                 // A rolled-back node may have served for longer than its tail reaches.
@@ -285,37 +246,26 @@ impl Replicas {
                         && head.after < tail.after
                         && !Takeover::lies_between(head.term, tail.term)
                 });
-                saved.tails.push(head.map_or(tail, |head| SavedTail {
-                    takeover: takeover.0,
-                    ..head.clone()
-                }));
+                saved
+                    .tails
+                    .push(head.map_or(tail, |head| SavedTail { takeover: takeover.0, ..head.clone() }));
             }
         }
         self.write_tails(saved).await
     }
 
     async fn read_tail(&self, takeover: Takeover, id: GroupId, count: u64) -> consensus::Result<SavedTail> {
-        let failed = |error: mailstore::StoreError| consensus::Error::Failed {
-            detail: error.to_string(),
-        };
+        let failed = |error: mailstore::StoreError| consensus::Error::Failed { detail: error.to_string() };
         self.await_leadership(id).await.map_err(failed)?;
         let group = self.group(id).map_err(failed)?;
         group.read_barrier().await?;
         let after = group.applied().unwrap_or_default().index.saturating_sub(count);
         let tail = read_entries(&group, after, |at| at.term < takeover.0).await?;
-        Ok(SavedTail {
-            takeover: takeover.0,
-            group: id.0,
-            ..tail
-        })
+        Ok(SavedTail { takeover: takeover.0, group: id.0, ..tail })
     }
 
     fn mail_groups_here(&self) -> Vec<GroupId> {
-        self.placement()
-            .here()
-            .map(|(group, _)| group)
-            .filter(|group| *group != TOPOLOGY)
-            .collect()
+        self.placement().here().map(|(group, _)| group).filter(|group| *group != TOPOLOGY).collect()
     }
 
     async fn read_tails(&self) -> Result<Saved, StartError> {
@@ -352,16 +302,8 @@ async fn read_entries(
         read.retain(|(at, _)| is_wanted(*at));
         let Some((last, _)) = read.last() else { break };
         end = *last;
-        entries.extend(
-            read.into_iter()
-                .filter_map(|(at, entry)| Some((at.index, Fingerprint::of(&entry?).0))),
-        );
+        entries
+            .extend(read.into_iter().filter_map(|(at, entry)| Some((at.index, Fingerprint::of(&entry?).0))));
     }
-    Ok(SavedTail {
-        after: start.index,
-        end: end.index,
-        term: end.term,
-        entries,
-        ..SavedTail::default()
-    })
+    Ok(SavedTail { after: start.index, end: end.index, term: end.term, entries, ..SavedTail::default() })
 }

@@ -20,9 +20,7 @@ pub fn check_membership(
     match known.membership_status(placement.this, &announcement.name, announcement.disk) {
         MembershipStatus::Member => Ok(()),
         MembershipStatus::Removed => Err(StartError::TakenOut),
-        MembershipStatus::Replaced => Err(StartError::Replaced {
-            name: announcement.name.clone(),
-        }),
+        MembershipStatus::Replaced => Err(StartError::Replaced { name: announcement.name.clone() }),
     }
 }
 

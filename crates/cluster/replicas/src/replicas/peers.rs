@@ -55,11 +55,7 @@ impl Peers {
     /// Returns an empty peer set, to be populated from a placement.
     #[must_use]
     pub fn new(links: Arc<dyn PeerLinks>) -> Self {
-        Self {
-            links,
-            linked: Arc::default(),
-            admitted: CancellationToken::new(),
-        }
+        Self { links, linked: Arc::default(), admitted: CancellationToken::new() }
     }
 
     /// Updates the peers from a placement: adds new nodes, reconnects to those whose address changed and drops removed
@@ -85,10 +81,7 @@ impl Peers {
     /// Returns the clients for all other nodes.
     pub(super) fn links(&self) -> Vec<(NodeId, PeerLink)> {
         let linked = self.linked.read();
-        linked
-            .iter()
-            .map(|(node, (_, link))| (*node, link.clone()))
-            .collect()
+        linked.iter().map(|(node, (_, link))| (*node, link.clone())).collect()
     }
 
     /// Lets Raft messages pass from now on.
@@ -117,10 +110,7 @@ impl PeerTransport for Peers {
         let node = call.node;
         match self.link(node) {
             Some(link) => link.raft.call(call, deadline).await,
-            None => Err(consensus::Error::Unreachable {
-                node,
-                detail: "no such node".into(),
-            }),
+            None => Err(consensus::Error::Unreachable { node, detail: "no such node".into() }),
         }
     }
 }
@@ -170,12 +160,7 @@ impl PeerTransport for RemoteReplicas {
             PeerCallKind::Snapshot => RaftKind::Snapshot,
             PeerCallKind::Ping => RaftKind::Ping,
         };
-        let sent = RaftCall {
-            group: call.group,
-            target: call.target.0,
-            kind,
-            payload: call.payload,
-        };
+        let sent = RaftCall { group: call.group, target: call.target.0, kind, payload: call.payload };
         let answered = self.0.call(sent, deadline).await;
         answered.map_err(|failure| match failure {
             RaftFailure::Timeout => consensus::Error::Timeout,
@@ -206,12 +191,7 @@ impl RaftHandler for RaftService {
             RaftKind::Snapshot => PeerCallKind::Snapshot,
             RaftKind::Ping => PeerCallKind::Ping,
         };
-        let admitted = self
-            .replicas
-            .inner
-            .peers
-            .await_admission(ADMISSION_WAIT_MAX)
-            .await;
+        let admitted = self.replicas.inner.peers.await_admission(ADMISSION_WAIT_MAX).await;
         admitted.map_err(|_| "this node has not yet confirmed that its data is current")?;
         let groups = &self.replicas.inner.groups;
         let received = PeerCall {

@@ -36,9 +36,7 @@ impl GroupReplicas {
     #[must_use]
     pub fn on(&self, node: NodeId) -> Option<ReplicaId> {
         let mut replicas = self.replicas.iter();
-        replicas
-            .find(|(_, host)| **host == node)
-            .map(|(replica, _)| *replica)
+        replicas.find(|(_, host)| **host == node).map(|(replica, _)| *replica)
     }
 }
 
@@ -73,9 +71,7 @@ impl FixedLayout {
         let number = |name: &str| {
             let index = self.nodes.iter().position(|node| node.name == name);
             let number = index.map(|index| NodeId(index as u64 + 1));
-            number.ok_or_else(|| StartError::UnknownNode {
-                node: name.to_owned(),
-            })
+            number.ok_or_else(|| StartError::UnknownNode { node: name.to_owned() })
         };
         let mut groups = BTreeMap::new();
         for (group, names) in &self.replicas {
@@ -92,9 +88,7 @@ impl FixedLayout {
         Ok(Placement {
             epoch: PlacementEpoch::default(),
             this: number(this)?,
-            nodes: nodes
-                .map(|(node, number)| (NodeId(number), node.clone()))
-                .collect(),
+            nodes: nodes.map(|(node, number)| (NodeId(number), node.clone())).collect(),
             groups,
         })
     }
@@ -106,17 +100,11 @@ impl Placement {
     #[must_use]
     pub fn of(topology: &Topology, this: NodeId) -> Self {
         let nodes = topology.nodes.iter().map(|(id, node)| {
-            let address = NodeAddress {
-                name: node.name.clone(),
-                address: node.address.clone(),
-            };
+            let address = NodeAddress { name: node.name.clone(), address: node.address.clone() };
             (*id, address)
         });
         let groups = topology.groups.iter().map(|(id, group)| {
-            let replicas = GroupReplicas {
-                replicas: group.members().collect(),
-                founder: group.founder,
-            };
+            let replicas = GroupReplicas { replicas: group.members().collect(), founder: group.founder };
             (*id, replicas)
         });
         Self {
@@ -235,10 +223,7 @@ mod tests {
     use super::*;
 
     fn layout() -> FixedLayout {
-        let node = |name: &str| NodeAddress {
-            name: name.to_owned(),
-            address: String::new(),
-        };
+        let node = |name: &str| NodeAddress { name: name.to_owned(), address: String::new() };
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         FixedLayout {
             nodes: ["a", "b", "c"].map(node).into(),
@@ -252,13 +237,7 @@ mod tests {
         let placement = layout().placement("c").expect("valid");
         assert_eq!(placement.this, NodeId(3));
         let here: Vec<_> = placement.here().collect();
-        assert_eq!(
-            here,
-            [
-                (GroupId(1), ReplicaId((1 << 32) | 3)),
-                (GroupId(2), ReplicaId((2 << 32) | 3))
-            ]
-        );
+        assert_eq!(here, [(GroupId(1), ReplicaId((1 << 32) | 3)), (GroupId(2), ReplicaId((2 << 32) | 3))]);
         let founders = placement.groups.values().map(|group| group.founder);
         assert_eq!(
             founders.collect::<Vec<_>>(),
@@ -275,16 +254,11 @@ mod tests {
             turned.cloned().collect()
         };
         let mail = (1..=7).map(|group| (GroupId(group), from(group - 1)));
-        let layout = FixedLayout {
-            replicas: [(TOPOLOGY, from(0))].into_iter().chain(mail).collect(),
-            ..layout()
-        };
+        let layout =
+            FixedLayout { replicas: [(TOPOLOGY, from(0))].into_iter().chain(mail).collect(), ..layout() };
         let placement = layout.placement("a").expect("valid");
         let initial_topology = placement.initial_topology(ClusterId([1; 16]), SlotMap::even(7), 3);
-        let begun = placement
-            .groups
-            .iter()
-            .map(|(group, replicas)| (*group, replicas.founder));
+        let begun = placement.groups.iter().map(|(group, replicas)| (*group, replicas.founder));
         let preferred = initial_topology.preferred_leaders().into_iter();
         assert!(begun.eq(preferred.map(|(group, replica)| (group, Some(replica)))));
     }

@@ -51,8 +51,7 @@ pub(super) fn check_unneeded(
     let is_founding = given.epoch == PlacementEpoch::default();
     let has_left = |known: &Topology| {
         let listed = Placement::of(known, given.this);
-        here.iter()
-            .any(|(group, replica)| listed.replica_here(*group) != Some(*replica))
+        here.iter().any(|(group, replica)| listed.replica_here(*group) != Some(*replica))
     };
     if log.groups().iter().all(is_placed) && !(is_founding && known.is_some_and(has_left)) {
         Ok(())
@@ -113,11 +112,8 @@ impl From<&PersistedPlacement> for WirePlacement {
             name: node.name.clone(),
             address: node.address.clone(),
         });
-        let replica = |(replica, node): (&ReplicaId, &NodeId)| WireReplica {
-            id: replica.0,
-            node: node.0,
-            group: 0,
-        };
+        let replica =
+            |(replica, node): (&ReplicaId, &NodeId)| WireReplica { id: replica.0, node: node.0, group: 0 };
         let groups = persisted.placement.groups.iter().map(|(id, group)| WireGroup {
             id: id.0,
             replicas: group.replicas.iter().map(replica).collect(),
@@ -160,9 +156,7 @@ impl From<WirePlacement> for PersistedPlacement {
                 nodes: wire.nodes.into_iter().map(node).collect(),
                 groups: wire.groups.into_iter().map(group).collect(),
             },
-            leaving: leaving
-                .map(|left| (ReplicaId(left.id), GroupId(left.group)))
-                .collect(),
+            leaving: leaving.map(|left| (ReplicaId(left.id), GroupId(left.group))).collect(),
         }
     }
 }
@@ -179,10 +173,7 @@ mod tests {
             replicas: [(ReplicaId(7), NodeId(1)), (ReplicaId(8), NodeId(2))].into(),
             founder: Some(ReplicaId(7)),
         };
-        let node = NodeAddress {
-            name: "a".into(),
-            address: "a:1".into(),
-        };
+        let node = NodeAddress { name: "a".into(), address: "a:1".into() };
         PersistedPlacement {
             placement: Placement {
                 epoch: PlacementEpoch(3),
@@ -216,9 +207,7 @@ mod tests {
             disk.cut_power_after(steps);
             let written = later.write(&disk);
             disk.crash();
-            let found = PersistedPlacement::read(&disk)
-                .expect("read")
-                .expect("a placement exists");
+            let found = PersistedPlacement::read(&disk).expect("read").expect("a placement exists");
             assert!(found == persisted() || found == later, "after {steps} steps");
             assert!(written.is_err() || found == later, "after {steps} steps");
         }
@@ -230,9 +219,6 @@ mod tests {
         persisted().write(&disk).expect("written");
         let path = DiskPath::new("placement/current").expect("a path");
         assert!(disk.flip_bits(&path, 50, 1));
-        assert!(matches!(
-            PersistedPlacement::read(&disk),
-            Err(StartError::Damaged { .. })
-        ));
+        assert!(matches!(PersistedPlacement::read(&disk), Err(StartError::Damaged { .. })));
     }
 }

@@ -54,10 +54,7 @@ impl Replicas {
             "stopping a replica permanently; it may hold the only copy of some mail, and `facteur doctor` names the remedy"
         );
         // Nothing may start the replica again in between.
-        let _guards = (
-            self.inner.adopting.lock().await,
-            self.inner.rebuilding.lock().await,
-        );
+        let _guards = (self.inner.adopting.lock().await, self.inner.rebuilding.lock().await);
         self.inner.quarantine.0.lock().replicas.insert(replica.0, group.0);
         // It has failed, so it need not stop cleanly.
         drop(match group {
@@ -70,11 +67,7 @@ impl Replicas {
     /// Lets the diverged replicas run again, as the only voters of their groups.
     pub(super) async fn lift_quarantine(&self) -> Result<(), StartError> {
         let lifted = std::mem::take(&mut self.inner.quarantine.0.lock().replicas);
-        if lifted.is_empty() {
-            Ok(())
-        } else {
-            self.save_quarantine().await
-        }
+        if lifted.is_empty() { Ok(()) } else { self.save_quarantine().await }
     }
 
     async fn save_quarantine(&self) -> Result<(), StartError> {

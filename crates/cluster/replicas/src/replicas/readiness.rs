@@ -61,9 +61,7 @@ impl Replicas {
 
     pub(super) fn is_catching_up(&self, group: GroupId) -> bool {
         let readiness = self.inner.readiness.lock();
-        readiness
-            .as_ref()
-            .is_none_or(|found| found.catching_up.contains(&group))
+        readiness.as_ref().is_none_or(|found| found.catching_up.contains(&group))
     }
 
     /// Keeps [`readiness`](Self::readiness) current. Relies on [`fill_voters`](Self::fill_voters). Never returns;
@@ -76,12 +74,9 @@ impl Replicas {
                 let mut interval = CATCH_UP_POLL_INTERVAL;
                 if let Some(topology) = self.inner.known.get() {
                     voters = self.follow_voters(&topology, &voters).await;
-                    let behind = voters
-                        .iter()
-                        .filter(|(_, progress)| **progress != Progress::CaughtUp);
-                    let leaderless = behind
-                        .clone()
-                        .filter(|(_, progress)| **progress == Progress::Leaderless);
+                    let behind = voters.iter().filter(|(_, progress)| **progress != Progress::CaughtUp);
+                    let leaderless =
+                        behind.clone().filter(|(_, progress)| **progress == Progress::Leaderless);
                     let readiness = Readiness {
                         leaderless: leaderless.map(|(group, _)| *group).collect(),
                         catching_up: behind.map(|(group, _)| *group).collect(),
@@ -112,9 +107,7 @@ impl Replicas {
         let mut pending = Vec::new();
         for (id, placed) in &topology.groups {
             let Some(replica) = placed.on(this) else { continue };
-            let (added, removed) = placed
-                .change
-                .map_or((None, None), |change| (change.add, change.remove));
+            let (added, removed) = placed.change.map_or((None, None), |change| (change.add, change.remove));
             let group = self.any_group(*id).ok().filter(AnyGroup::has_leader);
             let progress = before.get(id).copied().unwrap_or(Progress::Unknown);
             let is_current = placed.replicas.len() == 1 || progress == Progress::CaughtUp;
@@ -180,12 +173,7 @@ fn awaited(topology: &Topology, this: NodeId, is_new: bool) -> Readiness {
     let mut others = topology.nodes.values();
     let is_successor = others.any(|other| other.state == NodeState::Lost && other.name == node.name);
     let is_new = is_new || is_successor || !topology.groups.values().any(votes_in);
-    let is_filled_here = |id: &GroupId| {
-        topology
-            .groups
-            .get(id)
-            .is_some_and(|group| group.on(this).is_some())
-    };
+    let is_filled_here = |id: &GroupId| topology.groups.get(id).is_some_and(|group| group.on(this).is_some());
     Readiness {
         joining: missing.iter().copied().filter(|_| is_new).collect(),
         repairing: missing.into_iter().filter(is_filled_here).collect(),

@@ -26,10 +26,7 @@ use crate::slots::refusal;
 
 impl Replicas {
     pub(crate) fn group(&self, group: GroupId) -> Result<Arc<consensus::Group<MailMachine>>, StoreError> {
-        self.inner
-            .groups
-            .get(group)
-            .map_err(|error| self.store_error(&error))
+        self.inner.groups.get(group).map_err(|error| self.store_error(&error))
     }
 
     fn describe(&self, replica: &consensus::Group<MailMachine>) -> GroupStatus {
@@ -126,9 +123,8 @@ impl Replication for Replicas {
         match (committed.reply, slot) {
             (Ok(reply), _) => Ok(reply),
             (Err(rejection @ (Rejection::SlotMoving | Rejection::WrongGroup)), Some(slot)) => {
-                let refused = group.read(SubjectName::header(), move |header| {
-                    refusal(header, slot, rejection)
-                });
+                let refused =
+                    group.read(SubjectName::header(), move |header| refusal(header, slot, rejection));
                 let refused = refused.await.map_err(|error| self.store_error(&error))?;
                 Err(refused.map_err(StoreError::from)?)
             }
@@ -171,11 +167,9 @@ impl Replication for Replicas {
         subject: &Subject,
         query: &mut dyn FnMut(&dyn ReadRows),
     ) -> Result<(), StoreError> {
-        let asked = self
-            .group(group)?
-            .read_blocking(&mail_subject(subject), |header, rows| {
-                query_if_owned(subject.slot(), header, rows, query)
-            });
+        let asked = self.group(group)?.read_blocking(&mail_subject(subject), |header, rows| {
+            query_if_owned(subject.slot(), header, rows, query)
+        });
         let refused = asked.map_err(|error| self.store_error(&error))?;
         refused.map_err(StoreError::from)?.map_or(Ok(()), Err)
     }
@@ -189,15 +183,9 @@ impl Replication for Replicas {
         let name = |id: [u8; 16]| -> SubjectName { mail_subject(&Subject::Account(AccountId(id))) };
         let first = name(after.map_or([0; 16], |after| after.0));
         // The range includes its first key, which the previous page already returned.
-        let listed = self
-            .group(group)?
-            .subjects_between(first, name([0xff; 16]), limit + 1)
-            .await;
+        let listed = self.group(group)?.subjects_between(first, name([0xff; 16]), limit + 1).await;
         let listed = listed.map_err(|error| self.store_error(&error))?;
-        let accounts = listed
-            .iter()
-            .filter_map(account_of)
-            .filter(|account| Some(*account) != after);
+        let accounts = listed.iter().filter_map(account_of).filter(|account| Some(*account) != after);
         Ok(accounts.take(limit).collect())
     }
 
@@ -257,18 +245,13 @@ impl Replication for Replicas {
 
     async fn propose_topology(&self, command: &topology::Command) -> Result<(), StoreError> {
         let applied = self.change_topology(command).await?;
-        applied
-            .map(drop)
-            .map_err(|rejection| StoreError::Unavailable(rejection.to_string().into()))
+        applied.map(drop).map_err(|rejection| StoreError::Unavailable(rejection.to_string().into()))
     }
 
     fn is_logged_everywhere(&self, group: GroupId, index: u64) -> bool {
         self.group(group).is_ok_and(|group| {
-            let has_entry = |member| {
-                group
-                    .replicated_to(member)
-                    .is_some_and(|matched| matched.index >= index)
-            };
+            let has_entry =
+                |member| group.replicated_to(member).is_some_and(|matched| matched.index >= index);
             group.leads() && group.status().members.into_keys().all(has_entry)
         })
     }
@@ -322,8 +305,7 @@ impl Replication for Replicas {
     fn leadership(&self) -> Leadership {
         let groups = self.inner.groups.all().into_iter();
         let led = groups.map(|group| (group.id(), group.leadership()));
-        led.map(|(id, (term, leads))| (id, (term, leads && !self.is_lost(id))))
-            .collect()
+        led.map(|(id, (term, leads))| (id, (term, leads && !self.is_lost(id)))).collect()
     }
 
     fn status(&self) -> Vec<GroupStatus> {

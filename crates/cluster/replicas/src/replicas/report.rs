@@ -54,10 +54,7 @@ impl Reporter {
     /// Creates the reporter for a node's replicas.
     #[must_use]
     pub fn new(replicas: Replicas) -> Self {
-        Self {
-            replicas,
-            health: Mutex::default(),
-        }
+        Self { replicas, health: Mutex::default() }
     }
 
     /// Probes all nodes periodically until `stop` is cancelled.
@@ -91,10 +88,7 @@ impl Reporter {
     fn record(&self, node: NodeId, answered: bool) -> Duration {
         let now = Instant::now();
         let mut health = self.health.lock();
-        let last = health.entry(node).or_insert(NodeHealth {
-            at: now,
-            answers: answered,
-        });
+        let last = health.entry(node).or_insert(NodeHealth { at: now, answers: answered });
         last.answers = answered;
         if answered {
             last.at = now;
@@ -133,9 +127,7 @@ impl Reporter {
             let view = within(control.group_status(group)).await.ok()?;
             (view.replica == replica.0).then_some((group, view))
         });
-        let answered = asked
-            .buffered(CONCURRENT_REQUESTS_MAX)
-            .filter_map(futures::future::ready);
+        let answered = asked.buffered(CONCURRENT_REQUESTS_MAX).filter_map(futures::future::ready);
         let views: Vec<(GroupId, GroupView)> = answered.collect().await;
         let disk = within(control.disk_space(false)).await.ok();
         let spare_bytes = disk.as_ref().map(|disk| disk.spare_bytes);
@@ -148,11 +140,7 @@ impl Reporter {
             replicas: replicas.collect(),
             disk_at_reserve: spare_bytes == Some(0) || views.iter().any(|(_, view)| view.disk_at_reserve),
             spare_bytes,
-            disk_stall: views
-                .iter()
-                .map(|(_, view)| view.disk_stall)
-                .max()
-                .unwrap_or_default(),
+            disk_stall: views.iter().map(|(_, view)| view.disk_stall).max().unwrap_or_default(),
             certificate: views.iter().find_map(|(_, view)| view.certificate.clone()),
             backup: views.iter().find_map(|(_, view)| view.backup.clone()),
             layout: disk.as_ref().and_then(|disk| disk.layout.clone()),

@@ -115,9 +115,7 @@ impl Replicas {
 /// Returns the keys that both nodes have, with different values.
 fn differing(ours: &[SettingDigest], theirs: &[SettingDigest]) -> Vec<String> {
     let differs = |our: &&SettingDigest| {
-        theirs
-            .iter()
-            .any(|their| their.name == our.name && their.digest != our.digest)
+        theirs.iter().any(|their| their.name == our.name && their.digest != our.digest)
     };
     ours.iter().filter(differs).map(|our| our.name.clone()).collect()
 }

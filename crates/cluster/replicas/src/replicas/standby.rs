@@ -92,11 +92,7 @@ impl Replicas {
         let standbys: Vec<(GroupId, GroupStatus, AnyGroup)> = standbys.collect();
         let mut polls: BTreeMap<NodeId, Vec<VoterPoll>> = BTreeMap::new();
         for (id, status, group) in &standbys {
-            for (voter, node) in status
-                .members
-                .iter()
-                .filter(|(member, _)| status.voters.contains(member))
-            {
+            for (voter, node) in status.members.iter().filter(|(member, _)| status.voters.contains(member)) {
                 polls.entry(*node).or_default().push(VoterPoll {
                     group: *id,
                     voter: *voter,
@@ -106,18 +102,13 @@ impl Replicas {
             }
         }
         let answers = polls.into_iter().map(|(node, polls)| async move {
-            let ends = timeout(POLL_INTERVAL, self.control_of(node)?.poll_voters(polls))
-                .await
-                .ok()?
-                .ok()?;
+            let ends = timeout(POLL_INTERVAL, self.control_of(node)?.poll_voters(polls)).await.ok()?.ok()?;
             self.note_contact(node);
             Some(ends)
         });
         let mut ends: BTreeMap<GroupId, BTreeMap<ReplicaId, u64>> = BTreeMap::new();
         for end in join_all(answers).await.into_iter().flatten().flatten() {
-            ends.entry(end.group)
-                .or_default()
-                .insert(end.voter, end.last_index);
+            ends.entry(end.group).or_default().insert(end.voter, end.last_index);
         }
         let polled = standbys.into_iter().filter_map(|(id, status, group)| {
             let target = Target::of(time, &status, ends.get(&id)?);
@@ -137,10 +128,7 @@ impl Replicas {
         if self.disk_at_reserve() && self.is_standby(id) {
             return Err(StoreError::NoSpace);
         }
-        let _permit = if self
-            .own_point(group.replica())
-            .is_some_and(RecoveryPoint::is_current)
-        {
+        let _permit = if self.own_point(group.replica()).is_some_and(RecoveryPoint::is_current) {
             None
         } else {
             Some(refills.acquire().await)
@@ -181,29 +169,20 @@ impl Replicas {
                 self.note_contact(*node);
             }
             let last_index = status.last_index.filter(|_| group.replica() == poll.voter)?;
-            Some(LogEnd {
-                group: poll.group,
-                voter: poll.voter,
-                last_index,
-            })
+            Some(LogEnd { group: poll.group, voter: poll.voter, last_index })
         };
         polls.into_iter().filter_map(answer).collect()
     }
 
     /// Returns whether the cluster has a standby site.
     pub(crate) fn has_second_site(&self) -> bool {
-        self.inner
-            .known
-            .get()
-            .is_some_and(|known| known.sites.standby.is_some())
+        self.inner.known.get().is_some_and(|known| known.sites.standby.is_some())
     }
 
     /// Returns a group's standbys and their nodes.
     pub(crate) fn standbys_of(&self, id: GroupId) -> BTreeMap<ReplicaId, NodeId> {
         let known = self.inner.known.get();
-        known
-            .and_then(|known| Some(known.groups.get(&id)?.standbys.clone()))
-            .unwrap_or_default()
+        known.and_then(|known| Some(known.groups.get(&id)?.standbys.clone())).unwrap_or_default()
     }
 
     /// Returns whether this node has a standby of the group.
@@ -219,22 +198,14 @@ impl Replicas {
         };
         let is_switching = !known.switching_groups().is_empty();
         let here = known.replicas_on(self.inner.groups.node());
-        here.filter(|(id, _)| is_switching || self.is_standby(*id))
-            .collect()
+        here.filter(|(id, _)| is_switching || self.is_standby(*id)).collect()
     }
 
     /// Returns the nodes on which a group may have its leader.
     pub(crate) fn voter_nodes(&self, id: GroupId) -> Vec<NodeId> {
         let placement = self.placement();
         let standbys = self.standbys_of(id);
-        let placed = placement
-            .groups
-            .get(&id)
-            .into_iter()
-            .flat_map(|group| &group.replicas);
-        placed
-            .filter(|(replica, _)| !standbys.contains_key(replica))
-            .map(|(_, node)| *node)
-            .collect()
+        let placed = placement.groups.get(&id).into_iter().flat_map(|group| &group.replicas);
+        placed.filter(|(replica, _)| !standbys.contains_key(replica)).map(|(_, node)| *node).collect()
     }
 }

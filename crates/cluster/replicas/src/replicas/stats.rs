@@ -35,9 +35,7 @@ impl Replicas {
     #[must_use]
     pub fn has_complete_logs(&self) -> bool {
         let groups = &self.inner.groups;
-        self.placement()
-            .here()
-            .all(|(_, replica)| groups.has_complete_log(replica))
+        self.placement().here().all(|(_, replica)| groups.has_complete_log(replica))
     }
 
     /// Returns whether this node is a voter of group 0, and is not in contact with its leader.
@@ -128,9 +126,7 @@ fn others(placement: &Placement, known: Option<&Topology>) -> BTreeMap<NodeId, S
     };
     let nodes = placement.nodes.iter();
     let others = nodes.filter(|(node, _)| **node != placement.this && !is_lost(node));
-    others
-        .map(|(node, address)| (*node, address.name.clone()))
-        .collect()
+    others.map(|(node, address)| (*node, address.name.clone())).collect()
 }
 
 /// The target number of voters, and the lost nodes whose voters no longer count.
@@ -147,17 +143,11 @@ impl VoterTarget {
         let Some(topology) = known else {
             return Self::default();
         };
-        let nodes = topology
-            .nodes
-            .values()
-            .filter(|node| node.site == topology.sites.primary);
+        let nodes = topology.nodes.values().filter(|node| node.site == topology.sites.primary);
         let nodes = nodes.filter(|node| node.state != NodeState::Leaving).count();
         let lost = topology.nodes.iter();
         let lost = lost.filter(|(_, node)| node.state == NodeState::Lost);
-        Self {
-            voters: topology.voters_among(nodes),
-            lost: lost.map(|(node, _)| *node).collect(),
-        }
+        Self { voters: topology.voters_among(nodes), lost: lost.map(|(node, _)| *node).collect() }
     }
 
     fn is_missing_in(&self, group: &LeaderView) -> bool {

@@ -53,26 +53,17 @@ pub(super) struct Order {
 impl Order {
     /// Blocks. A later recovery makes the order void.
     pub(super) fn read(disk: &dyn Disk, known: Option<&Topology>) -> Result<Self, StartError> {
-        let saved = FILE
-            .read_message::<Saved>(disk)?
-            .filter(|saved| !saved.topology.is_empty());
+        let saved = FILE.read_message::<Saved>(disk)?.filter(|saved| !saved.topology.is_empty());
         let state = saved.map(|saved| Ok((codec::decode_topology(saved.topology)?, saved.is_committed)));
-        let state = state
-            .transpose()
-            .map_err(|error: codec::DecodeError| FILE.corrupt(&error.to_string()))?;
+        let state =
+            state.transpose().map_err(|error: codec::DecodeError| FILE.corrupt(&error.to_string()))?;
         let is_valid =
             |(order, _): &(Topology, bool)| known.is_none_or(|known| known.takeover <= order.takeover);
-        Ok(Self {
-            state: Mutex::new(state.filter(is_valid)),
-            writing: tokio::sync::Mutex::default(),
-        })
+        Ok(Self { state: Mutex::new(state.filter(is_valid)), writing: tokio::sync::Mutex::default() })
     }
 
     pub(super) fn committed(&self) -> Option<Topology> {
-        self.state
-            .lock()
-            .clone()
-            .and_then(|(topology, is_committed)| is_committed.then_some(topology))
+        self.state.lock().clone().and_then(|(topology, is_committed)| is_committed.then_some(topology))
     }
 
     fn number(&self) -> Option<Takeover> {
@@ -87,10 +78,7 @@ impl Replicas {
         request: &TakeoverRequest,
         reports: Vec<NodeReport>,
     ) -> Result<(), StoreError> {
-        let terms = reports
-            .iter()
-            .flat_map(|report| &report.replicas)
-            .map(|replica| replica.term);
+        let terms = reports.iter().flat_map(|report| &report.replicas).map(|replica| replica.term);
         let highest = terms.fold(self.highest_number(), u64::max);
         let mut number = None;
         let (number, controls) = loop {
@@ -110,13 +98,9 @@ impl Replicas {
             let order = codec::encode_topology(&known.taken_over(&plan, number));
             let controls: Option<Vec<_>> = plan.nodes.iter().map(|node| self.control_of(*node)).collect();
             let controls = controls.ok_or(StoreError::unavailable("a node has no address"))?;
-            let prepared = controls
-                .iter()
-                .map(|control| within(control.prepare_takeover(order.clone(), known.epoch.0)));
-            let answers = join_all(prepared)
-                .await
-                .into_iter()
-                .collect::<Result<Vec<Bytes>, _>>();
+            let prepared =
+                controls.iter().map(|control| within(control.prepare_takeover(order.clone(), known.epoch.0)));
+            let answers = join_all(prepared).await.into_iter().collect::<Result<Vec<Bytes>, _>>();
             let answers = answers
                 .map_err(|error| StoreError::Unavailable(format!("{error}; nothing was changed").into()))?;
             match answers.into_iter().find(|newer| !newer.is_empty()) {
@@ -129,17 +113,9 @@ impl Replicas {
             takeover = number.0,
             "taking over from the other site on an operator's order"
         );
-        let committed = join_all(
-            controls
-                .iter()
-                .map(|control| within(control.commit_takeover(number.0))),
-        )
-        .await;
-        committed
-            .into_iter()
-            .reduce(Result::or)
-            .unwrap_or(Ok(()))
-            .map_err(|_| StoreError::OutcomeUnknown)
+        let committed =
+            join_all(controls.iter().map(|control| within(control.commit_takeover(number.0)))).await;
+        committed.into_iter().reduce(Result::or).unwrap_or(Ok(())).map_err(|_| StoreError::OutcomeUnknown)
     }
 
     /// Has each future voter copy the bodies that only other survivors have. Returns whether that has finished in time.
@@ -148,26 +124,18 @@ impl Replicas {
         let gathered = groups.try_for_each_concurrent(GATHERING_GROUPS_MAX, |(id, (_, node))| async move {
             let others = known.other_survivors(plan, id);
             if !others.is_empty() && known.feature_level >= FeatureLevel::STANDBY_SETS {
-                let control = self
-                    .control_of(node)
-                    .ok_or(StoreError::unavailable("a node has no address"))?;
+                let control =
+                    self.control_of(node).ok_or(StoreError::unavailable("a node has no address"))?;
                 while !control.gather_bodies(id, others.clone()).await? {}
             }
             Ok::<_, StoreError>(())
         });
-        Ok(tokio::time::timeout(GATHERING_TIME_MAX, gathered)
-            .await
-            .ok()
-            .transpose()?
-            .is_some())
+        Ok(tokio::time::timeout(GATHERING_TIME_MAX, gathered).await.ok().transpose()?.is_some())
     }
 
     /// The cache may be behind the local replica of group 0.
     async fn newest_topology(&self) -> Result<Topology, StoreError> {
-        self.local_topology()
-            .await
-            .into_iter()
-            .for_each(|local| self.inner.known.learn(local));
+        self.local_topology().await.into_iter().for_each(|local| self.inner.known.learn(local));
         let known = self.inner.known.get().map(Arc::unwrap_or_clone);
         known.ok_or(StoreError::unavailable("the cluster has not been bootstrapped"))
     }
@@ -183,14 +151,10 @@ impl Replicas {
         let is_rival =
             |other: Takeover| other != order.takeover && order.takeover.0 < other.0 + COMMIT_SECONDS_MAX;
         if self.contradiction().is_some() || self.inner.takeover.number().is_some_and(is_rival) {
-            return Err(StoreError::unavailable(
-                "another takeover has just begun, so try again in a moment",
-            ));
+            return Err(StoreError::unavailable("another takeover has just begun, so try again in a moment"));
         }
         let saved = self.save_order(Some((order, false))).await;
-        saved
-            .map(|()| Bytes::new())
-            .map_err(|error| StoreError::Unavailable(error.to_string().into()))
+        saved.map(|()| Bytes::new()).map_err(|error| StoreError::Unavailable(error.to_string().into()))
     }
 
     /// Commits the prepared takeover if it has this number, and stops serving. Returns whether it has.
@@ -210,8 +174,7 @@ impl Replicas {
             topology: codec::encode_topology(topology),
             is_committed: *is_committed,
         });
-        self.write_file(FILE, saved.unwrap_or_default().encode_to_vec())
-            .await?;
+        self.write_file(FILE, saved.unwrap_or_default().encode_to_vec()).await?;
         *self.inner.takeover.state.lock() = state;
         Ok(())
     }

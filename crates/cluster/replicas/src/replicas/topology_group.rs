@@ -67,8 +67,7 @@ impl Replicas {
     ) -> BoxFuture<'a, Result<Result<CommandApplied, Rejection>, StoreError>> {
         Box::pin(async move {
             let _shared = self.inner.proposing.read().await;
-            self.propose_to_topology(&*self.topology_group()?, None, command)
-                .await
+            self.propose_to_topology(&*self.topology_group()?, None, command).await
         })
     }
 
@@ -99,9 +98,7 @@ impl Replicas {
         command: &Command,
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
         if command.feature_level() > self.inner.formats.level() {
-            return Err(StoreError::unavailable(
-                "not every storage node supports this change yet",
-            ));
+            return Err(StoreError::unavailable("not every storage node supports this change yet"));
         }
         let committed = group.propose_in(term, codec::encode_command(command)).await;
         Ok(committed.map_err(|error| self.store_error(&error))?.reply)
@@ -119,9 +116,7 @@ impl Replicas {
                 return Ok(topology);
             }
             // This command is never rejected, and every version applies it.
-            let _ = self
-                .change_topology(&Command::SetBalancing(!topology.balancing))
-                .await?;
+            let _ = self.change_topology(&Command::SetBalancing(!topology.balancing)).await?;
         }
     }
 
@@ -133,9 +128,7 @@ impl Replicas {
     fn topology_group(&self) -> Result<Arc<Group<TopologyMachine>>, StoreError> {
         let group = self.inner.topology.get(TOPOLOGY);
         group.map_err(|error| match error {
-            Error::NoSuchGroup { .. } => StoreError::NotLeader {
-                hint: self.topology_host(),
-            },
+            Error::NoSuchGroup { .. } => StoreError::NotLeader { hint: self.topology_host() },
             error => self.store_error(&error),
         })
     }
@@ -144,9 +137,7 @@ impl Replicas {
     fn topology_host(&self) -> Option<String> {
         let placement = self.placement();
         let hosts = self.voter_nodes(TOPOLOGY).into_iter();
-        hosts
-            .filter(|node| *node != placement.this)
-            .find_map(|node| placement.name(node).map(str::to_owned))
+        hosts.filter(|node| *node != placement.this).find_map(|node| placement.name(node).map(str::to_owned))
     }
 
     /// Updates the topology cache from the local replica until `stop` is cancelled.
@@ -167,11 +158,7 @@ impl Replicas {
 
     /// Shortens an interval while the cluster is forming, because no request is served until then.
     pub(crate) fn poll_interval(&self, usual: Duration) -> Duration {
-        if self.inner.formats.level() == FeatureLevel::default() {
-            usual / 20
-        } else {
-            usual
-        }
+        if self.inner.formats.level() == FeatureLevel::default() { usual / 20 } else { usual }
     }
 
     /// Returns when the replica has stopped.
@@ -180,15 +167,11 @@ impl Replicas {
         let mut seen = None;
         loop {
             match group.directory().await {
-                Ok(topology) => topology
-                    .into_iter()
-                    .for_each(|topology| self.inner.known.learn(topology)),
+                Ok(topology) => topology.into_iter().for_each(|topology| self.inner.known.learn(topology)),
                 // The repair task logs the cause.
                 Err(error) => tracing::debug!(%error, "failed to read the topology"),
             }
-            let changed = watch
-                .wait_for(|status| !status.is_running || status.applied != seen)
-                .await;
+            let changed = watch.wait_for(|status| !status.is_running || status.applied != seen).await;
             match changed {
                 Ok(status) if status.is_running => seen = status.applied,
                 Ok(_) | Err(_) => return,
@@ -203,8 +186,7 @@ impl Replicas {
     /// Disk errors.
     pub fn persist_topology<'a>(&'a self, topology: &'a Topology) -> BoxFuture<'a, Result<(), StartError>> {
         Box::pin(async move {
-            self.write_file(FILE, codec::encode_topology(topology).into())
-                .await?;
+            self.write_file(FILE, codec::encode_topology(topology).into()).await?;
             self.inner.formats.raise(topology.feature_level);
             Ok(())
         })
@@ -238,10 +220,7 @@ impl Replicas {
         if !self.inner.groups.is_lost(partition)? {
             return Ok(());
         }
-        tracing::warn!(
-            partition = partition.get(),
-            "shard is lost; rebuilding its tables"
-        );
+        tracing::warn!(partition = partition.get(), "shard is lost; rebuilding its tables");
         let topology = self.inner.topology.get(TOPOLOGY).ok();
         let affected = topology.filter(|group| group.shard() == partition);
         if affected.is_some() {
@@ -262,9 +241,7 @@ pub(super) fn read_persisted(disk: &dyn disk::Disk) -> Result<Option<Topology>, 
         return Ok(None);
     };
     let decoded = codec::decode_topology(content.into());
-    decoded
-        .map(Some)
-        .map_err(|error| FILE.corrupt(&error.to_string()))
+    decoded.map(Some).map_err(|error| FILE.corrupt(&error.to_string()))
 }
 
 /// Returns whether a topology command is only an announcement by the named node.
@@ -302,11 +279,7 @@ impl TopologyHandler for Replicas {
 
     async fn announce(&self, name: &str, command: Bytes) -> Result<Bytes, StoreError> {
         if is_announcement_of(name, &command) {
-            self.submit(Submission {
-                command,
-                force: false,
-            })
-            .await
+            self.submit(Submission { command, force: false }).await
         } else {
             Err(StoreError::Unauthorized)
         }

@@ -56,13 +56,7 @@ struct Bodies {
 
 impl Bodies {
     fn new(slot_count: usize, bytes: u64) -> Self {
-        Self {
-            slot_count,
-            bytes,
-            departed_bytes: 0,
-            departed_at: Instant::now(),
-            bytes_before_move: bytes,
-        }
+        Self { slot_count, bytes, departed_bytes: 0, departed_at: Instant::now(), bytes_before_move: bytes }
     }
 
     fn update(&mut self, slot_count: usize, bytes: u64, is_moving: bool) {
@@ -151,14 +145,7 @@ impl Replicas {
     /// Returns the disk space that this node's replicas take, without garbage.
     #[must_use]
     pub fn replica_bytes(&self) -> u64 {
-        let departed = self
-            .inner
-            .usage
-            .lock()
-            .bodies
-            .values()
-            .map(|bodies| bodies.departed_bytes)
-            .sum();
+        let departed = self.inner.usage.lock().bodies.values().map(|bodies| bodies.departed_bytes).sum();
         self.disk_usage().used_bytes(departed)
     }
 
@@ -168,21 +155,12 @@ impl Replicas {
         let content = &self.inner.content;
         let kept = self.inner.groups.all().into_iter().map(|group| {
             let id = group.id();
-            let departed = self
-                .inner
-                .usage
-                .lock()
-                .bodies
-                .get(&id)
-                .map_or(0, |bodies| bodies.departed_bytes);
+            let departed = self.inner.usage.lock().bodies.get(&id).map_or(0, |bodies| bodies.departed_bytes);
             (id, content.size_of_group(id).saturating_sub(departed))
         });
         let spare_bytes = self.spare_bytes();
-        let disk = DiskSpace {
-            spare_bytes,
-            groups: kept.collect(),
-            usage: Some(content.disk_usage(spare_bytes)),
-        };
+        let disk =
+            DiskSpace { spare_bytes, groups: kept.collect(), usage: Some(content.disk_usage(spare_bytes)) };
         disk.garbage_bytes()
     }
 
@@ -190,10 +168,7 @@ impl Replicas {
     #[must_use]
     pub fn split_stall(&self) -> Duration {
         let oldest = self.inner.usage.lock().split_progress.values().min().copied();
-        oldest
-            .filter(|_| self.leads_topology())
-            .map(|since| since.elapsed())
-            .unwrap_or_default()
+        oldest.filter(|_| self.leads_topology()).map(|since| since.elapsed()).unwrap_or_default()
     }
 
     /// Records the log index up to which a group's backup has a run with all slots that have arrived; `None` if it needs a run.
@@ -217,20 +192,16 @@ impl Replicas {
     }
 
     pub(super) fn layout_report(&self) -> LayoutReport {
-        let DiskUsage {
-            body_bytes,
-            live_bytes,
-            capacity_bytes,
-        } = self.disk_usage();
+        let DiskUsage { body_bytes, live_bytes, capacity_bytes } = self.disk_usage();
         let mut behind = self.inner.groups.all();
         behind.retain(|group| self.missing_blobs(group.id(), group.replica()) != Some(0));
         let backup = self.inner.backup_health.lock().clone().unwrap_or_default();
         let state = self.inner.usage.lock();
         let usage = state.measurements.iter().map(|(id, measured)| {
-            let slots = measured.slot_bytes.iter().map(|(slot, bytes)| SlotUsage {
-                slot: slot.0.into(),
-                bytes: *bytes,
-            });
+            let slots = measured
+                .slot_bytes
+                .iter()
+                .map(|(slot, bytes)| SlotUsage { slot: slot.0.into(), bytes: *bytes });
             UsageReport {
                 group: *id,
                 slot_count: u32::try_from(measured.slot_count).unwrap_or(u32::MAX),
@@ -243,20 +214,11 @@ impl Replicas {
                 stuck_accounts: measured.stuck_accounts.clone(),
             }
         });
-        let departed = state
-            .bodies
-            .iter()
-            .map(|(id, bodies)| (*id, bodies.departed_bytes));
-        let stalled = state
-            .split_progress
-            .iter()
-            .filter(|(_, since)| since.elapsed() >= STALL_TIME);
+        let departed = state.bodies.iter().map(|(id, bodies)| (*id, bodies.departed_bytes));
+        let stalled = state.split_progress.iter().filter(|(_, since)| since.elapsed() >= STALL_TIME);
         LayoutReport {
             stalled_splits: stalled.map(|((to, _), _)| *to).collect(),
-            paused: state
-                .paused_since
-                .map(|since| since.elapsed())
-                .unwrap_or_default(),
+            paused: state.paused_since.map(|since| since.elapsed()).unwrap_or_default(),
             body_bytes,
             live_bytes,
             capacity_bytes,
@@ -270,11 +232,7 @@ impl Replicas {
     }
 
     fn follow_splits(&self, topology: &Topology) {
-        let splits = topology
-            .layout
-            .splits
-            .iter()
-            .filter(|_| !topology.layout.is_paused);
+        let splits = topology.layout.splits.iter().filter(|_| !topology.layout.is_paused);
         let steps = splits.map(|(to, split)| (*to, topology.slots_left(split).count()));
         let mut state = self.inner.usage.lock();
         let paused_since = state.paused_since.unwrap_or_else(Instant::now);
@@ -286,18 +244,13 @@ impl Replicas {
 
     fn follow_bodies(&self, topology: &Topology, slot_counts: &BTreeMap<GroupId, usize>) {
         let groups = self.inner.groups.all().into_iter().map(|group| group.id());
-        let sizes: BTreeMap<_, _> = groups
-            .map(|id| (id, self.inner.content.size_of_group(id)))
-            .collect();
+        let sizes: BTreeMap<_, _> = groups.map(|id| (id, self.inner.content.size_of_group(id))).collect();
         let mut state = self.inner.usage.lock();
         state.bodies.retain(|id, _| sizes.contains_key(id));
         state.measurements.retain(|id, _| sizes.contains_key(id));
         for (id, bytes) in sizes {
             let slot_count = slot_counts.get(&id).copied().unwrap_or(0);
-            let bodies = state
-                .bodies
-                .entry(id)
-                .or_insert_with(|| Bodies::new(slot_count, bytes));
+            let bodies = state.bodies.entry(id).or_insert_with(|| Bodies::new(slot_count, bytes));
             bodies.update(slot_count, bytes, topology.is_moving_slots(id));
         }
     }
@@ -314,13 +267,7 @@ impl Replicas {
         };
         let mut moves = topology.moves.values();
         if moves.any(|moved| (moved.from == id || moved.to == id) && moved.outcome != MoveOutcome::Open)
-            || self
-                .inner
-                .usage
-                .lock()
-                .measurements
-                .get(&id)
-                .is_some_and(is_current)
+            || self.inner.usage.lock().measurements.get(&id).is_some_and(is_current)
         {
             return Ok(());
         }
@@ -339,9 +286,7 @@ impl Replicas {
         let stuck_here = stuck.iter().filter(|slot| topology.slots.group_of(*slot) == id);
         let stuck_accounts = self.account_of_each(id, stuck_here.collect()).await?;
         let measurements = &mut self.inner.usage.lock().measurements;
-        let earlier = measurements
-            .get(&id)
-            .filter(|earlier| earlier.slot_count == slot_count);
+        let earlier = measurements.get(&id).filter(|earlier| earlier.slot_count == slot_count);
         let last_index = earlier.map_or(last_index, |earlier| earlier.last_index);
         measurements.insert(
             id,
@@ -382,10 +327,7 @@ impl Replicas {
             };
             names.insert(account.slot(), name);
         }
-        let named = names.into_iter().map(|(slot, account)| StuckAccount {
-            slot: slot.0.into(),
-            account,
-        });
+        let named = names.into_iter().map(|(slot, account)| StuckAccount { slot: slot.0.into(), account });
         Ok(named.collect())
     }
 }
@@ -409,12 +351,9 @@ mod tests {
     #[test]
     fn growth_counts_from_the_start_of_each_batch() {
         let mut bodies = Bodies::new(0, 0);
-        for (slots, bytes, is_moving, before) in [
-            (0, 300, true, 0),
-            (10, 500, true, 500),
-            (10, 700, true, 500),
-            (10, 800, false, 800),
-        ] {
+        for (slots, bytes, is_moving, before) in
+            [(0, 300, true, 0), (10, 500, true, 500), (10, 700, true, 500), (10, 800, false, 800)]
+        {
             bodies.update(slots, bytes, is_moving);
             assert_eq!(bodies.bytes_before_move, before, "{slots} slots, {bytes} bytes");
         }

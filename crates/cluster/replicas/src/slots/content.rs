@@ -50,17 +50,11 @@ impl Replicas {
         let scan = self.slot_work().scans(slots.to, slots.moving);
         let mut scan = scan.lock().await;
         if scan.replica != group.replica() {
-            *scan = ArrivalScan {
-                replica: group.replica(),
-                ..ArrivalScan::default()
-            };
+            *scan = ArrivalScan { replica: group.replica(), ..ArrivalScan::default() };
         }
         let all = self.scan_arriving(&group, slots, &mut scan, until).await?;
         self.fetch_missing_of(slots, &mut scan, purpose, until).await;
-        Ok(ContentProgress {
-            is_scanned: applied && all,
-            missing: scan.missing.len() as u64,
-        })
+        Ok(ContentProgress { is_scanned: applied && all, missing: scan.missing.len() as u64 })
     }
 
     /// Scans the accounts changed since their last scan. Returns whether it finished before the deadline.
@@ -95,21 +89,14 @@ impl Replicas {
             if seen.is_empty() {
                 self.announce_arrival(slots.to).await?;
             }
-            let follower = Follower {
-                id: slots.moving.0,
-                since: scan.accounts.get(&account).copied(),
-            };
+            let follower = Follower { id: slots.moving.0, since: scan.accounts.get(&account).copied() };
             let (index, named) = self.blobs_of_changes(group, account, follower).await?;
             missing.extend(self.missing_among(slots.to, named).await?);
             seen.push((account, index));
         }
         // The replica may have been restarted after a failure, or a snapshot may have replaced the rows.
         let same = Arc::ptr_eq(group, &self.group(slots.to)?);
-        if !same
-            || settled()
-                .await?
-                .is_none_or(|after| after.snapshot != before.snapshot)
-        {
+        if !same || settled().await?.is_none_or(|after| after.snapshot != before.snapshot) {
             return Err(unsettled);
         }
         scan.accounts.extend(seen);

@@ -82,9 +82,7 @@ impl Replicas {
             let subject = subject_of(&name)?;
             Some(result.map(|result| (subject, index, result)))
         });
-        subjects
-            .collect::<Result<_, TableError>>()
-            .map_err(StoreError::from)
+        subjects.collect::<Result<_, TableError>>().map_err(StoreError::from)
     }
 
     /// Deletes all rows of a subject in batches. A rejection does not undo earlier batches.
@@ -108,8 +106,7 @@ impl SlotControl for Replicas {
     async fn take_slot_step(&self, group: GroupId, command: SlotCommand) -> Result<(), StoreError> {
         let group = self.group(group)?;
         let ends_copy = !matches!(command.step, SlotStep::Accept { .. } | SlotStep::Freeze { .. });
-        self.commit(&group, Subject::Header, Command::Slots(command))
-            .await?;
+        self.commit(&group, Subject::Header, Command::Slots(command)).await?;
         if ends_copy {
             group.forget_changes();
             self.slot_work().end_copy(group.id());
@@ -122,9 +119,7 @@ impl SlotControl for Replicas {
         self.slot_work().note_departure(group.id(), &slots);
         let found = self.subjects_in(&group, slots, |rows| read::exists(rows)).await?;
         let there = found.into_iter().filter(|(_, _, exists)| *exists);
-        Ok(there
-            .map(|(subject, index, _)| SlotSubject { subject, index })
-            .collect())
+        Ok(there.map(|(subject, index, _)| SlotSubject { subject, index }).collect())
     }
 
     async fn subject_rows(
@@ -139,9 +134,7 @@ impl SlotControl for Replicas {
         let subject = mail_subject(&subject);
         let chunk = match moving {
             Some(MoveId(id)) => {
-                group
-                    .changed_chunk(subject, Follower { id, since }, after, RESPONSE_BYTES_MAX)
-                    .await
+                group.changed_chunk(subject, Follower { id, since }, after, RESPONSE_BYTES_MAX).await
             }
             None => group.subject_chunk(subject, after, RESPONSE_BYTES_MAX).await,
         };
@@ -165,11 +158,7 @@ impl SlotControl for Replicas {
         upto: u64,
         may_yield: bool,
     ) -> Result<ContentProgress, StoreError> {
-        let purpose = if may_yield {
-            FetchPurpose::Move
-        } else {
-            FetchPurpose::Urgent
-        };
+        let purpose = if may_yield { FetchPurpose::Move } else { FetchPurpose::Urgent };
         self.fetch_arriving(&slots, upto, purpose).await
     }
 

@@ -72,11 +72,7 @@ impl Replicas {
         urgent: bool,
     ) -> Result<CopyProgress, StoreError> {
         let fence = self.slot_work().fence(slots.to, slots.moving);
-        let permit = if urgent {
-            fence.exclusive().await
-        } else {
-            fence.shared().await
-        };
+        let permit = if urgent { fence.exclusive().await } else { fence.shared().await };
         let target = self.leading(slots.to).await?;
         let term = target.status().term;
         if urgent {
@@ -207,9 +203,7 @@ impl Pass<'_> {
         let from = self.slots.from;
         let moving = self.follows_changes.then_some(self.slots.moving);
         let read = self.replicas.at_slot_leader(from, |source| async move {
-            source
-                .subject_rows(from, subject.clone(), cursor.after.clone(), moving, cursor.base)
-                .await
+            source.subject_rows(from, subject.clone(), cursor.after.clone(), moving, cursor.base).await
         });
         let read = read.await?;
         if !self.is_urgent {
@@ -226,12 +220,7 @@ impl Pass<'_> {
         cursor: &mut Cursor,
         read: SubjectRows,
     ) -> Result<bool, StoreError> {
-        cursor.after = read
-            .rows
-            .last()
-            .map(|(key, _)| key)
-            .max(read.removed.last())
-            .cloned();
+        cursor.after = read.rows.last().map(|(key, _)| key).max(read.removed.last()).cloned();
         let mut removed = read.removed;
         removed.retain(|key| mailstore_engine::rows::is_copied(key));
         let pieces = into_chunks(read.rows);
@@ -244,18 +233,13 @@ impl Pass<'_> {
                 piece: cursor.next_piece,
                 last: read.is_last && number == count,
                 rows,
-                amends: cursor.base.map(|base| Amendment {
-                    base,
-                    removed: std::mem::take(&mut removed),
-                }),
+                amends: cursor.base.map(|base| Amendment { base, removed: std::mem::take(&mut removed) }),
                 is_ordered: self.replicas.feature_level() >= FeatureLevel::ORDERED_COPIES,
             };
             // The first chunk of a whole copy only gets `SlotStep` when the slot is not arriving.
             let may_be_overtaken = cursor.next_piece > 0 || cursor.base.is_some();
             let install = Command::Rows(RowsCommand::Install(piece));
-            let commit = self
-                .replicas
-                .commit_in_term(self.target, Some(self.term), subject.clone(), install);
+            let commit = self.replicas.commit_in_term(self.target, Some(self.term), subject.clone(), install);
             let Some(committed) = self.fence.admit(self.permit, Box::pin(commit)).await else {
                 tracing::debug!(?subject, "dropping a chunk that was read before the source froze");
                 return Ok(false);

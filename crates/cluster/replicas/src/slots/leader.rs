@@ -78,9 +78,10 @@ impl Replicas {
         group: GroupId,
         command: &SlotCommand,
     ) -> Result<(), StoreError> {
-        self.at_slot_leader(group, |leader| async move {
-            leader.take_slot_step(group, command.clone()).await
-        })
+        self.at_slot_leader(
+            group,
+            |leader| async move { leader.take_slot_step(group, command.clone()).await },
+        )
         .await
     }
 
@@ -100,9 +101,7 @@ impl Replicas {
             let subject = &subject;
             let from = &after;
             let chunk = self.at_slot_leader(group, |leader| async move {
-                leader
-                    .subject_rows(group, subject.clone(), from.clone(), None, None)
-                    .await
+                leader.subject_rows(group, subject.clone(), from.clone(), None, None).await
             });
             let chunk = chunk.await?;
             if after.is_some() && chunk.index != index {

@@ -120,12 +120,7 @@ impl<L: SlotLedger> SlotMover<L> {
     /// Returns a mover that uses the peers of these replicas.
     #[must_use]
     pub fn new(replicas: Replicas, ledger: L) -> Self {
-        Self {
-            replicas,
-            ledger,
-            waits: WaitReasons::of("slot move"),
-            attempts: Mutex::default(),
-        }
+        Self { replicas, ledger, waits: WaitReasons::of("slot move"), attempts: Mutex::default() }
     }
 
     /// Advances every runnable move for a bounded time. A failure of one does not stop the others.
@@ -135,8 +130,7 @@ impl<L: SlotLedger> SlotMover<L> {
     pub fn round(&self) -> BoxFuture<'_, Result<(), RoundError>> {
         Box::pin(async move {
             let moves = runnable_moves(self.ledger.moves().await?);
-            self.waits
-                .retain(|from| moves.iter().any(|recorded| recorded.slots.from == from));
+            self.waits.retain(|from| moves.iter().any(|recorded| recorded.slots.from == from));
             self.attempts
                 .lock()
                 .retain(|moving, _| moves.iter().any(|recorded| recorded.slots.moving == *moving));
@@ -191,9 +185,8 @@ impl<L: SlotLedger> SlotMover<L> {
         }
         let frozen = Instant::now();
         let cut_over = tokio::time::timeout(FREEZE_TIME_MAX, self.cut_over(slots));
-        let outcome = cut_over.await.unwrap_or(Err(StoreError::unavailable(
-            "timed out copying the final changes",
-        )));
+        let outcome =
+            cut_over.await.unwrap_or(Err(StoreError::unavailable("timed out copying the final changes")));
         match outcome {
             Ok(epoch) => {
                 self.hand_off_slots(slots, epoch).await?;
@@ -239,9 +232,7 @@ impl<L: SlotLedger> SlotMover<L> {
     /// Returns whether this move has frozen the source.
     async fn is_frozen(&self, slots: &SlotMove) -> Result<bool, StoreError> {
         let header = self.replicas.at_slot_leader(slots.from, |source| async move {
-            source
-                .subject_rows(slots.from, Subject::Header, None, None, None)
-                .await
+            source.subject_rows(slots.from, Subject::Header, None, None, None).await
         });
         let mut rows = MemoryRows::new();
         for (key, value) in header.await?.rows {
@@ -258,13 +249,9 @@ impl<L: SlotLedger> SlotMover<L> {
         if !self.may_step(slots).await {
             return Ok(false);
         }
-        self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from })
-            .await?;
+        self.propose_step(slots, slots.to, SlotStep::Accept { from: slots.from }).await?;
         let copied = self.copy_once(slots, Source::Serving).await?;
-        let complete = self
-            .quorum_with_blobs(slots, copied.upto, Source::Serving)
-            .await?
-            .is_some();
+        let complete = self.quorum_with_blobs(slots, copied.upto, Source::Serving).await?.is_some();
         // A pass that has not reached every subject makes progress, and does not wait.
         if copied.remaining > 0 {
             return Ok(false);
@@ -273,11 +260,7 @@ impl<L: SlotLedger> SlotMover<L> {
             "no quorum of the target has all bodies yet"
         } else if copied.copied > LAST_PASS_SUBJECTS && self.may_settle(slots) {
             "too many of its accounts have changed during the last pass"
-        } else if !self
-            .replicas
-            .standbys_have_copy(slots, copied.upto, Source::Serving)
-            .await
-        {
+        } else if !self.replicas.standbys_have_copy(slots, copied.upto, Source::Serving).await {
             "the second site does not have all bodies yet"
         } else {
             return Ok(true);
@@ -290,8 +273,7 @@ impl<L: SlotLedger> SlotMover<L> {
     async fn may_step(&self, slots: &SlotMove) -> bool {
         let may_step = self.replicas.may_step(slots).await;
         if !may_step {
-            self.waits
-                .set(slots.from, "the second site has not confirmed its last step");
+            self.waits.set(slots.from, "the second site has not confirmed its last step");
         }
         may_step
     }
@@ -299,8 +281,7 @@ impl<L: SlotLedger> SlotMover<L> {
     /// Freezes the source, copies the final changes and commits. From here on the source may only be thawed by aborting
     /// the move, since another mover may be about to commit.
     async fn cut_over(&self, slots: &SlotMove) -> Result<u64, StoreError> {
-        self.propose_step(slots, slots.from, SlotStep::Freeze { to: slots.to })
-            .await?;
+        self.propose_step(slots, slots.from, SlotStep::Freeze { to: slots.to }).await?;
         let upto = loop {
             let copied = self.copy_once(slots, Source::Frozen).await?;
             if copied.remaining == 0 {
@@ -313,16 +294,10 @@ impl<L: SlotLedger> SlotMover<L> {
                 None => tokio::time::sleep(FROZEN_PAUSE).await,
             }
         };
-        if self
-            .replicas
-            .standbys_have_copy(slots, upto, Source::Frozen)
-            .await
-        {
+        if self.replicas.standbys_have_copy(slots, upto, Source::Frozen).await {
             self.ledger.decide(slots.moving, &holders).await
         } else {
-            Err(StoreError::unavailable(
-                "the second site has not confirmed the final changes",
-            ))
+            Err(StoreError::unavailable("the second site has not confirmed the final changes"))
         }
     }
 
@@ -350,15 +325,9 @@ impl<L: SlotLedger> SlotMover<L> {
             to: slots.to,
             outcome: MoveOutcome::Aborted,
         };
-        let renumbered = |moving| SlotMove {
-            moving,
-            ..slots.clone()
-        };
+        let renumbered = |moving| SlotMove { moving, ..slots.clone() };
         for (group, command) in aborted.settling_steps(slots.moving, takeover) {
-            match self
-                .propose_step(&renumbered(command.move_id), group, command.step)
-                .await
-            {
+            match self.propose_step(&renumbered(command.move_id), group, command.step).await {
                 Ok(()) | Err(StoreError::Rejected(_)) => {}
                 Err(error) => return Err(error),
             }
@@ -385,11 +354,7 @@ impl<L: SlotLedger> SlotMover<L> {
     }
 
     async fn propose_step(&self, slots: &SlotMove, group: GroupId, step: SlotStep) -> Result<(), StoreError> {
-        let command = SlotCommand {
-            move_id: slots.moving,
-            slots: slots.slots.clone(),
-            step,
-        };
+        let command = SlotCommand { move_id: slots.moving, slots: slots.slots.clone(), step };
         self.replicas.commit_slot_step(group, &command).await
     }
 

@@ -40,9 +40,8 @@ impl Replicas {
             let Some(control) = self.slots_of(node) else {
                 return false;
             };
-            while let Ok(progress) = control
-                .fetch_slot_content(slots.clone(), upto, source == Source::Serving)
-                .await
+            while let Ok(progress) =
+                control.fetch_slot_content(slots.clone(), upto, source == Source::Serving).await
             {
                 if progress.is_complete() {
                     return true;

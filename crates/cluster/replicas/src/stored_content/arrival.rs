@@ -28,24 +28,17 @@ pub(super) struct KeptPieces {
 impl KeptPieces {
     /// Adds a piece. Returns `None`, and frees the others, if there is no room.
     pub(super) fn with(mut self, piece: &Bytes, memory: &Arc<Semaphore>) -> Option<Self> {
-        let share = Arc::clone(memory)
-            .try_acquire_many_owned(piece.len().try_into().ok()?)
-            .ok()?;
+        let share = Arc::clone(memory).try_acquire_many_owned(piece.len().try_into().ok()?).ok()?;
         self.pieces.push((self.len, piece.clone(), share));
         self.len += piece.len();
         Some(self)
     }
 
     fn read(&self, range: Range<usize>) -> Vec<u8> {
-        let first = self
-            .pieces
-            .partition_point(|(offset, piece, _)| offset + piece.len() <= range.start);
+        let first = self.pieces.partition_point(|(offset, piece, _)| offset + piece.len() <= range.start);
         let mut bytes = Vec::with_capacity(range.len());
-        for (offset, piece, _) in self
-            .pieces
-            .iter()
-            .skip(first)
-            .take_while(|(offset, ..)| *offset < range.end)
+        for (offset, piece, _) in
+            self.pieces.iter().skip(first).take_while(|(offset, ..)| *offset < range.end)
         {
             let wanted = range.start.saturating_sub(*offset)..piece.len().min(range.end - offset);
             bytes.extend_from_slice(piece.get(wanted).unwrap_or_default());
@@ -79,19 +72,12 @@ impl StoredContent {
             return Ok(());
         }
         let bytes = match kept.filter(KeptPieces::is_plain) {
-            Some(kept) => stored_form(mail_message::Summary::of_stored(
-                kept.len,
-                CHUNK_BYTES,
-                &|range| kept.read(range),
-            ))?,
+            Some(kept) => stored_form(mail_message::Summary::of_stored(kept.len, CHUNK_BYTES, &|range| {
+                kept.read(range)
+            }))?,
             None => self.compute_summary(group, blob)?,
         };
-        let summary = Summary {
-            version: SUMMARY_VERSION,
-            bytes,
-        };
-        store
-            .put_summary_blocking(holder, &key, &summary)
-            .map_err(|error| store_error(&error))
+        let summary = Summary { version: SUMMARY_VERSION, bytes };
+        store.put_summary_blocking(holder, &key, &summary).map_err(|error| store_error(&error))
     }
 }

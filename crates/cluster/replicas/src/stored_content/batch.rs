@@ -37,8 +37,7 @@ impl Reading {
             let size = content.size_of(self.group, blob).ok().flatten();
             if let Some(size) = size.filter(|size| *size <= MEMORY_BYTES_MAX.min(self.bytes_left)) {
                 self.bytes_left -= size;
-                self.bodies
-                    .extend(content.read_stored(self.group, blob, 0..size).ok());
+                self.bodies.extend(content.read_stored(self.group, blob, 0..size).ok());
             }
         }
     }
@@ -52,12 +51,8 @@ impl StoredContent {
         blobs: Vec<BlobId>,
     ) -> Result<Vec<Bytes>, StoreError> {
         let deadline = Instant::now() + FETCH_TIMEOUT / 2;
-        let mut reading = Reading {
-            group,
-            wanted: blobs.into(),
-            bodies: Vec::new(),
-            bytes_left: BATCH_BYTES_MAX,
-        };
+        let mut reading =
+            Reading { group, wanted: blobs.into(), bodies: Vec::new(), bytes_left: BATCH_BYTES_MAX };
         while !reading.wanted.is_empty() && Instant::now() < deadline {
             let content = self.clone();
             let pace = self.pace_of(FetchPurpose::Refill);
@@ -98,9 +93,7 @@ impl StoredContent {
         let store = move || {
             let summaries = batch.iter().map(summary).collect::<Result<Vec<_>, _>>()?;
             let blobs = batch.iter().zip(&summaries);
-            let blobs: Vec<_> = blobs
-                .map(|(bytes, summary)| BlobWithSummary { bytes, summary })
-                .collect();
+            let blobs: Vec<_> = blobs.map(|(bytes, summary)| BlobWithSummary { bytes, summary }).collect();
             let stored = content.inner.store.put_all(store_group(group), &blobs, now);
             let stored = stored.map_err(|error| content.change_error(&error))?;
             let stored: Vec<_> = stored.into_iter().map(|blob| BlobId(blob.0)).collect();
@@ -120,13 +113,7 @@ impl StoredContent {
 fn summary(data: &Bytes) -> Result<Summary, StoreError> {
     // It is summarised once it is stored, and can be read with its account's key.
     if BodyHeader::parse(data).is_some() {
-        return Ok(Summary {
-            version: SUMMARY_PENDING,
-            bytes: Bytes::new(),
-        });
+        return Ok(Summary { version: SUMMARY_PENDING, bytes: Bytes::new() });
     }
-    Ok(Summary {
-        version: SUMMARY_VERSION,
-        bytes: summarise(data)?,
-    })
+    Ok(Summary { version: SUMMARY_VERSION, bytes: summarise(data)? })
 }

@@ -73,10 +73,7 @@ impl StoredContent {
         if self.room_for_cache() >= ROOM_BYTES_TO_GROW + added {
             return self.add_to_disk(bodies, added, bytes_max);
         }
-        let named: Vec<_> = bodies
-            .iter()
-            .map(|body| (BlobId::of(body), body.clone()))
-            .collect();
+        let named: Vec<_> = bodies.iter().map(|body| (BlobId::of(body), body.clone())).collect();
         let mut memory = self.inner.cache.memory.lock();
         if memory.newer_bytes + added > bytes_max.min(MEMORY_BYTES_MAX) / 2 {
             memory.turn();
@@ -99,10 +96,7 @@ impl StoredContent {
         if bytes == 0 || self.room_for_cache() >= ROOM_BYTES_MIN {
             return Ok(());
         }
-        tracing::warn!(
-            bytes,
-            "the disk is close to its reserve; dropping the cache of offloaded mail"
-        );
+        tracing::warn!(bytes, "the disk is close to its reserve; dropping the cache of offloaded mail");
         let mut newer = self.inner.cache.second_is_newer.lock();
         self.turn_on_disk(&mut newer)?;
         self.turn_on_disk(&mut newer)?;
@@ -112,8 +106,7 @@ impl StoredContent {
 
     /// Returns the free bytes beyond those that a node needs to accept leadership again.
     fn room_for_cache(&self) -> u64 {
-        self.spare_bytes()
-            .saturating_sub(self.inner.store.reserve_bytes() / 4)
+        self.spare_bytes().saturating_sub(self.inner.store.reserve_bytes() / 4)
     }
 
     fn add_to_disk(&self, bodies: &[Bytes], added: u64, bytes_max: u64) -> Result<(), StoreError> {
@@ -124,15 +117,9 @@ impl StoredContent {
         }
         let group = GROUPS[usize::from(*newer)];
         drop(newer);
-        let summary = &Summary {
-            version: SUMMARY_PENDING,
-            bytes: Bytes::new(),
-        };
+        let summary = &Summary { version: SUMMARY_PENDING, bytes: Bytes::new() };
         for batch in bodies.chunks(BATCH_BODIES) {
-            let batch: Vec<_> = batch
-                .iter()
-                .map(|bytes| BlobWithSummary { bytes, summary })
-                .collect();
+            let batch: Vec<_> = batch.iter().map(|bytes| BlobWithSummary { bytes, summary }).collect();
             let stored = store.put_all(group, &batch, self.now());
             stored.map_err(|error| self.change_error(&error))?;
         }
@@ -144,9 +131,7 @@ impl StoredContent {
         let store = &self.inner.store;
         let older = GROUPS[usize::from(!*newer)];
         if store.group_len(older) > 0 {
-            store
-                .forget_group(older)
-                .map_err(|error| self.change_error(&error))?;
+            store.forget_group(older).map_err(|error| self.change_error(&error))?;
         }
         *newer = !*newer;
         Ok(())

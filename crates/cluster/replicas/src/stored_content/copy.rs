@@ -33,19 +33,11 @@ impl StoredContent {
         let permit = (purpose == FetchPurpose::Urgent).then(|| self.inner.fetches.acquire());
         let _permit = OptionFuture::from(permit).await;
         self.pace_of(purpose).ready().await;
-        if self
-            .has_blob(group, blob)
-            .map_err(|_| FetchFailure::Unreachable)?
-        {
+        if self.has_blob(group, blob).map_err(|_| FetchFailure::Unreachable)? {
             return Ok(());
         }
         let mut failure = FetchFailure::Lost;
-        let request = ContentRequest {
-            group: from,
-            blob,
-            accepts_packed: true,
-            purpose,
-        };
+        let request = ContentRequest { group: from, blob, accepts_packed: true, purpose };
         let mut sources = pin!(self.sources(request));
         while let Some(chunks) = sources.next().await {
             let stored = async { self.store_fetched(group, blob, purpose, chunks?).await };
@@ -69,12 +61,8 @@ impl StoredContent {
         blob: BlobId,
         from: GroupId,
     ) -> Result<(), StoreError> {
-        let request = ContentRequest {
-            group: from,
-            blob,
-            accepts_packed: false,
-            purpose: FetchPurpose::Urgent,
-        };
+        let request =
+            ContentRequest { group: from, blob, accepts_packed: false, purpose: FetchPurpose::Urgent };
         let mut failure = StoreError::ContentUnavailable;
         let mut sources = pin!(self.sources(request));
         while let Some(chunks) = sources.next().await {

@@ -84,11 +84,7 @@ pub(super) fn encrypt_inline(
 
 /// Rejects external content that would be mistaken for an encrypted body.
 pub(super) fn check_prefix(data: &[u8]) -> Result<(), StoreError> {
-    if data.starts_with(&BODY_MAGIC) {
-        Err(RESERVED_PREFIX)
-    } else {
-        Ok(())
-    }
+    if data.starts_with(&BODY_MAGIC) { Err(RESERVED_PREFIX) } else { Ok(()) }
 }
 
 /// An external upload whose prefix is checked.
@@ -144,9 +140,7 @@ impl StoredContent {
         let keys = self.inner.placement.body_keys(group, AccountId(header.owner))?;
         let cipher = cipher_of(header, &keys).ok_or(StoreError::ContentUnavailable)?;
         let pieces = header.stored_range(range);
-        let bounds = usize::try_from(pieces.start)
-            .ok()
-            .zip(usize::try_from(pieces.end).ok());
+        let bounds = usize::try_from(pieces.start).ok().zip(usize::try_from(pieces.end).ok());
         let opened = match bounds.and_then(|(start, end)| prefix.get(start..end)) {
             Some(stored) => cipher.open(range, stored),
             None => cipher.open(range, &self.read_stored(group, blob, pieces)?),
@@ -169,8 +163,7 @@ impl StoredContent {
         if header.is_some_and(|header| header.owner == owner.0) {
             return Ok(blob);
         }
-        self.store_again(group, blob, size, Some(cipher_for(owner, key, blob, size)))
-            .await
+        self.store_again(group, blob, size, Some(cipher_for(owner, key, blob, size))).await
     }
 
     /// See [`Content::decrypt`](crate::Content::decrypt).
@@ -195,9 +188,7 @@ impl StoredContent {
     pub(super) fn message_size(&self, group: GroupId, blob: BlobId) -> Result<u32, StoreError> {
         let size = match self.header(group, blob)? {
             Some(header) => Some(header.size),
-            None => self
-                .size_of(group, blob)?
-                .and_then(|size| u32::try_from(size).ok()),
+            None => self.size_of(group, blob)?.and_then(|size| u32::try_from(size).ok()),
         };
         size.ok_or(StoreError::ContentUnavailable)
     }
@@ -211,9 +202,7 @@ impl StoredContent {
         cipher: Option<BodyCipher>,
     ) -> Result<BlobId, StoreError> {
         let size = u64::from(size);
-        let stored_bytes = cipher
-            .as_ref()
-            .map_or(size, |cipher| cipher.header().stored_bytes());
+        let stored_bytes = cipher.as_ref().map_or(size, |cipher| cipher.header().stored_bytes());
         let mut upload = self.begin_upload(group, stored_bytes)?;
         let cipher = Arc::new(cipher);
         // An empty message has a header too.

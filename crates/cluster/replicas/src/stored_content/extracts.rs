@@ -47,21 +47,13 @@ pub(super) fn owner_of_extracts(group: GroupId) -> GroupId {
 
 impl Extracts {
     pub(super) fn new(content: StoredContent, group: GroupId) -> Self {
-        Self {
-            content,
-            group: extract_group(group),
-        }
+        Self { content, group: extract_group(group) }
     }
 
     /// Returns a message's extract, unless it is missing, unreadable or of another version.
     #[must_use]
     pub fn read(&self, body: BlobId, version: u16) -> Option<Bytes> {
-        match self
-            .content
-            .inner
-            .store
-            .summary(self.group, &ExtractId::of(body).0)
-        {
+        match self.content.inner.store.summary(self.group, &ExtractId::of(body).0) {
             Ok(Some(extract)) if extract.version == SummaryVersion(version) => Some(extract.bytes),
             Ok(_) | Err(blobstore::Error::NotFound { .. }) => None,
             Err(error) => {
@@ -86,10 +78,7 @@ impl Extracts {
         if self.content.spare_bytes() < store.reserve_bytes() / 2 {
             return Err(StoreError::NoSpace);
         }
-        let extract = Summary {
-            version: SummaryVersion(version),
-            bytes: text,
-        };
+        let extract = Summary { version: SummaryVersion(version), bytes: text };
         let written = store.replace_unsynced(self.group, &body.0, &extract, self.content.now());
         written.map_err(|error| self.content.change_error(&error))
     }
@@ -123,11 +112,7 @@ impl Extracts {
     /// Disk errors.
     pub fn remove(&self, extracts: &BTreeSet<ExtractId>) -> Result<(), StoreError> {
         let is_kept = |anchor: &blobstore::BlobId| !extracts.contains(&ExtractId(*anchor));
-        let swept = self
-            .content
-            .inner
-            .store
-            .sweep(self.group, &is_kept, UnixSeconds(u64::MAX));
+        let swept = self.content.inner.store.sweep(self.group, &is_kept, UnixSeconds(u64::MAX));
         swept.map(drop).map_err(|error| self.content.change_error(&error))
     }
 
@@ -140,8 +125,6 @@ impl Extracts {
         if store.group_len(self.group) == 0 {
             return Ok(());
         }
-        store
-            .forget_group(self.group)
-            .map_err(|error| self.content.change_error(&error))
+        store.forget_group(self.group).map_err(|error| self.content.change_error(&error))
     }
 }

@@ -46,12 +46,7 @@ impl Fanout {
             follower: Follower::Ready(peer.push(group, size)),
             waiting: VecDeque::new(),
         });
-        Self {
-            group,
-            uploads: uploads.collect(),
-            needs: followers.needs.clone(),
-            lag_budget: LAG_TIME_MAX,
-        }
+        Self { group, uploads: uploads.collect(), needs: followers.needs.clone(), lag_budget: LAG_TIME_MAX }
     }
 
     /// Returns the acknowledgements required for the upload to count as stored.
@@ -86,9 +81,8 @@ impl Fanout {
 
     async fn wait_for_quorum(&mut self) -> Result<(), StoreError> {
         let uploads = self.uploads.iter_mut();
-        let mut sending: FuturesUnordered<_> = uploads
-            .map(|upload| async { upload.catch_up().await.map(|()| upload.replica) })
-            .collect();
+        let mut sending: FuturesUnordered<_> =
+            uploads.map(|upload| async { upload.catch_up().await.map(|()| upload.replica) }).collect();
         let mut acked_by = BTreeSet::new();
         let mut failures = Vec::new();
         while !self.needs.are_met_by(&acked_by) {
@@ -218,10 +212,8 @@ mod tests {
     /// received everything.
     async fn send(piece_times: [Option<u64>; 2]) -> (Duration, Vec<u64>) {
         let mut followers = Followers::default();
-        let fakes = piece_times.map(|time| Fake {
-            piece_time: time.map(Duration::from_millis),
-            sent: Arc::default(),
-        });
+        let fakes = piece_times
+            .map(|time| Fake { piece_time: time.map(Duration::from_millis), sent: Arc::default() });
         for (number, fake) in (0..).zip(&fakes) {
             followers.add(ReplicaId(number), Arc::new(fake.clone()));
         }

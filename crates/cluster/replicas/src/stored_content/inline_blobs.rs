@@ -49,10 +49,7 @@ impl InlineBlobSink for StoredContent {
         inline_blobs: &[&InlineBlob],
         budget: CallCost,
     ) -> Result<bool, StoreError> {
-        let blobs: Vec<_> = inline_blobs
-            .iter()
-            .map(|inline_blob| unpack(inline_blob))
-            .collect();
+        let blobs: Vec<_> = inline_blobs.iter().map(|inline_blob| unpack(inline_blob)).collect();
         let store = &self.inner.store;
         let group = store_group(group);
         // Use the current time, so that blobs of replayed entries are not garbage-collected before their rows exist.

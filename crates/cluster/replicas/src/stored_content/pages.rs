@@ -51,12 +51,7 @@ impl PageId {
     #[must_use]
     pub fn of(account: AccountId, mailbox: MailboxId, uid: Uid, level: u8) -> Self {
         debug_assert!(level < PAGE_LEVELS, "invariant: readers look at every level");
-        Self {
-            account,
-            mailbox,
-            level,
-            row: (uid.get() as usize - 1) / uids_per_page(level),
-        }
+        Self { account, mailbox, level, row: (uid.get() as usize - 1) / uids_per_page(level) }
     }
 
     /// Returns the number of a UID's page of level 0 within its mailbox.
@@ -96,21 +91,14 @@ pub(super) fn page_group(group: GroupId) -> blobstore::GroupId {
 
 /// Returns the mail group whose bodies or pages a group of the blob store has, if any.
 pub(super) fn mail_group(group: blobstore::GroupId) -> Option<GroupId> {
-    u32::try_from(group.0)
-        .ok()
-        .map(|id| GroupId(id & !PAGE_GROUP_BIT))
+    u32::try_from(group.0).ok().map(|id| GroupId(id & !PAGE_GROUP_BIT))
 }
 
 impl StoredContent {
     /// As [`load_entries`](Self::load_entries), and counts the read if the page exists.
     fn read_entries(&self, group: GroupId, page: PageId) -> Vec<format::Entry> {
         let anchor = page.anchor_id();
-        if self
-            .inner
-            .store
-            .contains(page_group(group), &anchor)
-            .is_ok_and(|has| !has)
-        {
+        if self.inner.store.contains(page_group(group), &anchor).is_ok_and(|has| !has) {
             return Vec::new();
         }
         let load = || self.load_entries(group, &anchor);

@@ -75,9 +75,7 @@ impl Followers {
 impl AckRequirements {
     /// Returns whether acknowledgements from these followers satisfy all requirements.
     pub(super) fn are_met_by(&self, acked_by: &BTreeSet<ReplicaId>) -> bool {
-        self.0
-            .iter()
-            .all(|(replicas, count)| replicas.intersection(acked_by).count() >= *count)
+        self.0.iter().all(|(replicas, count)| replicas.intersection(acked_by).count() >= *count)
     }
 }
 

@@ -39,9 +39,7 @@ impl StoredContent {
         let store = &self.inner.store;
         let group = job.group();
         let read = store.list(group, None, 1).and_then(|blobs| {
-            let read = blobs
-                .first()
-                .map(|info| store.read(group, &info.blob, 0..u64::MAX));
+            let read = blobs.first().map(|info| store.read(group, &info.blob, 0..u64::MAX));
             read.transpose()
         });
         read.unwrap_or_else(|error| {

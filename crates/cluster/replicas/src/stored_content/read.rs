@@ -72,22 +72,11 @@ impl StoredContent {
         {
             return Ok(None);
         }
-        let open = || {
-            self.inner
-                .store
-                .reader(store_group(group), &store_blob(blob), range)
-        };
+        let open = || self.inner.store.reader(store_group(group), &store_blob(blob), range);
         let whole = |reader: blobstore::BlobReader| {
-            if reader.remaining() == length {
-                reader.compressed_chunk()
-            } else {
-                Ok(None)
-            }
+            if reader.remaining() == length { reader.compressed_chunk() } else { Ok(None) }
         };
-        let read = self
-            .inner
-            .reads
-            .measure(ReadKind::Body, || open().and_then(whole));
+        let read = self.inner.reads.measure(ReadKind::Body, || open().and_then(whole));
         match read.map_err(|error| self.unreadable(group, blob, &error)) {
             Err(StoreError::ContentUnavailable) if crate::Content::is_cached(self, blob) => Ok(None),
             read => read,
@@ -110,9 +99,7 @@ impl StoredContent {
             Some(body) => {
                 let clamp = |at: u64| usize::try_from(at).map_or(body.len(), |at| at.min(body.len()));
                 // A slice would keep the whole body in memory for a slow client.
-                Ok(Bytes::copy_from_slice(
-                    body.get(clamp(range.start)..clamp(range.end)).unwrap_or_default(),
-                ))
+                Ok(Bytes::copy_from_slice(body.get(clamp(range.start)..clamp(range.end)).unwrap_or_default()))
             }
             None => self.cached_in(blob).map_or(Err(error), read),
         })
@@ -126,17 +113,11 @@ impl StoredContent {
         purpose: Purpose,
     ) -> Result<Summary, StoreError> {
         if let Some(bytes) =
-            self.inner
-                .summaries
-                .get(store_group(group), store_blob(blob), SummaryForm::Whole)
+            self.inner.summaries.get(store_group(group), store_blob(blob), SummaryForm::Whole)
         {
-            return Ok(Summary {
-                version: SUMMARY_VERSION,
-                bytes,
-            });
+            return Ok(Summary { version: SUMMARY_VERSION, bytes });
         }
-        self.load_summary(group, blob, purpose)
-            .inspect(|summary| self.cache_summary(group, blob, summary))
+        self.load_summary(group, blob, purpose).inspect(|summary| self.cache_summary(group, blob, summary))
     }
 
     /// Keeps a summary in memory, if it is of the current version.
@@ -168,10 +149,7 @@ impl StoredContent {
             Err(error) => return Err(self.unreadable(group, blob, &error)),
         };
         let summary = match self.compute_summary(group, blob) {
-            Ok(bytes) => Summary {
-                version: SUMMARY_VERSION,
-                bytes,
-            },
+            Ok(bytes) => Summary { version: SUMMARY_VERSION, bytes },
             // A message whose body is corrupt or not yet repaired stays in message lists.
             Err(error) => return outdated.ok_or(error),
         };
@@ -222,9 +200,7 @@ fn is_searchable(summary: &Summary) -> bool {
     // Parser 3 changed only previews and sort keys. Older releases wrote these versions.
     let has_same_structure = matches!((PARSER_VERSION, summary.version.0), (3, 0x0001 | 0x0101));
     let has_same_keys = |old: SummaryRef<'_>| {
-        let keys = old
-            .header()
-            .map(|header| HeaderKeys::of(header, Casemap::Unicode));
+        let keys = old.header().map(|header| HeaderKeys::of(header, Casemap::Unicode));
         keys.is_some_and(|keys| keys.view() == old.sort_keys())
     };
     // The first release overlooked parts after malformed boundaries, and had no structure for IMAP4rev2.

@@ -36,11 +36,7 @@ impl IncomingBlob {
 impl StoredContent {
     /// Starts a local-only upload.
     pub(crate) fn receive(&self, group: GroupId, size: u64) -> IncomingBlob {
-        IncomingBlob {
-            content: self.clone(),
-            group,
-            upload: LocalUpload::begin(self, group, size),
-        }
+        IncomingBlob { content: self.clone(), group, upload: LocalUpload::begin(self, group, size) }
     }
 
     /// Durably stores a fetched blob on this node, verifies its id, and summarises it.
@@ -53,10 +49,7 @@ impl StoredContent {
     ) -> Result<(), StoreError> {
         let mut upload = Box::new(self.inner.store.begin(store_group(group)));
         while let Some(piece) = pieces.next().await {
-            let ContentPiece {
-                octets: content,
-                unpacked_size,
-            } = piece?;
+            let ContentPiece { octets: content, unpacked_size } = piece?;
             let pace = self.pace_of(purpose);
             let pushed = self.write_to(upload, move |upload| {
                 pace.step(|| match unpacked_size {
@@ -86,19 +79,13 @@ impl StoredContent {
         let opened = async move {
             pace.ready().await;
             let pool = content.inner.writers.clone();
-            pool.run(move || pace.step(|| content.open_stream(request)))
-                .await?
+            pool.run(move || pace.step(|| content.open_stream(request))).await?
         };
         Ok(once(opened).try_flatten().boxed())
     }
 
     fn open_stream(&self, request: ContentRequest) -> Result<Pieces, StoreError> {
-        let ContentRequest {
-            group,
-            blob,
-            accepts_packed,
-            purpose,
-        } = request;
+        let ContentRequest { group, blob, accepts_packed, purpose } = request;
         let local = self.has_blob(group, blob)?.then(|| store_group(group));
         if local.is_none()
             && let Some(body) = self.cached_in_memory(blob)
@@ -111,9 +98,7 @@ impl StoredContent {
             });
             return Ok(futures::stream::iter(pieces).boxed());
         }
-        let holder = local
-            .or_else(|| self.cached_in(blob))
-            .ok_or(StoreError::ContentUnavailable)?;
+        let holder = local.or_else(|| self.cached_in(blob)).ok_or(StoreError::ContentUnavailable)?;
         let reader = self.inner.store.reader(holder, &store_blob(blob), 0..u64::MAX);
         let reader = reader.map_err(|error| store_error(&error))?;
         let pool = self.inner.writers.clone();
@@ -123,9 +108,7 @@ impl StoredContent {
             let pool = pool.clone();
             let pace = pace.clone();
             async move {
-                let (chunk, reader) = pool
-                    .run(move || (pace.step(|| next(&mut reader)), reader))
-                    .await?;
+                let (chunk, reader) = pool.run(move || (pace.step(|| next(&mut reader)), reader)).await?;
                 let chunk = chunk.transpose().map_err(|error| store_error(&error))?;
                 Ok(chunk.map(|chunk| (chunk, reader)))
             }
@@ -135,25 +118,19 @@ impl StoredContent {
 }
 
 fn next_plain(reader: &mut BlobReader) -> Option<blobstore::Result<ContentPiece>> {
-    Some(reader.next()?.map(|octets| ContentPiece {
-        octets,
-        unpacked_size: None,
-    }))
+    Some(reader.next()?.map(|octets| ContentPiece { octets, unpacked_size: None }))
 }
 
 fn next_packed(reader: &mut BlobReader) -> Option<blobstore::Result<ContentPiece>> {
-    Some(reader.next_packed()?.map(|chunks| ContentPiece {
-        octets: chunks.content,
-        unpacked_size: Some(chunks.len),
-    }))
+    Some(
+        reader
+            .next_packed()?
+            .map(|chunks| ContentPiece { octets: chunks.content, unpacked_size: Some(chunks.len) }),
+    )
 }
 
 /// Verifies the received blob's id. Wrong data is stored under its own hash, stays unreferenced and is
 /// garbage-collected.
 pub(super) fn verify_id(stored: BlobId, wanted: BlobId) -> Result<(), StoreError> {
-    if stored == wanted {
-        Ok(())
-    } else {
-        Err(StoreError::ContentUnavailable)
-    }
+    if stored == wanted { Ok(()) } else { Err(StoreError::ContentUnavailable) }
 }

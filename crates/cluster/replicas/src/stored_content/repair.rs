@@ -43,20 +43,11 @@ impl StoredContent {
     /// Reports a corrupt or missing blob. If rows still reference it, the group's replica counts it as missing and
     /// fetches it.
     pub fn report_missing(&self, group: GroupId, blob: BlobId) {
-        self.inner
-            .reported_missing
-            .lock()
-            .entry(group)
-            .or_default()
-            .insert(blob);
+        self.inner.reported_missing.lock().entry(group).or_default().insert(blob);
     }
 
     pub(crate) fn take_reported_missing(&self, group: GroupId) -> BTreeSet<BlobId> {
-        self.inner
-            .reported_missing
-            .lock()
-            .remove(&group)
-            .unwrap_or_default()
+        self.inner.reported_missing.lock().remove(&group).unwrap_or_default()
     }
 
     /// As [`fetch_missing`](Self::fetch_missing), but the error says whether an early retry is worthwhile. The
@@ -68,19 +59,12 @@ impl StoredContent {
         purpose: FetchPurpose,
     ) -> Result<(), FetchFailure> {
         self.pace_of(purpose).ready().await;
-        if self
-            .has_blob(group, blob)
-            .map_err(|_| FetchFailure::Unreachable)?
-        {
+        if self.has_blob(group, blob).map_err(|_| FetchFailure::Unreachable)? {
             // A concurrent fetch got it first.
             return Ok(());
         }
         let holders = self.inner.placement.holders(group);
-        let mut failure = if holders.is_empty() {
-            FetchFailure::Unreachable
-        } else {
-            FetchFailure::Lost
-        };
+        let mut failure = if holders.is_empty() { FetchFailure::Unreachable } else { FetchFailure::Lost };
         for holder in holders {
             let fetched =
                 tokio::time::timeout(FETCH_TIMEOUT, self.fetch_from(&*holder, group, blob, purpose)).await;
@@ -110,14 +94,8 @@ impl StoredContent {
         blob: BlobId,
         purpose: FetchPurpose,
     ) -> Result<(), StoreError> {
-        let request = ContentRequest {
-            group,
-            blob,
-            accepts_packed: true,
-            purpose,
-        };
-        self.store_fetched(group, blob, purpose, holder.fetch(request).await?)
-            .await
+        let request = ContentRequest { group, blob, accepts_packed: true, purpose };
+        self.store_fetched(group, blob, purpose, holder.fetch(request).await?).await
     }
 
     /// Runs one compaction step: moves live blobs out of a mostly-garbage segment, or deletes such a segment. Returns
@@ -145,9 +123,7 @@ impl StoredContent {
     ) -> Result<Vec<BlobId>, StoreError> {
         let lacking = |blob| {
             self.inner.lookups.fetch_add(1, Ordering::Relaxed);
-            self.has_blob(group, blob)
-                .map(|has| (!has).then_some(blob))
-                .transpose()
+            self.has_blob(group, blob).map(|has| (!has).then_some(blob)).transpose()
         };
         blobs.into_iter().filter_map(lacking).collect()
     }
@@ -187,24 +163,14 @@ impl StoredContent {
     /// Returns what the bodies take of the disk, including the cached ones of offloaded mail.
     pub(crate) fn disk_usage(&self, spare_bytes: u64) -> DiskUsage {
         let store = &self.inner.store;
-        let body_bytes = store
-            .groups()
-            .into_iter()
-            .map(|group| store.group_len(group))
-            .sum();
+        let body_bytes = store.groups().into_iter().map(|group| store.group_len(group)).sum();
         let segments = store.usage();
         DiskUsage::new(body_bytes, segments.live_bytes, segments.bytes, spare_bytes)
     }
 
     /// Returns the groups with local blobs, pages or extracts.
     pub(crate) fn groups(&self) -> BTreeSet<GroupId> {
-        self.inner
-            .store
-            .groups()
-            .into_iter()
-            .filter_map(mail_group)
-            .map(owner_of_extracts)
-            .collect()
+        self.inner.store.groups().into_iter().filter_map(mail_group).map(owner_of_extracts).collect()
     }
 
     /// Deletes all blobs, pages and extracts of a group that no longer has a local replica.

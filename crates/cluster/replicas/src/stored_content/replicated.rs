@@ -40,9 +40,7 @@ impl RecentAcks {
     /// Returns the followers that acknowledged a blob.
     pub(super) fn acked_by(&self, group: GroupId, blob: BlobId) -> Option<Arc<BTreeSet<ReplicaId>>> {
         let generations = self.generations.lock();
-        let mut found = generations
-            .iter()
-            .filter_map(|generation| generation.get(&(group, blob)));
+        let mut found = generations.iter().filter_map(|generation| generation.get(&(group, blob)));
         found.next().cloned()
     }
 }
@@ -62,15 +60,9 @@ mod tests {
         for number in 0..3 * GENERATION_BLOBS {
             replicated.insert(GroupId(1), blob(number), BTreeSet::new());
             let latest = number.saturating_sub(GENERATION_BLOBS - 1);
-            assert!(
-                replicated.acked_by(GroupId(1), blob(latest)).is_some(),
-                "{number}"
-            );
+            assert!(replicated.acked_by(GroupId(1), blob(latest)).is_some(), "{number}");
         }
         assert_eq!(replicated.acked_by(GroupId(1), blob(0)), None);
-        assert_eq!(
-            replicated.acked_by(GroupId(2), blob(3 * GENERATION_BLOBS - 1)),
-            None
-        );
+        assert_eq!(replicated.acked_by(GroupId(2), blob(3 * GENERATION_BLOBS - 1)), None);
     }
 }

@@ -26,10 +26,7 @@ impl StagedUpload {
         owner: (AccountId, BodyKey),
     ) -> Self {
         Self {
-            local: Some(LocalUpload {
-                kept: None,
-                ..LocalUpload::begin(&content, group, size)
-            }),
+            local: Some(LocalUpload { kept: None, ..LocalUpload::begin(&content, group, size) }),
             content,
             group,
             owner,
@@ -45,20 +42,13 @@ impl BlobUpload for StagedUpload {
 
     async fn push_piece(&mut self, piece: Piece) -> Result<(), StoreError> {
         let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
-        let pushed = self
-            .content
-            .while_leader(self.group, local.push(&self.content, piece));
+        let pushed = self.content.while_leader(self.group, local.push(&self.content, piece));
         self.local = Some(pushed.await?);
         Ok(())
     }
 
     async fn finish(self: Box<Self>) -> Result<StoredBlob, StoreError> {
-        let Self {
-            content,
-            group,
-            owner: (account, key),
-            local,
-        } = *self;
+        let Self { content, group, owner: (account, key), local } = *self;
         let mut local = local.ok_or(StoreError::OutcomeUnknown)?;
         let size = u32::try_from(local.upload.len()).map_err(|_| Rejection::MessageTooLarge)?;
         let cipher = cipher_for(account, &key, BlobId(local.upload.id().0), size);
@@ -66,14 +56,10 @@ impl BlobUpload for StagedUpload {
             Some(message) => {
                 drop(local);
                 let sealed = cipher.seal(0, &message);
-                store_content(content.begin_upload(group, sealed.len() as u64)?, sealed)
-                    .await?
-                    .blob
+                store_content(content.begin_upload(group, sealed.len() as u64)?, sealed).await?.blob
             }
             None => {
-                let plain = content
-                    .while_leader(group, local.finish_without_summary(&content))
-                    .await?;
+                let plain = content.while_leader(group, local.finish_without_summary(&content)).await?;
                 content.store_again(group, plain, size, Some(cipher)).await?
             }
         };

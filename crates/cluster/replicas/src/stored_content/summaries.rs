@@ -32,10 +32,7 @@ struct Generations {
 
 impl SummaryCache {
     pub(super) fn new(bytes_max: usize) -> Self {
-        Self {
-            generations: RwLock::default(),
-            bytes_max,
-        }
+        Self { generations: RwLock::default(), bytes_max }
     }
 
     /// Returns a blob's cached summary.
@@ -65,11 +62,7 @@ impl SummaryCache {
             evicted = std::mem::replace(&mut generations.older, newer);
             generations.newer_bytes = 0;
         }
-        if generations
-            .newer
-            .insert((group, blob, form), summary.clone())
-            .is_none()
-        {
+        if generations.newer.insert((group, blob, form), summary.clone()).is_none() {
             generations.newer_bytes += bytes;
         }
         // Freeing many summaries is slow, so release the lock first.
@@ -102,11 +95,7 @@ mod tests {
         assert!((4..=8).contains(&persisted.count()));
         assert_eq!(cache.get(GROUP, blob(20), SLIM), None);
         assert_eq!(cache.get(GroupId(2), blob(0), SLIM), None, "of another group");
-        assert_eq!(
-            cache.get(GROUP, blob(0), SummaryForm::Whole),
-            None,
-            "of another form"
-        );
+        assert_eq!(cache.get(GROUP, blob(0), SummaryForm::Whole), None, "of another form");
     }
 
     #[test]

@@ -45,21 +45,12 @@ impl LocalUpload {
         if size > MEMORY_BYTES_MAX && size != UNKNOWN_SIZE {
             upload.stream();
         }
-        Self {
-            upload,
-            kept: Some(KeptPieces::default()),
-        }
+        Self { upload, kept: Some(KeptPieces::default()) }
     }
 
     pub(super) async fn push(mut self, content: &StoredContent, piece: Piece) -> Result<Self, StoreError> {
-        self.kept = self
-            .kept
-            .and_then(|kept| kept.with(piece.raw(), &content.inner.kept_memory));
-        if !self
-            .upload
-            .offer(piece)
-            .map_err(|error| content.change_error(&error))?
-        {
+        self.kept = self.kept.and_then(|kept| kept.with(piece.raw(), &content.inner.kept_memory));
+        if !self.upload.offer(piece).map_err(|error| content.change_error(&error))? {
             self.upload = content.write_to(self.upload, Upload::flush).await?;
         }
         Ok(self)
@@ -83,10 +74,7 @@ impl LocalUpload {
             };
             return content.inner.writers.run(finish).await?;
         };
-        let summary = Summary {
-            version: SUMMARY_VERSION,
-            bytes: summarise(&data)?,
-        };
+        let summary = Summary { version: SUMMARY_VERSION, bytes: summarise(&data)? };
         drop(data);
         let (stored, outcome) = oneshot::channel();
         let done = Box::new(move |result| {
@@ -115,11 +103,7 @@ impl LocalUpload {
     pub(super) async fn finish_without_summary(self, content: &StoredContent) -> Result<BlobId, StoreError> {
         let writer = content.clone();
         let now = content.now();
-        content
-            .inner
-            .writers
-            .run(move || writer.stored(self.upload.finish(now)))
-            .await?
+        content.inner.writers.run(move || writer.stored(self.upload.finish(now))).await?
     }
 }
 
@@ -187,8 +171,7 @@ impl ReplicatedUpload {
         self.size += piece.raw().len() as u64;
         let local = self.local.take().ok_or(StoreError::OutcomeUnknown)?;
         let (local, sent) = futures::join!(
-            self.content
-                .while_leader(self.group, local.push(&self.content, piece.clone())),
+            self.content.while_leader(self.group, local.push(&self.content, piece.clone())),
             self.followers.push(&piece)
         );
         self.local = Some(local?);
@@ -219,21 +202,14 @@ impl BlobUpload for ReplicatedUpload {
         let needs = self.followers.needs().clone();
         let needed_now = || Ok(self.content.inner.placement.followers(self.group)?.needs);
         let majority = majority(self.followers.finish(blob), needs, needed_now, self.group);
-        let local = self
-            .content
-            .while_leader(self.group, local.finish(&self.content, self.group));
+        let local = self.content.while_leader(self.group, local.finish(&self.content, self.group));
         let span = tracing::debug_span!("blob.store");
         let began = Instant::now();
-        let (_, (acked_by, late)) = futures::future::try_join(local, majority)
-            .instrument(span)
-            .await?;
+        let (_, (acked_by, late)) = futures::future::try_join(local, majority).instrument(span).await?;
         self.content.pacer().note_write(began.elapsed());
         self.content.inner.replicated.insert(self.group, blob, acked_by);
         // Slower followers continue in the background; those that fail get the blob through repair.
-        self.content
-            .inner
-            .stragglers
-            .spawn(late.for_each(|_| futures::future::ready(())));
+        self.content.inner.stragglers.spawn(late.for_each(|_| futures::future::ready(())));
         Ok(StoredBlob { blob, size })
     }
 }

@@ -48,11 +48,7 @@ impl Pieces for Numbers {
 
     fn open_piece(&mut self, bytes: u64) -> BoxFuture<'static, Result<Items<u64>, StoreError>> {
         let Self(source, Range { start, end }) = self.clone();
-        let end = if source.ignores_size {
-            end
-        } else {
-            end.min(start + bytes / ITEM_BYTES)
-        };
+        let end = if source.ignores_size { end } else { end.min(start + bytes / ITEM_BYTES) };
         source.pieces.lock().push(end - start);
         source.open_streams.fetch_add(1, Ordering::Relaxed);
         let open = OpenStream(source);
@@ -69,10 +65,7 @@ impl Pieces for Numbers {
 }
 
 async fn read(shared: &ReadAhead, source: &Arc<Source>, count: u64) -> Items<u64> {
-    shared
-        .read(Numbers(Arc::clone(source), 0..count))
-        .await
-        .expect("opened")
+    shared.read(Numbers(Arc::clone(source), 0..count)).await.expect("opened")
 }
 
 fn lent_bytes(shared: &ReadAhead) -> u64 {
@@ -83,10 +76,7 @@ fn lent_bytes(shared: &ReadAhead) -> u64 {
 async fn stalled_consumers_hold_no_stream_and_soon_no_memory() {
     for ignores_size in [false, true] {
         let shared = ReadAhead::new(MEMORY_BYTES);
-        let source = Arc::new(Source {
-            ignores_size,
-            ..Source::default()
-        });
+        let source = Arc::new(Source { ignores_size, ..Source::default() });
         let mut stalled = Vec::new();
         for _ in 0..100 {
             let mut items = read(&shared, &source, 200).await;
@@ -108,11 +98,7 @@ async fn stalled_consumers_hold_no_stream_and_soon_no_memory() {
 #[tokio::test(start_paused = true)]
 async fn pieces_grow_for_a_fast_consumer_and_stay_small_for_a_slow_one() {
     let (small, large) = (PIECE_BYTES_MIN / ITEM_BYTES, PIECE_BYTES_MAX / ITEM_BYTES);
-    for (memory, pause, expected) in [
-        (MEMORY_BYTES, 0, large),
-        (MEMORY_BYTES, 1000, small),
-        (0, 0, small),
-    ] {
+    for (memory, pause, expected) in [(MEMORY_BYTES, 0, large), (MEMORY_BYTES, 1000, small), (0, 0, small)] {
         let source = Arc::<Source>::default();
         let mut items = read(&ReadAhead::new(memory), &source, 400).await;
         for number in 0..400 {
@@ -122,20 +108,14 @@ async fn pieces_grow_for_a_fast_consumer_and_stay_small_for_a_slow_one() {
         assert_eq!(items.next().await, None);
         let pieces = source.pieces.lock();
         assert_eq!(pieces[pieces.len() - 2], expected);
-        assert!(
-            pieces.iter().sum::<u64>() <= 400 + FIRST_PIECE_BYTES / ITEM_BYTES,
-            "{pieces:?}"
-        );
+        assert!(pieces.iter().sum::<u64>() <= 400 + FIRST_PIECE_BYTES / ITEM_BYTES, "{pieces:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn error_follows_the_items_before_it_and_ends_the_stream() {
     for (count, fails_at, pause) in [(2, 1, 0), (100, 0, 0), (100, 40, 0), (100, 5, 60)] {
-        let source = Arc::new(Source {
-            fails_at: Some(fails_at),
-            ..Source::default()
-        });
+        let source = Arc::new(Source { fails_at: Some(fails_at), ..Source::default() });
         let items = read(&ReadAhead::new(MEMORY_BYTES), &source, count).await;
         let paced = items.then(|item| sleep(Duration::from_secs(pause)).map(|()| item));
         let expected = (0..fails_at).map(Ok).chain([Err(StoreError::ContentUnavailable)]);
@@ -148,8 +128,5 @@ async fn dropping_the_response_ends_its_call() {
     let (shared, source) = (ReadAhead::new(MEMORY_BYTES), Arc::<Source>::default());
     drop(read(&shared, &source, 400).await);
     tokio::task::yield_now().await;
-    assert_eq!(
-        (source.open_streams.load(Ordering::Relaxed), lent_bytes(&shared)),
-        (0, 0)
-    );
+    assert_eq!((source.open_streams.load(Ordering::Relaxed), lent_bytes(&shared)), (0, 0));
 }

@@ -72,11 +72,7 @@ impl Router {
         let mut policy = self.inner.retry_policy;
         policy.total = policy.total.min(self.patience.unwrap_or(policy.total));
         let attempts = Attempts::new(policy, self.inner.retry_waits.clone());
-        if self.is_unattended {
-            attempts.unattended()
-        } else {
-            attempts
-        }
+        if self.is_unattended { attempts.unattended() } else { attempts }
     }
 
     /// Backs off before the caller repeats a step.
@@ -100,8 +96,7 @@ impl Router {
         C: Fn(Arc<dyn StorageNode>) -> F,
         F: Future<Output = Result<T, StoreError>>,
     {
-        self.at_leader_within(&mut self.attempts(), destination, call)
-            .await
+        self.at_leader_within(&mut self.attempts(), destination, call).await
     }
 
     /// Commits a command once, however often it has to be sent.
@@ -115,8 +110,7 @@ impl Router {
         let command = &command;
         let request = self.new_request();
         self.at_leader(slot, |node| async move {
-            node.propose(subject.clone(), Some(request), command.clone())
-                .await
+            node.propose(subject.clone(), Some(request), command.clone()).await
         })
         .await
     }
@@ -130,8 +124,7 @@ impl Router {
         account: AccountId,
         command: AccountCommand,
     ) -> Result<Reply, StoreError> {
-        self.propose(Subject::Account(account), Command::Account(command))
-            .await
+        self.propose(Subject::Account(account), Command::Account(command)).await
     }
 
     /// Like [`at_leader`](Self::at_leader), for a session, whose requests are queued fairly with those of other sessions. A
@@ -180,11 +173,7 @@ impl Router {
 
     fn read_attempts(&self, caller: &Caller) -> Attempts {
         let attempts = self.attempts().of_session(caller.session);
-        if caller.actor == caller.owner {
-            attempts
-        } else {
-            attempts.of_guest()
-        }
+        if caller.actor == caller.owner { attempts } else { attempts.of_guest() }
     }
 
     /// Like [`for_read`](Self::for_read), for a search, which may outlast the retry deadline.
@@ -251,7 +240,5 @@ impl Router {
 
 /// Records in the caller's span of a storage call which node it is waiting for.
 pub(crate) fn name_destination(node: &str, group: GroupId) {
-    tracing::Span::current()
-        .record("node", node)
-        .record("group", group.0);
+    tracing::Span::current().record("node", node).record("group", group.0);
 }

@@ -47,13 +47,7 @@ type Admission = (Arc<dyn StorageNode>, Request);
 
 impl<'a> LeaderSearch<'a> {
     pub(super) fn new(router: &'a Router, attempts: &'a mut Attempts, destination: Destination) -> Self {
-        Self {
-            router,
-            attempts,
-            destination,
-            is_uncertain: false,
-            pass: None,
-        }
+        Self { router, attempts, destination, is_uncertain: false, pass: None }
     }
 
     /// Returns the next node to ask, after a pause if a whole pass has failed.
@@ -74,9 +68,7 @@ impl<'a> LeaderSearch<'a> {
                         continue;
                     };
                     name_destination(&name, pass.group);
-                    let admitted = limiter
-                        .admit(self.attempts, || router.inner.links.to(&name))
-                        .await;
+                    let admitted = limiter.admit(self.attempts, || router.inner.links.to(&name)).await;
                     let request = Request {
                         admitted: admitted.map_err(|error| final_error(error, self.is_uncertain))?,
                         node: name,
@@ -107,11 +99,7 @@ impl<'a> LeaderSearch<'a> {
     /// # Errors
     /// The error of the call, if it must not be retried.
     pub(super) fn failed(&mut self, request: Request, error: StoreError) -> Result<(), StoreError> {
-        let Request {
-            node,
-            admitted,
-            mut pass,
-        } = request;
+        let Request { node, admitted, mut pass } = request;
         let group = pass.group;
         admitted.finish(Some(&error));
         self.router.note_response(&node, Some(&error));
@@ -161,28 +149,15 @@ impl<'a> LeaderSearch<'a> {
 
     /// Waits for the next pass, after one that has found no leader.
     async fn end_pass(&mut self, pass: SearchPass) -> Result<(), StoreError> {
-        let SearchPass {
-            group,
-            gate,
-            place,
-            asked,
-            failures,
-            ..
-        } = pass;
+        let SearchPass { group, gate, place, asked, failures, .. } = pass;
         let cause = group_unavailable(group, &failures);
         let silent = failures.iter().filter(|(_, error)| is_no_response(error));
         let lacks_majority = silent.count() * 2 > asked.len();
-        if lacks_majority
-            || failures
-                .iter()
-                .all(|(_, error)| shows_outage(error, self.attempts))
-        {
+        if lacks_majority || failures.iter().all(|(_, error)| shows_outage(error, self.attempts)) {
             gate.mark_down(group, cause.clone());
         }
         drop(place);
-        self.router
-            .check_not_lost(group)
-            .map_err(|error| final_error(error, self.is_uncertain))?;
+        self.router.check_not_lost(group).map_err(|error| final_error(error, self.is_uncertain))?;
         let end = self.attempts.end_of_patience(gate.down_since());
         let turn = self.router.await_turn(&gate, self.attempts);
         let paused = match end {
@@ -216,13 +191,8 @@ impl Router {
 
     /// Updates the slot map from a `WrongGroup` error. Returns whether the map changed.
     fn redirect(&self, destination: Destination, refusal: &StoreError) -> bool {
-        let (
-            Destination::Slot(slot),
-            StoreError::WrongGroup {
-                epoch,
-                group: Some(group),
-            },
-        ) = (destination, refusal)
+        let (Destination::Slot(slot), StoreError::WrongGroup { epoch, group: Some(group) }) =
+            (destination, refusal)
         else {
             return false;
         };
@@ -230,11 +200,8 @@ impl Router {
         let mut layout = routes.layout.clone();
         let changed = layout.learn(slot, *group, *epoch);
         if changed {
-            *routes = Arc::new(Routes {
-                layout,
-                nodes: routes.nodes.clone(),
-                limiters: routes.limiters.clone(),
-            });
+            *routes =
+                Arc::new(Routes { layout, nodes: routes.nodes.clone(), limiters: routes.limiters.clone() });
         }
         changed
     }

@@ -20,10 +20,7 @@ async fn latency_is_recorded_per_node() {
     create_mailbox(&router).await.expect("the leader creates it");
     let asked = leader.requests.lock().len();
     assert_eq!(durations(&recorded, "node-1").len(), asked);
-    assert!(
-        !durations(&recorded, "node-0").is_empty(),
-        "the failed request is recorded"
-    );
+    assert!(!durations(&recorded, "node-0").is_empty(), "the failed request is recorded");
 }
 
 #[tokio::test(start_paused = true)]

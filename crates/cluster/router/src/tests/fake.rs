@@ -98,11 +98,7 @@ impl FakeNode {
     }
 
     fn if_up<T>(&self, value: impl FnOnce() -> T) -> Answer<T> {
-        if self.role == FakeRole::Down {
-            Err(DOWN)
-        } else {
-            Ok(value())
-        }
+        if self.role == FakeRole::Down { Err(DOWN) } else { Ok(value()) }
     }
 }
 
@@ -120,9 +116,7 @@ mailstore::node_admin_calls!(
                 return Err(StoreError::OutcomeUnknown);
             }
             Ok(match command {
-                Command::Mailbox(MailboxCommand::Create { .. }) => Reply::Created {
-                    mailbox: MailboxId(7),
-                },
+                Command::Mailbox(MailboxCommand::Create { .. }) => Reply::Created { mailbox: MailboxId(7) },
                 _ => Reply::Done,
             })
         }
@@ -189,10 +183,7 @@ impl BlobUpload for FakeUpload {
 
     async fn finish(self: Box<Self>) -> Answer<StoredBlob> {
         tokio::time::sleep(STEP).await;
-        Ok(StoredBlob {
-            blob: BlobId([0; 32]),
-            size: 1,
-        })
+        Ok(StoredBlob { blob: BlobId([0; 32]), size: 1 })
     }
 }
 

@@ -51,17 +51,9 @@ async fn read(nodes: &[&Arc<FakeNode>]) -> (Result<Vec<u8>, StoreError>, Duratio
 /// Reads by permit, and returns the result and the elapsed time.
 async fn read_by(router: &Router) -> (Result<Vec<u8>, StoreError>, Duration) {
     let caller = caller_in(ID);
-    let permit = ReadPermit {
-        signed: Bytes::new(),
-        messages: Vec::new(),
-        accepts_packed: false,
-        reads_bucket: false,
-    };
-    let range = ContentRange {
-        uid: Uid::MIN,
-        offset: 10,
-        length: 6,
-    };
+    let permit =
+        ReadPermit { signed: Bytes::new(), messages: Vec::new(), accepts_packed: false, reads_bucket: false };
+    let range = ContentRange { uid: Uid::MIN, offset: 10, length: 6 };
     let begun = tokio::time::Instant::now();
     let read = async {
         let chunks = router.content_by_permit(&caller, MailboxId(1), permit, vec![range]);
@@ -85,11 +77,7 @@ async fn fast_nearest_replica_is_not_hedged() {
 
 #[tokio::test(start_paused = true)]
 async fn slow_replica_is_hedged_and_first_response_wins() {
-    let nodes = [
-        &node(60_000, Some(chunks(2))),
-        &node(10, Some(chunks(3))),
-        &node(0, Some(chunks(2))),
-    ];
+    let nodes = [&node(60_000, Some(chunks(2))), &node(10, Some(chunks(3))), &node(0, Some(chunks(2)))];
     let (read, took) = read(&nodes).await;
     assert_eq!(read.as_deref(), Ok(CONTENT));
     assert_eq!((took, asked(&nodes)), (Duration::from_millis(60), vec![1, 1, 0]));
@@ -108,11 +96,7 @@ async fn hedged_latency_is_recorded_per_replica() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_replica_is_skipped_without_delay() {
-    let nodes = [
-        &node(0, None),
-        &Arc::new(FakeNode::down()),
-        &node(5, Some(chunks(6))),
-    ];
+    let nodes = [&node(0, None), &Arc::new(FakeNode::down()), &node(5, Some(chunks(6)))];
     let (read, took) = read(&nodes).await;
     assert_eq!(read.as_deref(), Ok(CONTENT));
     assert_eq!(took, Duration::from_millis(5));
@@ -122,18 +106,11 @@ async fn failed_replica_is_skipped_without_delay() {
 async fn next_replica_resumes_at_the_same_offset() {
     let mut broken = chunks(2);
     broken.truncate(2);
-    let rest = chunks(6).into_iter().map(|chunk| ContentChunk {
-        bytes: chunk.bytes.slice(4..),
-        ..chunk
-    });
+    let rest = chunks(6).into_iter().map(|chunk| ContentChunk { bytes: chunk.bytes.slice(4..), ..chunk });
     let nodes = [&node(0, Some(broken)), &node(0, Some(rest.collect()))];
     let (read, _) = read(&nodes).await;
     assert_eq!(read.as_deref(), Ok(CONTENT));
-    let rest = ContentRange {
-        uid: Uid::MIN,
-        offset: 14,
-        length: 2,
-    };
+    let rest = ContentRange { uid: Uid::MIN, offset: 14, length: 2 };
     assert_eq!(*nodes[1].asked.lock(), (1, vec![rest]));
 }
 
@@ -143,10 +120,7 @@ async fn falls_back_to_leader_when_all_replicas_fail() {
     let nodes = [&node(0, None), &node(0, None)];
     let (read, took) = read(&nodes).await;
     assert!(matches!(read, Err(StoreError::Unavailable(_))), "{read:?}");
-    assert!(
-        took >= Duration::from_secs(29) && took <= Duration::from_secs(31),
-        "{took:?}"
-    );
+    assert!(took >= Duration::from_secs(29) && took <= Duration::from_secs(31), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]

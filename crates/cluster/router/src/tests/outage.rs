@@ -84,11 +84,7 @@ async fn outage_costs_the_same_probes_for_any_number_of_sessions() {
         let healthy = storage.router.subscribe(Watch, GroupId(2), |_| async { Ok(()) });
         assert_eq!(healthy.now_or_never(), Some(Ok(())));
         assert!(storage.recover(sessions).await < Duration::from_secs(5));
-        assert_eq!(
-            storage.router.retry_waits().total(),
-            WaitCounts::default(),
-            "no person has waited"
-        );
+        assert_eq!(storage.router.retry_waits().total(), WaitCounts::default(), "no person has waited");
     }
 }
 
@@ -99,9 +95,7 @@ async fn logouts_do_not_end_an_outage() {
     for _ in 0..100 {
         sleep(Duration::from_secs(1)).await;
         let mut attempts = storage.router.attempts().without_quorum();
-        let logout = storage
-            .router
-            .at_leader_within(&mut attempts, GROUP, |_| async { Ok(()) });
+        let logout = storage.router.at_leader_within(&mut attempts, GROUP, |_| async { Ok(()) });
         assert_eq!(logout.await, Ok(()));
     }
     let calls = storage.calls.load(Ordering::Relaxed);
@@ -118,18 +112,8 @@ async fn people_return_first_and_then_registrations_in_batches() {
     let served = storage.served.lock();
     assert!(served.iter().position(|(kind, _)| kind.is_none()) < Some(34));
     // A probe may be a watch.
-    assert!(
-        served[..990]
-            .iter()
-            .filter(|(kind, _)| *kind == Some(Watch))
-            .count()
-            <= 1
-    );
-    assert!(
-        served
-            .chunk_by(|one, other| one.1 == other.1)
-            .all(|batch| batch.len() <= 33)
-    );
+    assert!(served[..990].iter().filter(|(kind, _)| *kind == Some(Watch)).count() <= 1);
+    assert!(served.chunk_by(|one, other| one.1 == other.1).all(|batch| batch.len() <= 33));
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,11 +155,7 @@ async fn one_survivor_of_three_is_an_outage_that_only_changes_wait_through() {
     let calls = AtomicUsize::new(0);
     let call = |_| async {
         let is_survivor = calls.fetch_add(1, Ordering::Relaxed).is_multiple_of(3);
-        Err::<(), _>(if is_survivor {
-            StoreError::unavailable("no quorum")
-        } else {
-            DOWN
-        })
+        Err::<(), _>(if is_survivor { StoreError::unavailable("no quorum") } else { DOWN })
     };
     let began = tokio::time::Instant::now();
     for _ in 0..3 {
@@ -188,13 +168,7 @@ async fn one_survivor_of_three_is_an_outage_that_only_changes_wait_through() {
 
 #[tokio::test(start_paused = true)]
 async fn overload_and_slot_moves_do_not_mark_a_group() {
-    for failure in [
-        StoreError::Overloaded,
-        StoreError::WrongGroup {
-            epoch: 0,
-            group: None,
-        },
-    ] {
+    for failure in [StoreError::Overloaded, StoreError::WrongGroup { epoch: 0, group: None }] {
         let storage = Storage::failing(failure);
         let _sessions = storage.sessions(5);
         sleep(Duration::from_secs(10)).await;
@@ -224,26 +198,14 @@ async fn late_delivery_outlasts_the_wait_at_the_node_and_leaves_permits_to_users
     use crate::request_limiter::{RequestLimiter, RequestLimits};
     use crate::retry::{Attempts, RetryPolicy};
 
-    let limiter = RequestLimiter::new(RequestLimits {
-        running_max: 2,
-        waiting_max: 0,
-    });
-    let policy = RetryPolicy {
-        total: Duration::from_secs(30),
-        pause_min: Duration::ZERO,
-        pause_max: Duration::ZERO,
-    };
+    let limiter = RequestLimiter::new(RequestLimits { running_max: 2, waiting_max: 0 });
+    let policy =
+        RetryPolicy { total: Duration::from_secs(30), pause_min: Duration::ZERO, pause_max: Duration::ZERO };
     let attempts = || Attempts::new(policy, throttle::WaitLog::default());
-    let link = || rpc::Link {
-        distance: Duration::ZERO,
-        workers: 1,
-    };
+    let link = || rpc::Link { distance: Duration::ZERO, workers: 1 };
     let late = attempts().of_delivery();
     let mut admitted = limiter.admit(&late, link).await.expect("a permit");
-    assert!(matches!(
-        limiter.admit(&late, link).await,
-        Err(StoreError::Overloaded)
-    ));
+    assert!(matches!(limiter.admit(&late, link).await, Err(StoreError::Overloaded)));
     assert!(limiter.admit(&attempts(), link).await.is_ok());
     admitted.expired(&late).await;
     assert!(late.deadline().elapsed() > policy.total * 2 / 3);

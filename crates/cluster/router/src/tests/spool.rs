@@ -54,10 +54,7 @@ async fn spool_reserves_only_received_bytes() {
 async fn uploads_to_groups_run_concurrently() {
     let router = router(&[&Arc::new(FakeNode::leading())]);
     let recipients: Vec<_> = (0..20).map(recipient).collect();
-    let groups: BTreeSet<_> = recipients
-        .iter()
-        .map(|one| router.group_at(one.account))
-        .collect();
+    let groups: BTreeSet<_> = recipients.iter().map(|one| router.group_at(one.account)).collect();
     assert!(groups.len() > 2);
     let began = tokio::time::Instant::now();
     let mut upload = begin(&router, &recipients).await;

@@ -32,10 +32,7 @@ fn directory(epoch: u64, hosts: &[u64]) -> Topology {
         (NodeId(number), node)
     };
     let group = Group {
-        replicas: hosts
-            .iter()
-            .map(|host| (ReplicaId(*host), NodeId(*host)))
-            .collect(),
+        replicas: hosts.iter().map(|host| (ReplicaId(*host), NodeId(*host))).collect(),
         ..Group::default()
     };
     Topology {
@@ -105,11 +102,7 @@ impl TopologyNodes for FakeNodes {
 /// `hosts` hold the topology.
 async fn check(hosts: &[u64], informed: u64, seconds_max: u64) {
     let known = |number| {
-        if number == informed {
-            directory(2, hosts)
-        } else {
-            directory(1, hosts)
-        }
+        if number == informed { directory(2, hosts) } else { directory(1, hosts) }
     };
     let nodes = (1..4).map(|number| (format!("node-{number}"), known(number)));
     let newest = TopologyCache::default();

@@ -74,9 +74,7 @@ impl Wire<proto::Selector> for AccountSelector {
             Self::Address(address) => Account::Address(address.into_wire()),
             Self::Id(id) => Account::Id(id.into_wire()),
         };
-        proto::Selector {
-            account: Some(account),
-        }
+        proto::Selector { account: Some(account) }
     }
 
     fn from_wire(wire: proto::Selector) -> Result<Self, DecodeError> {
@@ -179,21 +177,14 @@ impl Wire<proto::Account> for AccountInfo {
 
     fn from_wire(wire: proto::Account) -> Result<Self, DecodeError> {
         let account = Account {
-            marks: if wire.team {
-                AccountMarks::TEAM
-            } else {
-                AccountMarks::default()
-            },
+            marks: if wire.team { AccountMarks::TEAM } else { AccountMarks::default() },
             state: state(wire.state(), wire.purge_after)?,
             id: Wire::from_wire(wire.id)?,
             address: Wire::from_wire(wire.address)?,
             credentials: Credentials::default(),
             credentials_version: wire.secret_version,
             limits: required(wire.limits, "limits")?,
-            usage: QuotaUsage {
-                storage_bytes: wire.used_bytes,
-                messages: wire.used_messages,
-            },
+            usage: QuotaUsage { storage_bytes: wire.used_bytes, messages: wire.used_messages },
             created: Timestamp(wire.created),
             modseq: Wire::from_wire(wire.modseq)?,
             uid_validity: Wire::from_wire(wire.uid_validity)?,

@@ -27,9 +27,7 @@ impl Wire<Option<State>> for BackendState {
     fn from_wire(wire: Option<State>) -> Result<Self, DecodeError> {
         Ok(match wire.ok_or(DecodeError::Unknown("backend state"))? {
             State::There(_) => Self::Passthrough,
-            State::HeldUntil(until) => Self::Frozen {
-                until: Timestamp(until),
-            },
+            State::HeldUntil(until) => Self::Frozen { until: Timestamp(until) },
             State::Here(_) => Self::Local,
         })
     }

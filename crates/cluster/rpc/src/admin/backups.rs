@@ -74,34 +74,19 @@ pub(super) fn serve(services: &mut Services, backups: PerActor<dyn Backups>) {
     routes(services, backups.clone());
     backups
         .serve(services)
-        .route(
-            proto::backup::RESTORE,
-            Access::Admin,
-            |backups, _, request| async move {
-                Ok(Items::encode(backups.restore(Wire::from_wire(request)?).await?))
-            },
-        )
-        .route(
-            proto::backup::DRY_RUN_RESTORE,
-            Access::Admin,
-            |backups, _, request| async move {
-                let request = RestoreRequest {
-                    is_dry_run: true,
-                    ..Wire::from_wire(request)?
-                };
-                Ok(Items::encode(backups.restore(request).await?))
-            },
-        )
+        .route(proto::backup::RESTORE, Access::Admin, |backups, _, request| async move {
+            Ok(Items::encode(backups.restore(Wire::from_wire(request)?).await?))
+        })
+        .route(proto::backup::DRY_RUN_RESTORE, Access::Admin, |backups, _, request| async move {
+            let request = RestoreRequest { is_dry_run: true, ..Wire::from_wire(request)? };
+            Ok(Items::encode(backups.restore(request).await?))
+        })
         .request_bytes_max(SALVAGED_BYTES_MAX)
-        .route(
-            proto::backup::QUEUE_SALVAGED,
-            Access::Admin,
-            |backups, _, request| async move {
-                let (account, envelope, message) = Wire::from_wire(request)?;
-                let is_queued = backups.queue_salvaged(account, envelope, message).await?;
-                Ok(proto::QueueSalvagedResponse { is_queued })
-            },
-        );
+        .route(proto::backup::QUEUE_SALVAGED, Access::Admin, |backups, _, request| async move {
+            let (account, envelope, message) = Wire::from_wire(request)?;
+            let is_queued = backups.queue_salvaged(account, envelope, message).await?;
+            Ok(proto::QueueSalvagedResponse { is_queued })
+        });
 }
 
 /// A channel whose calls wait for a starting node.
@@ -191,20 +176,12 @@ impl Wire<proto::VerifyBackupsStep> for VerifyStep {
     fn into_wire(self) -> proto::VerifyBackupsStep {
         let step = match self {
             Self::Read(bytes) => Step::ReadBytes(bytes),
-            Self::Fault(BackupFault::File {
-                name,
-                detail,
-                is_harmless,
-            }) => Step::File(encode!(DamagedFile { name, detail, is_harmless => harmless })),
-            Self::Fault(BackupFault::Account {
-                address,
-                messages,
-                at,
-            }) => Step::Account(encode!(DamagedAccount {
-                address,
-                messages,
-                at
-            })),
+            Self::Fault(BackupFault::File { name, detail, is_harmless }) => {
+                Step::File(encode!(DamagedFile { name, detail, is_harmless => harmless }))
+            }
+            Self::Fault(BackupFault::Account { address, messages, at }) => {
+                Step::Account(encode!(DamagedAccount { address, messages, at }))
+            }
         };
         proto::VerifyBackupsStep { step: Some(step) }
     }
@@ -214,19 +191,11 @@ impl Wire<proto::VerifyBackupsStep> for VerifyStep {
             Step::ReadBytes(bytes) => Self::Read(bytes),
             Step::File(file) => {
                 decode!(file => DamagedFile { name, detail, is_harmless => harmless });
-                Self::Fault(BackupFault::File {
-                    name,
-                    detail,
-                    is_harmless,
-                })
+                Self::Fault(BackupFault::File { name, detail, is_harmless })
             }
             Step::Account(account) => {
                 decode!(account => DamagedAccount { address, messages, at });
-                Self::Fault(BackupFault::Account {
-                    address,
-                    messages,
-                    at,
-                })
+                Self::Fault(BackupFault::Account { address, messages, at })
             }
         })
     }
@@ -263,11 +232,7 @@ impl Wire<proto::RestoreRequest> for RestoreRequest {
             at,
             mailbox,
             uids,
-            destination: if original {
-                RestoreDestination::Original
-            } else {
-                RestoreDestination::Separate
-            },
+            destination: if original { RestoreDestination::Original } else { RestoreDestination::Separate },
             is_dry_run: false,
         })
     }
@@ -284,13 +249,7 @@ mod tests {
     async fn wait_for_starting_node_is_bounded() {
         let starting = || StoreError::unavailable("the process is starting");
         let calls = Cell::new(0);
-        let third_call = || {
-            ready(
-                (calls.replace(calls.get() + 1) == 2)
-                    .then_some(())
-                    .ok_or_else(starting),
-            )
-        };
+        let third_call = || ready((calls.replace(calls.get() + 1) == 2).then_some(()).ok_or_else(starting));
         assert_eq!(once_started(third_call).await, Ok(()));
         let never = once_started(|| ready(Err::<(), _>(starting()))).await;
         assert!(

@@ -38,50 +38,28 @@ impl Wire<proto::Forward> for Forward {
     }
 
     fn from_wire(wire: proto::Forward) -> Result<Self, DecodeError> {
-        Ok(Self {
-            targets: Targets::from_wire(wire.targets)?,
-            keeps_copy: wire.keeps_copy,
-        })
+        Ok(Self { targets: Targets::from_wire(wire.targets)?, keeps_copy: wire.keeps_copy })
     }
 }
 
 /// The accounts of the targets are not sent.
 impl Wire<proto::Forward> for Forward<Target> {
     fn into_wire(self) -> proto::Forward {
-        let TargetList {
-            targets,
-            pending,
-            inactive,
-        } = TargetList::from(&self.targets);
+        let TargetList { targets, pending, inactive } = TargetList::from(&self.targets);
         let keeps_copy = self.keeps_copy;
-        proto::Forward {
-            targets,
-            keeps_copy,
-            pending,
-            inactive,
-        }
+        proto::Forward { targets, keeps_copy, pending, inactive }
     }
 
     fn from_wire(wire: proto::Forward) -> Result<Self, DecodeError> {
         let pending = Targets::from_wire(wire.pending)?;
         let listed = Targets::from_wire(wire.targets)?.into_iter().map(|address| {
-            let binding = if pending.contains(&address) {
-                Binding::Pending
-            } else {
-                Binding::Unbound
-            };
+            let binding = if pending.contains(&address) { Binding::Pending } else { Binding::Unbound };
             Target { address, binding }
         });
         let inactive = Targets::from_wire(wire.inactive)?
             .into_iter()
-            .map(|address| Target {
-                address,
-                binding: Binding::Orphaned,
-            });
-        Ok(Self {
-            targets: listed.chain(inactive).collect(),
-            keeps_copy: wire.keeps_copy,
-        })
+            .map(|address| Target { address, binding: Binding::Orphaned });
+        Ok(Self { targets: listed.chain(inactive).collect(), keeps_copy: wire.keeps_copy })
     }
 }
 
@@ -91,9 +69,7 @@ impl Wire<Vec<String>> for Targets {
     }
 
     fn from_wire(wire: Vec<String>) -> Result<Self, DecodeError> {
-        wire.iter()
-            .map(|text| parse_target(text).ok_or(DecodeError::Invalid("target")))
-            .collect()
+        wire.iter().map(|text| parse_target(text).ok_or(DecodeError::Invalid("target"))).collect()
     }
 }
 
@@ -106,8 +82,6 @@ impl Format<Vacation, proto::Vacation> for Checked {
     }
 
     fn decode(wire: proto::Vacation, field: &'static str) -> Result<Vacation, DecodeError> {
-        Vacation::from_wire(wire)?
-            .checked()
-            .map_err(|_| DecodeError::Invalid(field))
+        Vacation::from_wire(wire)?.checked().map_err(|_| DecodeError::Invalid(field))
     }
 }

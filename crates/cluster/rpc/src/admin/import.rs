@@ -93,25 +93,14 @@ pub(super) fn serve(services: &mut Services, import: PerActor<dyn Import>) {
         .serve(services)
         .route(proto::import::IMPORT_MESSAGES, Access::Admin, batches::receive)
         .route(proto::import::IMPORT_EXTRAS, Access::Admin, extras::receive)
-        .route(
-            proto::import::IMPORT_CHANGES,
-            Access::Admin,
-            |import, _, request| async move {
-                decode!(request => (account, mailbox, flags, gone));
-                Ok(import
-                    .import_changes(&account, mailbox, flags, gone)
-                    .await?
-                    .into_wire())
-            },
-        )
-        .route(
-            proto::import::IMPORT_STEP,
-            Access::Admin,
-            |import, _, request| async move {
-                decode!(request => (account, step));
-                Ok(import.import_step(&account, step).await?.into_wire())
-            },
-        );
+        .route(proto::import::IMPORT_CHANGES, Access::Admin, |import, _, request| async move {
+            decode!(request => (account, mailbox, flags, gone));
+            Ok(import.import_changes(&account, mailbox, flags, gone).await?.into_wire())
+        })
+        .route(proto::import::IMPORT_STEP, Access::Admin, |import, _, request| async move {
+            decode!(request => (account, step));
+            Ok(import.import_step(&account, step).await?.into_wire())
+        });
 }
 
 messages! {
@@ -134,9 +123,7 @@ impl Wire<Vec<String>> for NamedFlags {
     fn into_wire(self) -> Vec<String> {
         let system = SYSTEM_FLAGS.iter().filter(|(flag, _)| self.system.has(*flag));
         let system = system.map(|(_, name)| (*name).to_owned());
-        system
-            .chain(self.keywords.iter().map(ToString::to_string))
-            .collect()
+        system.chain(self.keywords.iter().map(ToString::to_string)).collect()
     }
 
     fn from_wire(wire: Vec<String>) -> Result<Self, DecodeError> {
@@ -193,17 +180,7 @@ impl Wire<proto::MessageToImport> for MessageWithContent {
             Some(position) => uidl.at(position),
             None => uidl,
         });
-        Ok(Self {
-            content,
-            flags,
-            internal_date: InternalDate {
-                seconds,
-                zone_minutes,
-            },
-            saved,
-            uid,
-            uidl,
-        })
+        Ok(Self { content, flags, internal_date: InternalDate { seconds, zone_minutes }, saved, uid, uidl })
     }
 }
 

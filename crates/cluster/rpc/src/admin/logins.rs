@@ -44,34 +44,14 @@ impl Wire<proto::LoginRules> for LoginRules {
 /// Credentials are not sent.
 impl Wire<proto::AppPassword> for AppPassword {
     fn into_wire(self) -> proto::AppPassword {
-        let Self {
-            number,
-            name,
-            protocols,
-            credentials: _,
-            created,
-            used,
-        } = self;
-        encode!(AppPassword {
-            number,
-            name,
-            protocols,
-            created,
-            used
-        })
+        let Self { number, name, protocols, credentials: _, created, used } = self;
+        encode!(AppPassword { number, name, protocols, created, used })
     }
 
     fn from_wire(wire: proto::AppPassword) -> Result<Self, DecodeError> {
         decode!(wire => AppPassword { number, name, protocols, created, used });
         let credentials = Credentials::default();
-        Ok(Self {
-            number,
-            name,
-            protocols,
-            credentials,
-            created,
-            used,
-        })
+        Ok(Self { number, name, protocols, credentials, created, used })
     }
 }
 
@@ -79,19 +59,12 @@ impl Wire<proto::AccountSwitchProtocolsRequest> for (AccountSelector, ProtocolSw
     fn into_wire(self) -> proto::AccountSwitchProtocolsRequest {
         let [on, off] =
             [self.1.on, self.1.off].map(|protocols| protocols.names().map(str::to_owned).collect());
-        proto::AccountSwitchProtocolsRequest {
-            account: self.0.into_wire(),
-            on,
-            off,
-        }
+        proto::AccountSwitchProtocolsRequest { account: self.0.into_wire(), on, off }
     }
 
     fn from_wire(wire: proto::AccountSwitchProtocolsRequest) -> Result<Self, DecodeError> {
         let [on, off] =
             [wire.on, wire.off].map(|names| Protocols::from_wire(Some(proto::Protocols { names })));
-        Ok((
-            Wire::from_wire(wire.account)?,
-            ProtocolSwitch { on: on?, off: off? },
-        ))
+        Ok((Wire::from_wire(wire.account)?, ProtocolSwitch { on: on?, off: off? }))
     }
 }

@@ -30,10 +30,7 @@ impl Wire<proto::Node> for NodeStatus {
     }
 
     fn from_wire(wire: proto::Node) -> Result<Self, DecodeError> {
-        let groups = wire
-            .groups
-            .into_iter()
-            .map(|group| decode_group(&wire.name, group));
+        let groups = wire.groups.into_iter().map(|group| decode_group(&wire.name, group));
         Ok(Self {
             groups: groups.collect(),
             node: wire.name,

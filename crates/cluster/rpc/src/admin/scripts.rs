@@ -46,9 +46,7 @@ impl Wire<proto::ScriptListResponse> for ScriptList {
             active: self.active.as_ref() == Some(name),
             failure: self.failures.get(name).cloned().into_wire(),
         });
-        proto::ScriptListResponse {
-            scripts: scripts.collect(),
-        }
+        proto::ScriptListResponse { scripts: scripts.collect() }
     }
 
     fn from_wire(wire: proto::ScriptListResponse) -> Result<Self, DecodeError> {

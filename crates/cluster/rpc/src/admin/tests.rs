@@ -71,14 +71,7 @@ impl Fixture {
         let served = listener.serve(services, stop.clone());
         tasks.spawn(async move { served.await.expect("clean server shutdown") });
         let dialer = Dialer::unix(path);
-        Self {
-            recorder,
-            client: AdminClient::new(&dialer),
-            dialer,
-            stop,
-            tasks,
-            _directory: directory,
-        }
+        Self { recorder, client: AdminClient::new(&dialer), dialer, stop, tasks, _directory: directory }
     }
 
     async fn assert_called(&self, expected: &str) {
@@ -111,19 +104,11 @@ async fn account_changes_round_trip() {
         idempotency_key: None,
     };
     let secret = || SecretChange::password("x y");
-    assert_eq!(
-        client.account_add(add(secret(), None)).await,
-        Ok(AccountId([7; 16]))
-    );
-    served
-        .assert_called("add demo@example.org password x y None")
-        .await;
+    assert_eq!(client.account_add(add(secret(), None)).await, Ok(AccountId([7; 16])));
+    served.assert_called("add demo@example.org password x y None").await;
     let unlimited = Some(QuotaLimits::default());
     let hash = SecretChange::Hash("$6$salt$hash".into());
-    assert_eq!(
-        client.account_add(add(hash, unlimited)).await,
-        Ok(AccountId([7; 16]))
-    );
+    assert_eq!(client.account_add(add(hash, unlimited)).await, Ok(AccountId([7; 16])));
     served
         .assert_called(
             "add demo@example.org hash $6$salt$hash \
@@ -141,15 +126,8 @@ async fn account_changes_round_trip() {
     served.assert_called(&format!("remove {DEMO} None")).await;
     assert_eq!(client.account_restore(&by_id()).await, Ok(()));
     served.assert_called(&format!("restore {BY_ID}")).await;
-    let limits = QuotaLimits {
-        storage_bytes: None,
-        messages: Some(3),
-        mailboxes: Some(4),
-    };
-    let change = QuotaChange {
-        keeps_messages: true,
-        ..limits.into()
-    };
+    let limits = QuotaLimits { storage_bytes: None, messages: Some(3), mailboxes: Some(4) };
+    let change = QuotaChange { keeps_messages: true, ..limits.into() };
     assert_eq!(client.account_set_limits(&demo(), change).await, Ok(()));
     served.assert_called(&format!("limits {DEMO} {change:?}")).await;
     served.finish().await;
@@ -165,10 +143,7 @@ async fn backend_changes_round_trip() {
         BackendChange::RollBack,
     ] {
         let expected = format!("home {DEMO} {change:?}");
-        assert_eq!(
-            served.client.account_change_backend(&demo(), change).await,
-            Ok(())
-        );
+        assert_eq!(served.client.account_change_backend(&demo(), change).await, Ok(()));
         served.assert_called(&expected).await;
     }
     served.finish().await;
@@ -178,10 +153,7 @@ async fn backend_changes_round_trip() {
 async fn login_rules_and_app_passwords_round_trip() {
     let served = Fixture::start();
     let (client, name) = (&served.client, app_password_name());
-    assert_eq!(
-        client.account_allow(&demo(), recorder::rules_change()).await,
-        Ok(())
-    );
+    assert_eq!(client.account_allow(&demo(), recorder::rules_change()).await, Ok(()));
     served.assert_called(&format!("allow {DEMO}")).await;
     for (protocols, names) in [
         (Protocols::ALL, r#"["imap", "pop3", "managesieve", "submission"]"#),
@@ -189,18 +161,11 @@ async fn login_rules_and_app_passwords_round_trip() {
     ] {
         let added = client.app_password_add(&demo(), name.clone(), protocols).await;
         assert_eq!(added.as_deref().map(String::as_str), Ok("abcd-efgh"));
-        served
-            .assert_called(&format!("app password {DEMO} phone {names}"))
-            .await;
+        served.assert_called(&format!("app password {DEMO} phone {names}")).await;
     }
     let missing = Rejection::AppPassword(AppPasswordError::Missing);
-    assert_eq!(
-        client.app_password_remove(&by_id(), &name).await,
-        Err(missing.into())
-    );
-    served
-        .assert_called(&format!("no app password {BY_ID} phone"))
-        .await;
+    assert_eq!(client.app_password_remove(&by_id(), &name).await, Err(missing.into()));
+    served.assert_called(&format!("no app password {BY_ID} phone")).await;
     served.finish().await;
 }
 
@@ -209,16 +174,9 @@ async fn unusable_new_names_are_refused() {
     let served = Fixture::start();
     let client = &served.client;
     let dots = mailstore::login::AppPasswordName::parse("..").expect("a name");
-    let added = client
-        .app_password_add(&demo(), dots, mailstore::login::Protocols::ALL)
-        .await;
+    let added = client.app_password_add(&demo(), dots, mailstore::login::Protocols::ALL).await;
     assert!(added.is_err());
-    assert!(
-        client
-            .alias_add(&demo(), address("a@example.org/"))
-            .await
-            .is_err()
-    );
+    assert!(client.alias_add(&demo(), address("a@example.org/")).await.is_err());
     assert!(served.recorder.take().await.is_empty());
     served.finish().await;
 }
@@ -229,10 +187,7 @@ async fn alias_changes_round_trip() {
     let (client, alias) = (&served.client, address("*@bücher.example"));
     assert_eq!(client.alias_add(&demo(), alias.clone()).await, Ok(()));
     served.assert_called(&format!("alias {DEMO} {alias}")).await;
-    assert_eq!(
-        client.alias_remove(&alias).await,
-        Err(Rejection::NoSuchAddress.into())
-    );
+    assert_eq!(client.alias_remove(&alias).await, Err(Rejection::NoSuchAddress.into()));
     served.assert_called(&format!("no alias {alias}")).await;
     served.finish().await;
 }
@@ -240,14 +195,9 @@ async fn alias_changes_round_trip() {
 #[tokio::test]
 async fn rejections_round_trip() {
     let served = Fixture::start();
-    let renamed = served
-        .client
-        .account_rename(&demo(), address("new@example.org"), false)
-        .await;
+    let renamed = served.client.account_rename(&demo(), address("new@example.org"), false).await;
     assert_eq!(renamed, Err(Rejection::AddressTaken.into()));
-    served
-        .assert_called(&format!("rename {DEMO} new@example.org"))
-        .await;
+    served.assert_called(&format!("rename {DEMO} new@example.org")).await;
     let shown = served.client.account_show(&demo()).await;
     assert_eq!(shown, Err(Rejection::NoSuchAccount.into()));
     served.finish().await;
@@ -257,18 +207,10 @@ async fn rejections_round_trip() {
 async fn responses_round_trip() {
     let served = Fixture::start();
     let client = &served.client;
-    assert_eq!(
-        client.account_show(&by_id()).await,
-        Ok(account(AccountState::Suspended))
-    );
+    assert_eq!(client.account_show(&by_id()).await, Ok(account(AccountState::Suspended)));
     let listed: Vec<_> = client.account_list().await.expect("a list").collect().await;
-    let removed = AccountState::Removed {
-        purge_after: Timestamp(77),
-    };
-    assert_eq!(
-        listed[..2],
-        [Ok(account(AccountState::Active)), Ok(account(removed))]
-    );
+    let removed = AccountState::Removed { purge_after: Timestamp(77) };
+    assert_eq!(listed[..2], [Ok(account(AccountState::Active)), Ok(account(removed))]);
     assert!(matches!(listed[2], Err(StoreError::Unavailable(_))));
     assert_eq!(client.mailbox_list(&demo()).await, Ok(tree()));
     assert_eq!(client.status().await, Ok(nodes()));
@@ -279,13 +221,9 @@ async fn responses_round_trip() {
 async fn mailbox_and_session_calls_round_trip() {
     let served = Fixture::start();
     let client = &served.client;
-    let created = client
-        .mailbox_create(&demo(), name("a/b"), SpecialUse::JUNK)
-        .await;
+    let created = client.mailbox_create(&demo(), name("a/b"), SpecialUse::JUNK).await;
     assert_eq!(created, Ok(MailboxId(12)));
-    served
-        .assert_called(&format!("create {DEMO} a/b SpecialUse(16)"))
-        .await;
+    served.assert_called(&format!("create {DEMO} a/b SpecialUse(16)")).await;
     assert_eq!(client.mailbox_delete(&demo(), name("a/b")).await, Ok(()));
     served.assert_called(&format!("delete {DEMO} a/b")).await;
     assert_eq!(client.session_list(None).await, Ok(vec![session()]));
@@ -296,9 +234,7 @@ async fn mailbox_and_session_calls_round_trip() {
     served.assert_called(&format!("kick {DEMO} None")).await;
     let one = Some(SessionId([9; 16]));
     assert_eq!(client.session_kick(&demo(), one).await, Ok(2));
-    served
-        .assert_called(&format!("kick {DEMO} Some(SessionId({}))", "09".repeat(16)))
-        .await;
+    served.assert_called(&format!("kick {DEMO} Some(SessionId({}))", "09".repeat(16))).await;
     served.finish().await;
 }
 
@@ -350,9 +286,7 @@ async fn transfer_calls_round_trip() {
     for (number, expected) in (0..).zip(outcomes) {
         let arrived = client.transfer_arrived(&demo(), TransferNumber(number)).await;
         assert_eq!(arrived, expected);
-        served
-            .assert_called(&format!("arrived {DEMO} TransferNumber({number})"))
-            .await;
+        served.assert_called(&format!("arrived {DEMO} TransferNumber({number})")).await;
     }
     served.finish().await;
 }
@@ -369,9 +303,7 @@ async fn full_text_index_calls_round_trip() {
     for node in [None, Some("storage-1")] {
         let begun = client.text_index_rebuild(GroupId(3), node).await;
         assert_eq!(begun, Ok(vec!["storage-1".to_owned()]));
-        served
-            .assert_called(&format!("rebuild GroupId(3) {node:?}"))
-            .await;
+        served.assert_called(&format!("rebuild GroupId(3) {node:?}")).await;
     }
     served.finish().await;
 }
@@ -401,20 +333,14 @@ fn invalid_messages_are_rejected() {
     };
     assert_eq!(AccountInfo::from_wire(good()), Ok(account(AccountState::Active)));
     check::<_, AccountInfo>(change(|m| m.id = "xy".into()), DecodeError::Invalid("account id"));
-    check::<_, AccountInfo>(
-        change(|m| m.address = "@".into()),
-        DecodeError::Invalid("address"),
-    );
+    check::<_, AccountInfo>(change(|m| m.address = "@".into()), DecodeError::Invalid("address"));
     check::<_, AccountInfo>(change(|m| m.state = 9), DecodeError::Unknown("account state"));
     check::<_, AccountInfo>(
         change(|m| m.state = proto::AccountState::Removed.into()),
         DecodeError::Missing("purge_after"),
     );
     check::<_, AccountInfo>(change(|m| m.limits = None), DecodeError::Missing("limits"));
-    check::<_, AccountInfo>(
-        change(|m| m.uid_validity = 0),
-        DecodeError::Invalid("UIDVALIDITY"),
-    );
+    check::<_, AccountInfo>(change(|m| m.uid_validity = 0), DecodeError::Invalid("UIDVALIDITY"));
     check::<_, AccountSelector>(proto::Selector::default(), DecodeError::Missing("account"));
     check::<_, SecretChange>(proto::Secret::default(), DecodeError::Missing("secret"));
     check::<_, TreeEntry>(proto::Mailbox::default(), DecodeError::Invalid("mailbox name"));
@@ -426,14 +352,8 @@ fn special_uses_have_names() {
     for bits in 0..=u8::MAX {
         assert_round_trip::<Vec<String>, _>(&SpecialUse(bits));
     }
-    assert_eq!(
-        SpecialUse::from_wire(vec!["\\sent".to_owned()]),
-        Ok(SpecialUse::SENT)
-    );
-    assert_eq!(
-        SpecialUse::from_wire(vec!["Sent".to_owned()]),
-        Err(DecodeError::Unknown("special use"))
-    );
+    assert_eq!(SpecialUse::from_wire(vec!["\\sent".to_owned()]), Ok(SpecialUse::SENT));
+    assert_eq!(SpecialUse::from_wire(vec!["Sent".to_owned()]), Err(DecodeError::Unknown("special use")));
 }
 
 #[test]

@@ -28,10 +28,6 @@ impl Format<TransferKind, bool> for IsCopy {
     }
 
     fn decode(is_copy: bool, _: &'static str) -> Result<TransferKind, DecodeError> {
-        Ok(if is_copy {
-            TransferKind::Copy
-        } else {
-            TransferKind::Move
-        })
+        Ok(if is_copy { TransferKind::Copy } else { TransferKind::Move })
     }
 }

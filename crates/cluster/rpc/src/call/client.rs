@@ -98,11 +98,7 @@ impl Channel {
         request: Q,
     ) -> Result<Response<A>, Status> {
         let (headers, frames, extensions) = self.start(method.path, request.send()).await?.into_parts();
-        Ok(Response::from_parts(
-            headers,
-            A::receive(Streamed::new(frames)).await?,
-            extensions,
-        ))
+        Ok(Response::from_parts(headers, A::receive(Streamed::new(frames)).await?, extensions))
     }
 
     /// Starts a client-streaming call with its first message.
@@ -117,10 +113,7 @@ impl Channel {
         let queued = messages.try_send(first);
         debug_assert!(queued.is_ok());
         let mut call = JoinSet::new();
-        call.spawn(
-            self.send(method, Streamed::of(ReceiverStream::new(queue)))
-                .in_current_span(),
-        );
+        call.spawn(self.send(method, Streamed::of(ReceiverStream::new(queue))).in_current_span());
         Upload { messages, call }
     }
 
@@ -150,8 +143,7 @@ impl Channel {
             let ready = grpc.ready().await;
             ready.map_err(|error| Status::unknown(format!("connection is not ready: {error}")))?;
             let request = Request::new(RequestFrames(request));
-            grpc.streaming(request, PathAndQuery::from_static(path), FrameCodec)
-                .await
+            grpc.streaming(request, PathAndQuery::from_static(path), FrameCodec).await
         })
     }
 }

@@ -26,10 +26,7 @@ struct InUse {
 
 impl ExclusiveChannel {
     pub(crate) fn new(connect: impl Fn() -> Channel + Send + Sync + 'static) -> Self {
-        Self {
-            connect: Arc::new(connect),
-            idle: Arc::default(),
-        }
+        Self { connect: Arc::new(connect), idle: Arc::default() }
     }
 
     /// Like [`Channel::call`].
@@ -42,10 +39,8 @@ impl ExclusiveChannel {
         Streamed<M>: Payload,
     {
         let idle = self.idle.lock().take();
-        let in_use = InUse {
-            channel: idle.unwrap_or_else(|| (self.connect)()),
-            idle: Arc::clone(&self.idle),
-        };
+        let in_use =
+            InUse { channel: idle.unwrap_or_else(|| (self.connect)()), idle: Arc::clone(&self.idle) };
         let messages = in_use.channel.call(method, request).await?;
         Ok(Streamed::new(messages.inspect(move |_| {
             let _held = &in_use;

@@ -118,11 +118,7 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
     }
 
     fn with_state(services: &'a mut Services, state: StateFor<S>) -> Self {
-        Self {
-            services,
-            state,
-            request_bytes_max: MESSAGE_BYTES_MAX,
-        }
+        Self { services, state, request_bytes_max: MESSAGE_BYTES_MAX }
     }
 
     /// Sets the maximum size of each request message, for the methods that are registered next.
@@ -145,9 +141,7 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
             Box::pin(async move {
                 let request = Q::receive(frames).await.map_err(as_bad_request)?;
                 let response = handler(state, context, request).await;
-                Ok(Response::new(
-                    response.inspect_err(|error| record_refusal(&error.0))?.send(),
-                ))
+                Ok(Response::new(response.inspect_err(|error| record_refusal(&error.0))?.send()))
             })
         };
         self.insert(method.path, access, Arc::new(handler))
@@ -172,12 +166,7 @@ impl<'a, S: Clone + Send + Sync + 'static> Service<'a, S> {
     }
 
     fn insert(self, path: &'static str, access: Access, handler: Arc<Handler>) -> Self {
-        let route = Route {
-            path,
-            access,
-            request_bytes_max: self.request_bytes_max,
-            handler,
-        };
+        let route = Route { path, access, request_bytes_max: self.request_bytes_max, handler };
         route.register(self.services);
         self
     }
@@ -209,10 +198,7 @@ impl Route {
     /// Serves a call that arrived within another, if the rule of this method admits that one's caller.
     pub(super) fn call_within(&self, context: Context, request: Bytes) -> Result<Handled, Status> {
         self.access.check(&context.peer)?;
-        Ok((self.handler)(
-            context,
-            Streamed::of(futures::stream::iter([request])),
-        ))
+        Ok((self.handler)(context, Streamed::of(futures::stream::iter([request]))))
     }
 
     fn register(self, services: &mut Services) {

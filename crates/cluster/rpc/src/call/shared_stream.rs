@@ -43,10 +43,7 @@ pub(crate) struct SharedStream {
 
 impl SharedStream {
     pub(crate) fn over(channel: Channel) -> Self {
-        Self {
-            calls: Multiplexer::over(channel.clone(), proto::calls::EXCHANGE),
-            channel,
-        }
+        Self { calls: Multiplexer::over(channel.clone(), proto::calls::EXCHANGE), channel }
     }
 
     /// Like [`Channel::call`]. A streamed response of more than one message is computed twice.
@@ -81,9 +78,7 @@ impl SharedStream {
     ) -> Result<Option<A>, Status> {
         match self.exchange(method.path, request.encode_to_vec().into()).await {
             Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            response => A::receive(Streamed::of(futures::stream::iter([response?])))
-                .await
-                .map(Some),
+            response => A::receive(Streamed::of(futures::stream::iter([response?]))).await.map(Some),
         }
     }
 
@@ -167,16 +162,7 @@ async fn response(handled: Handled) -> Result<Bytes, Status> {
 fn answer(number: u64, result: Result<Bytes, Status>) -> CallAnswer {
     let (code, message, content) = match result {
         Ok(response) => (Code::Ok, String::new(), response),
-        Err(status) => (
-            status.code(),
-            status.message().to_owned(),
-            Bytes::copy_from_slice(status.details()),
-        ),
+        Err(status) => (status.code(), status.message().to_owned(), Bytes::copy_from_slice(status.details())),
     };
-    CallAnswer {
-        number,
-        code: code.into(),
-        message,
-        content,
-    }
+    CallAnswer { number, code: code.into(), message, content }
 }

@@ -58,11 +58,7 @@ async fn with_server_and(more: fn(&mut Services), test: impl AsyncFnOnce(Channel
         .route(SILENT, Access::Admin, |(), _, _| std::future::pending())
         .route(COUNT, Access::Admin, |(), _, mut blobs| async move {
             let mut ended = 0;
-            while blobs
-                .message()
-                .await?
-                .is_some_and(|blob| !blob.encoded.is_empty())
-            {
+            while blobs.message().await?.is_some_and(|blob| !blob.encoded.is_empty()) {
                 ended += 1;
             }
             Ok(Count { ended })
@@ -103,10 +99,7 @@ async fn size_limits_apply_in_both_directions() {
 async fn forbidden_call_is_refused_whatever_its_size() {
     with_server(async |channel| {
         for size in [0, 100_000, 3_000_000, 2 * MESSAGE_BYTES_MAX].repeat(10) {
-            assert_eq!(
-                channel.call(FORBIDDEN, blob(size)).await,
-                Err(StoreError::Unauthorized)
-            );
+            assert_eq!(channel.call(FORBIDDEN, blob(size)).await, Err(StoreError::Unauthorized));
         }
         assert_eq!(channel.call(ECHO, blob(1)).await, Ok(blob(1)));
     })
@@ -119,10 +112,7 @@ async fn unregistered_method_is_unimplemented() {
         assert_eq!(code(channel.send(MISSING, blob(1)).await), Code::Unimplemented);
         let tolerant = DefaultIfUnimplemented(channel);
         assert_eq!(tolerant.call(MISSING, blob(1)).await, Ok(Blob::default()));
-        assert_eq!(
-            tolerant.call(FORBIDDEN, blob(1)).await,
-            Err(StoreError::Unauthorized)
-        );
+        assert_eq!(tolerant.call(FORBIDDEN, blob(1)).await, Err(StoreError::Unauthorized));
     })
     .await;
 }
@@ -131,10 +121,7 @@ async fn unregistered_method_is_unimplemented() {
 async fn timeout_leaves_outcome_unknown() {
     with_server(async |channel| {
         let impatient = channel.timeout(Duration::from_millis(1));
-        assert_eq!(
-            impatient.call(SILENT, Empty {}).await,
-            Err(StoreError::OutcomeUnknown)
-        );
+        assert_eq!(impatient.call(SILENT, Empty {}).await, Err(StoreError::OutcomeUnknown));
     })
     .await;
 }
@@ -165,10 +152,8 @@ async fn upload_delivers_every_message() {
 async fn stream_yields_its_items_before_its_error() {
     with_server(async |channel| {
         let blobs = channel.call(BREAKS_OFF, blob(3)).await.expect("a stream");
-        let items: Vec<_> = super::Items::decode::<Bytes, _>(blobs)
-            .map_ok(|bytes| bytes.len())
-            .collect()
-            .await;
+        let items: Vec<_> =
+            super::Items::decode::<Bytes, _>(blobs).map_ok(|bytes| bytes.len()).collect().await;
         assert_eq!(items, [Ok(3), Err(StoreError::NoSpace)]);
     })
     .await;
@@ -182,10 +167,7 @@ async fn shared_stream_gives_the_results_of_direct_calls_even_if_the_server_lack
             let others = async {
                 assert_eq!(stream.call(SHARED, blob(9)).await, Ok(blob(9)));
                 assert_eq!(stream.call(SHARED, blob(0)).await, Err(StoreError::NoSpace));
-                assert_eq!(
-                    stream.call(SHARED_FORBIDDEN, blob(9)).await,
-                    Err(StoreError::Unauthorized)
-                );
+                assert_eq!(stream.call(SHARED_FORBIDDEN, blob(9)).await, Err(StoreError::Unauthorized));
             };
             tokio::select! {
                 biased;

@@ -27,10 +27,7 @@ impl Distance {
         match self.shortest {
             Some(shortest) if shortest < candidate && self.confirmations < CONFIRMATIONS => shortest,
             Some(_) | None => {
-                *self = Self {
-                    shortest: Some(candidate),
-                    ..Self::default()
-                };
+                *self = Self { shortest: Some(candidate), ..Self::default() };
                 candidate
             }
         }
@@ -53,10 +50,7 @@ mod tests {
         let mut distance = Distance::default();
         assert_eq!(distance.update(near, true), near);
         assert!((0..10_000).all(|_| distance.update(far * 5, false) == near));
-        assert_eq!(
-            [true; 4].map(|is_idle| distance.update(far, is_idle)),
-            [near, near, near, far]
-        );
+        assert_eq!([true; 4].map(|is_idle| distance.update(far, is_idle)), [near, near, near, far]);
         assert_eq!(distance.update(near, false), near);
     }
 }

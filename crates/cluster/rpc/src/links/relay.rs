@@ -47,28 +47,16 @@ impl Detour {
     pub(crate) fn open(self, node: String) -> BoxFuture<'static, io::Result<Tunnel>> {
         Box::pin(async move {
             let (writer, written) = tokio::io::duplex(CHUNK_BYTES);
-            let first = RelayRequest {
-                node,
-                data: Bytes::new(),
-            };
-            let data = chunks(written).map(|data| RelayRequest {
-                node: String::new(),
-                data,
-            });
+            let first = RelayRequest { node, data: Bytes::new() };
+            let data = chunks(written).map(|data| RelayRequest { node: String::new(), data });
             let requests = Streamed::of(stream::iter([first]).chain(data));
             let channel = Channel::new(self.relay.quiet_channel());
-            let responses = channel
-                .send(proto::links::RELAY, requests)
-                .await
-                .map_err(relay_error)?;
+            let responses = channel.send(proto::links::RELAY, requests).await.map_err(relay_error)?;
             let closed = async move {
                 self.closed.cancelled().await;
                 drop(channel);
             };
-            let received = responses
-                .map_ok(|response| response.data)
-                .map_err(relay_error)
-                .take_until(closed);
+            let received = responses.map_ok(|response| response.data).map_err(relay_error).take_until(closed);
             Ok(tokio::io::join(StreamReader::new(received.boxed()), writer))
         })
     }
@@ -77,10 +65,7 @@ impl Detour {
 /// Keeps only the text, or the relay's status would pass for that of a call within the tunnel.
 #[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
 fn relay_error(status: Status) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::ConnectionAborted,
-        format!("relay: {}", status.message()),
-    )
+    io::Error::new(io::ErrorKind::ConnectionAborted, format!("relay: {}", status.message()))
 }
 
 /// An error ends the stream.
@@ -113,10 +98,7 @@ async fn relay(
         .try_acquire_owned()
         .map_err(|_| Status::resource_exhausted("too many relayed connections"))?;
     let connected = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-    let socket = connected
-        .map_err(io::Error::from)
-        .flatten()
-        .map_err(Status::from)?;
+    let socket = connected.map_err(io::Error::from).flatten().map_err(Status::from)?;
     socket.set_nodelay(true).map_err(Status::from)?;
     tracing::debug!(from = %context.peer.name(), to = node, "relaying a connection");
     let (reader, mut writer) = socket.into_split();
@@ -128,8 +110,7 @@ async fn relay(
             && writer.write_all(&request.data).await.is_ok()
         {}
     });
-    let responses = chunks(reader)
-        .take_until(async move { forwarding.join_next().await })
-        .take_until(context.shutdown());
+    let responses =
+        chunks(reader).take_until(async move { forwarding.join_next().await }).take_until(context.shutdown());
     Ok(Streamed::of(responses.map(|data| RelayResponse { data })))
 }

@@ -151,9 +151,7 @@ wrappers! {
 impl Wire<proto::EncodedResponse> for OffloadProgress {
     fn into_wire(self) -> proto::EncodedResponse {
         let step: admin::OffloadStep = self.into_wire();
-        proto::EncodedResponse {
-            encoded: step.encode_to_vec().into(),
-        }
+        proto::EncodedResponse { encoded: step.encode_to_vec().into() }
     }
 
     fn from_wire(wire: proto::EncodedResponse) -> Result<Self, DecodeError> {

@@ -59,15 +59,9 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
     Service::new(services, node)
         .route(proto::mail::EXCHANGE, Access::Session, serve_changes)
         // Proxies of earlier versions send each change in a call of its own.
-        .route(
-            proto::mail::SUBMIT,
-            Access::Session,
-            |node, context, request| async move {
-                Ok(submit_to_node(node, context.peer.name(), request, Vec::new())
-                    .await?
-                    .into_wire())
-            },
-        );
+        .route(proto::mail::SUBMIT, Access::Session, |node, context, request| async move {
+            Ok(submit_to_node(node, context.peer.name(), request, Vec::new()).await?.into_wire())
+        });
 }
 
 /// Executes changes until the client closes the stream.
@@ -81,19 +75,10 @@ async fn serve_changes(
         let span = multiplexed_span(proto::mail::EXCHANGE.path, &envelope.trace);
         let number = envelope.number;
         let change = envelope.change.unwrap_or_default();
-        let result = submit_to_node(
-            Arc::clone(&node),
-            Arc::clone(&presenter),
-            change,
-            envelope.contents,
-        );
+        let result = submit_to_node(Arc::clone(&node), Arc::clone(&presenter), change, envelope.contents);
         // Spawn a task per change so that none blocks another. It is aborted when the stream ends.
         let mut task = JoinSet::new();
-        task.spawn(
-            result
-                .inspect_err(|error| record_refusal(&error.0))
-                .instrument(span),
-        );
+        task.spawn(result.inspect_err(|error| record_refusal(&error.0)).instrument(span));
         async move {
             let result = match task.join_next().await {
                 Some(Ok(result)) => result.map_err(|error| store_error(&error.into())),
@@ -104,10 +89,7 @@ async fn serve_changes(
                 Ok(reply) => Outcome::EncodedReply(reply.into_wire()),
                 Err(error) => Outcome::EncodedError(error.into_wire()),
             };
-            Ok(proto::ChangeAnswer {
-                number,
-                outcome: Some(outcome),
-            })
+            Ok(proto::ChangeAnswer { number, outcome: Some(outcome) })
         }
     }))
 }

@@ -53,19 +53,12 @@ messages! {
 impl Wire<proto::LoginAddressResponse> for Vec<Address> {
     fn into_wire(self) -> proto::LoginAddressResponse {
         let mut logins = self.into_iter().map(Wire::into_wire);
-        proto::LoginAddressResponse {
-            address: logins.next().unwrap_or_default(),
-            others: logins.collect(),
-        }
+        proto::LoginAddressResponse { address: logins.next().unwrap_or_default(), others: logins.collect() }
     }
 
     fn from_wire(wire: proto::LoginAddressResponse) -> Result<Self, DecodeError> {
         let first = Some(wire.address).filter(|address| !address.is_empty());
-        first
-            .into_iter()
-            .chain(wire.others)
-            .map(Wire::from_wire)
-            .collect()
+        first.into_iter().chain(wire.others).map(Wire::from_wire).collect()
     }
 }
 

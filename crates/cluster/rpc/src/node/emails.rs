@@ -128,11 +128,8 @@ macro_rules! conversions {
     )+};
 }
 
-const SCOPES: [KeywordScope; 3] = [
-    KeywordScope::Email,
-    KeywordScope::SomeInThread,
-    KeywordScope::AllInThread,
-];
+const SCOPES: [KeywordScope; 3] =
+    [KeywordScope::Email, KeywordScope::SomeInThread, KeywordScope::AllInThread];
 const FIELDS: [SortProperty; 6] = [
     SortProperty::Received,
     SortProperty::Size,
@@ -165,16 +162,11 @@ fn object_id(wire: &[u8]) -> Result<[u8; 12], DecodeError> {
 }
 
 fn number<T: PartialEq>(all: &[T], value: &T) -> u32 {
-    all.iter()
-        .zip(0..)
-        .find_map(|(known, number)| (known == value).then_some(number))
-        .unwrap_or(u32::MAX)
+    all.iter().zip(0..).find_map(|(known, number)| (known == value).then_some(number)).unwrap_or(u32::MAX)
 }
 
 fn numbered<T: Clone>(all: &[T], number: u32) -> Result<T, DecodeError> {
-    all.get(number as usize)
-        .cloned()
-        .ok_or(DecodeError::Unknown("number of a kind"))
+    all.get(number as usize).cloned().ok_or(DecodeError::Unknown("number of a kind"))
 }
 
 fn encoded<T: Wire<P>, P: Message>(value: T) -> Bytes {

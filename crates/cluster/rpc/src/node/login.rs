@@ -76,17 +76,15 @@ impl NodeClient {
     async fn begin_exchange(&self, start: proto::ExchangeStart) -> Result<Box<dyn SaslExchange>, StoreError> {
         let (messages, queue) = mpsc::channel(1);
         // The queue is empty, so the first message always fits.
-        let queued = messages.try_send(proto::ExchangeRequest {
-            step: Some(RequestStep::Start(start)),
-        });
+        let queued = messages.try_send(proto::ExchangeRequest { step: Some(RequestStep::Start(start)) });
         debug_assert!(queued.is_ok());
         let queue = Streamed::of(ReceiverStream::new(queue));
         let mut outcomes = self.requests.call(proto::login::EXCHANGE, queue).await?;
         match next(&mut outcomes).await? {
             ResponseStep::Ready(_) => Ok(Box::new(RemoteExchange { messages, outcomes })),
-            ResponseStep::EncodedOutcome(_) => Err(StoreError::Internal(
-                "SASL exchange started with an outcome".into(),
-            )),
+            ResponseStep::EncodedOutcome(_) => {
+                Err(StoreError::Internal("SASL exchange started with an outcome".into()))
+            }
         }
     }
 }
@@ -100,9 +98,7 @@ struct RemoteExchange {
 #[async_trait]
 impl SaslExchange for RemoteExchange {
     async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {
-        let step = proto::ExchangeRequest {
-            step: Some(RequestStep::Message(message)),
-        };
+        let step = proto::ExchangeRequest { step: Some(RequestStep::Message(message)) };
         // A closed queue means that the call has ended; the outcome stream reports why.
         let _ = self.messages.send(step).await;
         match next(&mut self.outcomes).await? {
@@ -114,9 +110,7 @@ impl SaslExchange for RemoteExchange {
 
 async fn next(outcomes: &mut Streamed<proto::ExchangeResponse>) -> Result<ResponseStep, StoreError> {
     let response = outcomes.message().await.map_err(|status| store_error(&status))?;
-    response
-        .and_then(|response| response.step)
-        .ok_or(StoreError::OutcomeUnknown)
+    response.and_then(|response| response.step).ok_or(StoreError::OutcomeUnknown)
 }
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn StorageNode>) {
@@ -125,16 +119,10 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn StorageNode>) {
         .route(proto::login::ADDRESS_RECORD, Access::Lookup, address_record)
         .route(proto::login::EXCHANGE, Access::Login, exchange)
         // This version's client subscribes over the shared stream instead.
-        .route(
-            proto::login::NOTICES,
-            Access::Session,
-            |node, context, request| async move {
-                let notices = node.notices(&context.caller(Wire::from_wire(request)?)).await?;
-                Ok(Streamed::of(
-                    notices.take_until(context.shutdown()).map(Wire::into_wire),
-                ))
-            },
-        );
+        .route(proto::login::NOTICES, Access::Session, |node, context, request| async move {
+            let notices = node.notices(&context.caller(Wire::from_wire(request)?)).await?;
+            Ok(Streamed::of(notices.take_until(context.shutdown()).map(Wire::into_wire)))
+        });
 }
 
 async fn address_record(

@@ -137,48 +137,25 @@ calls! {
 pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
     routes(services, Arc::clone(&node));
     Service::new(services, node)
-        .route(
-            proto::mail::CHANGES,
-            Access::Session,
-            |node, context, request| async move {
-                decode!(request => ChangesRequest { caller, mailbox => encoded_mailbox, since });
-                Ok(Chunks::respond(
-                    node.changes(&context.caller(caller), &mailbox, since).await?,
-                ))
-            },
-        )
-        .route(
-            proto::mail::SMALL_READ,
-            Access::Session,
-            |node, context, request| async move {
-                let (caller, read): (Claim, SmallRead) = Wire::from_wire(request)?;
-                let response = node.small_read(&context.caller(caller), &read).await?;
-                Ok(response.ok_or_else(|| Status::unimplemented(""))?.into_wire())
-            },
-        )
-        .route(
-            proto::mail::SEARCH,
-            Access::Session,
-            |node, context, request| async move {
-                decode!(request => SearchRequest { caller, mailbox, program => encoded_program });
-                Ok(node
-                    .search(&context.caller(caller), mailbox, program)
-                    .await?
-                    .into_wire())
-            },
-        )
+        .route(proto::mail::CHANGES, Access::Session, |node, context, request| async move {
+            decode!(request => ChangesRequest { caller, mailbox => encoded_mailbox, since });
+            Ok(Chunks::respond(node.changes(&context.caller(caller), &mailbox, since).await?))
+        })
+        .route(proto::mail::SMALL_READ, Access::Session, |node, context, request| async move {
+            let (caller, read): (Claim, SmallRead) = Wire::from_wire(request)?;
+            let response = node.small_read(&context.caller(caller), &read).await?;
+            Ok(response.ok_or_else(|| Status::unimplemented(""))?.into_wire())
+        })
+        .route(proto::mail::SEARCH, Access::Session, |node, context, request| async move {
+            decode!(request => SearchRequest { caller, mailbox, program => encoded_program });
+            Ok(node.search(&context.caller(caller), mailbox, program).await?.into_wire())
+        })
         // This version's client subscribes over the shared stream instead.
-        .route(
-            proto::mail::WATCH,
-            Access::Session,
-            |node, context, request| async move {
-                decode!(request => WatchRequest { caller, mailbox });
-                let events = node.watch(&context.caller(caller), mailbox).await?;
-                Ok(Streamed::of(
-                    events.take_until(context.shutdown()).map(Wire::into_wire),
-                ))
-            },
-        );
+        .route(proto::mail::WATCH, Access::Session, |node, context, request| async move {
+            decode!(request => WatchRequest { caller, mailbox });
+            let events = node.watch(&context.caller(caller), mailbox).await?;
+            Ok(Streamed::of(events.take_until(context.shutdown()).map(Wire::into_wire)))
+        });
 }
 
 messages! {
@@ -199,32 +176,12 @@ wrappers! {
 /// The mailbox is not sent, because a permit identifies content regardless of it.
 impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ReadPermit, Vec<ContentRange>) {
     fn into_wire(self) -> proto::TicketContentRequest {
-        let (
-            caller,
-            _,
-            ReadPermit {
-                signed,
-                messages,
-                accepts_packed,
-                reads_bucket,
-            },
-            ranges,
-        ) = self;
+        let (caller, _, ReadPermit { signed, messages, accepts_packed, reads_bucket }, ranges) = self;
         encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed, reads_bucket })
     }
 
     fn from_wire(wire: proto::TicketContentRequest) -> Result<Self, DecodeError> {
         decode!(wire => TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed, reads_bucket });
-        Ok((
-            caller,
-            MailboxId(0),
-            ReadPermit {
-                signed,
-                messages,
-                accepts_packed,
-                reads_bucket,
-            },
-            ranges,
-        ))
+        Ok((caller, MailboxId(0), ReadPermit { signed, messages, accepts_packed, reads_bucket }, ranges))
     }
 }

@@ -48,15 +48,7 @@ messages! {
 
 impl Wire<proto::RestoreShareRequest> for RestoreShare {
     fn into_wire(self) -> proto::RestoreShareRequest {
-        let Self {
-            request,
-            began,
-            stage,
-            group,
-            as_of,
-            slots,
-            except,
-        } = self;
+        let Self { request, began, stage, group, as_of, slots, except } = self;
         let dry_run = request.is_dry_run;
         encode!(RestoreShareRequest {
             request => encoded_request as Request, dry_run, began, stage => restores_mail, group, as_of,
@@ -69,19 +61,8 @@ impl Wire<proto::RestoreShareRequest> for RestoreShare {
             request => encoded_request as Request, is_dry_run => dry_run, began, stage => restores_mail, group, as_of,
             slots => encoded_slots, except as Set,
         });
-        let request = RestoreRequest {
-            is_dry_run,
-            ..request
-        };
-        Ok(Self {
-            request,
-            began,
-            stage,
-            group,
-            as_of,
-            slots,
-            except,
-        })
+        let request = RestoreRequest { is_dry_run, ..request };
+        Ok(Self { request, began, stage, group, as_of, slots, except })
     }
 }
 

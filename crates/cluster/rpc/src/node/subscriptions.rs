@@ -48,9 +48,7 @@ impl NodeClient {
         step: RequestStep,
         overflow: Overflow,
     ) -> Result<BoxStream<'static, T>, StoreError> {
-        let items = self
-            .subscriptions
-            .subscribe(step, overflow, self.subscription_call());
+        let items = self.subscriptions.subscribe(step, overflow, self.subscription_call());
         Ok(tokio_stream::StreamExt::map_while(items.await?, |item| T::from_wire(item).ok()).boxed())
     }
 
@@ -127,10 +125,11 @@ impl Reader {
     /// Sends a further request of this subscription.
     fn send(&self, step: RequestStep) {
         let shared = &self.guard.stream.shared;
-        shared.state.lock().unsent.push_back(SubscribeRequest {
-            subscription: self.guard.number,
-            step: Some(step),
-        });
+        shared
+            .state
+            .lock()
+            .unsent
+            .push_back(SubscribeRequest { subscription: self.guard.number, step: Some(step) });
         shared.waker.wake();
     }
 
@@ -174,19 +173,10 @@ impl Subscriptions {
         let (begun, begins) = oneshot::channel();
         let (items, queue) = mpsc::channel(overflow.queued_items_max());
         let missed = Arc::<AtomicBool>::default();
-        let subscriber = Subscriber {
-            begun: Some(begun),
-            items,
-            overflow: overflow.clone(),
-            missed: Arc::clone(&missed),
-        };
+        let subscriber =
+            Subscriber { begun: Some(begun), items, overflow: overflow.clone(), missed: Arc::clone(&missed) };
         let number = stream.shared.add(step, subscriber).ok_or(LOST)?;
-        let reader = Reader {
-            items: queue,
-            overflow,
-            missed,
-            guard: UnsubscribeGuard { stream, number },
-        };
+        let reader = Reader { items: queue, overflow, missed, guard: UnsubscribeGuard { stream, number } };
         match tokio::time::timeout(CALL_TIMEOUT, begins).await {
             Ok(Ok(begun)) => begun.map(|()| reader),
             Ok(Err(_)) | Err(_) => Err(LOST),
@@ -199,9 +189,7 @@ impl Subscriptions {
             return Arc::clone(stream);
         }
         let shared = Arc::<Shared>::default();
-        let outgoing = Outgoing {
-            shared: Arc::clone(&shared),
-        };
+        let outgoing = Outgoing { shared: Arc::clone(&shared) };
         let own = Arc::clone(&shared);
         let mut calls = JoinSet::new();
         calls.spawn(async move {
@@ -254,10 +242,7 @@ impl Shared {
         let number = state.next_number;
         state.next_number += 1;
         state.subscribers.insert(number, subscriber);
-        state.unsent.push_back(SubscribeRequest {
-            subscription: number,
-            step: Some(step),
-        });
+        state.unsent.push_back(SubscribeRequest { subscription: number, step: Some(step) });
         drop(state);
         self.waker.wake();
         Some(number)
@@ -277,10 +262,9 @@ impl Shared {
             state.unsent.remove(at);
             return;
         }
-        state.unsent.push_back(SubscribeRequest {
-            subscription: number,
-            step: Some(RequestStep::End(Empty {})),
-        });
+        state
+            .unsent
+            .push_back(SubscribeRequest { subscription: number, step: Some(RequestStep::End(Empty {})) });
         drop(state);
         self.waker.wake();
     }

@@ -28,11 +28,7 @@ pub(super) fn begin(
         Target::Caller(_) => proto::mail::UPLOAD,
         Target::Group(_) => proto::delivery::UPLOAD_TO_GROUP,
     };
-    let start = UploadStart {
-        target: Some(target),
-        size,
-        recipient: recipient.into_wire(),
-    };
+    let start = UploadStart { target: Some(target), size, recipient: recipient.into_wire() };
     Box::new(channel.upload(method, piece(Piece::Start(start))))
 }
 
@@ -64,9 +60,11 @@ wrappers! {
 }
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn StorageNode>) {
-    Service::new(services, node)
-        .route(proto::mail::UPLOAD, Access::Session, upload_for_session)
-        .route(proto::delivery::UPLOAD_TO_GROUP, Access::Upload, upload_to_group);
+    Service::new(services, node).route(proto::mail::UPLOAD, Access::Session, upload_for_session).route(
+        proto::delivery::UPLOAD_TO_GROUP,
+        Access::Upload,
+        upload_to_group,
+    );
 }
 
 /// Receives the content of an APPEND.
@@ -94,9 +92,7 @@ async fn upload_to_group(
         return Err(Status::invalid_argument("upload without group").into());
     };
     let recipient = Wire::from_wire(start.recipient)?;
-    let upload = node
-        .upload_to_group(GroupId(group), start.size, recipient)
-        .await?;
+    let upload = node.upload_to_group(GroupId(group), start.size, recipient).await?;
     receive(upload, chunks, start.size).await
 }
 

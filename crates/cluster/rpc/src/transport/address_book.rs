@@ -40,10 +40,7 @@ impl AddressBook {
     /// Returns an empty book for the nodes of this cluster.
     #[must_use]
     pub fn of(cluster: OwnCluster) -> Self {
-        let inner = Arc::new(Inner {
-            cluster,
-            ..Inner::default()
-        });
+        let inner = Arc::new(Inner { cluster, ..Inner::default() });
         Self { inner }
     }
 
@@ -129,9 +126,8 @@ impl AddressBook {
     #[must_use]
     pub fn known(&self) -> Vec<(String, String)> {
         let learned = self.inner.learned.lock();
-        let others = learned
-            .iter()
-            .filter_map(|(node, addresses)| Some((node.clone(), addresses.first()?.clone())));
+        let others =
+            learned.iter().filter_map(|(node, addresses)| Some((node.clone(), addresses.first()?.clone())));
         self.inner.own.get().cloned().into_iter().chain(others).collect()
     }
 }
@@ -160,10 +156,7 @@ mod tests {
         assert!(!book.learn("node-1", "old:7700"));
         assert!(book.learn("node-2", "other:7700"));
         let known = [("node-1", "new:7700"), ("node-2", "other:7700")];
-        assert_eq!(
-            book.known(),
-            known.map(|(node, address)| (node.into(), address.into()))
-        );
+        assert_eq!(book.known(), known.map(|(node, address)| (node.into(), address.into())));
     }
 
     #[tokio::test]
@@ -173,9 +166,7 @@ mod tests {
         book.record_unreachable("node-3");
         book.record_reached("node-2", "host:7700");
         assert_eq!(book.unreachable_nodes().await, ["node-3".to_owned()].into());
-        let (again, ()) = tokio::join!(book.unreachable_nodes(), async {
-            book.record_unreachable("node-2")
-        });
+        let (again, ()) = tokio::join!(book.unreachable_nodes(), async { book.record_unreachable("node-2") });
         assert_eq!(again, ["node-2".to_owned()].into());
     }
 }

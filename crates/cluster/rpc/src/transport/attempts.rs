@@ -32,9 +32,7 @@ pub(super) struct Attempts<S> {
 
 impl<S> Default for Attempts<S> {
     fn default() -> Self {
-        Self {
-            unfinished: Mutex::new(None),
-        }
+        Self { unfinished: Mutex::new(None) }
     }
 }
 
@@ -198,11 +196,7 @@ mod tests {
         for _ in 0..50 {
             assert!(!is_connected_after(CONNECT_TIMEOUT, &attempts, |_| std::future::pending()).await);
         }
-        let pending = attempts
-            .unfinished
-            .lock()
-            .as_ref()
-            .map(|(_, running)| running.len());
+        let pending = attempts.unfinished.lock().as_ref().map(|(_, running)| running.len());
         assert!(pending.is_some_and(|pending| pending <= 22), "{pending:?}");
         let refuse = |address| std::future::ready(Err(RpcError::Address(address)));
         assert!(!is_connected_after(Duration::ZERO, &attempts, refuse).await);

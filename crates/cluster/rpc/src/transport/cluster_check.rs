@@ -59,11 +59,7 @@ impl OwnCluster {
         look_up: impl Fn() -> Option<(ClusterId, Takeover)> + Send + Sync + 'static,
         has_data: bool,
     ) -> Self {
-        Self {
-            look_up: Arc::new(look_up),
-            has_data,
-            state: Arc::default(),
-        }
+        Self { look_up: Arc::new(look_up), has_data, state: Arc::default() }
     }
 
     /// Returns whether a process of some cluster has called while this one knew of none.
@@ -100,23 +96,14 @@ impl OwnCluster {
 
     fn own(&self) -> Option<(&AsciiMetadataValue, Takeover)> {
         let (cluster, takeover) = (self.look_up)()?;
-        let encode = || {
-            cluster
-                .to_string()
-                .try_into()
-                .expect("invariant: an ID is hexadecimal")
-        };
+        let encode = || cluster.to_string().try_into().expect("invariant: an ID is hexadecimal");
         Some((self.state.id.get_or_init(encode), takeover))
     }
 
     /// Names the cluster in a call or a refusal.
     pub(crate) fn add_to(&self, headers: &mut MetadataMap) {
         if let Some((id, own)) = self.own() {
-            let takeover = if self.has_data {
-                own
-            } else {
-                own.max(self.state.latest.borrow().takeover)
-            };
+            let takeover = if self.has_data { own } else { own.max(self.state.latest.borrow().takeover) };
             headers.insert(CLUSTER_HEADER, id.clone());
             headers.insert(TAKEOVER_HEADER, takeover.0.into());
         }
@@ -135,18 +122,11 @@ impl OwnCluster {
             let [own, sent] = [id, sent].map(|id| id.to_str().unwrap_or_default().to_owned());
             return Err(Mismatch::OtherCluster { own, sent });
         }
-        let number = headers
-            .get(TAKEOVER_HEADER)
-            .and_then(|sent| sent.to_str().ok()?.parse().ok());
+        let number = headers.get(TAKEOVER_HEADER).and_then(|sent| sent.to_str().ok()?.parse().ok());
         let takeover = number.map_or(own, Takeover);
         if takeover > own {
-            let testimony = Testimony {
-                takeover,
-                is_from_storage,
-            };
-            self.state
-                .latest
-                .send_modify(|latest| *latest = testimony.max(*latest));
+            let testimony = Testimony { takeover, is_from_storage };
+            self.state.latest.send_modify(|latest| *latest = testimony.max(*latest));
         }
         if self.state.latest.borrow().takeover > own {
             return Err(Mismatch::Superseded);
@@ -184,10 +164,7 @@ mod tests {
     use super::*;
 
     fn process(known: Option<(u8, u64)>, has_data: bool) -> OwnCluster {
-        OwnCluster::new(
-            move || known.map(|(id, number)| (ClusterId([id; 16]), Takeover(number))),
-            has_data,
-        )
+        OwnCluster::new(move || known.map(|(id, number)| (ClusterId([id; 16]), Takeover(number))), has_data)
     }
 
     /// Returns whether the call is admitted.
@@ -215,11 +192,8 @@ mod tests {
             (Some((1, 5)), Some((1, 0)), (false, false, true)),
         ] {
             let (one, other) = (process(caller, true), process(server, true));
-            let found = (
-                call(&one, &other),
-                one.later_takeover().is_some(),
-                other.later_takeover().is_some(),
-            );
+            let found =
+                (call(&one, &other), one.later_takeover().is_some(), other.later_takeover().is_some());
             assert_eq!(found, expected, "{caller:?} calls {server:?}");
         }
     }
@@ -229,10 +203,7 @@ mod tests {
         let [current, old] = [5, 0].map(|number| process(Some((1, number)), true));
         let [proxy, stale] = [(); 2].map(|()| process(Some((1, 0)), false));
         assert_eq!([call(&proxy, &current), call(&proxy, &current)], [false, true]);
-        assert_eq!(
-            [&stale, &proxy, &stale].map(|caller| call(caller, &old)),
-            [true, false, false]
-        );
+        assert_eq!([&stale, &proxy, &stale].map(|caller| call(caller, &old)), [true, false, false]);
         assert!(!proxy.is_refused() && !call(&proxy, &process(Some((2, 0)), true)) && proxy.is_refused());
     }
 

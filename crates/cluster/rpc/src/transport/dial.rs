@@ -65,20 +65,9 @@ impl Dialer {
     }
 
     fn to_storage(address: String, node: Option<NodeName>, cluster: Arc<tls::ClusterTls>) -> Self {
-        let peer = ExpectedPeer {
-            role: Role::Storage,
-            node,
-        };
-        let remote = Remote {
-            address,
-            peer,
-            cluster,
-            book: AddressBook::default(),
-            way: Way::Direct,
-        };
-        Self {
-            target: Target::Tcp(remote),
-        }
+        let peer = ExpectedPeer { role: Role::Storage, node };
+        let remote = Remote { address, peer, cluster, book: AddressBook::default(), way: Way::Direct };
+        Self { target: Target::Tcp(remote) }
     }
 
     /// Calls the node as a process of the cluster of `book`. Also tries the node's addresses in it, and records there
@@ -121,9 +110,7 @@ impl Dialer {
     /// Returns a dialer for a Unix socket.
     #[must_use]
     pub fn unix(path: PathBuf) -> Self {
-        Self {
-            target: Target::Unix { path },
-        }
+        Self { target: Target::Unix { path } }
     }
 
     /// Connects and disconnects again, to report why the peer is unreachable, which a failed call does not.
@@ -166,10 +153,7 @@ impl Dialer {
     }
 
     fn connection(&self, keepalive: Duration, while_idle: bool) -> Connection {
-        InterceptedService::new(
-            self.plain_channel(keepalive, while_idle),
-            AddHeaders(self.own_cluster()),
-        )
+        InterceptedService::new(self.plain_channel(keepalive, while_idle), AddHeaders(self.own_cluster()))
     }
 
     fn plain_channel(&self, keepalive: Duration, while_idle: bool) -> Channel {

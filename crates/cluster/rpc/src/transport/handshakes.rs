@@ -27,12 +27,7 @@ pub(super) struct Handshakes {
 
 impl Handshakes {
     pub(super) fn new(listener: TcpListener, cluster: Arc<tls::ClusterTls>) -> Self {
-        Self {
-            listener,
-            cluster,
-            running: JoinSet::new(),
-            pending: Pending::default(),
-        }
+        Self { listener, cluster, running: JoinSet::new(), pending: Pending::default() }
     }
 
     /// Returns the next connection. Cancel-safe.
@@ -67,11 +62,7 @@ impl Handshakes {
         if let Some((network, oldest)) = self.pending.add(subscriber(from.ip()), task) {
             oldest.abort();
             let reason = "too many pending handshakes";
-            if let Some(times) = self
-                .cluster
-                .handshake_failures()
-                .record(&network.to_string(), reason)
-            {
+            if let Some(times) = self.cluster.handshake_failures().record(&network.to_string(), reason) {
                 tracing::warn!(node = %from, reason, times, "cluster handshake failed");
             }
         }

@@ -58,10 +58,7 @@ impl Services {
     #[must_use]
     pub fn for_members(self, members: Members) -> Self {
         let router = self.routes.into_axum_router().layer(axum::Extension(members));
-        Self {
-            routes: Routes::from(router),
-            shared: self.shared,
-        }
+        Self { routes: Routes::from(router), shared: self.shared }
     }
 }
 
@@ -104,9 +101,7 @@ impl Listener {
             .max_frame_size(super::FRAME_BYTES_MAX)
             .add_routes(routes);
         let incoming = with_backoff(self.incoming()).map(Ok::<_, std::io::Error>);
-        let served = server
-            .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
-            .await;
+        let served = server.serve_with_incoming_shutdown(incoming, stop.cancelled_owned()).await;
         served.map_err(|error| RpcError::Grpc(error.to_string()))
     }
 
@@ -123,10 +118,7 @@ impl Listener {
                 .boxed()
             }
             Self::Unix(listener) => futures::stream::unfold(listener, |listener| async move {
-                let accepted = listener
-                    .accept()
-                    .await
-                    .map(|(socket, _)| Connection::Unix(socket));
+                let accepted = listener.accept().await.map(|(socket, _)| Connection::Unix(socket));
                 Some((accepted, listener))
             })
             .boxed(),

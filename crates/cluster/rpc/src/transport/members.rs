@@ -40,11 +40,7 @@ impl Members {
     /// Creates the member set of a process with the given cluster connections.
     #[must_use]
     pub fn of(own_cluster: OwnCluster, cluster: Option<Arc<tls::ClusterTls>>) -> Self {
-        Self {
-            cluster,
-            own_cluster,
-            ..Self::default()
-        }
+        Self { cluster, own_cluster, ..Self::default() }
     }
 
     /// Sets the names of all storage nodes, as in their certificates. Closes the connections of removed nodes, because
@@ -77,10 +73,7 @@ impl Members {
 
     /// Returns whether the storage node is a member, as far as is known.
     pub(crate) fn contains(&self, name: &str) -> bool {
-        self.names
-            .read()
-            .as_ref()
-            .is_none_or(|names| names.contains(name))
+        self.names.read().as_ref().is_none_or(|names| names.contains(name))
     }
 
     /// Fails if a call with these headers comes from another cluster or history. Another cluster is logged once for each caller.

@@ -71,9 +71,7 @@ impl Remote {
     async fn connect_through(self, detour: Detour, node: String) -> Result<Stream, RpcError> {
         let tunnel = Either::Right(detour.open(node).await?);
         Ok(Coalescing::new(
-            self.cluster
-                .connect(tunnel, &self.address, &self.peer, DIAL_HANDSHAKE_TIMEOUT)
-                .await?,
+            self.cluster.connect(tunnel, &self.address, &self.peer, DIAL_HANDSHAKE_TIMEOUT).await?,
         ))
     }
 
@@ -82,10 +80,8 @@ impl Remote {
         let socket = TcpStream::connect(&address).await?;
         // Otherwise Nagle's algorithm delays small requests.
         socket.set_nodelay(true)?;
-        let stream = self
-            .cluster
-            .connect(Either::Left(socket), &address, &self.peer, DIAL_HANDSHAKE_TIMEOUT)
-            .await?;
+        let stream =
+            self.cluster.connect(Either::Left(socket), &address, &self.peer, DIAL_HANDSHAKE_TIMEOUT).await?;
         if let Some(identity) = stream.peer_identity() {
             self.book.record_reached(identity.node.as_str(), &address);
         }

@@ -21,9 +21,7 @@ pub struct ReplaceableServices {
 impl Default for ReplaceableServices {
     fn default() -> Self {
         let nothing = Services::starting().routes.into_axum_router();
-        Self {
-            current: Arc::new(watch::Sender::new(nothing)),
-        }
+        Self { current: Arc::new(watch::Sender::new(nothing)) }
     }
 }
 
@@ -41,10 +39,7 @@ impl ReplaceableServices {
             let router = current.borrow().clone();
             router.oneshot(request)
         }));
-        Services {
-            routes: Routes::from(router),
-            shared: crate::call::SharedRoutes::default(),
-        }
+        Services { routes: Routes::from(router), shared: crate::call::SharedRoutes::default() }
     }
 }
 
@@ -53,19 +48,12 @@ impl Services {
     #[must_use]
     pub fn starting() -> Self {
         let router = axum::Router::new().fallback(unavailable);
-        Self {
-            routes: Routes::from(router),
-            shared: crate::call::SharedRoutes::default(),
-        }
+        Self { routes: Routes::from(router), shared: crate::call::SharedRoutes::default() }
     }
 }
 
 async fn unavailable(request: http::HeaderMap) -> http::Response<Body> {
     // Encoded so that the client knows that the call had no effect.
     let starting = status(&StoreError::unavailable("the process is starting"));
-    if reads_details(&request) {
-        starting.into_http()
-    } else {
-        without_details(starting).into_http()
-    }
+    if reads_details(&request) { starting.into_http() } else { without_details(starting).into_http() }
 }

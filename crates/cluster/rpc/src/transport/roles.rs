@@ -60,9 +60,9 @@ impl Access {
         self.check_membership(peer)?;
         let (roles, admits_local) = self.roles();
         match &peer.identity {
-            Identity::Certified(identity, _) if !roles.contains(&identity.role) => Err(
-                Status::permission_denied(format!("not permitted for role {}", identity.role)),
-            ),
+            Identity::Certified(identity, _) if !roles.contains(&identity.role) => {
+                Err(Status::permission_denied(format!("not permitted for role {}", identity.role)))
+            }
             Identity::Local(_) if !admits_local => {
                 Err(Status::permission_denied("not permitted over the admin socket"))
             }
@@ -130,11 +130,9 @@ impl Peer {
     /// Returns how the audit log names the process.
     pub(crate) fn actor(&self) -> Actor {
         let (name, via, address) = match &self.identity {
-            Identity::Certified(identity, address) => (
-                format!("{}/{}", identity.role, identity.node.as_str()),
-                Via::Certificate,
-                *address,
-            ),
+            Identity::Certified(identity, address) => {
+                (format!("{}/{}", identity.role, identity.node.as_str()), Via::Certificate, *address)
+            }
             Identity::Local(Some(user)) => (format!("uid {user}"), Via::Socket, None),
             Identity::Local(None) => ("unknown".to_owned(), Via::Socket, None),
         };
@@ -194,10 +192,7 @@ mod tests {
         }
         let mut local = Extensions::new();
         local.insert(Some(Identity::Local(None)));
-        assert_eq!(
-            access.admit(&local, &MetadataMap::new()).is_ok(),
-            allowed.contains(&"local")
-        );
+        assert_eq!(access.admit(&local, &MetadataMap::new()).is_ok(), allowed.contains(&"local"));
         assert!(
             access.admit(&Extensions::new(), &MetadataMap::new()).is_err(),
             "a connection without identity"

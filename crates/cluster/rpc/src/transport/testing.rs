@@ -20,23 +20,14 @@ pub(super) fn process(directory: &Path, identity: &str) -> Arc<tls::ClusterTls> 
     let identity: PeerIdentity = identity.parse().expect("an identity");
     let own = authority.role_certificate(&identity, now);
     let own = own.expect("a certificate").files;
-    let files = ClusterFiles {
-        authorities: authority.certificate_path(),
-        chain: own.chain,
-        key: own.key,
-    };
+    let files = ClusterFiles { authorities: authority.certificate_path(), chain: own.chain, key: own.key };
     Arc::new(tls::ClusterTls::load(files, Clock::fixed(now)).expect("valid files"))
 }
 
 /// Performs the client side of a handshake with a storage node.
 pub(super) async fn call(caller: &tls::ClusterTls, socket: DuplexStream) -> End {
-    let anyone = ExpectedPeer {
-        role: Role::Storage,
-        node: None,
-    };
-    caller
-        .connect(socket, "there:7700", &anyone, remote::DIAL_HANDSHAKE_TIMEOUT)
-        .await
+    let anyone = ExpectedPeer { role: Role::Storage, node: None };
+    caller.connect(socket, "there:7700", &anyone, remote::DIAL_HANDSHAKE_TIMEOUT).await
 }
 
 /// Performs the server side of a handshake.

@@ -31,10 +31,7 @@ pub(super) fn add_trace_context(headers: &mut MetadataMap) {
 
 /// Returns the current span's trace context, for a multiplexed call.
 pub(crate) fn current_trace_context() -> HashMap<String, String> {
-    traceparent()
-        .map(|text| (TRACEPARENT.to_owned(), text))
-        .into_iter()
-        .collect()
+    traceparent().map(|text| (TRACEPARENT.to_owned(), text)).into_iter().collect()
 }
 
 /// Returns the span of an incoming call, as a child of the caller's span.
@@ -58,11 +55,7 @@ pub(crate) fn record_refusal(status: &Status) {
     span.record("rpc.response.status_code", tracing::field::debug(status.code()));
     let error = store_error(status);
     let error_type = match error.kind() {
-        _ if matches!(
-            error,
-            StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }
-        ) =>
-        {
+        _ if matches!(error, StoreError::NotLeader { .. } | StoreError::WrongGroup { .. }) => {
             return;
         }
         ErrorKind::Client => return,
@@ -77,9 +70,7 @@ pub(crate) fn awaiting_caller<S: Stream + Unpin>(mut frames: S) -> impl Stream<I
     let mut wait = None;
     futures::stream::poll_fn(move |context| {
         let polled = frames.poll_next_unpin(context);
-        wait = polled
-            .is_pending()
-            .then(|| wait.take().unwrap_or_else(trace_context::client_wait));
+        wait = polled.is_pending().then(|| wait.take().unwrap_or_else(trace_context::client_wait));
         polled
     })
 }

@@ -26,14 +26,8 @@ impl<'a> Font<'a> {
         let descendant = first(b"DescendantFonts").and_then(|descendant| descendant.as_dict().ok());
         let mut widths = Widths::new();
         let default_width = if let Some(descendant) = descendant {
-            add_composite_widths(
-                document,
-                array(descendant, b"W").map_or(&[], Vec::as_slice),
-                &mut widths,
-            );
-            lookup(document, descendant, &[b"DW"])
-                .and_then(number)
-                .unwrap_or(1000.0)
+            add_composite_widths(document, array(descendant, b"W").map_or(&[], Vec::as_slice), &mut widths);
+            lookup(document, descendant, &[b"DW"]).and_then(number).unwrap_or(1000.0)
         } else {
             let first_code = lookup(document, font, &[b"FirstChar"]).and_then(|code| code.as_i64().ok());
             let listed = array(font, b"Widths").map_or(&[][..], Vec::as_slice);
@@ -45,10 +39,7 @@ impl<'a> Font<'a> {
         let is_guess =
             |encoding: &Encoding<'_>| is_composite && matches!(encoding, Encoding::OneByteEncoding(_));
         Self {
-            encoding: font
-                .get_font_encoding(document)
-                .ok()
-                .filter(|encoding| !is_guess(encoding)),
+            encoding: font.get_font_encoding(document).ok().filter(|encoding| !is_guess(encoding)),
             is_composite,
             widths,
             default_width,
@@ -67,10 +58,7 @@ impl<'a> Font<'a> {
     }
 
     pub(super) fn text(&self, code: &[u8]) -> String {
-        let text = self
-            .encoding
-            .as_ref()
-            .and_then(|encoding| encoding.bytes_to_string(code).ok());
+        let text = self.encoding.as_ref().and_then(|encoding| encoding.bytes_to_string(code).ok());
         text.unwrap_or_default()
     }
 

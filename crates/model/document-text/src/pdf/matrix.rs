@@ -11,10 +11,7 @@ impl Matrix {
 
     /// Returns the matrix of six numbers, and the identity for anything else.
     pub(super) fn of(numbers: &[Object]) -> Self {
-        let numbers: Vec<f32> = numbers
-            .iter()
-            .filter_map(|number| number.as_float().ok())
-            .collect();
+        let numbers: Vec<f32> = numbers.iter().filter_map(|number| number.as_float().ok()).collect();
         numbers.try_into().map_or(Self::IDENTITY, Self)
     }
 

@@ -89,23 +89,13 @@ impl BodyPart {
             PartKind::Leaf => (None, PARAMETERS_AT, FIELDS_END + 1 + usize::from(main == b"text")),
         };
         // If its boundary never occurs, a multipart's text would otherwise be in no part.
-        let (main, sub) = if part.is_undivided(index) {
-            (&b"text"[..], &b"plain"[..])
-        } else {
-            (main, sub)
-        };
+        let (main, sub) = if part.is_undivided(index) { (&b"text"[..], &b"plain"[..]) } else { (main, sub) };
         let children = children.filter(|_| !part.is_undivided(index));
         let value = |at: usize| values.get(at).copied().unwrap_or_default();
         let disposition = list(value(extension));
         let languages = value(extension + 1);
-        let languages: Vec<_> = list(languages)
-            .into_iter()
-            .chain([languages])
-            .filter_map(text)
-            .collect();
-        let file_name = disposition
-            .get(1)
-            .and_then(|parameters| parameter(parameters, "filename"));
+        let languages: Vec<_> = list(languages).into_iter().chain([languages]).filter_map(text).collect();
+        let file_name = disposition.get(1).and_then(|parameters| parameter(parameters, "filename"));
         let charset = Some(decode(b"", part.charset())).filter(|charset| !charset.is_empty());
         let cid = text(value(ID_AT)).filter(|_| part.kind() != PartKind::Multipart);
         Some(Self {
@@ -142,11 +132,7 @@ impl BodyPart {
     /// Sorts the parts of a message into its lists.
     pub fn lists(&self) -> BodyLists<'_> {
         let mut lists = BodyLists::default();
-        let outermost = Surroundings {
-            is_in_alternative: false,
-            feeds_text: true,
-            feeds_html: true,
-        };
+        let outermost = Surroundings { is_in_alternative: false, feeds_text: true, feeds_html: true };
         lists.add(std::slice::from_ref(self), "multipart/mixed", outermost);
         lists
     }
@@ -163,9 +149,7 @@ impl BodyPart {
     }
 
     fn is_media(&self) -> bool {
-        ["image/", "audio/", "video/"]
-            .iter()
-            .any(|main| self.media_type.starts_with(main))
+        ["image/", "audio/", "video/"].iter().any(|main| self.media_type.starts_with(main))
     }
 
     /// Returns whether the part at this position of a multipart is shown instead of attached.
@@ -186,14 +170,7 @@ impl<'a> BodyLists<'a> {
             let media_type = part.media_type.as_str();
             if let Some(children) = &part.children {
                 let is_in_alternative = around.is_in_alternative || media_type == "multipart/alternative";
-                self.add(
-                    children,
-                    media_type,
-                    Surroundings {
-                        is_in_alternative,
-                        ..around
-                    },
-                );
+                self.add(children, media_type, Surroundings { is_in_alternative, ..around });
             } else if !part.is_inline(position, parent) {
                 self.attachments.push(part);
             } else if is_alternative {
@@ -209,8 +186,7 @@ impl<'a> BodyLists<'a> {
                 self.html.extend(around.feeds_html.then_some(part));
                 let feeds = u8::from(around.feeds_text) + u8::from(around.feeds_html);
                 // A part that neither list takes must not vanish.
-                self.attachments
-                    .extend((feeds == 0 || (feeds == 1 && part.is_media())).then_some(part));
+                self.attachments.extend((feeds == 0 || (feeds == 1 && part.is_media())).then_some(part));
             }
         }
         // An alternative with only one form is shown whichever is preferred.
@@ -236,9 +212,7 @@ fn estimate(part: &PartRef<'_>) -> u32 {
 /// Returns the values of a parenthesised list; none for anything else.
 fn list(value: &[u8]) -> Vec<&[u8]> {
     let inner = value.strip_prefix(b"(").and_then(|rest| rest.strip_suffix(b")"));
-    Values(inner.unwrap_or_default())
-        .take_while(|value| !value.is_empty())
-        .collect()
+    Values(inner.unwrap_or_default()).take_while(|value| !value.is_empty()).collect()
 }
 
 /// Returns the bytes of a quoted string or a literal.
@@ -248,9 +222,7 @@ fn string(value: &[u8]) -> Option<Vec<u8>> {
     }
     let mut quoted = value.strip_prefix(b"\"")?.strip_suffix(b"\"")?.iter().copied();
     let unescaped = std::iter::from_fn(|| {
-        quoted
-            .next()
-            .and_then(|byte| if byte == b'\\' { quoted.next() } else { Some(byte) })
+        quoted.next().and_then(|byte| if byte == b'\\' { quoted.next() } else { Some(byte) })
     });
     Some(unescaped.collect())
 }

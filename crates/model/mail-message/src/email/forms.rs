@@ -32,10 +32,7 @@ impl HeaderField<'_> {
     /// Returns everything after the colon, without the final line ending and any NUL.
     pub fn as_raw(&self) -> String {
         let raw = cut_line_ending(self.0.raw);
-        let value = raw
-            .iter()
-            .position(|byte| *byte == b':')
-            .and_then(|colon| raw.get(colon + 1..));
+        let value = raw.iter().position(|byte| *byte == b':').and_then(|colon| raw.get(colon + 1..));
         String::from_utf8_lossy(value.unwrap_or_default()).replace('\0', "")
     }
 
@@ -50,10 +47,7 @@ impl HeaderField<'_> {
         let mut groups = Vec::<AddressGroup>::new();
         let mut is_open = false;
         parse_typed_addresses(self.0.body, &mut list);
-        let group = |name| AddressGroup {
-            name,
-            addresses: Vec::new(),
-        };
+        let group = |name| AddressGroup { name, addresses: Vec::new() };
         for address in list {
             match address {
                 Address::GroupStart(name) => {
@@ -68,10 +62,7 @@ impl HeaderField<'_> {
                     if !std::mem::replace(&mut is_open, true) {
                         groups.push(group(None));
                     }
-                    groups
-                        .last_mut()
-                        .into_iter()
-                        .for_each(|group| group.addresses.push(address.clone()));
+                    groups.last_mut().into_iter().for_each(|group| group.addresses.push(address.clone()));
                 }
             }
         }
@@ -80,10 +71,7 @@ impl HeaderField<'_> {
 
     /// Returns the addresses without their groups.
     pub fn as_addresses(&self) -> Vec<EmailAddress> {
-        self.as_groups()
-            .into_iter()
-            .flat_map(|group| group.addresses)
-            .collect()
+        self.as_groups().into_iter().flat_map(|group| group.addresses).collect()
     }
 
     /// Returns the message identifiers without their brackets; `None` if there is none.
@@ -102,11 +90,7 @@ impl HeaderField<'_> {
         let mut urls = Vec::new();
         let mut open = None::<String>;
         let mut depth = 0_usize;
-        for character in self
-            .as_raw()
-            .chars()
-            .filter(|character| !character.is_whitespace())
-        {
+        for character in self.as_raw().chars().filter(|character| !character.is_whitespace()) {
             match (&mut open, character) {
                 (Some(_), '>') => urls.extend(open.take()),
                 (Some(url), other) => url.push(other),
@@ -122,9 +106,7 @@ impl HeaderField<'_> {
 
 /// Returns text in NFC, without the control characters that encoded words can hold.
 pub(super) fn normal_text(text: &str) -> String {
-    text.nfc()
-        .filter(|character| !character.is_control() || *character == '\t')
-        .collect()
+    text.nfc().filter(|character| !character.is_control() || *character == '\t').collect()
 }
 
 fn display_name(raw: &[u8]) -> Option<String> {

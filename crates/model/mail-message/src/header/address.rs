@@ -54,24 +54,14 @@ type Step = Result<Flow, Malformed>;
 /// A malformed element is kept as far as it was parsed and ends the list, because the start of the next element is
 /// unknown.
 pub(crate) fn parse_addresses(body: &[u8], list: &mut Vec<Address>) {
-    let mut parser = Parser {
-        lexer: Lexer::new(body),
-        list,
-        recovers: false,
-        reread_bytes: 0,
-    };
+    let mut parser = Parser { lexer: Lexer::new(body), list, recovers: false, reread_bytes: 0 };
     parser.address_list();
 }
 
 /// Like [`parse_addresses`], but for lists as people type them. A semicolon separates like a comma, and a malformed address in
 /// angle brackets becomes a local part, after which the list continues. Summaries cannot use this, because stored ones would differ.
 pub(crate) fn parse_typed_addresses(body: &[u8], list: &mut Vec<Address>) {
-    let mut parser = Parser {
-        lexer: Lexer::new(body),
-        list,
-        recovers: true,
-        reread_bytes: 0,
-    };
+    let mut parser = Parser { lexer: Lexer::new(body), list, recovers: true, reread_bytes: 0 };
     parser.address_list();
 }
 
@@ -150,11 +140,7 @@ impl<'a> Parser<'a, '_> {
                 }
             }
         }
-        if self.lexer.eat(b';') {
-            self.space().unwrap_or(Flow::End)
-        } else {
-            Flow::More
-        }
+        if self.lexer.eat(b';') { self.space().unwrap_or(Flow::End) } else { Flow::More }
     }
 
     /// `mailbox = name-addr / addr-spec` (RFC 5322 §3.4)
@@ -203,11 +189,7 @@ impl<'a> Parser<'a, '_> {
             // Only an address can follow "<", so keep what was parsed.
             Err(Malformed) => {
                 mailbox.domain = BROKEN_DOMAIN.to_vec();
-                Ok(if self.lexer.is_at_end() {
-                    Flow::End
-                } else {
-                    Flow::More
-                })
+                Ok(if self.lexer.is_at_end() { Flow::End } else { Flow::More })
             }
         }
     }
@@ -220,10 +202,7 @@ impl<'a> Parser<'a, '_> {
             return None;
         }
         self.lexer = Lexer::new(address);
-        *mailbox = Mailbox {
-            name: Some(unescape(name)),
-            ..Mailbox::default()
-        };
+        *mailbox = Mailbox { name: Some(unescape(name)), ..Mailbox::default() };
         Some(self.name_addr(mailbox))
     }
 

@@ -24,9 +24,7 @@ impl SentDate {
     ///
     /// SENTBEFORE, SENTON and SENTSINCE compare it, disregarding time and zone (RFC 3501 §6.4.4).
     pub fn local_day(self) -> i64 {
-        self.unix_seconds
-            .saturating_add(i64::from(self.offset_minutes) * 60)
-            .div_euclid(86_400)
+        self.unix_seconds.saturating_add(i64::from(self.offset_minutes) * 60).div_euclid(86_400)
     }
 }
 
@@ -54,10 +52,7 @@ pub(crate) fn parse_date(body: &[u8]) -> Option<SentDate> {
     let seconds = time.map_or(Some(0), time_of_day)?;
     let offset_minutes = words.next().map_or(0, zone);
     let local = days * 86_400 + seconds;
-    Some(SentDate {
-        unix_seconds: local - i64::from(offset_minutes) * 60,
-        offset_minutes,
-    })
+    Some(SentDate { unix_seconds: local - i64::from(offset_minutes) * 60, offset_minutes })
 }
 
 /// Splits at white space, commas and comments; at most the words that a date can have.
@@ -83,9 +78,8 @@ fn words(body: &[u8]) -> Vec<&str> {
 }
 
 fn month(word: &str) -> Option<i64> {
-    const NAMES: [&str; 12] = [
-        "jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec",
-    ];
+    const NAMES: [&str; 12] =
+        ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
     let start = word.get(..3)?;
     let at = NAMES.iter().position(|name| start.eq_ignore_ascii_case(name))?;
     i64::try_from(at).ok().map(|at| at + 1)
@@ -141,11 +135,7 @@ fn numeric_zone(word: &str) -> Option<i16> {
 
 /// Counts days from 1970-01-01 in the Gregorian calendar, or returns `None` if the date does not exist.
 fn days_since_1970(year: i64, month: i64, day: i64) -> Option<i64> {
-    let date = Date::new(
-        year.try_into().ok()?,
-        month.try_into().ok()?,
-        day.try_into().ok()?,
-    )?;
+    let date = Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?)?;
     // Stored summaries have dates of the year 0 one day late, and all versions must compute the same summary.
     Some(date.days_since_epoch() + i64::from(year == 0))
 }
@@ -163,11 +153,7 @@ mod tests {
     fn local_day_of_a_damaged_summary_does_not_overflow() {
         for (unix_seconds, offset_minutes) in [(i64::MAX, 1), (i64::MIN, -1)] {
             assert_eq!(
-                SentDate {
-                    unix_seconds,
-                    offset_minutes
-                }
-                .local_day(),
+                SentDate { unix_seconds, offset_minutes }.local_day(),
                 unix_seconds.div_euclid(86_400)
             );
         }

@@ -88,33 +88,22 @@ struct Output<'a> {
 
 impl<'a> Output<'a> {
     fn plain(&mut self, bytes: &[u8]) {
-        let is_gap = bytes
-            .iter()
-            .all(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'));
+        let is_gap = bytes.iter().all(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'));
         if is_gap && self.pending.is_some() {
             // Trailing white space after the last word is dropped too; it is invisible anyway.
             return;
         }
         self.flush();
-        let charset: &[u8] = if is_raw_iso_2022(bytes) {
-            b"iso-2022-jp"
-        } else {
-            b""
-        };
+        let charset: &[u8] = if is_raw_iso_2022(bytes) { b"iso-2022-jp" } else { b"" };
         decode_into(charset, bytes, &mut self.text);
     }
 
     fn word(&mut self, word: &Word<'a>) {
-        if self
-            .pending
-            .as_ref()
-            .is_some_and(|(charset, _)| !charset.eq_ignore_ascii_case(word.charset))
-        {
+        if self.pending.as_ref().is_some_and(|(charset, _)| !charset.eq_ignore_ascii_case(word.charset)) {
             self.flush();
         }
-        let (_, decoder) = self
-            .pending
-            .get_or_insert_with(|| (word.charset, CharsetDecoder::new(word.charset)));
+        let (_, decoder) =
+            self.pending.get_or_insert_with(|| (word.charset, CharsetDecoder::new(word.charset)));
         decoder.push_word(&word.bytes, &mut self.text);
     }
 
@@ -152,34 +141,13 @@ mod tests {
 
     #[test]
     fn adjacent_words_in_stateful_charsets_are_joined() {
-        check(
-            "=?ISO-2022-JP?B?GyRCMnE1RCROGyhC?= =?ISO-2022-JP?B?GyRCNUQ7dk8/GyhC?=",
-            "会議の議事録",
-        );
-        check(
-            "=?iso-2022-kr?B?GyQpQw5IOEBHDw==?= =?iso-2022-kr?B?GyQpQw43Tw8=?=",
-            "회의록",
-        );
-        check(
-            "=?hz-gb-2312?B?fns7YVJpfn0=?= =?hz-gb-2312?B?fns8R0I8fn0=?=",
-            "会议记录",
-        );
-        check(
-            "=?utf-7?B?K1R4cUxjREJ1LQ==?= =?utf-7?B?K2kzQk9pNU15LQ==?=",
-            "会議の議事録",
-        );
-        check(
-            "=?utf-16?B?//4aT3CLbjA=?= =?utf-16?B?//5wi4tOMpM=?=",
-            "会議の議事録",
-        );
-        check(
-            "=?utf-8?B?77u/5Lya6K2w44Gu?= =?utf-8?B?77u/6K2w5LqL6Yyy?=",
-            "会議の議事録",
-        );
-        check(
-            "=?iso-2022-cn?B?GyQpQQ47YVJpDw==?= =?iso-2022-cn?B?GyQpQQ48R0I8Dw==?=",
-            "会议记录",
-        );
+        check("=?ISO-2022-JP?B?GyRCMnE1RCROGyhC?= =?ISO-2022-JP?B?GyRCNUQ7dk8/GyhC?=", "会議の議事録");
+        check("=?iso-2022-kr?B?GyQpQw5IOEBHDw==?= =?iso-2022-kr?B?GyQpQw43Tw8=?=", "회의록");
+        check("=?hz-gb-2312?B?fns7YVJpfn0=?= =?hz-gb-2312?B?fns8R0I8fn0=?=", "会议记录");
+        check("=?utf-7?B?K1R4cUxjREJ1LQ==?= =?utf-7?B?K2kzQk9pNU15LQ==?=", "会議の議事録");
+        check("=?utf-16?B?//4aT3CLbjA=?= =?utf-16?B?//5wi4tOMpM=?=", "会議の議事録");
+        check("=?utf-8?B?77u/5Lya6K2w44Gu?= =?utf-8?B?77u/6K2w5LqL6Yyy?=", "会議の議事録");
+        check("=?iso-2022-cn?B?GyQpQQ47YVJpDw==?= =?iso-2022-cn?B?GyQpQQ48R0I8Dw==?=", "会议记录");
         check("=?utf-7?Q?caf+AOk?= =?utf-7?Q?+AOk?= =?utf-7?Q?s?=", "caféés");
         check("=?utf-7?Q?caf+AOk?= =?utf-7?Q?teria_x?=", "caféteria x");
         check("=?utf-7?Q?+ZeVnLIqe?= =?utf-7?Q?+ZeVnLIqe-?=", "日本語日本語");

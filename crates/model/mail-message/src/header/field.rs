@@ -112,11 +112,7 @@ fn split(raw: &[u8]) -> Field<'_> {
             body: cut_line_ending(raw.get(colon + 1..).unwrap_or_default()),
             raw,
         },
-        None => Field {
-            name: b"",
-            body: cut_line_ending(raw),
-            raw,
-        },
+        None => Field { name: b"", body: cut_line_ending(raw), raw },
     }
 }
 
@@ -138,20 +134,13 @@ pub(crate) fn cut_line_ending(bytes: &[u8]) -> &[u8] {
 
 /// Trims leading spaces, tabs and line endings.
 pub(crate) fn trim_start(bytes: &[u8]) -> &[u8] {
-    let skipped = bytes
-        .iter()
-        .take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'))
-        .count();
+    let skipped = bytes.iter().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).count();
     bytes.get(skipped..).unwrap_or_default()
 }
 
 /// Trims trailing spaces, tabs and line endings.
 pub(crate) fn trim_end(bytes: &[u8]) -> &[u8] {
-    let cut = bytes
-        .iter()
-        .rev()
-        .take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'))
-        .count();
+    let cut = bytes.iter().rev().take_while(|byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n')).count();
     bytes.get(..bytes.len() - cut).unwrap_or_default()
 }
 
@@ -190,10 +179,7 @@ mod tests {
 
     #[test]
     fn fields_are_unfolded() {
-        check(
-            b"A: b\r\n c\r\n\td\r\nE :f\r\n\r\nbody: no",
-            &[("A", "b c\td"), ("E", "f")],
-        );
+        check(b"A: b\r\n c\r\n\td\r\nE :f\r\n\r\nbody: no", &[("A", "b c\td"), ("E", "f")]);
         check(b"A:\r\n b\nC: d", &[("A", "b"), ("C", "d")]);
     }
 

@@ -49,11 +49,7 @@ mod tests {
 
     #[test]
     fn listed_fields_keep_their_order_and_folding() {
-        check(
-            FieldSelection::Listed,
-            &["to", "FROM"],
-            "From: a\r\nTo: b,\r\n c\r\nTO: d\r\n\r\n",
-        );
+        check(FieldSelection::Listed, &["to", "FROM"], "From: a\r\nTo: b,\r\n c\r\nTO: d\r\n\r\n");
         check(FieldSelection::Listed, &["none"], "\r\n");
     }
 

@@ -17,10 +17,7 @@ pub(crate) struct Lexer<'a> {
 
 impl<'a> Lexer<'a> {
     pub fn new(body: &'a [u8]) -> Self {
-        Self {
-            rest: body,
-            comment: None,
-        }
+        Self { rest: body, comment: None }
     }
 
     pub fn peek(&self) -> Option<u8> {
@@ -198,10 +195,7 @@ mod tests {
     #[test]
     fn quoted_strings_lose_quoting_and_folding() {
         let mut out = Vec::new();
-        assert_eq!(
-            Lexer::new(b"\"a \\\"b\\\\\r\n c\" d").quoted_string(&mut out),
-            Ok(())
-        );
+        assert_eq!(Lexer::new(b"\"a \\\"b\\\\\r\n c\" d").quoted_string(&mut out), Ok(()));
         assert_eq!(out, b"a \"b\\ c");
         assert_eq!(Lexer::new(b"\"open").quoted_string(&mut out), Err(Malformed));
     }

@@ -49,9 +49,8 @@ mod tests {
     use super::*;
 
     fn check(body: &str, expected: &[&str]) {
-        let found: Vec<String> = message_ids(body.as_bytes())
-            .map(|id| String::from_utf8_lossy(&id).into_owned())
-            .collect();
+        let found: Vec<String> =
+            message_ids(body.as_bytes()).map(|id| String::from_utf8_lossy(&id).into_owned()).collect();
         assert_eq!(found, expected);
     }
 
@@ -59,10 +58,7 @@ mod tests {
     fn identifiers_are_normalised() {
         check("<a@b> <c@d>", &["a@b", "c@d"]);
         // The example of RFC 5256 §3.
-        check(
-            "<\"01KF8JCEOCBS0045PS\"@xxx.yyy.com>",
-            &["01KF8JCEOCBS0045PS@xxx.yyy.com"],
-        );
+        check("<\"01KF8JCEOCBS0045PS\"@xxx.yyy.com>", &["01KF8JCEOCBS0045PS@xxx.yyy.com"]);
         check("<a\r\n @b>", &["a@b"]);
     }
 

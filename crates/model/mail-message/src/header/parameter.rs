@@ -30,25 +30,17 @@ fn percent_decode(value: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(value.len());
     let mut rest = value;
     while let Some((&byte, behind)) = rest.split_first() {
-        let octet = behind
-            .get(..2)
-            .and_then(|digits| std::str::from_utf8(digits).ok());
-        let octet = octet
-            .filter(|_| byte == b'%')
-            .and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        let octet = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+        let octet = octet.filter(|_| byte == b'%').and_then(|digits| u8::from_str_radix(digits, 16).ok());
         out.push(octet.unwrap_or(byte));
-        rest = behind
-            .get(if octet.is_some() { 2 } else { 0 }..)
-            .unwrap_or_default();
+        rest = behind.get(if octet.is_some() { 2 } else { 0 }..).unwrap_or_default();
     }
     out
 }
 
 /// Returns the value of the first parameter with this name.
 pub(crate) fn parameter<'p>(parameters: &'p [Parameter], name: &str) -> Option<&'p [u8]> {
-    let found = parameters
-        .iter()
-        .find(|p| p.name.eq_ignore_ascii_case(name.as_bytes()));
+    let found = parameters.iter().find(|p| p.name.eq_ignore_ascii_case(name.as_bytes()));
     found.map(|p| p.value.as_slice())
 }
 
@@ -113,12 +105,7 @@ fn value(name: &[u8], lexer: &mut Lexer<'_>) -> Option<Vec<u8>> {
     }
     let mut value = Vec::new();
     let len = bare_len(name, lexer.rest());
-    value.extend(
-        lexer
-            .take(len)
-            .iter()
-            .filter(|byte| !matches!(byte, b'\r' | b'\n')),
-    );
+    value.extend(lexer.take(len).iter().filter(|byte| !matches!(byte, b'\r' | b'\n')));
     Some(value)
 }
 
@@ -163,9 +150,7 @@ fn without_comment(text: &[u8], meant: &[u8]) -> usize {
         let close = memchr::memchr(b')', text.get(*open..).unwrap_or_default());
         close.is_some_and(|close| open + close + 1 >= meant.len())
     });
-    comment.map_or(meant.len(), |open| {
-        trim_end(meant.get(..open).unwrap_or_default()).len()
-    })
+    comment.map_or(meant.len(), |open| trim_end(meant.get(..open).unwrap_or_default()).len())
 }
 
 fn until(text: &[u8], is_end: impl Fn(u8) -> bool) -> &[u8] {
@@ -197,27 +182,16 @@ impl Section {
             None => (rest, rest.is_empty()),
         };
         let plain = digits.len() <= DIGITS_MAX && digits.iter().all(u8::is_ascii_digit);
-        let number = plain.then(|| {
-            digits
-                .iter()
-                .fold(0, |sum, digit| sum * 10 + usize::from(digit - b'0'))
-        })?;
-        Some(Self {
-            base: base.to_vec(),
-            number,
-            is_extended,
-            value: parameter.value.clone(),
-        })
+        let number =
+            plain.then(|| digits.iter().fold(0, |sum, digit| sum * 10 + usize::from(digit - b'0')))?;
+        Some(Self { base: base.to_vec(), number, is_extended, value: parameter.value.clone() })
     }
 
     /// Turns the section back into the parameter that it came from.
     fn apart(self) -> Parameter {
         let star = if self.is_extended { "*" } else { "" };
         let name = [self.base.as_slice(), format!("*{}{star}", self.number).as_bytes()].concat();
-        Parameter {
-            name,
-            value: self.value,
-        }
+        Parameter { name, value: self.value }
     }
 }
 
@@ -229,11 +203,9 @@ fn join_sections(mut sections: Vec<Section>, out: &mut Vec<Parameter>) {
     let mut rest = sections.into_iter().peekable();
     while let Some(first) = rest.next() {
         let mut group = vec![first];
-        while let Some(next) = rest.next_if(|next| {
-            group
-                .first()
-                .is_some_and(|first| first.base.eq_ignore_ascii_case(&next.base))
-        }) {
+        while let Some(next) = rest
+            .next_if(|next| group.first().is_some_and(|first| first.base.eq_ignore_ascii_case(&next.base)))
+        {
             group.push(next);
         }
         if group.iter().enumerate().all(|(at, section)| at == section.number) {
@@ -293,87 +265,43 @@ mod tests {
 
     #[test]
     fn plain_parameters() {
-        check(
-            "; a=b; c=\"d; e\" (comment); f=",
-            &[("a", "b"), ("c", "d; e"), ("f", "")],
-        );
+        check("; a=b; c=\"d; e\" (comment); f=", &[("a", "b"), ("c", "d; e"), ("f", "")]);
         check("; junk; a=b; ???; c=d;", &[("a", "b"), ("c", "d")]);
     }
 
     /// RFC 2045 §5.1 requires quotes around all of these.
     #[test]
     fn unquoted_values_are_parsed_whole() {
-        for value in [
-            "=_mf00",
-            "----=_Part_0_1.2",
-            "a:b",
-            "a/b?c",
-            "<x>",
-            "@x",
-            "[x]",
-            "a(x)b",
-            "a,b",
-        ] {
-            check(
-                &format!("; boundary={value}; c=d"),
-                &[("boundary", value), ("c", "d")],
-            );
+        for value in ["=_mf00", "----=_Part_0_1.2", "a:b", "a/b?c", "<x>", "@x", "[x]", "a(x)b", "a,b"] {
+            check(&format!("; boundary={value}; c=d"), &[("boundary", value), ("c", "d")]);
             check(&format!("; boundary={value} (x)"), &[("boundary", value)]);
         }
         check("; boundary=a(x)", &[("boundary", "a")]);
         check("; boundary=a(x y); c=d", &[("boundary", "a"), ("c", "d")]);
         check("; boundary=a(x; c=d", &[("boundary", "a(x"), ("c", "d")]);
         check("; boundary=\"=_b; c=d", &[("boundary", "=_b"), ("c", "d")]);
-        check(
-            "; type=text/html start=<a@b>",
-            &[("type", "text/html"), ("start", "<a@b>")],
-        );
+        check("; type=text/html start=<a@b>", &[("type", "text/html"), ("start", "<a@b>")]);
     }
 
     #[test]
     fn unquoted_file_names_keep_all_words() {
-        for name in [
-            "a/b.pdf",
-            "report(1).pdf",
-            "my report (1) new.pdf",
-            "a=b.txt",
-            "=?utf-8?Q?a?=",
-        ] {
+        for name in ["a/b.pdf", "report(1).pdf", "my report (1) new.pdf", "a=b.txt", "=?utf-8?Q?a?="] {
             check(&format!("; name={name}; x=y"), &[("name", name), ("x", "y")]);
-            check(
-                &format!("; filename={name} size=1"),
-                &[("filename", name), ("size", "1")],
-            );
+            check(&format!("; filename={name} size=1"), &[("filename", name), ("size", "1")]);
         }
         check("; name=my\r\n report.pdf (x)", &[("name", "my report.pdf")]);
     }
 
     #[test]
     fn charset_ends_at_first_invalid_character() {
-        for odd in [
-            "utf-8,",
-            "utf-8/",
-            "utf-8 junk",
-            "utf-8(x)",
-            "\"utf-8",
-            "\"utf-8\"junk",
-        ] {
-            check(
-                &format!("; charset={odd}; x=y"),
-                &[("charset", "utf-8"), ("x", "y")],
-            );
+        for odd in ["utf-8,", "utf-8/", "utf-8 junk", "utf-8(x)", "\"utf-8", "\"utf-8\"junk"] {
+            check(&format!("; charset={odd}; x=y"), &[("charset", "utf-8"), ("x", "y")]);
         }
     }
 
     #[test]
     fn missing_or_extra_semicolons_are_tolerated() {
-        for body in [
-            "; a=b c=d",
-            ";; a=b;;c=d; ;",
-            "; a=\"b\"c=d",
-            "; a=b\r\n\tc=d;",
-            " a=b ;c=d",
-        ] {
+        for body in ["; a=b c=d", ";; a=b;;c=d; ;", "; a=\"b\"c=d", "; a=b\r\n\tc=d;", " a=b ;c=d"] {
             check(body, &[("a", "b"), ("c", "d")]);
         }
     }
@@ -381,29 +309,20 @@ mod tests {
     #[test]
     fn continuations_are_joined() {
         check("; f*1=b; f*0=a", &[("f", "ab")]);
-        check(
-            "; f*0*=utf-8''a%20; f*1=\"b c\"; x=y",
-            &[("x", "y"), ("f*", "utf-8''a%20b c")],
-        );
+        check("; f*0*=utf-8''a%20; f*1=\"b c\"; x=y", &[("x", "y"), ("f*", "utf-8''a%20b c")]);
         check("; f*=utf-8''x", &[("f*", "utf-8''x")]);
     }
 
     #[test]
     fn incomplete_continuations_stay_apart() {
-        check(
-            "; f*0=a; f*2*=c; g*0=d",
-            &[("f*0", "a"), ("f*2*", "c"), ("g", "d")],
-        );
+        check("; f*0=a; f*2*=c; g*0=d", &[("f*0", "a"), ("f*2*", "c"), ("g", "d")]);
         check("; f*=a; f*0=b", &[("f*0*", "a"), ("f*0", "b")]);
     }
 
     #[test]
     fn parameters_are_capped() {
         let many = "; a*1=b".repeat(50_000);
-        assert_eq!(
-            parse_parameters(&mut Lexer::new(many.as_bytes())).len(),
-            PARAMETERS_MAX
-        );
+        assert_eq!(parse_parameters(&mut Lexer::new(many.as_bytes())).len(), PARAMETERS_MAX);
         let junk = ";;;(".repeat(50_000);
         assert!(parse_parameters(&mut Lexer::new(junk.as_bytes())).is_empty());
     }

@@ -28,11 +28,7 @@ pub fn encode_binary(message: &[u8]) -> Option<Vec<u8>> {
         out.extend_from_slice(message.get(copied..index(part.header().start()))?);
         out.extend_from_slice(b"Content-Transfer-Encoding: base64\r\n");
         let header = part.header().of(message);
-        out.extend(filter_fields(
-            header,
-            FieldSelection::NotListed,
-            &["Content-Transfer-Encoding"],
-        ));
+        out.extend(filter_fields(header, FieldSelection::NotListed, &["Content-Transfer-Encoding"]));
         for line in body.chunks(LINE_BYTES) {
             out.extend_from_slice(STANDARD.encode(line).as_bytes());
             out.extend_from_slice(b"\r\n");
@@ -49,10 +45,7 @@ mod tests {
 
     fn check(message: &str, expected: Option<&str>) {
         let encoded = encode_binary(message.as_bytes());
-        assert_eq!(
-            encoded.as_deref().map(String::from_utf8_lossy).as_deref(),
-            expected
-        );
+        assert_eq!(encoded.as_deref().map(String::from_utf8_lossy).as_deref(), expected);
     }
 
     #[test]

@@ -88,31 +88,19 @@ impl<'a> Writer<'a> {
                 space(self.out);
                 let header = inner.map(|inner| inner.header).unwrap_or_default();
                 let header = self.message.start_of(header, HEADER_PARSE_BYTES_MAX);
-                let wanted = if self.address_budget == 0 {
-                    Addresses::LeftOut
-                } else {
-                    Addresses::Read
-                };
+                let wanted = if self.address_budget == 0 { Addresses::LeftOut } else { Addresses::Read };
                 parse_envelope(&header, wanted).write(self.out, &mut self.address_budget);
                 space(self.out);
             }
         }
-        self.steps
-            .extend(node.children.iter().rev().map(|child| Step::Open(*child)));
+        self.steps.extend(node.children.iter().rev().map(|child| Step::Open(*child)));
     }
 
     fn close(&mut self, node: &Node) {
         let content = &node.content;
         if node.kind == PartKind::Multipart {
             space(self.out);
-            string(
-                self.out,
-                content
-                    .media_type
-                    .as_ref()
-                    .map(|m| m.sub.as_slice())
-                    .unwrap_or_default(),
-            );
+            string(self.out, content.media_type.as_ref().map(|m| m.sub.as_slice()).unwrap_or_default());
             if self.form == Form::Extended {
                 space(self.out);
                 parameters(self.out, content.parameters(), None);
@@ -134,8 +122,7 @@ impl<'a> Writer<'a> {
     /// Writes a placeholder part for an empty multipart, which `body-type-mpart = 1*body SP media-subtype` cannot
     /// express (RFC 3501 §9).
     fn absent_part(&mut self) {
-        self.out
-            .extend_from_slice(b"(\"text\" \"plain\" (\"charset\" \"us-ascii\") NIL NIL \"7bit\" 0 0");
+        self.out.extend_from_slice(b"(\"text\" \"plain\" (\"charset\" \"us-ascii\") NIL NIL \"7bit\" 0 0");
         if self.form == Form::Extended {
             self.out.extend_from_slice(b" NIL NIL NIL NIL");
         }
@@ -186,9 +173,7 @@ const DEFAULT_CHARSET: (&[u8], &[u8]) = (b"charset", b"us-ascii");
 ///
 /// `body-fld-param = "(" string SP string *(SP string SP string) ")" / nil` (RFC 3501 §9)
 fn parameters(out: &mut Vec<u8>, parameters: &[Parameter], last: Option<(&[u8], &[u8])>) {
-    let named = parameters
-        .iter()
-        .map(|parameter| (parameter.name.as_slice(), parameter.value.as_slice()));
+    let named = parameters.iter().map(|parameter| (parameter.name.as_slice(), parameter.value.as_slice()));
     let mut all = named.chain(last).peekable();
     match all.peek() {
         None => nil(out),

@@ -25,11 +25,7 @@ impl Boundary {
     pub fn new(parameter: &[u8]) -> Self {
         let bytes = parameter.get(..BOUNDARY_BYTES_MAX).unwrap_or(parameter).to_vec();
         let mask = head(&vec![0xff; bytes.len()]);
-        Self {
-            head: head(&bytes),
-            mask,
-            bytes,
-        }
+        Self { head: head(&bytes), mask, bytes }
     }
 
     fn starts(&self, line: &[u8], line_head: u64) -> bool {
@@ -65,14 +61,7 @@ pub(crate) fn delimited<'b>(
     }
     let (at, len) = best?;
     let rest = line.get(len..).unwrap_or_default();
-    Some((
-        at,
-        if rest.starts_with(b"--") {
-            Delimiter::Last
-        } else {
-            Delimiter::Next
-        },
-    ))
+    Some((at, if rest.starts_with(b"--") { Delimiter::Last } else { Delimiter::Next }))
 }
 
 #[cfg(test)]
@@ -81,11 +70,7 @@ mod tests {
 
     fn check(line: &str, boundaries: &[&str], expected: Option<(usize, Delimiter)>) {
         let boundaries: Vec<Boundary> = boundaries.iter().map(|b| Boundary::new(b.as_bytes())).collect();
-        assert_eq!(
-            delimited(line.as_bytes(), boundaries.iter().enumerate()),
-            expected,
-            "{line}"
-        );
+        assert_eq!(delimited(line.as_bytes(), boundaries.iter().enumerate()), expected, "{line}");
     }
 
     #[test]
@@ -95,11 +80,7 @@ mod tests {
         check("--ab\r\n", &["a", "ab"], Some((1, Delimiter::Next)));
         check("--ab\r\n", &["ab", "a"], Some((0, Delimiter::Next)));
         check("--a\r\n", &["a", "a"], Some((1, Delimiter::Next)));
-        check(
-            "--boundary2\r\n",
-            &["boundary1", "boundary2"],
-            Some((1, Delimiter::Next)),
-        );
+        check("--boundary2\r\n", &["boundary1", "boundary2"], Some((1, Delimiter::Next)));
         check("--a--\r\n", &["a", "a--"], Some((1, Delimiter::Next)));
     }
 

@@ -92,10 +92,7 @@ pub(crate) fn parse_content(header: &[u8]) -> Content {
 impl Content {
     /// Returns the parameters of the media type, none where it is a default.
     pub fn parameters(&self) -> &[Parameter] {
-        self.media_type
-            .as_ref()
-            .map(|media_type| media_type.parameters.as_slice())
-            .unwrap_or_default()
+        self.media_type.as_ref().map(|media_type| media_type.parameters.as_slice()).unwrap_or_default()
     }
 
     /// Returns the encoding of the body.
@@ -152,11 +149,7 @@ fn media_type(body: &[u8]) -> Option<MediaType> {
         Some(b',') => has_parameter(&lexer),
         Some(byte) => is_token(byte) && has_parameter(&lexer),
     };
-    (is_valid && !sub.is_empty()).then(|| MediaType {
-        main,
-        sub,
-        parameters: parse_parameters(&mut lexer),
-    })
+    (is_valid && !sub.is_empty()).then(|| MediaType { main, sub, parameters: parse_parameters(&mut lexer) })
 }
 
 /// Returns whether a parameter follows where a semicolon was expected.
@@ -225,9 +218,7 @@ mod tests {
     fn check(body: &str, expected: Option<(&str, &str, usize)>) {
         let found = media_type_of(&format!("Content-Type: {body}\r\n"));
         assert_eq!(
-            found
-                .as_ref()
-                .map(|(main, sub, count)| (main.as_str(), sub.as_str(), *count)),
+            found.as_ref().map(|(main, sub, count)| (main.as_str(), sub.as_str(), *count)),
             expected,
             "{body}"
         );
@@ -237,10 +228,7 @@ mod tests {
     fn media_types() {
         check("text/plain; charset=utf-8", Some(("text", "plain", 1)));
         check("(c) Text / (d) HTML (e)", Some(("Text", "HTML", 0)));
-        check(
-            "multipart/mixed; boundary=\"a b\"; x",
-            Some(("multipart", "mixed", 1)),
-        );
+        check("multipart/mixed; boundary=\"a b\"; x", Some(("multipart", "mixed", 1)));
         for separator in [" ", "\r\n\t", ", ", ",", ";;", " ; "] {
             let body = format!("multipart/mixed{separator}boundary=b");
             check(&body, Some(("multipart", "mixed", 1)));
@@ -266,21 +254,16 @@ mod tests {
 
     #[test]
     fn the_first_field_counts_even_when_it_is_invalid() {
-        assert_eq!(
-            media_type_of("Content-Type: junk\r\nContent-Type: text/html\r\n"),
-            None
-        );
+        assert_eq!(media_type_of("Content-Type: junk\r\nContent-Type: text/html\r\n"), None);
         let content = parse_content(b"Content-ID: <a>\r\nContent-ID: <b>\r\n");
         assert_eq!(content.id.as_deref(), Some(b"<a>".as_slice()));
     }
 
     #[test]
     fn file_name_is_kept_without_disposition_type() {
-        for (body, kind) in [
-            ("attachment filename=a", "attachment"),
-            ("filename=a", ""),
-            ("; filename=a;", ""),
-        ] {
+        for (body, kind) in
+            [("attachment filename=a", "attachment"), ("filename=a", ""), ("; filename=a;", "")]
+        {
             let content = parse_content(format!("Content-Disposition: {body}\r\n").as_bytes());
             let disposition = content.disposition.expect("there is one");
             assert_eq!(disposition.kind, kind.as_bytes(), "{body}");
@@ -291,31 +274,20 @@ mod tests {
 
     #[test]
     fn semicolon_after_encoding_is_ignored() {
-        for (body, expected) in [
-            ("base64;", Some("base64")),
-            ("base64 ; ", Some("base64")),
-            ("base64; x", None),
-        ] {
+        for (body, expected) in
+            [("base64;", Some("base64")), ("base64 ; ", Some("base64")), ("base64; x", None)]
+        {
             let content = parse_content(format!("Content-Transfer-Encoding: {body}\r\n").as_bytes());
-            assert_eq!(
-                content.transfer_encoding.as_deref(),
-                expected.map(str::as_bytes),
-                "{body}"
-            );
+            assert_eq!(content.transfer_encoding.as_deref(), expected.map(str::as_bytes), "{body}");
         }
     }
 
     #[test]
     fn boundaries_belong_to_multiparts() {
         let boundary = |header: &[u8]| {
-            parse_content(header)
-                .media_type
-                .and_then(|media_type| media_type.boundary().map(Cow::into_owned))
+            parse_content(header).media_type.and_then(|media_type| media_type.boundary().map(Cow::into_owned))
         };
-        assert_eq!(
-            boundary(b"Content-Type: MULTIPART/x; BOUNDARY=b\r\n").as_deref(),
-            Some(b"b".as_slice())
-        );
+        assert_eq!(boundary(b"Content-Type: MULTIPART/x; BOUNDARY=b\r\n").as_deref(), Some(b"b".as_slice()));
         assert_eq!(
             boundary(b"Content-Type: multipart/x; boundary*=us-ascii''a%20b\r\n").as_deref(),
             Some(b"a b".as_slice())

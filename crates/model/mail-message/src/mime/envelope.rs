@@ -157,9 +157,7 @@ fn text(field: &Field<'_>) -> Option<Vec<u8>> {
 /// Returns the subject unfolded, with runs of white space collapsed.
 fn one_line(field: &Field<'_>) -> Vec<u8> {
     let unfolded = field.unfolded();
-    let words = unfolded
-        .split(|byte| matches!(byte, b' ' | b'\t' | b'\r'))
-        .filter(|word| !word.is_empty());
+    let words = unfolded.split(|byte| matches!(byte, b' ' | b'\t' | b'\r')).filter(|word| !word.is_empty());
     let mut line = Vec::with_capacity(unfolded.len());
     for word in words {
         if !line.is_empty() {

@@ -31,10 +31,7 @@ pub(crate) fn scan(message: MessageSource<'_>, revision: Revision) -> Vec<Node> 
     while scanner.at < message.len() {
         scanner.body_lines();
     }
-    let end = Mark {
-        at: scanner.at,
-        lines: scanner.lines,
-    };
+    let end = Mark { at: scanner.at, lines: scanner.lines };
     scanner.close_from(0, end);
     scanner.nodes
 }
@@ -107,11 +104,7 @@ impl<'m> Scanner<'m> {
         // A delimiter that truncated the header belongs to an enclosing part, even if this part declares the same
         // boundary.
         let boundary = boundary.filter(|_| kind == PartKind::Multipart && !is_cut);
-        self.open.push(Open {
-            node,
-            body: self.here(),
-            boundary,
-        });
+        self.open.push(Open { node, body: self.here(), boundary });
         kind
     }
 
@@ -149,9 +142,7 @@ impl<'m> Scanner<'m> {
     fn body_lines(&mut self) {
         // At the part limit, the last part absorbs the rest.
         let is_full = self.nodes.len() >= PARTS_MAX;
-        let found = self
-            .delimiter()
-            .filter(|(_, delimiter)| !is_full || *delimiter == Delimiter::Last);
+        let found = self.delimiter().filter(|(_, delimiter)| !is_full || *delimiter == Delimiter::Last);
         let Some((level, delimiter)) = found else {
             self.next_lines();
             return;
@@ -189,10 +180,7 @@ impl<'m> Scanner<'m> {
     fn before_line_ending(&self) -> Mark {
         match self.ending {
             0 => self.here(),
-            ending => Mark {
-                at: self.at - ending,
-                lines: self.lines.saturating_sub(1),
-            },
+            ending => Mark { at: self.at - ending, lines: self.lines.saturating_sub(1) },
         }
     }
 
@@ -210,10 +198,7 @@ impl<'m> Scanner<'m> {
     }
 
     fn here(&self) -> Mark {
-        Mark {
-            at: self.at,
-            lines: self.lines,
-        }
+        Mark { at: self.at, lines: self.lines }
     }
 
     /// Returns the input from here, at least enough to recognise a delimiter.
@@ -259,8 +244,5 @@ impl<'m> Scanner<'m> {
 }
 
 fn is_digest(node: &Node) -> bool {
-    node.content
-        .media_type
-        .as_ref()
-        .is_some_and(|media_type| media_type.is("multipart", "digest"))
+    node.content.media_type.as_ref().is_some_and(|media_type| media_type.is("multipart", "digest"))
 }

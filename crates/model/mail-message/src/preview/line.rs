@@ -62,10 +62,7 @@ impl Line {
 
 /// Newsletters pad their first line with hundreds of these characters.
 fn is_invisible(character: char) -> bool {
-    matches!(
-        character,
-        '\u{ad}' | '\u{34f}' | '\u{200b}' | '\u{2060}' | '\u{2800}' | '\u{feff}'
-    )
+    matches!(character, '\u{ad}' | '\u{34f}' | '\u{200b}' | '\u{2060}' | '\u{2800}' | '\u{feff}')
 }
 
 /// These are padding too, but inside a word they shape Persian, Indic scripts and emoji.
@@ -125,10 +122,7 @@ impl PlainText {
             (None, "-----BEGIN PGP SIGNED MESSAGE-----") => self.armor = Some(Armor::Header),
             (None, begin) if begin.starts_with("-----BEGIN PGP ") => self.armor = Some(Armor::Data),
             (None, quoted) if quoted.starts_with('>') && self.scope == Scope::Fresh => {}
-            (None, _) => match text
-                .strip_suffix(' ')
-                .filter(|_| self.deletes_space && text != "-- ")
-            {
+            (None, _) => match text.strip_suffix(' ').filter(|_| self.deletes_space && text != "-- ") {
                 Some(wrapped) => line.push(wrapped),
                 None => {
                     line.push(text);

@@ -36,11 +36,7 @@ fn collect<'n>(
         let format = format(node).filter(|_| !is_attachment);
         return found.extend(format.map(|format| (is_enclosed || is_file, (node, format))));
     }
-    let mut children: Vec<&Node> = node
-        .children
-        .iter()
-        .filter_map(|child| nodes.get(*child))
-        .collect();
+    let mut children: Vec<&Node> = node.children.iter().filter_map(|child| nodes.get(*child)).collect();
     if is(node, "multipart", "alternative") {
         // The plain version is the sender's own rendering of the text (RFC 2046 §5.1.4).
         children.sort_by_key(|child| format(child) != Some(Format::Plain));
@@ -62,10 +58,7 @@ fn is_file_name(parameter: &Parameter) -> bool {
 }
 
 fn is(node: &Node, main: &str, sub: &str) -> bool {
-    node.content
-        .media_type
-        .as_ref()
-        .is_some_and(|media_type| media_type.is(main, sub))
+    node.content.media_type.as_ref().is_some_and(|media_type| media_type.is(main, sub))
 }
 
 /// Returns the format of a text part; `None` for other parts and for machine-readable text.

@@ -66,52 +66,42 @@ struct Seen {
 impl<'w> FuzzyMatch<'w> {
     /// Starts looking for the words.
     pub fn new(wanted: &'w FuzzyText) -> Self {
-        Self {
-            wanted,
-            seen: vec![Seen::default(); wanted.words.len()],
-            reader: WordReader::default(),
-        }
+        Self { wanted, seen: vec![Seen::default(); wanted.words.len()], reader: WordReader::default() }
     }
 
     /// Scans the message's header.
     pub fn header(&mut self, header: &[u8]) {
         let wanted = self.wanted;
         let seen = &mut self.seen;
-        self.reader
-            .header(header, &mut |word| wanted.record(word, seen, Seen::in_header));
+        self.reader.header(header, &mut |word| wanted.record(word, seen, Seen::in_header));
     }
 
     /// Scans the fields with this name.
     pub fn fields(&mut self, header: &[u8], name: &str) {
         let wanted = self.wanted;
         let seen = &mut self.seen;
-        self.reader.fields(header, name, &mut |word| {
-            wanted.record(word, seen, Seen::in_header)
-        });
+        self.reader.fields(header, name, &mut |word| wanted.record(word, seen, Seen::in_header));
     }
 
     /// Scans the header of a part.
     pub fn part_header(&mut self, header: &[u8]) {
         let wanted = self.wanted;
         let seen = &mut self.seen;
-        self.reader
-            .header(header, &mut |word| wanted.record(word, seen, Seen::in_body));
+        self.reader.header(header, &mut |word| wanted.record(word, seen, Seen::in_body));
     }
 
     /// Scans the next chunk of a part's readable text.
     pub fn text(&mut self, piece: &str) {
         let wanted = self.wanted;
         let seen = &mut self.seen;
-        self.reader
-            .text(piece, &mut |word| wanted.record(word, seen, Seen::in_body));
+        self.reader.text(piece, &mut |word| wanted.record(word, seen, Seen::in_body));
     }
 
     /// Ends the text of a part.
     pub fn end_text(&mut self) {
         let wanted = self.wanted;
         let seen = &mut self.seen;
-        self.reader
-            .end_text(&mut |word| wanted.record(word, seen, Seen::in_body));
+        self.reader.end_text(&mut |word| wanted.record(word, seen, Seen::in_body));
     }
 
     /// Returns whether every word has matched.
@@ -121,9 +111,7 @@ impl<'w> FuzzyMatch<'w> {
 
     /// Returns the relevancy score, from 1 to 100 (RFC 6203 §4). `None` if a word is missing.
     pub fn relevancy(&self) -> Option<u8> {
-        let count = u32::try_from(self.seen.len())
-            .ok()
-            .filter(|_| self.is_complete())?;
+        let count = u32::try_from(self.seen.len()).ok().filter(|_| self.is_complete())?;
         let sum: u32 = self.seen.iter().map(|seen| seen.weight()).sum();
         u8::try_from((sum / count).clamp(1, 100)).ok()
     }
@@ -175,10 +163,7 @@ pub fn relevancy(
     scope: FuzzyScope<'_>,
     wanted: &FuzzyText,
 ) -> Option<u8> {
-    let header = summary
-        .part(&[])
-        .map(|root| root.header().of(message))
-        .unwrap_or_default();
+    let header = summary.part(&[]).map(|root| root.header().of(message)).unwrap_or_default();
     let mut found = FuzzyMatch::new(wanted);
     match scope {
         FuzzyScope::Fields(name) => found.fields(header, name),

@@ -38,21 +38,11 @@ pub(super) fn shown_text(header: &[u8]) -> String {
 /// Returns whether clients display this field, so that an unscoped fuzzy search covers it.
 pub fn is_shown_field(name: &str) -> bool {
     let name = name.as_bytes();
-    is_shown(&Field {
-        name,
-        body: b"",
-        raw: name,
-    })
+    is_shown(&Field { name, body: b"", raw: name })
 }
 
 fn is_shown(field: &Field<'_>) -> bool {
-    const TEXTS: [&str; 5] = [
-        "subject",
-        "comments",
-        "keywords",
-        "organization",
-        "content-description",
-    ];
+    const TEXTS: [&str; 5] = ["subject", "comments", "keywords", "organization", "content-description"];
     is_address_field(field) || TEXTS.iter().any(|name| field.is(name))
 }
 
@@ -98,10 +88,7 @@ impl HeaderText {
 
     fn of_block(header: &[u8], casemap: Casemap) -> Self {
         let parsed = header.get(..HEADER_PARSE_BYTES_MAX).unwrap_or(header);
-        let mut found = Self {
-            text: String::with_capacity(parsed.len()),
-            casemap,
-        };
+        let mut found = Self { text: String::with_capacity(parsed.len()), casemap };
         for field in fields(parsed) {
             found.add(&field, &String::from_utf8_lossy(field.name));
         }

@@ -87,10 +87,7 @@ impl PartReader {
                 self.ends_with_space = is_space;
             }
         }
-        TextPiece {
-            source: &self.source,
-            rendered: self.markup.is_some().then_some(&self.rendered),
-        }
+        TextPiece { source: &self.source, rendered: self.markup.is_some().then_some(&self.rendered) }
     }
 }
 
@@ -104,10 +101,7 @@ pub struct PartSearch<'n> {
 impl<'n> PartSearch<'n> {
     /// Starts a search for `needle`.
     pub fn new(needle: &'n Needle) -> Self {
-        Self {
-            source: PieceSearch::new(needle),
-            rendered: PieceSearch::new(needle),
-        }
+        Self { source: PieceSearch::new(needle), rendered: PieceSearch::new(needle) }
     }
 
     /// Returns whether the text up to the end of this piece contains the needle.

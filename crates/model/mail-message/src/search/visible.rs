@@ -87,12 +87,7 @@ mod tests {
         for (first, second) in (0..text.len()).filter_map(|at| text.split_at_checked(at)) {
             for (wanted, is_found) in [("rome strasse", true), ("romestrasse", false)] {
                 let mut search = TextSearch::default();
-                assert_eq!(
-                    [first, second]
-                        .iter()
-                        .any(|piece| search.push(piece, &fold(wanted))),
-                    is_found
-                );
+                assert_eq!([first, second].iter().any(|piece| search.push(piece, &fold(wanted))), is_found);
             }
         }
     }

@@ -96,20 +96,12 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Head, [u32; SLOTS + 1]), Error> {
             at = at.checked_add(length).ok_or(Error::Damaged)?;
         }
     }
-    if usize::try_from(at) == Ok(bytes.len()) {
-        Ok((head, ends))
-    } else {
-        Err(Error::Damaged)
-    }
+    if usize::try_from(at) == Ok(bytes.len()) { Ok((head, ends)) } else { Err(Error::Damaged) }
 }
 
 /// Returns the fixed-size array that starts at `at`.
 pub(super) fn array<const N: usize>(bytes: &[u8], at: usize) -> Result<[u8; N], Error> {
-    bytes
-        .get(at..)
-        .and_then(|rest| rest.first_chunk())
-        .copied()
-        .ok_or(Error::Damaged)
+    bytes.get(at..).and_then(|rest| rest.first_chunk()).copied().ok_or(Error::Damaged)
 }
 
 /// Appends byte strings, each prefixed by its 16-bit length.

@@ -120,10 +120,7 @@ impl<'a> Parts<'a> {
 
     /// Returns the part at an index in depth-first order.
     pub fn get(&self, at: usize) -> Option<PartRef<'a>> {
-        let record = self
-            .records
-            .get(at.checked_mul(RECORD_BYTES)?..)?
-            .first_chunk::<RECORD_BYTES>()?;
+        let record = self.records.get(at.checked_mul(RECORD_BYTES)?..)?.first_chunk::<RECORD_BYTES>()?;
         let number = |at: usize| array(record, at).map(u32::from_le_bytes).ok();
         let mut names = List(self.names.get(index(number(4)?)..)?);
         Some(PartRef {

@@ -45,11 +45,7 @@ pub(super) fn write(message: MessageSource<'_>, nodes: &[Node]) -> Vec<u8> {
     if out.len() > BYTES_MAX {
         return Vec::new();
     }
-    out.extend(
-        sections
-            .iter()
-            .flat_map(|section| position(section.len()).to_le_bytes()),
-    );
+    out.extend(sections.iter().flat_map(|section| position(section.len()).to_le_bytes()));
     out
 }
 
@@ -62,9 +58,5 @@ pub(super) fn read(names: &[u8]) -> Option<Structure<'_>> {
         (rest, *section) = rest.split_at_checked(rest.len().checked_sub(index(length))?)?;
     }
     let [body, bodystructure, records, names] = sections;
-    Some(Structure {
-        body,
-        bodystructure,
-        parts: Parts::new(records, names),
-    })
+    Some(Structure { body, bodystructure, parts: Parts::new(records, names) })
 }

@@ -88,9 +88,7 @@ const LISTING_FIELDS: [&str; 69] = [
 
 /// Returns whether slim summaries keep the header fields of this name, in any case.
 pub fn is_listing_field(name: &[u8]) -> bool {
-    LISTING_FIELDS
-        .iter()
-        .any(|field| name.eq_ignore_ascii_case(field.as_bytes()))
+    LISTING_FIELDS.iter().any(|field| name.eq_ignore_ascii_case(field.as_bytes()))
 }
 
 impl SummaryRef<'_> {
@@ -112,11 +110,7 @@ impl SummaryRef<'_> {
             kept.clear();
         }
         let sections: [Cow<'_, [u8]>; SLOTS] = std::array::from_fn(|at| {
-            Cow::Borrowed(if at == Slot::Header as usize {
-                kept.as_slice()
-            } else {
-                self.slot_at(at)
-            })
+            Cow::Borrowed(if at == Slot::Header as usize { kept.as_slice() } else { self.slot_at(at) })
         });
         write(Head { flags, ..self.head }, &sections)
     }
@@ -134,10 +128,7 @@ mod tests {
 
     #[test]
     fn slim_summary_has_the_listing_fields_and_everything_else_but_no_header() {
-        let long = format!(
-            "X-Long: {}\r\nTo: a@b\r\n\r\ntext",
-            "x".repeat(HEADER_INLINE_BYTES_MAX)
-        );
+        let long = format!("X-Long: {}\r\nTo: a@b\r\n\r\ntext", "x".repeat(HEADER_INLINE_BYTES_MAX));
         for message in [
             "Received: x\r\nFROM : a@b\r\nDKIM-Signature: y\r\n z\r\nTo: c@d,\r\n e@f\r\nto: g@h\r\n\r\nCc: text",
             " From: folded\nno colon\nSubject: bare\n\ntext",
@@ -151,10 +142,7 @@ mod tests {
             let slim = slim_of(message);
             let listing = slim.view().listing_fields().unwrap();
             assert_eq!(slim.view().header(), None);
-            assert_eq!(
-                filter_fields(listing, FieldSelection::NotListed, &LISTING_FIELDS),
-                b"\r\n"
-            );
+            assert_eq!(filter_fields(listing, FieldSelection::NotListed, &LISTING_FIELDS), b"\r\n");
             assert_eq!(
                 filter_fields(listing, FieldSelection::Listed, &LISTING_FIELDS),
                 filter_fields(message, FieldSelection::Listed, &LISTING_FIELDS)

@@ -151,13 +151,8 @@ mod tests {
     fn of(path: &[u32]) -> Option<String> {
         let summary = Summary::of(MESSAGE).expect("a small message");
         let view = summary.view();
-        assert_eq!(
-            view.part_structure(path).is_some(),
-            view.part(path).is_some(),
-            "{path:?}"
-        );
-        view.part_structure(path)
-            .map(|structure| String::from_utf8_lossy(structure).into_owned())
+        assert_eq!(view.part_structure(path).is_some(), view.part(path).is_some(), "{path:?}");
+        view.part_structure(path).map(|structure| String::from_utf8_lossy(structure).into_owned())
     }
 
     /// RFC 3501 §6.4.5
@@ -172,15 +167,7 @@ mod tests {
         assert_eq!(of(&[2, 1]), Some(text(1)));
         assert!(of(&[2, 2]).is_some_and(|image| image.starts_with(r#"("image" "png" NIL"#)));
         assert_eq!(of(&[3, 1]), Some(text(1)));
-        for path in [
-            [0].as_slice(),
-            &[4],
-            &[1, 1],
-            &[2, 3],
-            &[2, 1, 1],
-            &[3, 2],
-            &[3, 1, 1],
-        ] {
+        for path in [[0].as_slice(), &[4], &[1, 1], &[2, 3], &[2, 1, 1], &[3, 2], &[3, 1, 1]] {
             assert_eq!(of(path), None, "{path:?}");
         }
     }

@@ -65,11 +65,7 @@ impl<'a> ThreadKeys<'a> {
     /// Returns the ancestors, oldest first: those of References or, without any there, the first of
     /// In-Reply-To (RFC 5256 §3, step 1).
     pub fn ancestors(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        let source = if self.references.is_empty() {
-            self.in_reply_to
-        } else {
-            self.references
-        };
+        let source = if self.references.is_empty() { self.in_reply_to } else { self.references };
         List(source)
     }
 
@@ -98,12 +94,7 @@ impl<'a> SummaryRef<'a> {
     /// must protect the bytes with a checksum.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, Error> {
         let (head, ends) = read(bytes)?;
-        Ok(Self {
-            bytes,
-            head,
-            ends,
-            structure: None,
-        })
+        Ok(Self { bytes, head, ends, structure: None })
     }
 
     /// Returns the IMAP4rev2 view, in which `message/global` is treated like `message/rfc822` (RFC 9051 §7.5.2).
@@ -111,10 +102,7 @@ impl<'a> SummaryRef<'a> {
     pub fn in_rev2(self) -> Self {
         let differs = self.head.flags & FLAG_REV2 != 0;
         let structure = differs.then(|| rev2::read(self.slot(Slot::Names)));
-        Self {
-            structure: structure.flatten(),
-            ..self
-        }
+        Self { structure: structure.flatten(), ..self }
     }
 
     /// Returns whether the message needs an IMAP4rev2 structure that the summary lacks, because an earlier version
@@ -137,8 +125,7 @@ impl<'a> SummaryRef<'a> {
 
     /// Returns BODY in wire format: `body` without extension data (RFC 3501 §9).
     pub fn body(&self) -> &'a [u8] {
-        self.structure
-            .map_or_else(|| self.slot(Slot::Body), |structure| structure.body)
+        self.structure.map_or_else(|| self.slot(Slot::Body), |structure| structure.body)
     }
 
     /// Returns BODYSTRUCTURE in wire format: `body` (RFC 3501 §9).
@@ -234,8 +221,6 @@ impl<'a> SummaryRef<'a> {
 
     pub(super) fn slot_at(&self, at: usize) -> &'a [u8] {
         let bounds = self.ends.get(at).zip(self.ends.get(at + 1));
-        bounds
-            .and_then(|(start, end)| self.bytes.get(index(*start)..index(*end)))
-            .unwrap_or_default()
+        bounds.and_then(|(start, end)| self.bytes.get(index(*start)..index(*end))).unwrap_or_default()
     }
 }

@@ -59,9 +59,7 @@ pub(crate) fn fold_into(text: &str, out: &mut String) {
     out.reserve(text.len());
     let mut rest = text;
     loop {
-        let (plain, behind) = rest
-            .split_at_checked(ascii_len(rest.as_bytes()))
-            .unwrap_or((rest, ""));
+        let (plain, behind) = rest.split_at_checked(ascii_len(rest.as_bytes())).unwrap_or((rest, ""));
         let start = out.len();
         out.push_str(plain);
         if let Some(added) = out.get_mut(start..) {
@@ -97,9 +95,7 @@ fn ascii_len(bytes: &[u8]) -> usize {
 }
 
 fn fold_character(character: char, out: &mut String) {
-    decompose_compatible(simple_uppercase(character), |part| {
-        out.push(simple_uppercase(part))
-    });
+    decompose_compatible(simple_uppercase(character), |part| out.push(simple_uppercase(part)));
 }
 
 /// Uppercase by simple mappings only (RFC 5051 §2 step 1): a character whose uppercase is several stays.
@@ -127,9 +123,7 @@ impl Table {
     fn folded(&self, character: char) -> Option<&str> {
         let at = usize::try_from(u32::from(character)).ok()?;
         let end = *self.ends.get(at)?;
-        let start = at
-            .checked_sub(1)
-            .and_then(|before| self.ends.get(before).copied());
+        let start = at.checked_sub(1).and_then(|before| self.ends.get(before).copied());
         self.text.get(usize::from(start.unwrap_or(0))..usize::from(end))
     }
 }
@@ -163,9 +157,7 @@ mod tests {
         for character in characters {
             alone.clear();
             fold_character(character, &mut alone);
-            let before = "abcdefghijklmnopq"
-                .get(..u32::from(character) as usize % 18)
-                .unwrap_or_default();
+            let before = "abcdefghijklmnopq".get(..u32::from(character) as usize % 18).unwrap_or_default();
             let text = format!("{before}{character}z");
             let expected = format!("{}{alone}Z", before.to_ascii_uppercase());
             assert_eq!(fold(&text), expected, "{character:?}");

@@ -56,10 +56,7 @@ impl CharsetDecoder {
         if let Some(state) = stateful(label) {
             return Self { state };
         }
-        let whole = |decode: DecoderFnc| State::Whole {
-            decode,
-            bytes: Vec::new(),
-        };
+        let whole = |decode: DecoderFnc| State::Whole { decode, bytes: Vec::new() };
         let encoding = Encoding::for_label_no_replacement(legacy_charset::known_name(label));
         let state = if let Some(encoding) = encoding {
             State::Streaming(Box::new(encoding.new_decoder_without_bom_handling()))
@@ -172,12 +169,7 @@ pub(crate) fn decode_into(label: &[u8], bytes: &[u8], out: &mut String) {
 
 fn run(decoder: &mut Decoder, mut bytes: &[u8], out: &mut String, last: bool) {
     loop {
-        out.reserve(
-            decoder
-                .max_utf8_buffer_length(bytes.len())
-                .unwrap_or(bytes.len())
-                .max(16),
-        );
+        out.reserve(decoder.max_utf8_buffer_length(bytes.len()).unwrap_or(bytes.len()).max(16));
         let (result, read, _) = decoder.decode_to_string(bytes, out, last);
         bytes = bytes.get(read..).unwrap_or_default();
         if result == encoding_rs::CoderResult::InputEmpty {
@@ -259,11 +251,7 @@ mod tests {
     /// RFC 1468, RFC 1557, RFC 1843, RFC 1922, RFC 2152, RFC 2781.
     #[test]
     fn stateful_charsets() {
-        check(
-            "iso-2022-jp",
-            b"\x1b$B2q5D$N\x1b(B\x1b$B5D;vO?\x1b(B",
-            "会議の議事録",
-        );
+        check("iso-2022-jp", b"\x1b$B2q5D$N\x1b(B\x1b$B5D;vO?\x1b(B", "会議の議事録");
         check("iso-2022-jp-1", b"\x1b$B?9\x1b$(Dl?\x1b$B30\x1b(B", "森鷗外");
         check("iso-2022-jp", b"\x1b(IC=D\x1b(J\x5c\x1b(B", "ﾃｽﾄ¥");
         check("csISO2022KR", b"\x1b$)C\x0eH8@G7O\x0f a", "회의록 a");

@@ -63,10 +63,7 @@ impl Kind {
     }
 
     pub(super) fn separates_words(self) -> bool {
-        !matches!(
-            self,
-            Self::Inline | Self::Void | Self::RubyText | Self::Unrendered
-        )
+        !matches!(self, Self::Inline | Self::Void | Self::RubyText | Self::Unrendered)
     }
 
     pub(super) fn is_void(self) -> bool {
@@ -103,11 +100,7 @@ impl OpenElements {
             self.0.pop_front();
         }
         let name = name.to_owned();
-        self.0.push_back(Element {
-            name,
-            kind,
-            is_skipped,
-        });
+        self.0.push_back(Element { name, kind, is_skipped });
     }
 
     /// Handles an end tag: closes the element and everything still open inside it. A stray end tag is ignored.

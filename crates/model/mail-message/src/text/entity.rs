@@ -11,11 +11,7 @@ const LEGACY_NAME_BYTES_MAX: usize = 6;
 
 /// Appends the text of `&` followed by `reference`, and by a semicolon if `is_terminated`.
 pub(super) fn push_reference(reference: &str, is_terminated: bool, out: &mut String) {
-    let exact = || {
-        named(reference)
-            .filter(|_| is_terminated)
-            .map(|character| (character, ""))
-    };
+    let exact = || named(reference).filter(|_| is_terminated).map(|character| (character, ""));
     let (character, rest) = match numeric(reference).or_else(exact).or_else(|| legacy(reference)) {
         Some(('\u{a0}', rest)) => (' ', rest),
         Some(found) => found,
@@ -34,9 +30,7 @@ pub(super) fn push_reference(reference: &str, is_terminated: bool, out: &mut Str
 /// Returns the character of a numeric reference, and what follows its digits.
 fn numeric(reference: &str) -> Option<(char, &str)> {
     let number = reference.strip_prefix('#')?;
-    let (number, radix) = number
-        .strip_prefix(['x', 'X'])
-        .map_or((number, 10), |digits| (digits, 16));
+    let (number, radix) = number.strip_prefix(['x', 'X']).map_or((number, 10), |digits| (digits, 16));
     let end = number.find(|digit: char| !digit.is_digit(radix));
     let (digits, rest) = number.split_at_checked(end.unwrap_or(number.len()))?;
     let code = u32::from_str_radix(digits, radix).ok()?;

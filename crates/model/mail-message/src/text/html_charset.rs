@@ -46,9 +46,8 @@ fn meta_charset(tag: &str) -> Option<&str> {
         }
         None => return None,
     };
-    let label = value
-        .split(['=', '"', '\'', ' ', '\t', '\r', '\n', ';', '/'])
-        .find(|label| !label.is_empty())?;
+    let label =
+        value.split(['=', '"', '\'', ' ', '\t', '\r', '\n', ';', '/']).find(|label| !label.is_empty())?;
     // A declaration that is readable as ASCII cannot be in UTF-16.
     let is_usable = CharsetDecoder::knows(label.as_bytes()) && decode(label.as_bytes(), b"<meta") == "<meta";
     is_usable.then_some(label)

@@ -62,9 +62,7 @@ fn look_up(encoding: &'static Encoding, code: &[u8], out: &mut String) {
     let mut buffer = [0; 16];
     let mut decoder = encoding.new_decoder_without_bom_handling();
     let (_, _, written, _) = decoder.decode_to_utf8(code, &mut buffer, true);
-    out.push_str(&String::from_utf8_lossy(
-        buffer.get(..written).unwrap_or_default(),
-    ));
+    out.push_str(&String::from_utf8_lossy(buffer.get(..written).unwrap_or_default()));
 }
 
 /// Decodes any ISO-2022 encoding of mail.
@@ -184,11 +182,7 @@ impl Hz {
             (Some(b'~'), b'\n') => {}
             (Some(lead), 0x21..=0x7e) if self.is_chinese => GraphicSet::Gb2312.decode(lead, byte, out),
             (Some(lead), _) => {
-                out.push(if lead == b'~' {
-                    '~'
-                } else {
-                    char::REPLACEMENT_CHARACTER
-                });
+                out.push(if lead == b'~' { '~' } else { char::REPLACEMENT_CHARACTER });
                 self.push(byte, out);
             }
             (None, 0x21..=0x7e) if self.is_chinese || byte == b'~' => self.lead = Some(byte),

@@ -22,12 +22,8 @@ pub(super) fn upper_half(label: &[u8]) -> Option<Vec<char>> {
 /// Reads the number of a code page, as in `cp437` or `IBM852`.
 fn page_number(label: &[u8]) -> Option<u16> {
     let (name, digits) = label.split_at_checked(label.iter().position(u8::is_ascii_digit)?)?;
-    let is_page = [b"cp".as_slice(), b"ibm"]
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known));
-    is_page
-        .then(|| std::str::from_utf8(digits).ok()?.parse().ok())
-        .flatten()
+    let is_page = [b"cp".as_slice(), b"ibm"].iter().any(|known| name.eq_ignore_ascii_case(known));
+    is_page.then(|| std::str::from_utf8(digits).ok()?.parse().ok()).flatten()
 }
 
 /// The characters for bytes 128 to 255 of each DOS code page.

@@ -82,10 +82,7 @@ enum State {
 
 impl MarkupFilter {
     pub(crate) fn new(scope: Scope) -> Self {
-        Self {
-            scope,
-            ..Self::default()
-        }
+        Self { scope, ..Self::default() }
     }
 
     /// Appends the text that a piece completes.
@@ -177,10 +174,7 @@ impl MarkupFilter {
     }
 
     fn raw(&mut self, end: &'static str, matched: usize, next: char) -> State {
-        if !end
-            .get(matched..)
-            .is_some_and(|rest| rest.starts_with(next.to_ascii_lowercase()))
-        {
+        if !end.get(matched..).is_some_and(|rest| rest.starts_with(next.to_ascii_lowercase())) {
             return State::Raw(end, usize::from(next == '<'));
         }
         if matched + 1 < end.len() {
@@ -200,11 +194,9 @@ impl MarkupFilter {
         if text.len() <= free {
             return self.token.push_str(text);
         }
-        self.token
-            .push_str(text.split_at(text.floor_char_boundary(free)).0);
+        self.token.push_str(text.split_at(text.floor_char_boundary(free)).0);
         // Filled up, so that nothing later is appended to a truncated value.
-        self.token
-            .extend(std::iter::repeat_n(' ', TAG_BYTES_MAX - self.token.len()));
+        self.token.extend(std::iter::repeat_n(' ', TAG_BYTES_MAX - self.token.len()));
     }
 
     /// Notes the target at the start tag of a link, and appends it at the end tag unless the text has shown it.
@@ -244,11 +236,7 @@ impl MarkupFilter {
             self.elements.close_implied(kind);
         }
         if kind.separates_words() && !self.elements.is_skipping() {
-            out.push(if self.scope == Scope::Layout {
-                LINE_SEPARATOR
-            } else {
-                ' '
-            });
+            out.push(if self.scope == Scope::Layout { LINE_SEPARATOR } else { ' ' });
         }
         if has_content && !kind.is_void() {
             match (kind, self.scope) {
@@ -269,9 +257,9 @@ fn is_hidden_or_quoted(tag: &str) -> bool {
         "hidden" => true,
         "style" => value.split(';').any(is_hiding_style),
         "type" => value == "cite",
-        "class" => value
-            .split(' ')
-            .any(|class| ["gmail_quote", "yahoo_quoted", "protonmail_quote"].contains(&class)),
+        "class" => {
+            value.split(' ').any(|class| ["gmail_quote", "yahoo_quoted", "protonmail_quote"].contains(&class))
+        }
         _ => false,
     })
 }
@@ -328,37 +316,22 @@ mod tests {
 
     #[test]
     fn character_references_are_decoded() {
-        check(
-            "caf&eacute; 5&nbsp;&euro; &Omega;&hellip; &#x41;&#66;",
-            "café 5 € Ω… AB",
-        );
+        check("caf&eacute; 5&nbsp;&euro; &Omega;&hellip; &#x41;&#66;", "café 5 € Ω… AB");
         check("it&#146;s &#128512; &#xd800; &#0;", "it’s 😀 \u{fffd} \u{fffd}");
         check("Donau&shy;dampf&#8203;schiff&#173", "Donaudampfschiff");
         check("a&nbspb &copy 2020 &#233e &amp", "a b © 2020 ée &");
-        check(
-            "AT&T &unknown; &; &&lt; &#; &amp;lt; &",
-            "AT&T &unknown; &; &< &#; &lt; &",
-        );
+        check("AT&T &unknown; &; &&lt; &#; &amp;lt; &", "AT&T &unknown; &; &< &#; &lt; &");
     }
 
     #[test]
     fn only_block_elements_separate_words() {
-        check(
-            "<p><b>H</b>el<o:p></o:p>lo, <a href=x>you</a>!</p>a<br/>b<TD>c",
-            "Hello, you! a b c",
-        );
+        check("<p><b>H</b>el<o:p></o:p>lo, <a href=x>you</a>!</p>a<br/>b<TD>c", "Hello, you! a b c");
     }
 
     #[test]
     fn markup_is_tokenized_as_browsers_do() {
-        check(
-            "<html><head><title>T</title><meta charset=utf-8><body>Hello",
-            "Hello",
-        );
-        check(
-            "<?xml version='1.0'?><!DOCTYPE html><title/>a<style>b<</STYLE >c",
-            "ac",
-        );
+        check("<html><head><title>T</title><meta charset=utf-8><body>Hello", "Hello");
+        check("<?xml version='1.0'?><!DOCTYPE html><title/>a<style>b<</STYLE >c", "ac");
         check("<a title = \"1 > 0, it's\" b='>' c=d'e>f</a>", "f");
         check("1 < 2 <3 <<b>é <é", "1 < 2 <3 <é <é");
         check("a<!-- b > -- -->c<!-->d<script>x < y</script>", "acd");
@@ -367,10 +340,7 @@ mod tests {
             "bc",
         );
         check("<xml><o:PixelsPerInch>96</o:PixelsPerInch></xml>a", "a");
-        check(
-            &format!("<img src=\"data:{}>\">a", "é".repeat(TAG_BYTES_MAX)),
-            "a",
-        );
+        check(&format!("<img src=\"data:{}>\">a", "é".repeat(TAG_BYTES_MAX)), "a");
         check("cut <off", "cut");
     }
 
@@ -424,9 +394,6 @@ mod tests {
             check_in(Scope::All, html, "a b");
             check_in(Scope::Fresh, html, "b");
         }
-        check(
-            "<img style=display:none>a<p title='a hidden' style='opacity:0.5;overflow:hidden'>b",
-            "a b",
-        );
+        check("<img style=display:none>a<p title='a hidden' style='opacity:0.5;overflow:hidden'>b", "a b");
     }
 }

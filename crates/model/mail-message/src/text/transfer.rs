@@ -188,23 +188,11 @@ mod tests {
 
     #[test]
     fn quoted_printable() {
-        check(
-            TransferEncoding::QuotedPrintable,
-            "caf=C3=a9 =\r\nx= \r\ny",
-            "café xy",
-        );
+        check(TransferEncoding::QuotedPrintable, "caf=C3=a9 =\r\nx= \r\ny", "café xy");
         check(TransferEncoding::QuotedPrintable, "1=2 =4x =", "1=2 =4x ");
         check(TransferEncoding::QuotedPrintable, "x=4", "x=4");
-        check(
-            TransferEncoding::QuotedPrintable,
-            "Total = 5 =\t =41",
-            "Total = 5 =\t A",
-        );
-        check(
-            TransferEncoding::QuotedPrintable,
-            "a \t b \t\r\nc=20 \n \t=\r\nd \t",
-            "a \t b\r\nc \n \td",
-        );
+        check(TransferEncoding::QuotedPrintable, "Total = 5 =\t =41", "Total = 5 =\t A");
+        check(TransferEncoding::QuotedPrintable, "a \t b \t\r\nc=20 \n \t=\r\nd \t", "a \t b\r\nc \n \td");
         let long = format!("{}x", " \t".repeat(200));
         check(TransferEncoding::QuotedPrintable, &long, &long);
     }

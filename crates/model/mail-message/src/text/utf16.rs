@@ -55,11 +55,7 @@ impl ByteOrder {
             };
             sample.as_chunks().0.iter().map(weight).sum()
         };
-        if score(Self::Little) > score(Self::Big) {
-            Self::Little
-        } else {
-            Self::Big
-        }
+        if score(Self::Little) > score(Self::Big) { Self::Little } else { Self::Big }
     }
 }
 
@@ -74,11 +70,7 @@ pub(super) struct Utf16 {
 
 impl Utf16 {
     pub(super) fn new(order: Option<ByteOrder>) -> Self {
-        Self {
-            order,
-            pending: Vec::new(),
-            units: CodeUnits::default(),
-        }
+        Self { order, pending: Vec::new(), units: CodeUnits::default() }
     }
 
     pub(super) fn push(&mut self, byte: u8, out: &mut String) {

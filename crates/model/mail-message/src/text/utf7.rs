@@ -100,10 +100,7 @@ impl Utf7 {
         // `digits_end` never moves back, which keeps the lookahead linear.
         let mut digits_end = 0;
         for end in std::mem::take(&mut self.word_ends) {
-            if let Some(run) = self
-                .run
-                .filter(|run| run.is_complete() && self.units.is_complete())
-            {
+            if let Some(run) = self.run.filter(|run| run.is_complete() && self.units.is_complete()) {
                 digits_end = digits_end.max(start);
                 while is_digit(digits_end) {
                     digits_end += 1;

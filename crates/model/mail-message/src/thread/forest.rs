@@ -25,14 +25,8 @@ struct Node {
 impl Forest {
     /// Returns a forest of single nodes.
     pub(super) fn new(count: usize) -> Self {
-        let alone = Node {
-            up: NONE,
-            left: NONE,
-            right: NONE,
-        };
-        Self {
-            nodes: vec![alone; count],
-        }
+        let alone = Node { up: NONE, left: NONE, right: NONE };
+        Self { nodes: vec![alone; count] }
     }
 
     /// Makes the root of one tree a child of a node in another.

@@ -9,11 +9,8 @@ use super::{Message, NONE, ThreadHash};
 /// Returns each node's parent, or `NONE`: first the messages, then the referenced but missing ones.
 pub(super) fn parents(messages: &[Message], references: &[ThreadHash]) -> Vec<u32> {
     let (references, nodes) = resolve(messages, references);
-    let mut tree = Tree {
-        parents: vec![NONE; nodes],
-        is_parent: vec![false; nodes],
-        forest: Forest::new(nodes),
-    };
+    let mut tree =
+        Tree { parents: vec![NONE; nodes], is_parent: vec![false; nodes], forest: Forest::new(nodes) };
     let mut rest = references.as_slice();
     for (message, node) in messages.iter().zip(0..) {
         let (ancestors, behind) = rest.split_at(message.references as usize);

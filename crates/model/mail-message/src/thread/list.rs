@@ -13,10 +13,7 @@ pub(super) fn members(above: &[u32], order: &[u32]) -> Vec<Member> {
         }
         parent => parent,
     };
-    let mut family = ChildLists {
-        first_child: vec![NONE; above.len()],
-        next: vec![NONE; above.len()],
-    };
+    let mut family = ChildLists { first_child: vec![NONE; above.len()], next: vec![NONE; above.len()] };
     for message in order.iter().rev() {
         let parent = parent(*message);
         if parent != NONE {
@@ -50,10 +47,7 @@ impl ChildLists {
     fn list(&self, top: u32, messages: usize, members: &mut Vec<Member>) {
         let mut open = vec![(top, 0)];
         while let Some((node, depth)) = open.pop() {
-            members.push(Member {
-                message: ((node as usize) < messages).then_some(node),
-                depth,
-            });
+            members.push(Member { message: ((node as usize) < messages).then_some(node), depth });
             let next = self.next[node as usize];
             let answer = self.first_child[node as usize];
             if next != NONE {
@@ -77,9 +71,5 @@ pub(super) fn by_latest_arrival(members: &[Member], messages: &[Message]) -> Vec
         })
         .collect();
     threads.sort_by_key(|(arrival, _)| *arrival);
-    threads
-        .into_iter()
-        .flat_map(|(_, thread)| thread)
-        .copied()
-        .collect()
+    threads.into_iter().flat_map(|(_, thread)| thread).copied().collect()
 }

@@ -60,12 +60,7 @@ pub(super) fn join(above: &mut Vec<u32>, messages: &[Message], order: &[u32]) {
         above[thread.top as usize] = missing;
         above[other.top as usize] = missing;
         *known = u32::try_from(threads.len()).unwrap_or(NONE);
-        threads.push(Thread {
-            top: missing,
-            is_missing: true,
-            is_reply: false,
-            subject: thread.subject,
-        });
+        threads.push(Thread { top: missing, is_missing: true, is_reply: false, subject: thread.subject });
     }
 }
 

@@ -20,10 +20,7 @@ fn name(text: &[u8]) -> ThreadHash {
 fn messages<'a>(cases: impl IntoIterator<Item = Case<'a>>) -> ThreadMessages {
     let mut messages = ThreadMessages::default();
     for ((id, references, subject, minute), arrival) in cases.into_iter().zip(0..) {
-        let references: String = references
-            .split_whitespace()
-            .map(|id| format!(" <{id}@x>"))
-            .collect();
+        let references: String = references.split_whitespace().map(|id| format!(" <{id}@x>")).collect();
         let header = format!(
             "Message-ID: <{id}@x>\r\nReferences:{references}\r\nSubject: {subject}\r\n\
              Date: Thu, 1 Jan 2026 10:{minute:02}:00 +0100\r\n\r\n"
@@ -38,13 +35,10 @@ fn messages<'a>(cases: impl IntoIterator<Item = Case<'a>>) -> ThreadMessages {
 
 /// Returns the threads as a response to THREAD has them.
 fn listed(messages: &ThreadMessages, threading: Threading) -> String {
-    let members = messages
-        .threads(threading)
-        .into_iter()
-        .map(|member| ThreadMember {
-            number: member.message.and_then(|message| (message + 1).try_into().ok()),
-            depth: member.depth,
-        });
+    let members = messages.threads(threading).into_iter().map(|member| ThreadMember {
+        number: member.message.and_then(|message| (message + 1).try_into().ok()),
+        depth: member.depth,
+    });
     let mut out = Vec::new();
     thread(&mut out, &members.collect::<Vec<_>>());
     let line = String::from_utf8(out).expect("text");
@@ -52,11 +46,7 @@ fn listed(messages: &ThreadMessages, threading: Threading) -> String {
 }
 
 fn check(threading: Threading, cases: &[Case<'_>], expected: &str) {
-    assert_eq!(
-        listed(&messages(cases.iter().copied()), threading),
-        expected,
-        "{cases:?}"
-    );
+    assert_eq!(listed(&messages(cases.iter().copied()), threading), expected, "{cases:?}");
 }
 
 /// RFC 5256 §3, steps 1 to 3 and 6.
@@ -66,36 +56,14 @@ fn replies_are_children_of_their_parents() {
         check(Threading::References, cases, expected);
     };
     check(&[], "");
-    check(
-        &[
-            ("a", "", "", 1),
-            ("b", "a", "", 2),
-            ("c", "a b", "", 3),
-            ("d", "a", "", 4),
-        ],
-        "(1 (2 3)(4))",
-    );
+    check(&[("a", "", "", 1), ("b", "a", "", 2), ("c", "a b", "", 3), ("d", "a", "", 4)], "(1 (2 3)(4))");
     // By sent date, wherever they are in the mailbox.
-    check(
-        &[
-            ("d", "a", "", 4),
-            ("c", "a b", "", 3),
-            ("b", "a", "", 5),
-            ("a", "", "", 6),
-        ],
-        "(4 (1)(3 2))",
-    );
+    check(&[("d", "a", "", 4), ("c", "a b", "", 3), ("b", "a", "", 5), ("a", "", "", 6)], "(4 (1)(3 2))");
     // A missing message groups its children, and is omitted if it has only one.
     check(&[("a", "x", "", 1), ("b", "x", "", 2)], "((1)(2))");
     check(&[("a", "x", "", 1), ("b", "y", "", 2)], "(1)(2)");
-    check(
-        &[("a", "x y", "", 1), ("b", "x z", "", 2), ("c", "x y", "", 3)],
-        "((1)(2)(3))",
-    );
-    check(
-        &[("a", "", "", 1), ("b", "a x", "", 2), ("c", "a x", "", 3)],
-        "(1 (2)(3))",
-    );
+    check(&[("a", "x y", "", 1), ("b", "x z", "", 2), ("c", "x y", "", 3)], "((1)(2)(3))");
+    check(&[("a", "", "", 1), ("b", "a x", "", 2), ("c", "a x", "", 3)], "(1 (2)(3))");
 }
 
 #[test]
@@ -105,16 +73,10 @@ fn reference_cycles_are_broken() {
     };
     check(&[("a", "a", "", 1)], "(1)");
     check(&[("a", "b", "", 1), ("b", "a", "", 2)], "(2 1)");
-    check(
-        &[("a", "", "", 1), ("b", "c a", "", 2), ("c", "b", "", 3)],
-        "(3 1 2)",
-    );
+    check(&[("a", "", "", 1), ("b", "c a", "", 2), ("c", "b", "", 3)], "(3 1 2)");
     check(&[("a", "x y x", "", 1), ("b", "y x y", "", 2)], "((1)(2))");
     // A duplicate identifier resolves to the first message.
-    check(
-        &[("a", "", "", 1), ("a", "", "", 2), ("b", "a", "", 3)],
-        "(1 3)(2)",
-    );
+    check(&[("a", "", "", 1), ("a", "", "", 2), ("b", "a", "", 3)], "(1 3)(2)");
 }
 
 /// RFC 5256 §3, steps 4 and 5.
@@ -126,43 +88,20 @@ fn threads_with_same_subject_are_merged() {
     check(&[("a", "", "x", 1), ("b", "", "Re: X", 2)], "(1 2)");
     check(&[("a", "", "Re: x", 1), ("b", "", "x", 2)], "(2 1)");
     check(&[("a", "", "x", 1), ("b", "", "x", 2)], "((1)(2))");
-    check(
-        &[
-            ("a", "", "Re: x", 1),
-            ("b", "", "Fwd: x", 2),
-            ("c", "", "Re: x", 3),
-        ],
-        "((1)(2)(3))",
-    );
+    check(&[("a", "", "Re: x", 1), ("b", "", "Fwd: x", 2), ("c", "", "Re: x", 3)], "((1)(2)(3))");
     check(&[("a", "", "", 1), ("b", "", "Re:", 2)], "(1)(2)");
     // Both have a missing root.
-    let missing = [
-        ("a", "p", "x", 1),
-        ("b", "p", "x", 2),
-        ("c", "q", "x", 3),
-        ("d", "q", "x", 4),
-    ];
+    let missing = [("a", "p", "x", 1), ("b", "p", "x", 2), ("c", "q", "x", 3), ("d", "q", "x", 4)];
     check(&missing, "((1)(2)(3)(4))");
-    check(
-        &[("a", "", "x", 1), ("b", "p", "x", 2), ("c", "p", "x", 3)],
-        "((1)(2)(3))",
-    );
+    check(&[("a", "", "x", 1), ("b", "p", "x", 2), ("c", "p", "x", 3)], "((1)(2)(3))");
     // Only the subjects of roots count.
-    check(
-        &[("a", "", "x", 1), ("b", "a", "y", 2), ("c", "", "y", 3)],
-        "(1 2)(3)",
-    );
+    check(&[("a", "", "x", 1), ("b", "a", "y", 2), ("c", "", "y", 3)], "(1 2)(3)");
 }
 
 /// draft-ietf-morg-inthread §4.
 #[test]
 fn the_thread_with_the_latest_arrival_comes_last() {
-    let cases = [
-        ("a", "", "x", 9),
-        ("b", "", "x", 5),
-        ("c", "a", "y", 7),
-        ("d", "a", "", 6),
-    ];
+    let cases = [("a", "", "x", 9), ("b", "", "x", 5), ("c", "a", "y", 7), ("d", "a", "", 6)];
     check(Threading::Refs, &cases, "(2)(1 (4)(3))");
     check(Threading::References, &cases, "((2)(1 (4)(3)))");
 }
@@ -183,12 +122,7 @@ fn subjects_alone_make_threads() {
 
 #[test]
 fn picked_subset_threads_independently() {
-    let cases = [
-        ("a", "", "x", 1),
-        ("b", "a", "y", 2),
-        ("c", "a b", "z", 3),
-        ("d", "a", "z", 4),
-    ];
+    let cases = [("a", "", "x", 1), ("b", "a", "y", 2), ("c", "a b", "z", 3), ("d", "a", "z", 4)];
     let all = messages(cases);
     for places in [&[][..], &[3], &[1, 2], &[0, 2, 3], &[0, 1, 2, 3]] {
         let alone = messages(places.iter().map(|place| cases[*place]));

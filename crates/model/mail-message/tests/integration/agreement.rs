@@ -38,19 +38,13 @@ fn value(wire: &mut &[u8]) -> Value {
             Value::Text
         }
         b'{' => {
-            let end = wire
-                .iter()
-                .position(|byte| *byte == b'}')
-                .expect("it has a length");
+            let end = wire.iter().position(|byte| *byte == b'}').expect("it has a length");
             let digits = std::str::from_utf8(&wire[1..end]).expect("digits");
             skip(wire, end + 3 + digits.parse::<usize>().expect("digits"));
             Value::Text
         }
         _ => {
-            let end = wire
-                .iter()
-                .position(|byte| b" )".contains(byte))
-                .expect("lists end");
+            let end = wire.iter().position(|byte| b" )".contains(byte)).expect("lists end");
             let atom = std::str::from_utf8(&wire[..end]).expect("an atom");
             let value = atom.parse().map_or(Value::Text, Value::Number);
             skip(wire, end);
@@ -102,10 +96,7 @@ fn check_view(name: &str, view: SummaryRef<'_>) {
             let whole = size(Section::Whole);
             assert!(whole.is_some(), "{name}: {path:?} is reported but missing");
             assert!(bytes.is_none_or(|bytes| whole == Some(bytes)), "{name}: {path:?}");
-            assert!(
-                size(Section::Mime).is_some(),
-                "{name}: {path:?} has no MIME header"
-            );
+            assert!(size(Section::Mime).is_some(), "{name}: {path:?} has no MIME header");
             assert!(view.part(path).is_some(), "{name}: {path:?}");
         }
         check_no_others(name, &view, &reported);
@@ -172,19 +163,11 @@ fn a_multipart_without_parts_has_an_empty_part_1() {
 #[test]
 fn a_part_ends_with_the_message() {
     let parts = "Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n\r\none\r\n--b\r\n\r\n";
-    for (end, last) in [
-        ("two", "two"),
-        ("two\r\n--b", "two"),
-        ("two\r\n--b--", "two"),
-        ("", ""),
-    ] {
+    for (end, last) in [("two", "two"), ("two\r\n--b", "two"), ("two\r\n--b--", "two"), ("", "")] {
         let message = format!("{parts}{end}");
         check(&message, message.as_bytes());
         let summary = Summary::of(message.as_bytes()).expect("short");
-        let span = summary
-            .view()
-            .section(&[2], Section::Whole)
-            .expect("there are two");
+        let span = summary.view().section(&[2], Section::Whole).expect("there are two");
         assert_eq!(span.of(message.as_bytes()), last.as_bytes(), "{message}");
     }
 }
@@ -218,10 +201,7 @@ fn an_encoded_global_message_is_opaque_in_rev2() {
         b"Content-Type: message/global\r\nContent-Transfer-Encoding: base64\r\n\r\nU3ViamVjdDogeA0KDQp4\r\n";
     let summary = Summary::of(message).expect("short");
     let view = summary.view().in_rev2();
-    assert_eq!(
-        view.body(),
-        br#"("application" "octet-stream" NIL NIL NIL "base64" 22)"#
-    );
+    assert_eq!(view.body(), br#"("application" "octet-stream" NIL NIL NIL "base64" 22)"#);
     assert_eq!(view.section(&[1], Section::Text), None);
     assert!(!view.lacks_rev2());
 }

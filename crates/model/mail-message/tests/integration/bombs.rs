@@ -20,10 +20,7 @@ fn survive(message: &[u8]) -> Summary {
 }
 
 fn count(haystack: &[u8], needle: &str) -> usize {
-    haystack
-        .windows(needle.len())
-        .filter(|window| *window == needle.as_bytes())
-        .count()
+    haystack.windows(needle.len()).filter(|window| *window == needle.as_bytes()).count()
 }
 
 #[test]
@@ -47,17 +44,12 @@ fn messages_2000_deep() {
 
 #[test]
 fn parts_100_000() {
-    let message = format!(
-        "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}",
-        "--b\r\n\r\n\r\n".repeat(100_000)
-    );
+    let message =
+        format!("Content-Type: multipart/mixed; boundary=b\r\n\r\n{}", "--b\r\n\r\n\r\n".repeat(100_000));
     let summary = survive(message.as_bytes());
     assert_eq!(summary.view().parts().len(), PARTS_MAX);
     // The rest belongs to the last part, so every byte can still be fetched.
-    let last = summary
-        .view()
-        .part(&[u32::try_from(PARTS_MAX - 1).expect("small")])
-        .expect("exists");
+    let last = summary.view().part(&[u32::try_from(PARTS_MAX - 1).expect("small")]).expect("exists");
     assert_eq!(usize::try_from(last.body().end()), Ok(message.len()));
 }
 
@@ -69,10 +61,7 @@ fn last_allowed_part_is_a_leaf() {
     );
     let summary = survive(message.as_bytes());
     assert_eq!(summary.view().parts().len(), PARTS_MAX);
-    assert_eq!(
-        summary.view().parts().iter().last().expect("exists").kind(),
-        PartKind::Leaf
-    );
+    assert_eq!(summary.view().parts().iter().last().expect("exists").kind(), PartKind::Leaf);
 }
 
 #[test]
@@ -89,13 +78,7 @@ fn addresses_200_000() {
 
 #[test]
 fn comments_100_000() {
-    for field in [
-        "From",
-        "Content-Type",
-        "Date",
-        "Content-Language",
-        "Content-Disposition",
-    ] {
+    for field in ["From", "Content-Type", "Date", "Content-Language", "Content-Disposition"] {
         survive(format!("{field}: {}\r\n\r\n", "(".repeat(100_000)).as_bytes());
         survive(format!("{field}: {}\r\n\r\n", "a@b (c),".repeat(100_000)).as_bytes());
         survive(format!("{field}: {}\r\n\r\n", "(\\".repeat(100_000)).as_bytes());
@@ -128,14 +111,9 @@ fn quotes_and_brackets_20_000() {
         "\"a\" . ",
         "a @ ",
     ] {
-        for field in [
-            "To",
-            "Subject",
-            "Content-Type: text/plain",
-            "Content-Disposition: x",
-            "References",
-            "Date",
-        ] {
+        for field in
+            ["To", "Subject", "Content-Type: text/plain", "Content-Disposition: x", "References", "Date"]
+        {
             let colon = if field.contains(':') { "" } else { ":" };
             survive(format!("{field}{colon} {}\r\n\r\n", junk.repeat(20_000)).as_bytes());
         }
@@ -158,11 +136,7 @@ fn fields_200_000() {
     survive("X: y\r\n".repeat(200_000).as_bytes());
     survive("Subject: y\r\n".repeat(200_000).as_bytes());
     survive(format!("Subject: a{}\r\n\r\n", "\r\n b".repeat(200_000)).as_bytes());
-    survive(
-        "Content-Type: multipart/mixed; boundary=b\r\n"
-            .repeat(100_000)
-            .as_bytes(),
-    );
+    survive("Content-Type: multipart/mixed; boundary=b\r\n".repeat(100_000).as_bytes());
 }
 
 #[test]
@@ -196,20 +170,10 @@ fn empty_parts_that_close_each_other() {
 
 #[test]
 fn envelopes_that_outgrow_the_message() {
-    let part = format!(
-        "--b\r\nContent-Type: message/rfc822\r\n\r\nFrom: {}\r\n\r\n\r\n",
-        ",".repeat(1_000)
-    );
-    let message = format!(
-        "Content-Type: multipart/mixed; boundary=b\r\n\r\n{}",
-        part.repeat(1_500)
-    );
+    let part = format!("--b\r\nContent-Type: message/rfc822\r\n\r\nFrom: {}\r\n\r\n\r\n", ",".repeat(1_000));
+    let message = format!("Content-Type: multipart/mixed; boundary=b\r\n\r\n{}", part.repeat(1_500));
     let summary = survive(message.as_bytes());
-    assert!(
-        summary.encode().len() < 2 * message.len(),
-        "{}",
-        summary.encode().len()
-    );
+    assert!(summary.encode().len() < 2 * message.len(), "{}", summary.encode().len());
 }
 
 #[test]
@@ -217,15 +181,9 @@ fn opaque_parts_are_reported_as_octet_stream() {
     let multiparts: String = (0..DEPTH_MAX + 5)
         .map(|n| format!("Content-Type: multipart/mixed; boundary=b{n}.\r\n\r\n--b{n}.\r\n"))
         .collect();
-    for message in [
-        multiparts,
-        "Content-Type: message/rfc822\r\n\r\n".repeat(DEPTH_MAX + 5),
-    ] {
+    for message in [multiparts, "Content-Type: message/rfc822\r\n\r\n".repeat(DEPTH_MAX + 5)] {
         let summary = survive(message.as_bytes());
-        assert_eq!(
-            count(summary.view().bodystructure(), "\"application\" \"octet-stream\""),
-            1
-        );
+        assert_eq!(count(summary.view().bodystructure(), "\"application\" \"octet-stream\""), 1);
     }
 }
 

@@ -77,14 +77,7 @@ const REASONS: &[(&str, &[&str])] = &[
         ],
     ),
     (NUL, &["lines-nul-in-body", "lines-nul-in-header"]),
-    (
-        FOLDING,
-        &[
-            "field-id-folded",
-            "header-empty-fields",
-            "header-folded-everything",
-        ],
-    ),
+    (FOLDING, &["field-id-folded", "header-empty-fields", "header-folded-everything"]),
     (EMPTY_BOUNDARY, &["type-multipart-empty-boundary"]),
     (LONG_BOUNDARY, &["multipart-boundary-very-long"]),
     (ENCODED, &["multipart-boundary-2231-encoded"]),
@@ -115,19 +108,13 @@ const REASONS: &[(&str, &[&str])] = &[
 
 #[test]
 fn answers_agree_or_differ_for_a_reason() {
-    let found: String = messages()
-        .iter()
-        .map(|(name, message)| compare(name, message))
-        .collect();
+    let found: String = messages().iter().map(|(name, message)| compare(name, message)).collect();
     let file = corpus().join("differences.txt");
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(&file, &found).expect("the corpus is writable");
     }
     let recorded = std::fs::read_to_string(&file).expect("the file is committed");
-    assert_eq!(
-        found, recorded,
-        "the differences are not those recorded; BLESS=1 records them"
-    );
+    assert_eq!(found, recorded, "the differences are not those recorded; BLESS=1 records them");
     assert!(!found.contains("NO REASON"), "a difference has no reason");
 }
 
@@ -146,11 +133,7 @@ fn compare(name: &str, message: &[u8]) -> String {
             writeln!(out, "Dovecot: {theirs}\nours:    {ours}").expect("writing to a String cannot fail");
         }
     }
-    if out.is_empty() {
-        out
-    } else {
-        format!("## {name}\n{}\n{out}\n", reason(name))
-    }
+    if out.is_empty() { out } else { format!("## {name}\n{}\n{out}\n", reason(name)) }
 }
 
 fn reason(name: &str) -> &'static str {
@@ -194,13 +177,12 @@ fn section(view: &SummaryRef<'_>, name: &str) -> Option<Span> {
 /// Returns the CRC-32 that zip uses.
 fn crc32(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(u32::MAX, |crc, byte| {
-        (0..8).fold(crc ^ u32::from(*byte), |crc, _| {
-            if crc & 1 == 1 {
-                crc >> 1 ^ 0xedb8_8320
-            } else {
-                crc >> 1
-            }
-        })
+        (0..8).fold(
+            crc ^ u32::from(*byte),
+            |crc, _| {
+                if crc & 1 == 1 { crc >> 1 ^ 0xedb8_8320 } else { crc >> 1 }
+            },
+        )
     })
 }
 
@@ -246,14 +228,8 @@ fn quoted<'w>(wire: &'w [u8], out: &mut String) -> &'w [u8] {
 }
 
 fn literal<'w>(wire: &'w [u8], out: &mut String) -> &'w [u8] {
-    let end = wire
-        .iter()
-        .position(|byte| *byte == b'}')
-        .expect("literals have a length");
-    let length: usize = std::str::from_utf8(&wire[..end])
-        .expect("digits")
-        .parse()
-        .expect("digits");
+    let end = wire.iter().position(|byte| *byte == b'}').expect("literals have a length");
+    let length: usize = std::str::from_utf8(&wire[..end]).expect("digits").parse().expect("digits");
     let start = end + 3;
     escape(&wire[start..start + length], out);
     &wire[start + length..]

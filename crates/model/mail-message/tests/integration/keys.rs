@@ -67,12 +67,7 @@ fn replies_are_detected_by_subject() {
     for subject in ["a", "\"Re: a\"", "é: a", ""] {
         assert!(!is_reply(subject), "{subject}");
     }
-    assert!(
-        !Summary::of(b"From: a@b\r\n\r\n")
-            .expect("short")
-            .view()
-            .is_reply()
-    );
+    assert!(!Summary::of(b"From: a@b\r\n\r\n").expect("short").view().is_reply());
 }
 
 #[test]
@@ -85,10 +80,7 @@ fn thread_keys_of_rfc_5256() {
     assert_eq!(keys.first(), Some(b"1@x".as_slice()));
     let without = MESSAGE.replace("References:", "X-Other:");
     let summary = Summary::of(without.as_bytes()).expect("short");
-    assert_eq!(
-        summary.view().thread_keys().ancestors().collect::<Vec<_>>(),
-        [b"3@x"]
-    );
+    assert_eq!(summary.view().thread_keys().ancestors().collect::<Vec<_>>(), [b"3@x"]);
 }
 
 #[test]
@@ -105,16 +97,10 @@ fn sent_dates() {
 #[test]
 fn previews_of_rfc_8970_are_plain_text_on_one_line() {
     let check = |message: &str, expected: &str| {
-        assert_eq!(
-            Summary::of(message.as_bytes()).expect("short").view().preview(),
-            expected
-        );
+        assert_eq!(Summary::of(message.as_bytes()).expect("short").view().preview(), expected);
     };
     check(MESSAGE, "Hello é there");
-    check(
-        "Content-Type: text/html\r\n\r\n<style>x</style><b>Hi</b> &amp; bye",
-        "Hi & bye",
-    );
+    check("Content-Type: text/html\r\n\r\n<style>x</style><b>Hi</b> &amp; bye", "Hi & bye");
     check("Content-Type: image/png\r\n\r\nx", "");
     check(&format!("\r\n{}", "é".repeat(500)), &"é".repeat(200));
 }
@@ -131,12 +117,7 @@ fn long_headers_are_not_inline() {
 fn other_format_versions_are_rejected() {
     let mut bytes = Summary::of(MESSAGE.as_bytes()).expect("short").into_bytes();
     bytes[0] = FORMAT_VERSION + 1;
-    assert_eq!(
-        SummaryRef::parse(&bytes).err(),
-        Some(Error::OtherVersion {
-            found: FORMAT_VERSION + 1
-        })
-    );
+    assert_eq!(SummaryRef::parse(&bytes).err(), Some(Error::OtherVersion { found: FORMAT_VERSION + 1 }));
     assert_eq!(Summary::decode(Vec::new()), Err(Error::Damaged));
 }
 
@@ -151,10 +132,7 @@ fn part(media_type: &str, body: &str) -> String {
 
 fn multipart(subtype: &str, parts: &[&str]) -> String {
     let boundary = subtype.split(';').next().expect("a subtype");
-    let parts: Vec<String> = parts
-        .iter()
-        .map(|part| format!("--{boundary}\r\n{part}\r\n"))
-        .collect();
+    let parts: Vec<String> = parts.iter().map(|part| format!("--{boundary}\r\n{part}\r\n")).collect();
     let body = format!("{}--{boundary}--\r\n", parts.concat());
     part(&format!("multipart/{subtype}; boundary={boundary}"), &body)
 }
@@ -191,16 +169,8 @@ fn preview_of_plain_text_is_what_the_sender_wrote() {
         ("", signed.into(), "Hello"),
         ("", "-----BEGIN PGP MESSAGE-----\r\n\r\nabc\r\n".into(), ""),
         ("; charset=utf-8", "\u{feff}Hello".into(), "Hello"),
-        (
-            "; format=flowed; delsp=yes",
-            "会議の \r\n議事録  \r\nb\r\nc".into(),
-            "会議の議事録 b c",
-        ),
-        (
-            "; charset=iso-2022-jp",
-            "\x1b$B2q\x1b(B\x1b$B5D\x1b(B".into(),
-            "会議",
-        ),
+        ("; format=flowed; delsp=yes", "会議の \r\n議事録  \r\nb\r\nc".into(), "会議の議事録 b c"),
+        ("; charset=iso-2022-jp", "\x1b$B2q\x1b(B\x1b$B5D\x1b(B".into(), "会議"),
     ] {
         assert_eq!(preview(part(&format!("text/plain{parameters}"), &text)), expected);
     }

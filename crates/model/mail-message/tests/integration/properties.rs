@@ -19,13 +19,8 @@ fn the_corpus() {
 
 #[test]
 fn findings_of_the_fuzzer() {
-    for (target, check) in [
-        ("mime", checks::message as fn(&[u8])),
-        ("mime_stored", checks::stored),
-    ] {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../../fuzz/corpus")
-            .join(target);
+    for (target, check) in [("mime", checks::message as fn(&[u8])), ("mime_stored", checks::stored)] {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus").join(target);
         let files = std::fs::read_dir(&directory).expect("the corpus is committed");
         let found = files
             .map(|file| check(&std::fs::read(file.expect("readable").path()).expect("readable")))
@@ -36,15 +31,9 @@ fn findings_of_the_fuzzer() {
 
 #[test]
 fn truncated_structured_messages() {
-    let tangled = |name: &str| {
-        ["nested-", "multipart-", "message-", "digest"]
-            .iter()
-            .any(|f| name.starts_with(f))
-    };
-    for (_, message) in messages()
-        .into_iter()
-        .filter(|(name, m)| tangled(name) && m.len() < 300)
-    {
+    let tangled =
+        |name: &str| ["nested-", "multipart-", "message-", "digest"].iter().any(|f| name.starts_with(f));
+    for (_, message) in messages().into_iter().filter(|(name, m)| tangled(name) && m.len() < 300) {
         for length in 0..message.len() {
             checks::message(&message[..length]);
         }
@@ -68,12 +57,7 @@ fn corrupt_summaries_are_rejected_or_harmless() {
 /// A message of the corpus with pieces of itself and of another one overwritten, repeated or cut.
 fn mutated() -> impl Strategy<Value = Vec<u8>> {
     let corpus: Vec<Vec<u8>> = messages().into_iter().map(|(_, message)| message).collect();
-    let edit = (
-        any::<prop::sample::Index>(),
-        any::<prop::sample::Index>(),
-        0u8..4,
-        any::<u8>(),
-    );
+    let edit = (any::<prop::sample::Index>(), any::<prop::sample::Index>(), 0u8..4, any::<u8>());
     let pick = prop::sample::select(corpus);
     (pick.clone(), pick, prop::collection::vec(edit, 1..8)).prop_map(|(mut message, other, edits)| {
         for (from, to, kind, byte) in edits {

@@ -27,11 +27,7 @@ fn header() -> &'static [u8] {
 #[test]
 fn header_fields_are_decoded_and_unfolded() {
     let check = |name: &str, text: &str, expected: bool| {
-        assert_eq!(
-            header_contains(header(), name, &Needle::new(text)),
-            expected,
-            "{name} {text}"
-        );
+        assert_eq!(header_contains(header(), name, &Needle::new(text)), expected, "{name} {text}");
     };
     check("subject", "GRÜSSE", false);
     check("subject", "grüße from the moon", true);
@@ -62,28 +58,11 @@ fn check_field(field: &str, found: &[&str], not_found: &[&str]) {
 /// RFC 3501 §6.4.4: SUBJECT, FROM and others look at what ENVELOPE shows, where a fold is one space.
 #[test]
 fn folds_and_runs_of_white_space_are_one_space() {
-    let folds = [
-        " ",
-        "  ",
-        "\t",
-        " \t ",
-        "\r\n ",
-        "\r\n\t",
-        " \r\n\t",
-        "\r\n \r\n\t",
-        "\n\t",
-        "\r\n\t\t  ",
-    ];
+    let folds = [" ", "  ", "\t", " \t ", "\r\n ", "\r\n\t", " \r\n\t", "\r\n \r\n\t", "\n\t", "\r\n\t\t  "];
     for fold in folds {
-        for name in [
-            "Subject", "From", "To", "Cc", "Bcc", "X-Any", "Comments", "Reply-To",
-        ] {
+        for name in ["Subject", "From", "To", "Cc", "Bcc", "X-Any", "Comments", "Reply-To"] {
             let field = format!("{name}:{fold}Summer party{fold}(garden) at{fold}six");
-            check_field(
-                &field,
-                &["party (", "summer PARTY (garden) at six"],
-                &["party(", "atsix"],
-            );
+            check_field(&field, &["party (", "summer PARTY (garden) at six"], &["party(", "atsix"]);
         }
         let encoded = format!("Subject: a{fold}=?utf-8?q?=C3=BC?={fold}=?utf-8?q?b?={fold}c");
         check_field(&encoded, &["a üb c"], &["aüb", "ü b"]);
@@ -114,11 +93,7 @@ fn encoded_words_are_found_decoded_only() {
             ] {
                 check_field(&field, &[text, &address, "a@example.org"], &raw);
             }
-            check_field(
-                &format!("{name}: a@example.org ({value})"),
-                &[text, &address],
-                &raw,
-            );
+            check_field(&format!("{name}: a@example.org ({value})"), &[text, &address], &raw);
         }
     }
 }
@@ -127,11 +102,7 @@ fn encoded_words_are_found_decoded_only() {
 #[test]
 fn unknown_charsets_are_guessed() {
     check_field("Subject: =?x-none?q?hello_=C3=BC?=", &["hello ü"], &["x-none"]);
-    check_field(
-        "Subject: =?x-none?q?hello_=FC?= you",
-        &["hello ü you"],
-        &["x-none", "=FC"],
-    );
+    check_field("Subject: =?x-none?q?hello_=FC?= you", &["hello ü you"], &["x-none", "=FC"]);
     check_field("Subject: =?'iso-8859-2'?q?=B1?=", &["ą"], &["iso"]);
     // An invalid encoded word is literal text.
     check_field("Subject: =?utf-8?x?a?=", &["=?utf-8?x?a?="], &[]);
@@ -163,21 +134,8 @@ fn addresses_are_found_as_the_envelope_shows_them() {
         "Group: a@b.c, user @domain.org;",
         "a @ b.c, user@domain(x).org",
     ] {
-        for name in [
-            "From",
-            "To",
-            "Cc",
-            "Bcc",
-            "Sender",
-            "Reply-To",
-            "Resent-From",
-            "FROM ",
-        ] {
-            check_field(
-                &format!("{name}: {address}"),
-                &["user@domain.org"],
-                &["user@other"],
-            );
+        for name in ["From", "To", "Cc", "Bcc", "Sender", "Reply-To", "Resent-From", "FROM "] {
+            check_field(&format!("{name}: {address}"), &["user@domain.org"], &["user@other"]);
         }
     }
     check_field(
@@ -195,16 +153,8 @@ fn bodies_are_decoded() {
     let summary = Summary::of(MESSAGE.as_bytes()).expect("short");
     let check = |text: &str, in_body: bool, in_text: bool| {
         let needle = Needle::new(text);
-        assert_eq!(
-            body_contains(MESSAGE.as_bytes(), &summary.view(), &needle),
-            in_body,
-            "BODY {text}"
-        );
-        assert_eq!(
-            text_contains(MESSAGE.as_bytes(), &summary.view(), &needle),
-            in_text,
-            "TEXT {text}"
-        );
+        assert_eq!(body_contains(MESSAGE.as_bytes(), &summary.view(), &needle), in_body, "BODY {text}");
+        assert_eq!(text_contains(MESSAGE.as_bytes(), &summary.view(), &needle), in_text, "TEXT {text}");
     };
     check("straße ist LANG", true, true);
     check("élève", true, true);
@@ -225,14 +175,8 @@ fn every_message_contains_the_empty_string() {
     for message in ["", "Subject: a\r\n\r\n", "Content-Type: image/png\r\n\r\nx"] {
         let summary = Summary::of(message.as_bytes()).expect("short");
         let empty = Needle::new("");
-        assert!(
-            body_contains(message.as_bytes(), &summary.view(), &empty),
-            "BODY of {message:?}"
-        );
-        assert!(
-            text_contains(message.as_bytes(), &summary.view(), &empty),
-            "TEXT of {message:?}"
-        );
+        assert!(body_contains(message.as_bytes(), &summary.view(), &empty), "BODY of {message:?}");
+        assert!(text_contains(message.as_bytes(), &summary.view(), &empty), "TEXT of {message:?}");
     }
 }
 
@@ -283,9 +227,7 @@ fn matches_across_pieces_are_found() {
     for cut in 1..20 {
         let mut search = PieceSearch::new(&needle);
         let text: Vec<char> = "xxx ünïcode NEEDLE yyy".chars().collect();
-        let found = text
-            .chunks(cut)
-            .any(|piece| search.push(&piece.iter().collect::<String>()));
+        let found = text.chunks(cut).any(|piece| search.push(&piece.iter().collect::<String>()));
         assert!(found, "pieces of {cut}");
     }
 }
@@ -295,11 +237,7 @@ fn long_bodies_are_searched_to_the_end() {
     let body = "word ".repeat(20_000);
     let message = format!("Subject: x\r\n\r\n{body}the end");
     let summary = Summary::of(message.as_bytes()).expect("short");
-    assert!(body_contains(
-        message.as_bytes(),
-        &summary.view(),
-        &Needle::new("word THE end")
-    ));
+    assert!(body_contains(message.as_bytes(), &summary.view(), &Needle::new("word THE end")));
 }
 
 /// RFC 2231 §3, §4.1.
@@ -313,20 +251,13 @@ fn continued_parameters_are_searched_as_a_whole() {
     ] {
         let header = format!("Content-Type: application/pdf; {sections}\r\n\r\n");
         let needle = Needle::new("会議録");
-        assert!(
-            header_contains(header.as_bytes(), "Content-Type", &needle),
-            "{sections}"
-        );
+        assert!(header_contains(header.as_bytes(), "Content-Type", &needle), "{sections}");
     }
 }
 
 /// Returns whether BODY finds `text` in an HTML message, and checks that the size of the pieces makes no difference.
 fn html_contains(parameters: &str, html: &[u8], text: &str) -> bool {
-    let message = [
-        format!("Content-Type: text/html{parameters}\r\n\r\n").as_bytes(),
-        html,
-    ]
-    .concat();
+    let message = [format!("Content-Type: text/html{parameters}\r\n\r\n").as_bytes(), html].concat();
     let summary = Summary::of(&message).expect("short");
     let (view, needle) = (summary.view(), Needle::new(text));
     let mut reader = PartReader::new(&view.part(&[]).expect("exists")).expect("text");
@@ -356,23 +287,11 @@ fn html_is_searched_as_source_and_as_rendered() {
 #[test]
 fn white_space_in_rendered_html_is_collapsed() {
     let contains = |html: &str, text| html_contains("; charset=utf-8", html.as_bytes(), text);
-    for gap in [
-        "\r\n",
-        " \r\n      ",
-        "\t",
-        " <b> ",
-        "&nbsp; ",
-        "\u{a0} ",
-        "</td><td>",
-        "</p>\r\n<p>",
-    ] {
+    for gap in ["\r\n", " \r\n      ", "\t", " <b> ", "&nbsp; ", "\u{a0} ", "</td><td>", "</p>\r\n<p>"] {
         assert!(contains(&format!("<p>two{gap}lines"), "two lines"), "{gap:?}");
         assert!(!contains(&format!("<p>two{gap}lines"), "twolines"), "{gap:?}");
     }
-    assert!(
-        contains("<pre>two  lines", "two  lines"),
-        "the source is unchanged"
-    );
+    assert!(contains("<pre>two  lines", "two  lines"), "the source is unchanged");
     assert!(!contains("two<b>lines", "two lines"));
 }
 
@@ -382,18 +301,9 @@ fn html_without_a_usable_label_declares_its_own_charset() {
     for (parameters, head) in [
         ("", "<meta charset=windows-1251>"),
         ("", "<META Charset = 'Windows-1251'/>"),
-        (
-            "",
-            "<meta content=\"text/html;\r\n charset=windows-1251\" http-equiv=Content-Type>",
-        ),
-        (
-            "",
-            "<!-- <meta charset=koi8-r> --><meta name=a content='charset=koi8-r'><meta charset=cp1251>",
-        ),
-        (
-            "",
-            "<meta charset=utf-16><meta charset=x-unknown><meta charset=cp1251>",
-        ),
+        ("", "<meta content=\"text/html;\r\n charset=windows-1251\" http-equiv=Content-Type>"),
+        ("", "<!-- <meta charset=koi8-r> --><meta name=a content='charset=koi8-r'><meta charset=cp1251>"),
+        ("", "<meta charset=utf-16><meta charset=x-unknown><meta charset=cp1251>"),
         ("", &css),
         ("; charset=us-ascii", "<meta charset=cp1251>"),
         ("; charset=x-unknown", "<meta charset=cp1251>"),
@@ -402,12 +312,7 @@ fn html_without_a_usable_label_declares_its_own_charset() {
         let html = [head.as_bytes(), b"\xec\xe8\xf0"].concat();
         assert!(html_contains(parameters, &html, "мир"), "{parameters} {head}");
     }
-    let long = [
-        b"<meta charset=cp1251>".as_slice(),
-        &[b' '; 70_000],
-        b"\xec\xe8\xf0",
-    ]
-    .concat();
+    let long = [b"<meta charset=cp1251>".as_slice(), &[b' '; 70_000], b"\xec\xe8\xf0"].concat();
     for (html, text) in [
         (long.as_slice(), "мир"),
         (b"<meta charset=iso-2022-jp>\x1b$B2q5D\x1b(B", "会議"),

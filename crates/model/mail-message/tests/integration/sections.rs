@@ -47,35 +47,18 @@ fn every_part_number_of_the_example() {
 fn embedded_messages_have_header_and_text() {
     let header = "Subject: three\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n";
     check(EXAMPLE, &[3], Section::Header, Some(header));
-    check(
-        EXAMPLE,
-        &[3],
-        Section::Mime,
-        Some("Content-Type: message/rfc822\r\nX-Part: 3\r\n\r\n"),
-    );
+    check(EXAMPLE, &[3], Section::Mime, Some("Content-Type: message/rfc822\r\nX-Part: 3\r\n\r\n"));
     let text =
         "--B\r\n\r\nthree.one\r\n--B\r\nContent-Type: application/octet-stream\r\n\r\nthree.two\r\n--B--";
     check(EXAMPLE, &[3], Section::Text, Some(text));
     check(EXAMPLE, &[3], Section::Whole, Some(&format!("{header}{text}")));
-    check(
-        EXAMPLE,
-        &[4, 2, 2, 2],
-        Section::Mime,
-        Some("Content-Type: text/richtext\r\n\r\n"),
-    );
+    check(EXAMPLE, &[4, 2, 2, 2], Section::Mime, Some("Content-Type: text/richtext\r\n\r\n"));
 }
 
 #[test]
 fn missing_section_has_no_range() {
-    for path in [
-        vec![0],
-        vec![5],
-        vec![1, 1],
-        vec![3, 3],
-        vec![4, 2, 3],
-        vec![4, 2, 2, 2, 1],
-        vec![u32::MAX],
-    ] {
+    for path in [vec![0], vec![5], vec![1, 1], vec![3, 3], vec![4, 2, 3], vec![4, 2, 2, 2, 1], vec![u32::MAX]]
+    {
         check(EXAMPLE, &path, Section::Whole, None);
     }
     check(EXAMPLE, &[1], Section::Header, None);
@@ -101,10 +84,7 @@ fn parts_report_their_types() {
     let part = view.part(&[4, 2]).expect("exists");
     assert_eq!(part.kind(), PartKind::Message);
     assert_eq!(part.media_type(), (b"message".as_slice(), b"rfc822".as_slice()));
-    assert_eq!(
-        view.part(&[1]).expect("exists").media_type(),
-        (b"text".as_slice(), b"plain".as_slice())
-    );
+    assert_eq!(view.part(&[1]).expect("exists").media_type(), (b"text".as_slice(), b"plain".as_slice()));
     assert_eq!(view.parts().len(), 15);
     assert_eq!(usize::try_from(view.size()), Ok(EXAMPLE.len()));
 }

@@ -24,11 +24,9 @@ fn stored_summary_with_empty_multipart_is_readable() {
     let made_again = Summary::of(&message).expect("it is a message");
     assert!(!made_again.view().parts().has_empty_multipart());
     let header = view.header().expect("it is short");
-    for (name, text) in [
-        ("Subject", "party (garden) übung"),
-        ("From", "user@domain.org"),
-        ("Content-Type", "=_mf00"),
-    ] {
+    for (name, text) in
+        [("Subject", "party (garden) übung"), ("From", "user@domain.org"), ("Content-Type", "=_mf00")]
+    {
         let needle = Needle::new(text);
         assert!(header_contains(header, name, &needle), "{name}: {text}");
         assert!(text_contains(&message, &view, &needle), "{text}");

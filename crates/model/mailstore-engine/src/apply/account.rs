@@ -25,9 +25,7 @@ use mailstore::time::Timestamp;
 use mailstore::transfer::TransferNumber;
 
 /// The state of an account whose purge has begun.
-pub(super) const PAST_RESTORE: AccountState = AccountState::Removed {
-    purge_after: Timestamp(0),
-};
+pub(super) const PAST_RESTORE: AccountState = AccountState::Removed { purge_after: Timestamp(0) };
 
 /// Returns the workspace of a new account without mailboxes. Its UIDVALIDITY counter starts at the creation time, so a
 /// later account with the same name assigns greater values.
@@ -272,11 +270,8 @@ fn set_domain_policy(work: &mut Workspace<'_>, policy: DomainPolicy) {
 fn set_state(profile: &mut Profile, is_suspended: bool) {
     let is_domain_suspended = profile.domain_policy.is_suspended;
     profile.suspended = is_suspended && is_domain_suspended;
-    profile.state = if is_suspended || is_domain_suspended {
-        AccountState::Suspended
-    } else {
-        AccountState::Active
-    };
+    profile.state =
+        if is_suspended || is_domain_suspended { AccountState::Suspended } else { AccountState::Active };
 }
 
 pub(super) fn suspend(profile: &mut Profile, suspended: bool) -> Result<(), Rejection> {

@@ -19,21 +19,14 @@ pub(super) fn apply(
     address: &Address,
     command: &AddressCommand,
 ) -> Result<Applied, ApplyError> {
-    let row = rows
-        .get(key::ADDRESS)?
-        .map(|bytes| AddressRow::decode(&bytes))
-        .transpose()?;
+    let row = rows.get(key::ADDRESS)?.map(|bytes| AddressRow::decode(&bytes)).transpose()?;
     if row.as_ref().is_some_and(|row| index <= row.index) {
         return Ok(Applied::without_events(Err(Rejection::OutcomeUnknown)));
     }
     let log_time = row.as_ref().map_or(time, |row| row.log_time.max(time));
     let reply = match changed(address, row.map(|row| row.record), command) {
         Ok(Some(record)) => {
-            let row = AddressRow {
-                record,
-                index,
-                log_time,
-            };
+            let row = AddressRow { record, index, log_time };
             rows.put(key::ADDRESS.to_vec(), row.encode());
             Ok(Reply::Done)
         }

@@ -88,9 +88,7 @@ fn check_guest(
     for author in [Some(user), None] {
         let is_affected = |entry: &EntryName| entry.is_private() == author.is_some();
         let set = changes.iter().filter(|(entry, _)| is_affected(entry));
-        let added: u64 = set
-            .filter_map(|(entry, value)| Some(cost(entry, value.as_ref()?)))
-            .sum();
+        let added: u64 = set.filter_map(|(entry, value)| Some(cost(entry, value.as_ref()?))).sum();
         if added == 0 {
             continue;
         }
@@ -111,11 +109,8 @@ fn check_guest(
 
 /// Records the new total size of annotations. A reduction is never rejected.
 fn set_total_bytes(work: &mut Workspace<'_>, bytes: u64, is_guest: bool) -> Result<(), Rejection> {
-    let bytes_max = if work.origin.is_some() && !is_guest {
-        OWNER_ANNOTATIONS_BYTES_MAX
-    } else {
-        ANNOTATIONS_BYTES_MAX
-    };
+    let bytes_max =
+        if work.origin.is_some() && !is_guest { OWNER_ANNOTATIONS_BYTES_MAX } else { ANNOTATIONS_BYTES_MAX };
     let total_bytes = &mut work.counters.annotation_bytes;
     if bytes > bytes_max.max(*total_bytes) {
         return Err(Rejection::TooManyAnnotations);
@@ -159,10 +154,8 @@ pub(super) fn release(work: &mut Workspace<'_>, mailbox: MailboxId) -> Result<()
 pub(super) fn remove_passing(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let modseq = work.next_modseq()?;
     for (found, value) in crate::read::passing_annotations(work.stored())? {
-        work.counters.annotation_bytes = work
-            .counters
-            .annotation_bytes
-            .saturating_sub(cost(&found.entry, &value));
+        work.counters.annotation_bytes =
+            work.counters.annotation_bytes.saturating_sub(cost(&found.entry, &value));
         work.delete(key::annotation(found.mailbox, found.user, &found.entry));
         if let Some(mailbox) = found.mailbox {
             work.touch(mailbox, modseq)?;

@@ -40,12 +40,7 @@ pub(super) fn deliver(work: &mut Workspace<'_>, delivery: &NewDelivery) -> Resul
         transfer::file(work, shared)?;
     }
     for copy in &delivery.copies {
-        append(
-            work,
-            &copy.mailbox,
-            std::slice::from_ref(&copy.message),
-            copy.create,
-        )?;
+        append(work, &copy.mailbox, std::slice::from_ref(&copy.message), copy.create)?;
     }
     Ok(Reply::Done)
 }
@@ -80,11 +75,7 @@ pub(super) fn append(
         let flags = keywords::bits_adding(work, id, &message.flags)?;
         incoming.push(Incoming::new(message, flags));
     }
-    let uids = if incoming.is_empty() {
-        UidSet::new()
-    } else {
-        work.add(id, incoming, modseq)?
-    };
+    let uids = if incoming.is_empty() { UidSet::new() } else { work.add(id, incoming, modseq)? };
     Ok(Reply::Appended(Appended {
         mailbox: id,
         uid_validity: work.mailbox(id)?.mailbox.uid_validity,

@@ -24,10 +24,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
         }
         BorderCommand::SetSuspended(is_suspended) => {
             account::suspend(profile, *is_suspended)?;
-            profile.marks.set(
-                AccountMarks::SUSPENDED_BY_CUSTOMER,
-                *is_suspended && !is_suspended_by_site,
-            );
+            profile.marks.set(AccountMarks::SUSPENDED_BY_CUSTOMER, *is_suspended && !is_suspended_by_site);
         }
         BorderCommand::Remove { .. } if is_removed => {}
         BorderCommand::Remove { purge_after } => {
@@ -41,25 +38,18 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
         BorderCommand::SetPassword { .. } if profile.credentials.0.starts_with(&[Credentials::AT_SOURCE]) => {
             return refuse(BorderError::SetBySource);
         }
-        BorderCommand::SetPassword {
-            is_temporary: true, ..
-        } if profile.credentials == Credentials::NO_LOGIN => {
+        BorderCommand::SetPassword { is_temporary: true, .. }
+            if profile.credentials == Credentials::NO_LOGIN =>
+        {
             return Err(Rejection::from(MembersError::NoLogin).into());
         }
-        BorderCommand::SetPassword {
-            credentials,
-            is_temporary,
-        } => {
+        BorderCommand::SetPassword { credentials, is_temporary } => {
             profile.credentials = credentials.clone();
             profile.marks.set(AccountMarks::TEMPORARY_PASSWORD, *is_temporary);
         }
         BorderCommand::ReleaseDomain(domain) => release_domain(work, *domain, is_removed)?,
         BorderCommand::BeginRename { from, to } => {
-            if profile.address != *from
-                || profile
-                    .unsettled_address
-                    .as_ref()
-                    .is_some_and(|other| other != to)
+            if profile.address != *from || profile.unsettled_address.as_ref().is_some_and(|other| other != to)
             {
                 return refuse(BorderError::BeingRenamed);
             }
@@ -69,10 +59,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &BorderCommand) -> Result<(
         BorderCommand::FinishRename { to, aliases } => finish_rename(work, to, aliases)?,
         BorderCommand::EndRetention if is_removed => profile.state = account::PAST_RESTORE,
         BorderCommand::EndRetention => return Err(Rejection::AccountState.into()),
-        BorderCommand::SwitchProtocols {
-            switch,
-            is_by_customer,
-        } => login::switch(work, *switch, *is_by_customer)?,
+        BorderCommand::SwitchProtocols { switch, is_by_customer } => {
+            login::switch(work, *switch, *is_by_customer)?
+        }
         BorderCommand::Settle(address) => drop(profile.unsettled_address.take_if(|other| other == address)),
     }
     Ok(())
@@ -85,11 +74,7 @@ fn refuse(error: BorderError) -> Result<(), Abort> {
 fn finish_rename(work: &mut Workspace<'_>, to: &Address, checked: &BTreeSet<Address>) -> Result<(), Abort> {
     let from = work.profile.address.clone();
     if work.profile.unsettled_address.as_ref() != Some(to) {
-        return if from == *to {
-            Ok(())
-        } else {
-            refuse(BorderError::BeingRenamed)
-        };
+        return if from == *to { Ok(()) } else { refuse(BorderError::BeingRenamed) };
     }
     if DomainName::of(&from) != DomainName::of(to) && !read::aliases(work.stored())?.is_subset(checked) {
         return refuse(BorderError::Crosses);

@@ -31,10 +31,7 @@ pub(super) fn copy(
     let deletes =
         source != MailboxId::DELETED && source != target && work.mailbox(target)?.mailbox.is_trash();
     if deletes && trash_allowance != QuotaUsage::default() {
-        let added = QuotaUsage {
-            storage_bytes: total_bytes(&incoming),
-            messages: incoming.len() as u64,
-        };
+        let added = QuotaUsage { storage_bytes: total_bytes(&incoming), messages: incoming.len() as u64 };
         trash::charge(work, added, trash_allowance)?;
     } else {
         charge(work, &incoming)?;
@@ -44,11 +41,7 @@ pub(super) fn copy(
 
 /// Rejects a copy that found fewer messages than it names.
 pub(super) fn check_all_exist(work: &Workspace<'_>, uids: &UidSet, found: usize) -> Result<(), Rejection> {
-    if work.has_policy && (found as u64) < uids.len() {
-        Err(Rejection::NoSuchMessage)
-    } else {
-        Ok(())
-    }
+    if work.has_policy && (found as u64) < uids.len() { Err(Rejection::NoSuchMessage) } else { Ok(()) }
 }
 
 fn charge(work: &mut Workspace<'_>, incoming: &[Incoming]) -> Result<(), Rejection> {
@@ -131,9 +124,7 @@ fn incoming(
     };
     let records = work.records(source, states)?;
     let incoming = records.iter().zip(flags);
-    Ok(incoming
-        .map(|(record, flags)| Incoming::from_record(record, flags))
-        .collect())
+    Ok(incoming.map(|(record, flags)| Incoming::from_record(record, flags)).collect())
 }
 
 /// Translates the flags of messages to the target mailbox's keyword table.

@@ -21,10 +21,7 @@ pub(super) fn apply(
     time: Timestamp,
     command: &DomainCommand,
 ) -> Result<Applied, ApplyError> {
-    let row = rows
-        .get(key::DOMAIN)?
-        .map(|bytes| DomainRow::decode(&bytes))
-        .transpose()?;
+    let row = rows.get(key::DOMAIN)?.map(|bytes| DomainRow::decode(&bytes)).transpose()?;
     if row.as_ref().is_some_and(|row| index <= row.index) {
         return Ok(Applied::without_events(Err(Rejection::OutcomeUnknown)));
     }
@@ -37,15 +34,7 @@ pub(super) fn apply(
         (_, row) => row.as_ref().and_then(|row| row.creation),
     };
     match changed(rows, time, row.map(|row| row.domain), command) {
-        Ok(Some(domain)) => rows.put(
-            key::DOMAIN.to_vec(),
-            DomainRow {
-                domain,
-                index,
-                creation,
-            }
-            .encode(),
-        ),
+        Ok(Some(domain)) => rows.put(key::DOMAIN.to_vec(), DomainRow { domain, index, creation }.encode()),
         Ok(None) => rows.delete(key::DOMAIN.to_vec()),
         Err(Abort::Rejected(rejection)) => return Ok(Applied::without_events(Err(rejection))),
         Err(Abort::Failed(error)) => return Err(error),
@@ -127,24 +116,16 @@ fn change_members(
     let wanted: BTreeMap<AccountId, Option<MemberRow>> = admitted.chain(released).collect();
     let mut writes = Vec::new();
     for (account, mut new) in wanted {
-        let old = rows
-            .get(&key::member(account))?
-            .map(|bytes| MemberRow::decode(&bytes))
-            .transpose()?;
+        let old = rows.get(&key::member(account))?.map(|bytes| MemberRow::decode(&bytes)).transpose()?;
         if let (MemberCheck::UnchangedSince(since), Some(old)) = (change.check, &old)
             && old.changed > since
         {
             // An operation may be in progress, so the entry stays. If it is from before the index of addresses, it only gets its name.
-            let Some(name) = new
-                .and_then(|new| new.name)
-                .filter(|_| old.name.is_none() && !old.is_team)
+            let Some(name) = new.and_then(|new| new.name).filter(|_| old.name.is_none() && !old.is_team)
             else {
                 continue;
             };
-            new = Some(MemberRow {
-                name: Some(name),
-                ..old.clone()
-            });
+            new = Some(MemberRow { name: Some(name), ..old.clone() });
         }
         count(domain, old.as_ref(), new.as_ref());
         if let (MemberCheck::Limits | MemberCheck::Conversion, Some(new)) = (change.check, &new) {
@@ -185,21 +166,14 @@ fn write_member(
 fn count(domain: &mut Domain, old: Option<&MemberRow>, new: Option<&MemberRow>) {
     let amounts = |row: Option<&MemberRow>| {
         let bytes = row.filter(|row| !row.is_team).map(|row| row.storage_bytes);
-        (
-            u64::from(bytes.is_some()),
-            u64::from(bytes == Some(None)),
-            u128::from(bytes.flatten().unwrap_or(0)),
-        )
+        (u64::from(bytes.is_some()), u64::from(bytes == Some(None)), u128::from(bytes.flatten().unwrap_or(0)))
     };
     let teams = |row: Option<&MemberRow>| u64::from(row.is_some_and(|row| row.is_team));
     domain.teams = domain.teams.saturating_sub(teams(old)).saturating_add(teams(new));
     let old = amounts(old);
     let new = amounts(new);
     domain.accounts = domain.accounts.saturating_sub(old.0).saturating_add(new.0);
-    domain.unlimited_accounts = domain
-        .unlimited_accounts
-        .saturating_sub(old.1)
-        .saturating_add(new.1);
+    domain.unlimited_accounts = domain.unlimited_accounts.saturating_sub(old.1).saturating_add(new.1);
     domain.assigned_bytes = domain.assigned_bytes.saturating_sub(old.2).saturating_add(new.2);
 }
 
@@ -208,11 +182,7 @@ fn check_limits(domain: &Domain, old: Option<&MemberRow>, new: &MemberRow) -> Re
     let settings = &domain.settings;
     let size = |row: &MemberRow| row.storage_bytes.map_or(u128::MAX, u128::from);
     let is_too_much = |max| new.storage_bytes.is_none() || domain.assigned_bytes > u128::from(max);
-    let of_its_kind = if new.is_team {
-        domain.teams
-    } else {
-        domain.accounts
-    };
+    let of_its_kind = if new.is_team { domain.teams } else { domain.accounts };
     match old {
         None if settings.alias_of.is_some() => Err(DomainError::IsAlias),
         None if settings.is_suspended => Err(DomainError::Suspended),

@@ -34,18 +34,10 @@ pub(super) fn update(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(
         trim(work, &mut header)?;
     }
     if !update.mailboxes.is_empty() {
-        work.put(
-            key::INDEXED_MAILBOXES.to_vec(),
-            rows::encode_mailboxes(&update.mailboxes),
-        );
+        work.put(key::INDEXED_MAILBOXES.to_vec(), rows::encode_mailboxes(&update.mailboxes));
         if !std::mem::replace(&mut header.is_complete, true) {
             let [mailbox, thread, email, delivery] = [header.version; 4];
-            header.states = States {
-                mailbox,
-                thread,
-                email,
-                delivery,
-            };
+            header.states = States { mailbox, thread, email, delivery };
             header.floors = header.states;
         }
     }
@@ -61,22 +53,10 @@ fn change_emails(work: &mut Workspace<'_>, update: &IndexUpdate) -> Result<(), T
     let ids = update.emails.iter().map(|email| &email.id).chain(&update.removed);
     for first in ids.map(|id| id.0[0]).collect::<BTreeSet<u8>>() {
         let key = key::indexed_emails(first);
-        let stored = work
-            .stored()
-            .get(&key)?
-            .map(|row| rows::decode_emails(&row))
-            .transpose()?;
-        let new = update
-            .emails
-            .iter()
-            .copied()
-            .filter(|email| email.id.0[0] == first);
-        let mut emails: BTreeMap<_, _> = stored
-            .into_iter()
-            .flatten()
-            .chain(new)
-            .map(|email| (email.id, email))
-            .collect();
+        let stored = work.stored().get(&key)?.map(|row| rows::decode_emails(&row)).transpose()?;
+        let new = update.emails.iter().copied().filter(|email| email.id.0[0] == first);
+        let mut emails: BTreeMap<_, _> =
+            stored.into_iter().flatten().chain(new).map(|email| (email.id, email)).collect();
         for id in update.removed.iter().filter(|id| id.0[0] == first) {
             emails.remove(id);
         }
@@ -101,10 +81,7 @@ fn append(work: &mut Workspace<'_>, header: &mut IndexHeader, changes: &[Change]
     }
     if !changes.is_empty() {
         header.changes += changes.len() as u64;
-        work.put(
-            key::email_changes(header.version.0),
-            rows::encode_changes(first, changes),
-        );
+        work.put(key::email_changes(header.version.0), rows::encode_changes(first, changes));
     }
 }
 
@@ -123,8 +100,6 @@ fn trim(work: &mut Workspace<'_>, header: &mut IndexHeader) -> Result<(), TableE
         trimmed.push(last);
         trimmed.len() < TRIMMED_ROWS_MAX
     })?;
-    trimmed
-        .into_iter()
-        .for_each(|last| work.delete(key::email_changes(last.0)));
+    trimmed.into_iter().for_each(|last| work.delete(key::email_changes(last.0)));
     Ok(())
 }

@@ -43,10 +43,7 @@ pub(super) fn run(
     if !command.edits.fit_one_entry() {
         return Err(Rejection::TooManyMessages.into());
     }
-    let policy = policy.map(|policy| EntryPolicy {
-        guard: Guard::default(),
-        ..policy.clone()
-    });
+    let policy = policy.map(|policy| EntryPolicy { guard: Guard::default(), ..policy.clone() });
     let mut steps = Steps::begin(work, command, policy.as_ref());
     if let Some(mail) = &command.outgoing {
         // The edits are those of the Email that is sent. Of two calls that send and destroy it, only the first finds it.
@@ -55,26 +52,16 @@ pub(super) fn run(
         if !sent.iter().all(|id| found.contains_key(id)) {
             return Err(Rejection::NoSuchMessage.into());
         }
-        let delivery = NewDelivery {
-            outgoing: vec![mail.clone()],
-            ..NewDelivery::default()
-        };
+        let delivery = NewDelivery { outgoing: vec![mail.clone()], ..NewDelivery::default() };
         steps.run(Command::Message(MessageCommand::Deliver(delivery)), None)?;
     }
     let refusals = edit(&mut steps, command)?;
     if refusals.values().any(report::is_of_quota) {
-        steps.run(
-            Command::Account(AccountCommand::Webhook(WebhookCommand::ReportRefusal)),
-            None,
-        )?;
+        steps.run(Command::Account(AccountCommand::Webhook(WebhookCommand::ReportRefusal)), None)?;
     }
     let before = work.counters.modseq;
     let relocations = steps.finish(work)?;
-    Ok(Reply::Edited(Edited {
-        refusals,
-        modseq_steps: work.counters.modseq.0 - before.0,
-        relocations,
-    }))
+    Ok(Reply::Edited(Edited { refusals, modseq_steps: work.counters.modseq.0 - before.0, relocations }))
 }
 
 fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableError> {
@@ -113,14 +100,8 @@ fn edit(steps: &mut Steps<'_>, command: &EditCommand) -> Result<Refusals, TableE
     carry_out(steps, Operation::Update, plans, &mut refusals)?;
 
     let found = locate::copies(steps.rows(), command, destroy.iter())?;
-    let mailboxes = if keeps_drafts {
-        read::mailboxes(steps.rows())?
-    } else {
-        Vec::new()
-    };
-    let of_drafts = mailboxes
-        .iter()
-        .filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
+    let mailboxes = if keeps_drafts { read::mailboxes(steps.rows())? } else { Vec::new() };
+    let of_drafts = mailboxes.iter().filter(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
     let of_drafts: Vec<_> = of_drafts.map(|mailbox| mailbox.id).collect();
     let plans = destroy.iter().map(|id| {
         let plan = match found.get(id) {
@@ -140,11 +121,7 @@ fn replace<'a>(
     old: &BTreeMap<EmailId, Vec<EmailCopy>>,
     new: impl Iterator<Item = &'a NewEmail>,
 ) -> Result<(), Abort> {
-    steps.follow(
-        &old.values()
-            .map(|copies| plan::destroy(copies))
-            .collect::<Vec<_>>(),
-    )?;
+    steps.follow(&old.values().map(|copies| plan::destroy(copies)).collect::<Vec<_>>())?;
     for email in new {
         steps.attempt(|steps| create(steps, email))??;
     }
@@ -162,35 +139,22 @@ fn create(steps: &mut Steps<'_>, new: &NewEmail) -> Result<(), Abort> {
     let mailboxes: Result<Vec<_>, _> = new.mailboxes.iter().map(|id| steps.target(*id)).collect();
     let mailboxes = mailboxes?;
     let first = mailboxes.first().ok_or(Rejection::NoSuchMailbox)?;
-    let is_in = |wanted| {
-        mailboxes
-            .iter()
-            .any(|mailbox| mailbox.special_use.contains(wanted))
-    };
+    let is_in = |wanted| mailboxes.iter().any(|mailbox| mailbox.special_use.contains(wanted));
     let is_written = new.message.flags.system.has(SystemFlag::Draft)
         || is_in(SpecialUse::DRAFTS)
         || is_in(SpecialUse::SENT)
-        || mailboxes
-            .iter()
-            .any(|mailbox| mailbox.name.as_str().eq_ignore_ascii_case(OUTBOX));
+        || mailboxes.iter().any(|mailbox| mailbox.name.as_str().eq_ignore_ascii_case(OUTBOX));
     if is_written && new.message.size <= SHORT_MESSAGE_BYTES_MAX && steps.is_by_owner() {
         steps.allowance = Some(WRITING_ALLOWANCE);
     }
     let mut message = new.message.clone();
     steps.rights(first.id).restrict(&mut message.flags);
-    let append = MessageCommand::Append {
-        mailbox: first.name.clone(),
-        messages: vec![message],
-        create: false,
-    };
+    let append =
+        MessageCommand::Append { mailbox: first.name.clone(), messages: vec![message], create: false };
     let Reply::Appended(appended) = steps.run(Command::Message(append), Some(first.id))? else {
         unreachable!("invariant: an append replies with its UIDs");
     };
-    let copies = appended.uids.iter().map(|uid| EmailCopy {
-        mailbox: first.id,
-        uid,
-        keywords: Vec::new(),
-    });
+    let copies = appended.uids.iter().map(|uid| EmailCopy { mailbox: first.id, uid, keywords: Vec::new() });
     let mut filing = Patch::default();
     filing.mailboxes.added.clone_from(&new.mailboxes);
     steps.follow([&plan::update(&copies.into_iter().collect::<Vec<_>>(), &filing)?])

@@ -36,16 +36,11 @@ pub(super) fn surplus(
 ) -> Result<UidSet, Abort> {
     let limits = work.limits();
     let fits = |usage: &QuotaUsage| {
-        limits
-            .storage_bytes
-            .is_none_or(|limit| usage.storage_bytes <= limit)
+        limits.storage_bytes.is_none_or(|limit| usage.storage_bytes <= limit)
             && limits.messages.is_none_or(|limit| usage.messages <= limit)
     };
     let here = &work.mailbox(MailboxId::DELETED)?.mailbox;
-    let mut usage = QuotaUsage {
-        storage_bytes: here.size_bytes,
-        messages: u64::from(here.messages),
-    };
+    let mut usage = QuotaUsage { storage_bytes: here.size_bytes, messages: u64::from(here.messages) };
     let mut drafts = UidSet::new();
     if fits(&usage) {
         return Ok(drafts);
@@ -65,9 +60,7 @@ pub(super) fn surplus(
         }
         is_surplus
     })?;
-    drafts
-        .ranges()
-        .for_each(|(first, last)| surplus.insert_range(first, last));
+    drafts.ranges().for_each(|(first, last)| surplus.insert_range(first, last));
     Ok(surplus)
 }
 

@@ -148,9 +148,7 @@ impl Workspace<'_> {
     fn keep_records(&mut self, id: MailboxId, removed: &[Removed], modseq: ModSeq) {
         // Sessions are most likely to still read the newest mail.
         let bound = EXPUNGED_RECORDS_MAX as usize;
-        let kept = removed
-            .get(removed.len().saturating_sub(bound)..)
-            .unwrap_or_default();
+        let kept = removed.get(removed.len().saturating_sub(bound)..).unwrap_or_default();
         for chunk in kept.chunks(EXPUNGED_CHUNK) {
             if let Some(first) = chunk.first() {
                 self.put(key::expunged(id, modseq, first.record.uid), encode_removed(chunk));

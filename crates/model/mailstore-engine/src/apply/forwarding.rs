@@ -26,10 +26,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Resu
     if forwarding == Forwarding::default() {
         work.delete(key::FORWARDING.to_vec());
     } else {
-        work.put(
-            key::FORWARDING.to_vec(),
-            row::write(&proto::Forwarding::from(&forwarding)),
-        );
+        work.put(key::FORWARDING.to_vec(), row::write(&proto::Forwarding::from(&forwarding)));
     }
     Ok(())
 }
@@ -43,10 +40,7 @@ fn swap_annotation(work: &mut Workspace<'_>, swap: &VacationSwap) -> Result<(), 
     let annotate = Annotate {
         mailbox: None,
         user,
-        changes: vec![AnnotationChange {
-            entry: VacationState::entry(),
-            value: swap.new.saved.clone(),
-        }],
+        changes: vec![AnnotationChange { entry: VacationState::entry(), value: swap.new.saved.clone() }],
         special_use: None,
         search: None,
     };
@@ -76,11 +70,7 @@ fn change(
         ForwardingCommand::ChangeForward { change, keeps_copy } => forward.change(change, *keeps_copy),
         ForwardingCommand::SetVacation(vacation) => forwarding.vacation.clone_from(vacation),
         ForwardingCommand::SwapVacation(swap) => forwarding.vacation.clone_from(&swap.new.enabled),
-        ForwardingCommand::MakeTeam {
-            targets,
-            is_from_source,
-            ..
-        } => {
+        ForwardingCommand::MakeTeam { targets, is_from_source, .. } => {
             forward.targets.clone_from(targets);
             marks.set(AccountMarks::TEAM, true);
             marks.set(AccountMarks::TEAM_FROM_SOURCE, *is_from_source);

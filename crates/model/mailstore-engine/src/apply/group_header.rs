@@ -76,10 +76,9 @@ fn after(before: Option<SlotState>, move_id: MoveId, step: SlotStep) -> Option<S
         (SlotStep::Accept { from }, None) => Some(Arriving { move_id, from }),
         (SlotStep::Accept { from }, Some(Released { .. })) if is_new => Some(Arriving { move_id, from }),
         (SlotStep::Accept { .. }, Some(Arriving { .. })) if repeated => before,
-        (SlotStep::Own, Some(Arriving { from, .. })) if repeated => Some(Owned {
-            ended: move_id,
-            from: Some(from),
-        }),
+        (SlotStep::Own, Some(Arriving { from, .. })) if repeated => {
+            Some(Owned { ended: move_id, from: Some(from) })
+        }
         (SlotStep::Own, Some(Owned { .. })) if repeated => before,
         (SlotStep::Refuse, None) => Some(aborted(move_id)),
         (SlotStep::Refuse, Some(Arriving { .. })) if repeated => Some(aborted(move_id)),
@@ -92,11 +91,9 @@ fn after(before: Option<SlotState>, move_id: MoveId, step: SlotStep) -> Option<S
         (SlotStep::Thaw, None) => Some(kept(move_id, None)),
         (SlotStep::Thaw, Some(Owned { from, .. })) => Some(kept(move_id, from)),
         (SlotStep::Thaw, Some(Frozen { .. })) if repeated => Some(kept(move_id, None)),
-        (SlotStep::Release { epoch, to }, Some(Frozen { .. })) if repeated => Some(Released {
-            move_id,
-            epoch,
-            to: Some(to),
-        }),
+        (SlotStep::Release { epoch, to }, Some(Frozen { .. })) if repeated => {
+            Some(Released { move_id, epoch, to: Some(to) })
+        }
         (SlotStep::Release { .. }, Some(Released { .. })) if repeated => before,
         _ => None,
     }
@@ -107,11 +104,7 @@ fn kept(ended: MoveId, from: Option<GroupId>) -> SlotState {
 }
 
 fn aborted(move_id: MoveId) -> SlotState {
-    SlotState::Released {
-        move_id,
-        epoch: 0,
-        to: None,
-    }
+    SlotState::Released { move_id, epoch: 0, to: None }
 }
 
 /// Rejects a write to a slot that the group does not accept writes for.

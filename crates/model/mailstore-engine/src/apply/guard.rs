@@ -17,10 +17,7 @@ pub(super) fn check(work: &Workspace<'_>, policy: &EntryPolicy) -> Result<(), Ab
         return Err(Rejection::DecisionConflict.into());
     }
     let guard = &policy.guard;
-    if guard
-        .modseq
-        .is_some_and(|expected| expected != work.counters.modseq)
-    {
+    if guard.modseq.is_some_and(|expected| expected != work.counters.modseq) {
         return Err(Rejection::DecisionConflict.into());
     }
     for condition in &guard.conditions {
@@ -33,10 +30,7 @@ pub(super) fn check(work: &Workspace<'_>, policy: &EntryPolicy) -> Result<(), Ab
 
 /// Returns whether a guard says which mailbox a name means.
 pub(super) fn identifies(guard: &Guard, name: &MailboxName) -> bool {
-    guard
-        .conditions
-        .iter()
-        .any(|condition| matches!(condition, Condition::Named(named, _) if named == name))
+    guard.conditions.iter().any(|condition| matches!(condition, Condition::Named(named, _) if named == name))
 }
 
 fn holds(work: &Workspace<'_>, condition: &Condition) -> Result<bool, Abort> {

@@ -60,17 +60,11 @@ pub(super) fn record(
         return Ok(());
     }
     let erased = if work.erases_history { now.0 } else { 0 };
-    let mut stored = stored.unwrap_or(HistoryRingsRow {
-        rings: Vec::new(),
-        erased,
-        began: now.0,
-    });
+    let mut stored = stored.unwrap_or(HistoryRingsRow { rings: Vec::new(), erased, began: now.0 });
     stored.rings.resize(Ring::ALL.len(), HistoryRing::default());
     let horizon = horizon(work, policy, retention);
     for (ring, bounds) in Ring::ALL.into_iter().zip(&mut stored.rings) {
-        let new: Vec<_> = items
-            .extract_if(.., |item| item.kind().ring() == Some(ring))
-            .collect();
+        let new: Vec<_> = items.extract_if(.., |item| item.kind().ring() == Some(ring)).collect();
         prune(work, ring, bounds, horizon, new.len() as u64)?;
         let may_merge = new.len() == 1;
         for mut item in new {
@@ -118,10 +112,7 @@ pub(super) fn store_tallies(work: &mut Workspace<'_>, entry: &Entry) -> Result<(
 }
 
 fn is_pruning(command: &Command) -> bool {
-    matches!(
-        command,
-        Command::Account(AccountCommand::Support(SupportCommand::PruneHistory))
-    )
+    matches!(command, Command::Account(AccountCommand::Support(SupportCommand::PruneHistory)))
 }
 
 fn horizon(work: &Workspace<'_>, policy: &EntryPolicy, retention: Duration) -> Timestamp {
@@ -133,10 +124,7 @@ fn horizon(work: &Workspace<'_>, policy: &EntryPolicy, retention: Duration) -> T
 
 fn stored_item(work: &Workspace<'_>, ring: Ring, number: u64) -> Result<HistoryItem, TableError> {
     let bytes = work.stored().get(&key::history_item(ring, number))?;
-    Ok(bytes
-        .map(|bytes| row::read(&bytes))
-        .transpose()?
-        .unwrap_or_default())
+    Ok(bytes.map(|bytes| row::read(&bytes)).transpose()?.unwrap_or_default())
 }
 
 /// Drops the items from before the horizon, and makes room for new ones.

@@ -153,10 +153,7 @@ fn queue_event(
         user: context.user.filter(|user| *user != owner),
     };
     work.counters.imapsieve_events += 1;
-    work.put(
-        key::imapsieve_event(imapsieve_event.number),
-        event_row::encode(&imapsieve_event),
-    );
+    work.put(key::imapsieve_event(imapsieve_event.number), event_row::encode(&imapsieve_event));
     work.notify(WorkEvent::ImapSieveEventQueued);
     Ok(())
 }
@@ -174,10 +171,7 @@ fn remove_from_event(
     if imapsieve_event.uids.intersection(uids).is_empty() {
         return Ok(None);
     }
-    let left = ImapSieveEvent {
-        uids: imapsieve_event.uids.difference(uids),
-        ..imapsieve_event.clone()
-    };
+    let left = ImapSieveEvent { uids: imapsieve_event.uids.difference(uids), ..imapsieve_event.clone() };
     if left.uids.is_empty() {
         work.counters.imapsieve_events = work.counters.imapsieve_events.saturating_sub(1);
         work.delete(key::imapsieve_event(number));
@@ -199,22 +193,15 @@ fn apply_decision(work: &mut Workspace<'_>, decision: &ScriptDecision) -> Result
         None => None,
     };
     append::deliver(work, &decision.delivery)?;
-    let deleted = NamedFlags {
-        system: FlagBits::system(SystemFlag::Deleted),
-        keywords: Vec::new(),
-    };
+    let deleted = NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
     let change = match &decision.disposition {
         MessageDisposition::Kept => return Ok(()),
-        MessageDisposition::Flagged(flags, since) => Change {
-            operation: FlagOperation::Replace,
-            flags,
-            unchanged_since: Some(*since),
-        },
-        MessageDisposition::Deleted => Change {
-            operation: FlagOperation::Add,
-            flags: &deleted,
-            unchanged_since: None,
-        },
+        MessageDisposition::Flagged(flags, since) => {
+            Change { operation: FlagOperation::Replace, flags, unchanged_since: Some(*since) }
+        }
+        MessageDisposition::Deleted => {
+            Change { operation: FlagOperation::Add, flags: &deleted, unchanged_since: None }
+        }
     };
     if work.stored().get(&key::mailbox(decision.mailbox))?.is_none() {
         // The mailbox has been deleted since.
@@ -223,10 +210,8 @@ fn apply_decision(work: &mut Workspace<'_>, decision: &ScriptDecision) -> Result
     // RFC 6785 §2.2.3, §2.2.4: neither a script's response to a flag change nor `\Deleted` triggers another event.
     let triggers_event = matches!(decision.disposition, MessageDisposition::Flagged(..))
         && !matches!(cause, Some(ImapSieveCause::Flags(_)));
-    work.trigger = triggers_event.then_some(Trigger {
-        context: decision.context,
-        adding: ImapSieveCause::Copy,
-    });
+    work.trigger =
+        triggers_event.then_some(Trigger { context: decision.context, adding: ImapSieveCause::Copy });
     match store(work, decision.mailbox, &this, &change)? {
         Reply::Stored(stored) if !stored.modified.is_empty() => Err(Rejection::DecisionConflict.into()),
         _ => Ok(()),

@@ -155,11 +155,8 @@ fn raise_modseq(
         return Ok(());
     }
     let is_import_only = is_import_only(row);
-    let modseq = if is_import_only && row.mailbox.highest_modseq <= source {
-        source
-    } else {
-        work.next_modseq()?
-    };
+    let modseq =
+        if is_import_only && row.mailbox.highest_modseq <= source { source } else { work.next_modseq()? };
     let mut states = work.select_to_change(id, &UidSet::range(Uid::MIN, Uid::MAX))?;
     states.retain(|state| state.modseq <= source);
     for state in &mut states {
@@ -220,20 +217,11 @@ fn store(work: &mut Workspace<'_>, id: MailboxId, new: &[(Uid, &ImportedMessage)
             let saved = message.saved;
             let joined_thread = message.joined_thread;
             let message = Incoming::new(&message.message, flags);
-            incoming.push((
-                *uid,
-                Incoming {
-                    saved,
-                    joined_thread,
-                    ..message
-                },
-            ));
+            incoming.push((*uid, Incoming { saved, joined_thread, ..message }));
         }
         let modseq = work.next_modseq()?;
         work.add_with_uids(id, incoming.into_iter(), modseq)?;
-        let named = new
-            .iter()
-            .filter_map(|(uid, message)| Some((*uid, message.uidl.clone()?)));
+        let named = new.iter().filter_map(|(uid, message)| Some((*uid, message.uidl.clone()?)));
         uidls::record(work, id, named)?;
     }
     Ok(dropped)

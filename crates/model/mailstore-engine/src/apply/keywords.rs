@@ -41,13 +41,8 @@ pub(super) fn bits_lossy(
 
 /// Returns the bits for those flags that are in the table.
 pub(super) fn bits_known(mailbox: &Mailbox, flags: &NamedFlags) -> FlagBits {
-    let known = flags
-        .keywords
-        .iter()
-        .filter_map(|keyword| index(mailbox, keyword));
-    known
-        .map(FlagBits::keyword)
-        .fold(system_bits(flags.system), FlagBits::with)
+    let known = flags.keywords.iter().filter_map(|keyword| index(mailbox, keyword));
+    known.map(FlagBits::keyword).fold(system_bits(flags.system), FlagBits::with)
 }
 
 /// Translates flags from the table `source` to `target`'s table, adding missing keywords.
@@ -72,11 +67,7 @@ pub(super) fn translated_lossy(
 }
 
 fn require_all(work: &Workspace<'_>, bits: FlagBits, dropped: u32) -> Result<FlagBits, Abort> {
-    if dropped == 0 || work.drops_keywords {
-        Ok(bits)
-    } else {
-        Err(Rejection::TooManyKeywords.into())
-    }
+    if dropped == 0 || work.drops_keywords { Ok(bits) } else { Err(Rejection::TooManyKeywords.into()) }
 }
 
 /// Bits beyond the table are ignored.
@@ -85,10 +76,7 @@ fn names(table: &[Keyword], flags: FlagBits) -> impl Iterator<Item = &Keyword> {
 }
 
 fn system_bits(flags: FlagBits) -> FlagBits {
-    flags
-        .system_flags()
-        .map(FlagBits::system)
-        .fold(FlagBits::EMPTY, FlagBits::with)
+    flags.system_flags().map(FlagBits::system).fold(FlagBits::EMPTY, FlagBits::with)
 }
 
 fn index(mailbox: &Mailbox, keyword: &Keyword) -> Option<usize> {

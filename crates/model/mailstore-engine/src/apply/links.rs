@@ -15,10 +15,7 @@ pub(super) fn change(rows: &mut dyn Rows, change: &LinkChange, time: Timestamp) 
         }
     }
     for link in &change.added {
-        let row = LinkRow {
-            link: link.clone(),
-            changed: time,
-        };
+        let row = LinkRow { link: link.clone(), changed: time };
         rows.put(key::link(link), row.encode());
     }
     Ok(())

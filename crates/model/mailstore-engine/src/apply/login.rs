@@ -57,22 +57,15 @@ pub(super) fn switch(
         return Err(Rejection::from(BorderError::ImposedBySite).into());
     }
     let changes_hands = Protocols::from_bits(if is_by_customer { off & allowed } else { off });
-    marks.set(
-        AccountMarks::switched_off_by_customer(changes_hands),
-        is_by_customer,
-    );
+    marks.set(AccountMarks::switched_off_by_customer(changes_hands), is_by_customer);
     marks.set(AccountMarks::switched_off_by_help_desk(switch.off), false);
     rules.protocols = Protocols::from_bits((allowed | on) & !off);
     set_rules(work, &rules)
 }
 
 fn set_rules(work: &mut Workspace<'_>, rules: &LoginRules) -> Result<(), Abort> {
-    work.profile
-        .marks
-        .set(AccountMarks::switched_off_by_customer(rules.protocols), false);
-    work.profile
-        .marks
-        .set(AccountMarks::switched_off_by_help_desk(rules.protocols), false);
+    work.profile.marks.set(AccountMarks::switched_off_by_customer(rules.protocols), false);
+    work.profile.marks.set(AccountMarks::switched_off_by_help_desk(rules.protocols), false);
     if read::login_rules(work.stored())? != *rules {
         work.put(key::LOGIN_RULES.to_vec(), encode_rules(rules));
         // End all sessions; clients that are still allowed reconnect automatically.
@@ -98,10 +91,7 @@ fn add(work: &mut Workspace<'_>, new: &NewAppPassword) -> Result<(), Abort> {
         created: work.counters.log_time,
         used: None,
     });
-    work.put(
-        key::APP_PASSWORDS.to_vec(),
-        AppPasswords { last, passwords }.encode(),
-    );
+    work.put(key::APP_PASSWORDS.to_vec(), AppPasswords { last, passwords }.encode());
     Ok(())
 }
 
@@ -112,10 +102,7 @@ fn change_one(
     change: impl FnOnce(&mut Vec<AppPassword>, usize),
 ) -> Result<(), Abort> {
     let mut row = read::app_passwords_row(work.stored())?;
-    let at = row
-        .passwords
-        .iter()
-        .position(|password| password.number == number);
+    let at = row.passwords.iter().position(|password| password.number == number);
     let at = at.ok_or(Rejection::from(AppPasswordError::Missing))?;
     change(&mut row.passwords, at);
     work.put(key::APP_PASSWORDS.to_vec(), row.encode());

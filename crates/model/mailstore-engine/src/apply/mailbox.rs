@@ -172,9 +172,7 @@ pub(super) fn renew_uid_validity(work: &mut Workspace<'_>) -> Result<(), Abort> 
 /// The counter starts at the account's creation time and increases by one per mailbox, so any value assigned in lost
 /// changes is below the current time.
 pub(super) fn skip_lost_uid_validities(counters: &mut Counters) {
-    let now = u32::try_from(counters.log_time.seconds())
-        .ok()
-        .and_then(UidValidity::new);
+    let now = u32::try_from(counters.log_time.seconds()).ok().and_then(UidValidity::new);
     counters.uid_validity = counters.uid_validity.max(now.unwrap_or(UidValidity::MIN));
 }
 
@@ -188,11 +186,7 @@ pub(super) fn renew_access(work: &mut Workspace<'_>) -> Result<(), Abort> {
 }
 
 pub(super) fn next_uid_validity(counters: &mut Counters) -> Result<UidValidity, Rejection> {
-    let next = counters
-        .uid_validity
-        .get()
-        .checked_add(1)
-        .and_then(UidValidity::new);
+    let next = counters.uid_validity.get().checked_add(1).and_then(UidValidity::new);
     counters.uid_validity = next.ok_or(Rejection::TooManyMailboxes)?;
     Ok(counters.uid_validity)
 }
@@ -339,11 +333,7 @@ pub(super) fn subscribe(
     if subscribed && *count >= count_max {
         return Err(Rejection::TooManyMailboxes.into());
     }
-    *count = if subscribed {
-        *count + 1
-    } else {
-        count.saturating_sub(1)
-    };
+    *count = if subscribed { *count + 1 } else { count.saturating_sub(1) };
     work.set_name(name.clone(), NameRow { subscribed, ..row });
     Ok(true)
 }

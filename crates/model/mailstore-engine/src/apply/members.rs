@@ -58,9 +58,7 @@ fn change(work: &mut Workspace<'_>, added: &Members, removed: &Members) -> Resul
     let before = read::members_row(work.stored())?;
     let mut row = before.clone();
     let leaving = removed.keys().filter(|account| !added.contains_key(account));
-    let left: Vec<_> = leaving
-        .filter(|account| row.members.remove(account).is_some())
-        .collect();
+    let left: Vec<_> = leaving.filter(|account| row.members.remove(account).is_some()).collect();
     for (account, address) in added {
         row.members.entry(*account).or_insert_with(|| address.clone());
     }
@@ -88,9 +86,7 @@ fn change(work: &mut Workspace<'_>, added: &Members, removed: &Members) -> Resul
 /// Tells members the present address of the account.
 fn notify_members(work: &mut Workspace<'_>, members: &Members) -> Result<(), Abort> {
     // Grants make no difference to a member's notice.
-    members
-        .keys()
-        .try_for_each(|account| rights::queue_notice(work, *account, false, true))
+    members.keys().try_for_each(|account| rights::queue_notice(work, *account, false, true))
 }
 
 fn convert(work: &mut Workspace<'_>, conversion: &Conversion) -> Result<(), Abort> {
@@ -98,10 +94,7 @@ fn convert(work: &mut Workspace<'_>, conversion: &Conversion) -> Result<(), Abor
     check_convertible(work, conversion)?;
     check_domain(work, &conversion.members)?;
     work.profile.marks.set(AccountMarks::TEAM, false);
-    let forward = Forward {
-        targets: conversion.forward.clone(),
-        keeps_copy: true,
-    };
+    let forward = Forward { targets: conversion.forward.clone(), keeps_copy: true };
     forwarding::run(work, &ForwardingCommand::SetForward(forward))?;
     change(work, &conversion.members, &Members::new())?;
     let modseq = work.next_modseq()?;

@@ -168,10 +168,7 @@ impl Workspace<'_> {
             count_flags(mailbox, *old, Count::Less)?;
             count_flags(mailbox, new.flags, Count::More)?;
         }
-        let changes = before
-            .iter()
-            .zip(states)
-            .map(|(old, new)| (new.uid, *old, new.flags));
+        let changes = before.iter().zip(states).map(|(old, new)| (new.uid, *old, new.flags));
         self.journal.reflagged(id, changes);
         imapsieve_event::queue_flag_changes(self, id, before.into_iter().zip(states))
     }
@@ -222,17 +219,14 @@ impl Workspace<'_> {
             count_flags(mailbox, flags, Count::More)?;
         }
         for record in &mut records {
-            record.joined_thread = record
-                .joined_thread
-                .or_else(|| self.joined_threads.get(&record.email_id).copied());
+            record.joined_thread =
+                record.joined_thread.or_else(|| self.joined_threads.get(&record.email_id).copied());
         }
         for (block, states) in by_block(&states, |state| state.uid) {
             self.hot(id, block)?.insert(states).map_err(TableError::from)?;
         }
         for (block, records) in by_block(&records, |record| record.uid) {
-            self.fixed_mut(id, block)?
-                .insert(records)
-                .map_err(TableError::from)?;
+            self.fixed_mut(id, block)?.insert(records).map_err(TableError::from)?;
         }
         self.touch(id, modseq)
     }
@@ -289,10 +283,7 @@ impl Workspace<'_> {
     /// Adds to the account's quota usage, or rejects the command if that exceeds the quota.
     pub(super) fn charge(&mut self, messages: usize, bytes: u64) -> Result<(), Rejection> {
         if let Some(allowance) = self.allowance {
-            let added = QuotaUsage {
-                storage_bytes: bytes,
-                messages: messages as u64,
-            };
+            let added = QuotaUsage { storage_bytes: bytes, messages: messages as u64 };
             return trash::charge(self, added, allowance);
         }
         let messages = self.counters.usage.messages.saturating_add(messages as u64);
@@ -307,11 +298,7 @@ impl Workspace<'_> {
     /// Like `charge`, but for bytes only, regardless of the message count.
     pub(super) fn charge_bytes(&mut self, bytes: u64) -> Result<(), Rejection> {
         let storage_bytes = self.counters.usage.storage_bytes.saturating_add(bytes);
-        if self
-            .limits()
-            .storage_bytes
-            .is_some_and(|limit| storage_bytes > limit)
-        {
+        if self.limits().storage_bytes.is_some_and(|limit| storage_bytes > limit) {
             return Err(Rejection::OverQuota);
         }
         self.counters.usage.storage_bytes = storage_bytes;

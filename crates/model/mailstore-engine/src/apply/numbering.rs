@@ -33,25 +33,16 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &NumberingCommand) -> Resul
         NumberingCommand::Discard { saved_since, blobs } => {
             discard(work, *saved_since, &blobs.iter().copied().collect())
         }
-        NumberingCommand::RestoreIds {
-            next,
-            mailboxes,
-            empty,
-        } => {
+        NumberingCommand::RestoreIds { next, mailboxes, empty } => {
             restore_ids(work, *next, mailboxes)?;
-            empty
-                .iter()
-                .try_for_each(|source| import::import_mailbox(work, source).map(drop))
+            empty.iter().try_for_each(|source| import::import_mailbox(work, source).map(drop))
         }
     }
 }
 
 /// Returns the leap for the time since the account's previous entry.
 fn leap_of(work: &Workspace<'_>) -> Result<Leap, Abort> {
-    let stored = work
-        .stored()
-        .get(key::COUNTERS)?
-        .ok_or(Rejection::NoSuchAccount)?;
+    let stored = work.stored().get(key::COUNTERS)?.ok_or(Rejection::NoSuchAccount)?;
     let saved = Counters::decode(&stored)?.log_time;
     Ok(Leap::since(saved, work.counters.log_time))
 }
@@ -63,10 +54,7 @@ fn skip_ahead(work: &mut Workspace<'_>) -> Result<(), Abort> {
     counters.uid_validity =
         UidValidity::new(leap.number(counters.uid_validity.get())).unwrap_or(counters.uid_validity);
     // A session may have logged in with a password that was lost.
-    work.profile.credentials_version = work
-        .profile
-        .credentials_version
-        .saturating_add(LOST_NUMBERS.into());
+    work.profile.credentials_version = work.profile.credentials_version.saturating_add(LOST_NUMBERS.into());
     // No client has seen it, and the restore must still be able to store its UIDs.
     if is_being_restored(work) {
         return Ok(());
@@ -90,9 +78,7 @@ fn take_over(work: &mut Workspace<'_>) -> Result<(), Abort> {
     skip_ahead(work)?;
     prepare_remedies(work);
     let has_known_uids = work.counters.usage.messages > 0 && !is_being_restored(work);
-    work.profile
-        .marks
-        .set(AccountMarks::NEEDS_RENUMBERING, has_known_uids);
+    work.profile.marks.set(AccountMarks::NEEDS_RENUMBERING, has_known_uids);
     work.profile.marks.set(AccountMarks::NEEDS_NEW_MODSEQS, false);
     mailbox::renew_uid_validity(work)
 }
@@ -149,11 +135,7 @@ fn renumber_mailbox(work: &mut Workspace<'_>, id: MailboxId, modseq: ModSeq) -> 
     });
     work.add_with_uids(id, new.iter().zip(incoming), modseq)?;
     let moved = old.iter().zip(new.iter());
-    uidls::record(
-        work,
-        id,
-        moved.filter_map(|(old, new)| Some((new, stored.remove(&old)?))),
-    )
+    uidls::record(work, id, moved.filter_map(|(old, new)| Some((new, stored.remove(&old)?))))
 }
 
 fn discard(work: &mut Workspace<'_>, saved_since: Timestamp, blobs: &BTreeSet<BlobId>) -> Result<(), Abort> {
@@ -249,7 +231,5 @@ fn restore_ids(
 }
 
 fn is_being_restored(work: &Workspace<'_>) -> bool {
-    work.profile
-        .restoration
-        .is_some_and(|restoration| !restoration.is_complete)
+    work.profile.restoration.is_some_and(|restoration| !restoration.is_complete)
 }

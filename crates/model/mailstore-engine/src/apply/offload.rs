@@ -60,10 +60,7 @@ fn commit(work: &mut Workspace<'_>, commit: &PackCommit) -> Result<(), Abort> {
         check_nothing_is_lost(work, commit)?;
     }
     if commit.is_rewrite {
-        take_out(
-            work,
-            &commit.contents.bodies.iter().map(|body| body.name).collect(),
-        )?;
+        take_out(work, &commit.contents.bodies.iter().map(|body| body.name).collect())?;
     }
     for id in &commit.replaces {
         set_state(work, *id, &PackState::Retired);
@@ -84,15 +81,9 @@ fn take_out(work: &mut Workspace<'_>, names: &BTreeSet<BodyName>) -> Result<bool
         let PackState::Live(contents) = &mut pack.state else {
             continue;
         };
-        let returned = contents
-            .bodies
-            .iter_mut()
-            .filter(|body| names.contains(&body.name));
+        let returned = contents.bodies.iter_mut().filter(|body| names.contains(&body.name));
         if returned.map(|body| body.name = BodyName::RETURNED).count() > 0 {
-            work.put(
-                key::pack(pack.id),
-                offload::encode(&pack.state, pack.since, pack.is_damaged),
-            );
+            work.put(key::pack(pack.id), offload::encode(&pack.state, pack.since, pack.is_damaged));
             is_changed = true;
         }
     }
@@ -102,10 +93,7 @@ fn take_out(work: &mut Workspace<'_>, names: &BTreeSet<BodyName>) -> Result<bool
 fn report(work: &mut Workspace<'_>, id: PackId, is_damaged: bool) -> Result<(), Abort> {
     let pack = read::pack(work.stored(), id)?;
     if let Some(pack) = pack.filter(|pack| matches!(pack.state, PackState::Live(_))) {
-        work.put(
-            key::pack(id),
-            offload::encode(&pack.state, pack.since, is_damaged),
-        );
+        work.put(key::pack(id), offload::encode(&pack.state, pack.since, is_damaged));
     }
     Ok(())
 }
@@ -119,11 +107,7 @@ fn check_nothing_is_lost(work: &Workspace<'_>, commit: &PackCommit) -> Result<()
     kept.extend(commit.contents.bodies.iter().map(|body| body.name));
     for pack in read::packs(work.stored())? {
         if let PackState::Live(contents) = pack.state {
-            let names = if unseen.remove(&pack.id) {
-                &mut dropped
-            } else {
-                &mut kept
-            };
+            let names = if unseen.remove(&pack.id) { &mut dropped } else { &mut kept };
             names.extend(contents.bodies.iter().map(|body| body.name));
         }
     }
@@ -145,11 +129,7 @@ pub(super) fn retire_all(work: &mut Workspace<'_>) -> Result<bool, Abort> {
         set_state(work, pack.id, &PackState::Retired);
     }
     let counters = read::pack_counters(work.stored())?;
-    let purged = PackCounters {
-        version: next_version(work, counters),
-        is_purged: true,
-        ..counters
-    };
+    let purged = PackCounters { version: next_version(work, counters), is_purged: true, ..counters };
     set_counters(work, purged);
     Ok(true)
 }
@@ -176,10 +156,7 @@ fn next_version(work: &Workspace<'_>, counters: PackCounters) -> u64 {
 }
 
 fn set_state(work: &mut Workspace<'_>, id: PackId, state: &PackState) {
-    work.put(
-        key::pack(id),
-        offload::encode(state, work.counters.log_time, false),
-    );
+    work.put(key::pack(id), offload::encode(state, work.counters.log_time, false));
 }
 
 fn set_counters(work: &mut Workspace<'_>, counters: PackCounters) {

@@ -17,12 +17,7 @@ use mailstore::support::{RecipientReport, SubmissionStage};
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result<Reply, Abort> {
     match command {
-        OutgoingCommand::RecordAttempt {
-            number,
-            attempts,
-            due,
-            last_result: answer,
-        } => {
+        OutgoingCommand::RecordAttempt { number, attempts, due, last_result: answer } => {
             if let Some(outgoing) = stored(work, *number)? {
                 // Without an attempt, the leader only postpones scheduled mail.
                 if *attempts > 0 {
@@ -31,24 +26,16 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &OutgoingCommand) -> Result
                 remove(work, &outgoing);
                 put(
                     work,
-                    &Outgoing {
-                        attempts: *attempts,
-                        due: *due,
-                        last_result: answer.clone(),
-                        ..outgoing
-                    },
+                    &Outgoing { attempts: *attempts, due: *due, last_result: answer.clone(), ..outgoing },
                 );
             }
         }
         OutgoingCommand::Submission(change) => submissions::run(work, change)?,
         OutgoingCommand::Retry(number) => retry(work, *number)?,
         OutgoingCommand::Salvage { origin, mail } => salvage(work, origin, mail)?,
-        OutgoingCommand::Settle {
-            number,
-            recipients,
-            report,
-            failures,
-        } => settle(work, *number, recipients, failures, report.as_deref())?,
+        OutgoingCommand::Settle { number, recipients, report, failures } => {
+            settle(work, *number, recipients, failures, report.as_deref())?
+        }
         OutgoingCommand::Requeue { number, mail } => {
             let moved: Vec<_> = mail.recipients.iter().map(|to| to.address.clone()).collect();
             settle(work, *number, &moved, &[], Some(mail))?;
@@ -85,30 +72,14 @@ fn salvage(work: &mut Workspace<'_>, origin: &SalvageOrigin, mail: &OutgoingMail
 /// Removes mail whose body a takeover has lost.
 pub(super) fn discard(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<(), Abort> {
     remove(work, outgoing);
-    submissions::dropped(
-        work,
-        &outgoing.mail,
-        SubmissionStage::Lost,
-        "lost with a data centre",
-    )?;
-    if work.has_remedies {
-        remember(work, discarded_outgoing_key(outgoing.number))
-    } else {
-        Ok(())
-    }
+    submissions::dropped(work, &outgoing.mail, SubmissionStage::Lost, "lost with a data centre")?;
+    if work.has_remedies { remember(work, discarded_outgoing_key(outgoing.number)) } else { Ok(()) }
 }
 
 /// Rejects the command if the key is known.
 pub(super) fn remember(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
     let until = work.counters.log_time.after(REQUEUED_RETENTION);
-    tracking::record(
-        work,
-        &[TrackingRecord {
-            key,
-            until,
-            was_known: false,
-        }],
-    )
+    tracking::record(work, &[TrackingRecord { key, until, was_known: false }])
 }
 
 fn enqueue(work: &mut Workspace<'_>, mail: &OutgoingMail) -> Result<(), Abort> {
@@ -182,18 +153,11 @@ pub(super) fn stored(work: &Workspace<'_>, number: OutgoingNumber) -> Result<Opt
 pub(super) fn put(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing += 1;
     work.put(key::outgoing(outgoing.number), rows_of_mail::encode(outgoing));
-    work.put(
-        key::outgoing_due(outgoing.mail.route(), outgoing.due, outgoing.number),
-        raw_value::encode(&[]),
-    );
+    work.put(key::outgoing_due(outgoing.mail.route(), outgoing.due, outgoing.number), raw_value::encode(&[]));
 }
 
 pub(super) fn remove(work: &mut Workspace<'_>, outgoing: &Outgoing) {
     work.counters.outgoing = work.counters.outgoing.saturating_sub(1);
     work.delete(key::outgoing(outgoing.number));
-    work.delete(key::outgoing_due(
-        outgoing.mail.route(),
-        outgoing.due,
-        outgoing.number,
-    ));
+    work.delete(key::outgoing_due(outgoing.mail.route(), outgoing.due, outgoing.number));
 }

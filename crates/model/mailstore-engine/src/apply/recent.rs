@@ -27,11 +27,7 @@ pub(super) fn claim(work: &mut Workspace<'_>, id: MailboxId, below: Option<Uid>)
 /// Restricts `\Recent` to messages above this UID, because imported mail is not new.
 pub(super) fn skip_through(work: &mut Workspace<'_>, id: MailboxId, last: Uid) -> Result<(), Abort> {
     let first = work.mailbox(id)?.mailbox.first_recent_uid;
-    if first.is_some_and(|first| first <= last) {
-        begin_at(work, id, last.next())
-    } else {
-        Ok(())
-    }
+    if first.is_some_and(|first| first <= last) { begin_at(work, id, last.next()) } else { Ok(()) }
 }
 
 fn begin_at(work: &mut Workspace<'_>, id: MailboxId, first: Option<Uid>) -> Result<(), Abort> {

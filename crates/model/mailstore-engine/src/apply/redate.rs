@@ -18,9 +18,7 @@ pub(super) fn run(
 ) -> Result<Reply, Abort> {
     for (mailbox, block) in read::misdated_blocks(work.stored(), wrong)? {
         let records = work.fixed_mut(mailbox, block)?.records.iter_mut();
-        records
-            .filter(|record| wrong.contains(&record.saved))
-            .for_each(|record| record.saved = to);
+        records.filter(|record| wrong.contains(&record.saved)).for_each(|record| record.saved = to);
     }
     for mut row in read::deleted_mailbox_rows(work.stored())? {
         if wrong.contains(&row.deleted) {
@@ -36,11 +34,7 @@ pub(super) fn run(
         }
         // A second attempt beside one in progress could send a duplicate.
         let is_being_sent = queued.attempts > 0 && queued.last_result.is_none();
-        queued.due = queued.due.min(if is_being_sent {
-            to.after(CLOCK_ERROR_MAX)
-        } else {
-            to
-        });
+        queued.due = queued.due.min(if is_being_sent { to.after(CLOCK_ERROR_MAX) } else { to });
         queued.due = queued.mail.earliest(queued.due);
         outgoing::put(work, &queued);
         work.notify(WorkEvent::OutgoingAdded);

@@ -32,11 +32,7 @@ pub(super) fn remove(work: &mut Workspace<'_>, command: &RemoveMail) -> Result<R
     let mut states = work.select(id, &command.uids)?;
     states.retain(|state| !command.is_marked_deleted || is_marked(state));
     let usage = QuotaUsage {
-        storage_bytes: work
-            .records(id, &states)?
-            .iter()
-            .map(|record| u64::from(record.size))
-            .sum(),
+        storage_bytes: work.records(id, &states)?.iter().map(|record| u64::from(record.size)).sum(),
         messages: states.len() as u64,
     };
     if !command.may_evict && read::deleted_surplus(work.stored(), usage)? != QuotaUsage::default() {
@@ -103,9 +99,5 @@ pub(super) fn forget(work: &mut Workspace<'_>, before: Timestamp, expired: &UidS
 }
 
 fn retained(work: &Workspace<'_>, uids: &UidSet) -> Result<UidSet, Abort> {
-    Ok(work
-        .select(MailboxId::DELETED, uids)?
-        .iter()
-        .map(|state| state.uid)
-        .collect())
+    Ok(work.select(MailboxId::DELETED, uids)?.iter().map(|state| state.uid).collect())
 }

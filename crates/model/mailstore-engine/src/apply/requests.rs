@@ -81,11 +81,7 @@ pub(super) fn record(work: &mut Workspace<'_>, request: &RequestId, outcome: &Ou
         })),
         other => other.clone(),
     };
-    let row = RequestRow {
-        sequence: request.sequence,
-        created: request.created,
-        outcome,
-    };
+    let row = RequestRow { sequence: request.sequence, created: request.created, outcome };
     work.put(key_of(request), row.encode());
     let minute = minute(request.created);
     work.request_now = Some(minute);

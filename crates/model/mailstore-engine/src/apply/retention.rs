@@ -27,11 +27,7 @@ pub(super) fn follow_clock(work: &mut Workspace<'_>, entry: &Entry) {
 
 /// Returns the time by which rows expire.
 pub(super) fn expiry_time(work: &Workspace<'_>) -> Timestamp {
-    if work.is_clock_doubted {
-        Timestamp(0)
-    } else {
-        work.counters.log_time
-    }
+    if work.is_clock_doubted { Timestamp(0) } else { work.counters.log_time }
 }
 
 pub(super) fn prune(work: &mut Workspace<'_>, time: Timestamp) -> Result<(), TableError> {

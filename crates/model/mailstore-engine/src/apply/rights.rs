@@ -43,22 +43,14 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
     let known = grants.iter().position(|grant| grant.to.is_same(&change.to));
     let before = match known {
         Some(index) => grants.remove(index),
-        None => Grant {
-            to: change.to.clone(),
-            rights: Rights::NONE,
-            denied: Rights::NONE,
-        },
+        None => Grant { to: change.to.clone(), rights: Rights::NONE, denied: Rights::NONE },
     };
     let mut grant = Grant {
         // The grantee's address may have changed.
         to: change.to.clone(),
         ..before
     };
-    let changed = if change.denied {
-        &mut grant.denied
-    } else {
-        &mut grant.rights
-    };
+    let changed = if change.denied { &mut grant.denied } else { &mut grant.rights };
     *changed = changed.without(change.removed).with(change.added);
     let shared = before.rights != Rights::NONE;
     let shares = grant.rights != Rights::NONE;
@@ -83,13 +75,8 @@ pub(super) fn change(work: &mut Workspace<'_>, change: &GrantChange) -> Result<R
 
 /// Returns whether an entry lists an account under an address that now belongs to another account.
 fn is_stale(listed: &Grantee, now: &Grantee) -> bool {
-    let (
-        Grantee::Account { account, address },
-        Grantee::Account {
-            account: other,
-            address: other_address,
-        },
-    ) = (listed, now)
+    let (Grantee::Account { account, address }, Grantee::Account { account: other, address: other_address }) =
+        (listed, now)
     else {
         return false;
     };
@@ -227,17 +214,13 @@ fn each_row(
 ) -> Result<(), TableError> {
     let mut failed: Result<(), DecodeError> = Ok(());
     let range = key::all_grants();
-    work.stored().scan(
-        &range.start,
-        &range.end,
-        &mut |key, row| match decode_grants(row) {
-            Ok(grants) => visit(key, grants),
-            Err(error) => {
-                failed = Err(error);
-                false
-            }
-        },
-    )?;
+    work.stored().scan(&range.start, &range.end, &mut |key, row| match decode_grants(row) {
+        Ok(grants) => visit(key, grants),
+        Err(error) => {
+            failed = Err(error);
+            false
+        }
+    })?;
     failed?;
     Ok(())
 }
@@ -282,12 +265,7 @@ fn put_notice(
         let notices = &mut work.counters.sharing_notices;
         *notices = notices.saturating_add(1);
     }
-    let row = SharingRow {
-        number: next_number(&mut work.counters)?,
-        shares,
-        member_of,
-        acknowledged: false,
-    };
+    let row = SharingRow { number: next_number(&mut work.counters)?, shares, member_of, acknowledged: false };
     work.put(key, row.encode());
     work.notify(WorkEvent::TransferBegun);
     Ok(())
@@ -328,14 +306,7 @@ pub(super) fn acknowledged(
     }
     work.counters.sharing_notices = work.counters.sharing_notices.saturating_sub(1);
     if row.shares {
-        work.put(
-            key,
-            SharingRow {
-                acknowledged: true,
-                ..row
-            }
-            .encode(),
-        );
+        work.put(key, SharingRow { acknowledged: true, ..row }.encode());
     } else {
         work.delete(key);
     }
@@ -350,10 +321,7 @@ pub(super) fn drop_shares(work: &mut Workspace<'_>, user: AccountId) -> Result<(
 
 /// Removes all rights that are granted to a domain. Negative rights stay.
 pub(super) fn drop_domain(work: &mut Workspace<'_>, domain: DomainId) -> Result<(), Abort> {
-    drop_rights(
-        work,
-        |to| matches!(to, Grantee::Domain(name) if name.id() == domain),
-    )
+    drop_rights(work, |to| matches!(to, Grantee::Domain(name) if name.id() == domain))
 }
 
 /// Removes all granted rights. Negative rights and members stay.
@@ -426,10 +394,7 @@ pub(super) fn record_notice(work: &mut Workspace<'_>, notice: &SharingNotice) ->
         (true, Some(_)) | (false, None) => {}
     }
     if notice.shares {
-        let row = SharerRow {
-            number: notice.number,
-            member_of: notice.member_of.clone(),
-        };
+        let row = SharerRow { number: notice.number, member_of: notice.member_of.clone() };
         work.put(key, row.encode());
     } else {
         work.delete(key);

@@ -14,11 +14,7 @@ use mailstore::script::{FailedScript, Script, ScriptCommand, ScriptList, ScriptN
 pub(super) fn run(work: &mut Workspace<'_>, command: &ScriptCommand) -> Result<Reply, Abort> {
     let mut list = read::scripts(work.stored())?;
     match command {
-        ScriptCommand::Put {
-            name,
-            content,
-            replace,
-        } => {
+        ScriptCommand::Put { name, content, replace } => {
             if !replace && list.sizes.contains_key(name) {
                 return Err(Rejection::ScriptExists.into());
             }
@@ -80,11 +76,7 @@ fn put(
     list.check_space(name, content.len() as u64)?;
     let size = u32::try_from(content.len()).map_err(|_| Rejection::ScriptTooLarge)?;
     // A renamed script keeps the ID of its first name.
-    while list
-        .ids
-        .iter()
-        .any(|(other, id)| other != name && *id == list.id(name))
-    {
+    while list.ids.iter().any(|(other, id)| other != name && *id == list.id(name)) {
         list.ids.insert(name.clone(), list.id(name).wrapping_add(1));
     }
     list.sizes.insert(name.clone(), size);

@@ -74,11 +74,7 @@ pub(super) fn store(
                 Some(modseq) => modseq,
                 None => *step.insert(work.next_modseq()?),
             };
-            *state = MessageState {
-                flags,
-                modseq,
-                ..*state
-            };
+            *state = MessageState { flags, modseq, ..*state };
             changes.push(*state);
             stored.changed.insert(state.uid);
         }
@@ -127,6 +123,5 @@ fn missing(uids: &UidSet, states: &[MessageState], next: Option<Uid>) -> UidSet 
     };
     let Some(last) = last else { return UidSet::new() };
     let existing: UidSet = states.iter().map(|state| state.uid).collect();
-    uids.intersection(&UidSet::range(Uid::MIN, last))
-        .difference(&existing)
+    uids.intersection(&UidSet::range(Uid::MIN, last)).difference(&existing)
 }

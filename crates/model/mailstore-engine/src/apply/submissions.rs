@@ -20,10 +20,7 @@ const EXPIRED_MAX: usize = 64;
 
 pub(super) fn run(work: &mut Workspace<'_>, change: &SubmissionChange) -> Result<(), Abort> {
     let record = match change.kind.as_ref().ok_or(Rejection::NoSuchMessage)? {
-        Kind::Destroy(id) => SubmissionRecord {
-            is_destroyed: true,
-            ..visible(work, id)?
-        },
+        Kind::Destroy(id) => SubmissionRecord { is_destroyed: true, ..visible(work, id)? },
         Kind::Cancel(id) => {
             let mut record = visible(work, id)?;
             match record.stage() {
@@ -38,10 +35,7 @@ pub(super) fn run(work: &mut Workspace<'_>, change: &SubmissionChange) -> Result
             record
         }
         Kind::Adopt(saved) => match read::submission(work.stored(), saved.id())? {
-            None => SubmissionRecord {
-                created: 0,
-                ..saved.clone()
-            },
+            None => SubmissionRecord { created: 0, ..saved.clone() },
             Some(present) if present.stage() == SubmissionStage::Pending => {
                 dequeue(work, &present)?;
                 SubmissionRecord {
@@ -71,9 +65,7 @@ fn dequeue(work: &mut Workspace<'_>, pending: &SubmissionRecord) -> Result<(), T
 }
 
 fn record_of(work: &Workspace<'_>, mail: &OutgoingMail) -> Result<Option<SubmissionRecord>, TableError> {
-    mail.submission
-        .as_ref()
-        .map_or(Ok(None), |label| read::submission(work.stored(), &label.id))
+    mail.submission.as_ref().map_or(Ok(None), |label| read::submission(work.stored(), &label.id))
 }
 
 /// Returns whether mail from a backup or an old node is queued, sent or cancelled here already.
@@ -86,9 +78,7 @@ pub(super) fn queued(work: &mut Workspace<'_>, outgoing: &Outgoing) -> Result<()
     let Some(label) = mail.submission.as_deref() else {
         return Ok(());
     };
-    let stage = label
-        .hold_until
-        .map_or(SubmissionStage::Final, |_| SubmissionStage::Pending);
+    let stage = label.hold_until.map_or(SubmissionStage::Final, |_| SubmissionStage::Pending);
     let recipients = mail.recipients.iter().map(|to| RecipientReport {
         address: to.address.clone(),
         outcome: RecipientOutcome::Queued.into(),
@@ -130,10 +120,7 @@ pub(super) fn settled(
         for recipient in still_queued(record).filter(|recipient| addresses.contains(&recipient.address)) {
             recipient.set_outcome(RecipientOutcome::Relayed);
             recipient.reason.clear();
-            if let Some(failure) = failures
-                .iter()
-                .find(|failure| failure.address == recipient.address)
-            {
+            if let Some(failure) = failures.iter().find(|failure| failure.address == recipient.address) {
                 recipient.clone_from(failure);
             }
         }
@@ -154,10 +141,7 @@ pub(super) fn dropped(
 }
 
 fn still_queued(record: &mut SubmissionRecord) -> impl Iterator<Item = &mut RecipientReport> {
-    record
-        .recipients
-        .iter_mut()
-        .filter(|recipient| recipient.outcome() == RecipientOutcome::Queued)
+    record.recipients.iter_mut().filter(|recipient| recipient.outcome() == RecipientOutcome::Queued)
 }
 
 fn fail_queued(record: &mut SubmissionRecord, reason: &str) {
@@ -177,11 +161,7 @@ fn update(
     };
     let mut record = before.clone();
     change(&mut record);
-    if record == before {
-        Ok(())
-    } else {
-        save(work, record)
-    }
+    if record == before { Ok(()) } else { save(work, record) }
 }
 
 fn save(work: &mut Workspace<'_>, mut record: SubmissionRecord) -> Result<(), TableError> {

@@ -22,16 +22,14 @@ use mailstore::webhook::EventKind;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<Reply, Abort> {
     match command {
-        SupportCommand::Secure {
-            credentials,
-            is_temporary,
-        } => return secure(work, credentials.as_ref(), *is_temporary),
+        SupportCommand::Secure { credentials, is_temporary } => {
+            return secure(work, credentials.as_ref(), *is_temporary);
+        }
         SupportCommand::SetSendingLimit(limit) => work.profile.safeguards.recipients_per_hour = *limit,
         SupportCommand::ReportSendingLimit => report::plain(work, EventKind::SendingExceed)?,
-        SupportCommand::SwitchProtocols {
-            switch,
-            is_by_customer,
-        } => switch_protocols(work, *switch, *is_by_customer)?,
+        SupportCommand::SwitchProtocols { switch, is_by_customer } => {
+            switch_protocols(work, *switch, *is_by_customer)?
+        }
         SupportCommand::ReleaseQueue if work.check_not_removed().is_ok() => {
             return Err(Rejection::AccountState.into());
         }
@@ -47,10 +45,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &SupportCommand) -> Result<
         SupportCommand::EndSessions => {
             work.profile.credentials_version = work.profile.credentials_version.saturating_add(1);
         }
-        SupportCommand::RestoreAccess {
-            credentials_version,
-            access_changed,
-        } => {
+        SupportCommand::RestoreAccess { credentials_version, access_changed } => {
             let profile = &mut work.profile;
             profile.credentials_version = profile.credentials_version.max(*credentials_version);
             profile.safeguards.access_changed = profile.safeguards.access_changed.max(*access_changed);
@@ -116,11 +111,7 @@ fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
             continue;
         };
         outgoing::remove(work, &queued);
-        let stage = if queued.attempts == 0 {
-            SubmissionStage::Cancelled
-        } else {
-            SubmissionStage::Final
-        };
+        let stage = if queued.attempts == 0 { SubmissionStage::Cancelled } else { SubmissionStage::Final };
         submissions::dropped(work, &queued.mail, stage, ENDED_BY_SECURING)?;
         if let Some(copy) = &fallback.copy
             && !read::is_tracked(rows, copy.key, now)?
@@ -132,14 +123,7 @@ fn empty_queue(work: &mut Workspace<'_>) -> Result<(), Abort> {
     let until = now.after(REQUEUED_RETENTION);
     tracking::record(
         work,
-        &keys
-            .into_iter()
-            .map(|key| TrackingRecord {
-                key,
-                until,
-                was_known: false,
-            })
-            .collect::<Vec<_>>(),
+        &keys.into_iter().map(|key| TrackingRecord { key, until, was_known: false }).collect::<Vec<_>>(),
     )?;
     work.entry_limits = Some(QuotaLimits::default());
     work.drops_keywords = true;
@@ -161,8 +145,6 @@ fn switch_protocols(
     }
     let off = Protocols::from_bits(off.bits() & allowed);
     login::switch(work, ProtocolSwitch { on, off }, is_by_customer)?;
-    work.profile
-        .marks
-        .set(AccountMarks::switched_off_by_help_desk(off), true);
+    work.profile.marks.set(AccountMarks::switched_off_by_help_desk(off), true);
     Ok(())
 }

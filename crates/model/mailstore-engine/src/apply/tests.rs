@@ -63,13 +63,8 @@ fn uids(values: &[u32]) -> UidSet {
 }
 
 fn flags(system: &[SystemFlag], keywords: &[&str]) -> NamedFlags {
-    let bits = system
-        .iter()
-        .fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag)));
-    NamedFlags {
-        system: bits,
-        keywords: keywords.iter().filter_map(|text| Keyword::new(text)).collect(),
-    }
+    let bits = system.iter().fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(*flag)));
+    NamedFlags { system: bits, keywords: keywords.iter().filter_map(|text| Keyword::new(text)).collect() }
 }
 
 fn message(size: u32, flags: NamedFlags) -> NewMessage {
@@ -77,30 +72,18 @@ fn message(size: u32, flags: NamedFlags) -> NewMessage {
         blob: BlobId([1; 32]),
         size,
         flags,
-        internal_date: InternalDate {
-            seconds: 5,
-            zone_minutes: 60,
-        },
+        internal_date: InternalDate { seconds: 5, zone_minutes: 60 },
         email_id: EmailId([2; 12]),
     }
 }
 
 impl Fixture {
     fn new() -> Self {
-        let mut fixture = Self {
-            rows: MemoryRows::new(),
-            index: 0,
-            time: START,
-            policy: None,
-        };
+        let mut fixture = Self { rows: MemoryRows::new(), index: 0, time: START, policy: None };
         let account = NewAccount {
             address: Address::parse("demo@example.org").expect("an address"),
             credentials: Credentials::default(),
-            limits: QuotaLimits {
-                storage_bytes: Some(10_000),
-                messages: Some(50),
-                mailboxes: None,
-            },
+            limits: QuotaLimits { storage_bytes: Some(10_000), messages: Some(50), mailboxes: None },
             mailboxes: vec![(name("Sent"), SpecialUse::SENT)],
         };
         let created = fixture.run(Command::Account(AccountCommand::Create(account)));
@@ -113,10 +96,7 @@ impl Fixture {
             subject: Subject::Account(ID),
             request: None,
             time: self.time,
-            policy: self
-                .policy
-                .as_ref()
-                .map(|policy| policy.for_command(&command, policy.origin)),
+            policy: self.policy.as_ref().map(|policy| policy.for_command(&command, policy.origin)),
             command,
             inline_blobs: Vec::new(),
         }
@@ -138,18 +118,12 @@ impl Fixture {
 
     fn create(&mut self, text: &str) -> Result<Reply, Rejection> {
         let special_use = SpecialUse::NONE;
-        self.mailbox_command(MailboxCommand::Create {
-            name: name(text),
-            special_use,
-        })
+        self.mailbox_command(MailboxCommand::Create { name: name(text), special_use })
     }
 
     /// Sets a quota on mailboxes only.
     fn limit_mailboxes(&mut self, mailboxes: Option<u64>) {
-        let limits = QuotaLimits {
-            mailboxes,
-            ..QuotaLimits::default()
-        };
+        let limits = QuotaLimits { mailboxes, ..QuotaLimits::default() };
         let changed = self.run(Command::Account(AccountCommand::SetLimits(limits)));
         assert_eq!(changed, Ok(Reply::Done));
     }
@@ -165,11 +139,7 @@ impl Fixture {
 
     fn append(&mut self, text: &str, messages: Vec<NewMessage>) -> Result<Appended, Rejection> {
         let mailbox = name(text);
-        match self.run(Command::Message(MessageCommand::Append {
-            mailbox,
-            messages,
-            create: false,
-        }))? {
+        match self.run(Command::Message(MessageCommand::Append { mailbox, messages, create: false }))? {
             Reply::Appended(appended) => Ok(appended),
             other => panic!("{other:?}"),
         }
@@ -181,8 +151,7 @@ impl Fixture {
     }
 
     fn store(&mut self, text: &str, values: &[u32], operation: FlagOperation, flags: NamedFlags) -> Stored {
-        self.store_since((text, None), values, operation, flags)
-            .expect("accepted")
+        self.store_since((text, None), values, operation, flags).expect("accepted")
     }
 
     fn store_since(
@@ -215,12 +184,7 @@ impl Fixture {
     fn r#move(&mut self, from: &str, values: &[u32], to: &str) -> Copied {
         let (mailbox, target) = (self.id(from), name(to));
         let uids = uids(values);
-        self.transfer(MessageCommand::Move {
-            mailbox,
-            uids,
-            target,
-        })
-        .expect("accepted")
+        self.transfer(MessageCommand::Move { mailbox, uids, target }).expect("accepted")
     }
 
     fn copy(&mut self, from: &str, values: &[u32], to: &str) -> Result<Copied, Rejection> {

@@ -27,22 +27,12 @@ pub(super) fn join(
     command: &Command,
     lineages: &[Lineage],
 ) -> Result<(), TableError> {
-    let arrivals: BTreeSet<_> = command
-        .arrivals()
-        .into_iter()
-        .map(|message| message.email_id)
-        .collect();
+    let arrivals: BTreeSet<_> = command.arrivals().into_iter().map(|message| message.email_id).collect();
     let mut links = Links::default();
-    for lineage in lineages
-        .iter()
-        .filter(|lineage| arrivals.contains(&lineage.email))
-    {
+    for lineage in lineages.iter().filter(|lineage| arrivals.contains(&lineage.email)) {
         // Its own ID is known if a reply to it has arrived first.
-        let mut known = lineage
-            .ancestors
-            .iter()
-            .chain(&lineage.own)
-            .filter_map(|id| links.find(work, *id).transpose());
+        let mut known =
+            lineage.ancestors.iter().chain(&lineage.own).filter_map(|id| links.find(work, *id).transpose());
         let thread = known.next().transpose()?.unwrap_or(lineage.thread);
         let own_thread = links.thread_of_topic(work, thread, lineage.topic)?;
         if own_thread != lineage.thread {
@@ -54,11 +44,7 @@ pub(super) fn join(
             }
         }
     }
-    for (first, row) in links
-        .rows
-        .iter()
-        .filter(|(first, _)| links.changed.contains(first))
-    {
+    for (first, row) in links.rows.iter().filter(|(first, _)| links.changed.contains(first)) {
         work.put(
             key::thread_links(*first),
             encode_links(row.rchunks(ROW_LINKS_MAX).next().unwrap_or_default()),
@@ -88,10 +74,7 @@ impl Links {
     /// Adds a link that [`find`](Self::find) has not found.
     fn add(&mut self, id: ThreadId, thread: ThreadId) {
         debug_assert!(self.rows.contains_key(&id.0[0]), "the row has been read");
-        self.rows
-            .entry(id.0[0])
-            .or_default()
-            .push(ThreadLink { id, thread });
+        self.rows.entry(id.0[0]).or_default().push(ThreadLink { id, thread });
         self.changed.insert(id.0[0]);
     }
 
@@ -100,12 +83,7 @@ impl Links {
             Entry::Occupied(row) => row.into_mut(),
             Entry::Vacant(unread) => {
                 let stored = work.stored().get(&key::thread_links(id.0[0]))?;
-                unread.insert(
-                    stored
-                        .map(|row| decode_links(&row))
-                        .transpose()?
-                        .unwrap_or_default(),
-                )
+                unread.insert(stored.map(|row| decode_links(&row)).transpose()?.unwrap_or_default())
             }
         };
         Ok(row.iter().find(|link| link.id == id).map(|link| link.thread))

@@ -11,11 +11,7 @@ use mailstore::time::Timestamp;
 
 /// Lets a tracking record expire now. Rejects the command if it has already.
 pub(super) fn end(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abort> {
-    let ended = TrackingRecord {
-        key,
-        until: Timestamp(0),
-        was_known: true,
-    };
+    let ended = TrackingRecord { key, until: Timestamp(0), was_known: true };
     record(work, &[ended])
 }
 
@@ -23,10 +19,8 @@ pub(super) fn end(work: &mut Workspace<'_>, key: TrackingKey) -> Result<(), Abor
 /// script might then decide differently.
 pub(super) fn record(work: &mut Workspace<'_>, tracking_records: &[TrackingRecord]) -> Result<(), Abort> {
     // If a key occurs twice, the last record wins.
-    let tracking_records: BTreeMap<TrackingKey, &TrackingRecord> = tracking_records
-        .iter()
-        .map(|tracking| (tracking.key, tracking))
-        .collect();
+    let tracking_records: BTreeMap<TrackingKey, &TrackingRecord> =
+        tracking_records.iter().map(|tracking| (tracking.key, tracking)).collect();
     for (key, tracking) in tracking_records {
         let row = work.stored().get(&key::tracking(key))?;
         let before = row.map(|row| tracking_rows::decode(&row)).transpose()?;

@@ -39,11 +39,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &TransferCommand) -> Result
         }
         TransferCommand::Refuse { reason, .. } => Err(reason.clone().into()),
         // Allowed in every account state.
-        TransferCommand::Settle {
-            number,
-            outcome,
-            undelete,
-        } => settle(work, *number, outcome, undelete.as_ref()),
+        TransferCommand::Settle { number, outcome, undelete } => {
+            settle(work, *number, outcome, undelete.as_ref())
+        }
         TransferCommand::RecordSharing(notice) => rights::record_notice(work, notice),
         TransferCommand::SharingAcknowledged { account, number } => {
             rights::acknowledged(work, *account, *number)
@@ -69,14 +67,8 @@ fn begin(work: &mut Workspace<'_>, new: &NewTransfer) -> Result<Reply, Abort> {
         copy_move::check_all_exist(work, &new.uids, payload.messages.len())?;
     }
     let number = next_number(&mut work.counters)?;
-    let transfer = Transfer {
-        number,
-        kind: new.kind,
-        mailbox: new.mailbox,
-        to: new.to,
-        payload,
-        fallback: None,
-    };
+    let transfer =
+        Transfer { number, kind: new.kind, mailbox: new.mailbox, to: new.to, payload, fallback: None };
     enqueue(work, &transfer);
     let uids = transfer.uids();
     Ok(Reply::TransferBegun(TransferBegun { number, uids, more }))
@@ -88,13 +80,7 @@ pub(super) fn file(work: &mut Workspace<'_>, shared: &SharedCopy) -> Result<(), 
         return Err(Rejection::TransferQueueFull.into());
     }
     let message = &shared.copy.message;
-    let keywords: Vec<_> = message
-        .flags
-        .keywords
-        .iter()
-        .take(KEYWORDS_MAX)
-        .cloned()
-        .collect();
+    let keywords: Vec<_> = message.flags.keywords.iter().take(KEYWORDS_MAX).cloned().collect();
     let flags = (0..keywords.len()).map(FlagBits::keyword);
     let payload = TransferPayload {
         mailbox: shared.copy.mailbox.clone(),
@@ -109,9 +95,7 @@ pub(super) fn file(work: &mut Workspace<'_>, shared: &SharedCopy) -> Result<(), 
         }],
         keywords,
         sender: Some(work.profile.id),
-        filing: Some(Filing {
-            create: shared.copy.create,
-        }),
+        filing: Some(Filing { create: shared.copy.create }),
     };
     let transfer = Transfer {
         number: next_number(&mut work.counters)?,
@@ -128,19 +112,14 @@ pub(super) fn file(work: &mut Workspace<'_>, shared: &SharedCopy) -> Result<(), 
 
 fn enqueue(work: &mut Workspace<'_>, transfer: &Transfer) {
     work.counters.transfers += 1;
-    work.put(
-        key::transfer(transfer.number),
-        rows_of_transfers::encode(transfer),
-    );
+    work.put(key::transfer(transfer.number), rows_of_transfers::encode(transfer));
     work.notify(WorkEvent::TransferBegun);
 }
 
 /// Counts the queued transfers that users and administrators requested, so that a burst of filed mail does not block COPY.
 fn requested_transfers(work: &Workspace<'_>) -> Result<u32, TableError> {
     let mut count = 0;
-    each_transfer(work, |transfer| {
-        count += u32::from(transfer.payload.filing.is_none())
-    })?;
+    each_transfer(work, |transfer| count += u32::from(transfer.payload.filing.is_none()))?;
     Ok(count)
 }
 
@@ -160,11 +139,7 @@ fn is_atomic(new: &NewTransfer) -> bool {
 }
 
 fn copy_messages_max(work: &Workspace<'_>) -> usize {
-    if work.has_wide_limits {
-        TRANSFER_COPY_MESSAGES_MAX
-    } else {
-        EARLIER_TRANSFER_COPY_MESSAGES_MAX
-    }
+    if work.has_wide_limits { TRANSFER_COPY_MESSAGES_MAX } else { EARLIER_TRANSFER_COPY_MESSAGES_MAX }
 }
 
 pub(super) fn next_number(counters: &mut Counters) -> Result<TransferNumber, Rejection> {
@@ -207,16 +182,7 @@ fn build_payload(work: &mut Workspace<'_>, new: &NewTransfer) -> Result<(Transfe
     }
     let more = messages.len() < states.len();
     let mailbox = new.target.clone();
-    Ok((
-        TransferPayload {
-            mailbox,
-            keywords,
-            messages,
-            sender: new.sender,
-            filing: None,
-        },
-        more,
-    ))
+    Ok((TransferPayload { mailbox, keywords, messages, sender: new.sender, filing: None }, more))
 }
 
 /// Returns the messages to copy. For a virtual mailbox, omits those whose source message was expunged.
@@ -238,8 +204,7 @@ fn leaving(work: &Workspace<'_>, mailbox: MailboxId) -> Result<UidSet, TableErro
     each_transfer(work, |transfer| {
         if transfer.kind == TransferKind::Move && transfer.mailbox == mailbox {
             let uids = transfer.uids();
-            uids.ranges()
-                .for_each(|(first, last)| leaving.insert_range(first, last));
+            uids.ranges().for_each(|(first, last)| leaving.insert_range(first, last));
         }
     })?;
     Ok(leaving)
@@ -273,11 +238,7 @@ fn receive(work: &mut Workspace<'_>, payload: &TransferPayload) -> Result<Reply,
         return Err(Rejection::TooManyMessages.into());
     }
     let (target, modseq) = destination(work, payload)?;
-    let bytes = payload
-        .messages
-        .iter()
-        .map(|message| u64::from(message.size))
-        .sum();
+    let bytes = payload.messages.iter().map(|message| u64::from(message.size)).sum();
     work.charge(payload.messages.len(), bytes)?;
     let mut incoming = Vec::with_capacity(payload.messages.len());
     for message in &payload.messages {
@@ -294,11 +255,7 @@ fn receive(work: &mut Workspace<'_>, payload: &TransferPayload) -> Result<Reply,
             saved: None,
         });
     }
-    let uids = if incoming.is_empty() {
-        UidSet::new()
-    } else {
-        work.add(target, incoming, modseq)?
-    };
+    let uids = if incoming.is_empty() { UidSet::new() } else { work.add(target, incoming, modseq)? };
     Ok(Reply::Copied(Copied {
         target,
         uid_validity: work.mailbox(target)?.mailbox.uid_validity,
@@ -320,10 +277,7 @@ fn destination(work: &mut Workspace<'_>, payload: &TransferPayload) -> Result<(M
         Some(id) => Ok((id, work.next_modseq()?)),
         None if payload.filing.is_some_and(|filing| filing.create) => {
             let modseq = work.next_modseq()?;
-            Ok((
-                mailbox::make(work, &payload.mailbox, SpecialUse::NONE, modseq)?,
-                modseq,
-            ))
+            Ok((mailbox::make(work, &payload.mailbox, SpecialUse::NONE, modseq)?, modseq))
         }
         // RFC 3501 §6.4.7: the client is asked to create it.
         None if payload.sender.is_some() => Err(Rejection::NoSuchMailbox.into()),
@@ -366,10 +320,7 @@ fn settle(
         return Ok(Reply::Done);
     }
     evict_outcomes(work)?;
-    work.put(
-        key::outcome(number),
-        rows_of_transfers::encode_outcome(number, outcome),
-    );
+    work.put(key::outcome(number), rows_of_transfers::encode_outcome(number, outcome));
     Ok(Reply::Done)
 }
 

@@ -17,25 +17,13 @@ pub(super) fn charge(
     let limits = work.limits();
     let usage = work.counters.usage;
     let overdraft = work.counters.overdraft;
-    let bytes = Resource {
-        used: usage.storage_bytes,
-        overdraft: overdraft.storage_bytes,
-    };
-    let messages = Resource {
-        used: usage.messages,
-        overdraft: overdraft.messages,
-    };
+    let bytes = Resource { used: usage.storage_bytes, overdraft: overdraft.storage_bytes };
+    let messages = Resource { used: usage.messages, overdraft: overdraft.messages };
     let bytes = bytes.add(added.storage_bytes, limits.storage_bytes, allowance.storage_bytes)?;
     let messages = messages.add(added.messages, limits.messages, allowance.messages);
     let messages = messages.map_err(|_| work.too_many_messages())?;
-    work.counters.usage = QuotaUsage {
-        storage_bytes: bytes.used,
-        messages: messages.used,
-    };
-    work.counters.overdraft = QuotaUsage {
-        storage_bytes: bytes.overdraft,
-        messages: messages.overdraft,
-    };
+    work.counters.usage = QuotaUsage { storage_bytes: bytes.used, messages: messages.used };
+    work.counters.overdraft = QuotaUsage { storage_bytes: bytes.overdraft, messages: messages.overdraft };
     Ok(())
 }
 

@@ -15,11 +15,7 @@ use mailstore::uid_set::UidSet;
 pub(super) fn pin(work: &mut Workspace<'_>, id: MailboxId, uidls: &[(Uid, Uidl)]) -> Result<Reply, Abort> {
     let states = work.select(id, &uidls.iter().map(|(uid, _)| *uid).collect())?;
     let existing: UidSet = states.iter().map(|state| state.uid).collect();
-    record(
-        work,
-        id,
-        uidls.iter().filter(|(uid, _)| existing.contains(*uid)).cloned(),
-    )?;
+    record(work, id, uidls.iter().filter(|(uid, _)| existing.contains(*uid)).cloned())?;
     Ok(Reply::Done)
 }
 

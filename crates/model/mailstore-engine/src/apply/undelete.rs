@@ -32,17 +32,11 @@ const DELETED_MAILBOX: MailboxId = MailboxId::DELETED;
 
 pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result<Reply, Abort> {
     match command {
-        UndeleteCommand::Keep {
-            deletion: Deletion::Messages { mailbox, uids },
-            self_service,
-        } => {
+        UndeleteCommand::Keep { deletion: Deletion::Messages { mailbox, uids }, self_service } => {
             work.check_active()?;
             expunge_and_retain(work, *mailbox, uids.as_ref(), self_service)
         }
-        UndeleteCommand::Keep {
-            deletion: Deletion::Mailbox(name),
-            self_service,
-        } => {
+        UndeleteCommand::Keep { deletion: Deletion::Mailbox(name), self_service } => {
             work.check_not_removed()?;
             delete_and_retain(work, name, self_service)
         }
@@ -51,10 +45,9 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &UndeleteCommand) -> Result
             restore(work, messages, mailboxes, &UidSet::new())
         }
         // Allowed in every account state.
-        UndeleteCommand::Expire {
-            deleted_before,
-            mailbox,
-        } => expire(work, *deleted_before, mailbox.as_ref()),
+        UndeleteCommand::Expire { deleted_before, mailbox } => {
+            expire(work, *deleted_before, mailbox.as_ref())
+        }
         UndeleteCommand::Remove(command) => removal::remove(work, command),
         UndeleteCommand::Undo(id) => removal::undo(work, id),
         UndeleteCommand::Purge => purge(work),
@@ -91,9 +84,7 @@ pub(super) fn remove_and_retain(
     let Some(self_service) = self_service else {
         return expunge::expunge_uids(work, id, gone);
     };
-    retain_after(work, id, &gone, self_service, |work| {
-        expunge::expunge_uids(work, id, gone.clone())
-    })
+    retain_after(work, id, &gone, self_service, |work| expunge::expunge_uids(work, id, gone.clone()))
 }
 
 /// Retains the existing messages that `remove` takes out of their mailbox.
@@ -202,10 +193,7 @@ fn retain_messages(
             }
             let flags = keywords::translated_lossy(work, &some.keywords, DELETED_MAILBOX, unmarked(*flags))?;
             incoming.push(Incoming::from_record(record, flags));
-            locations.push(MessageLocation {
-                mailbox: some.mailbox,
-                uid: record.uid,
-            });
+            locations.push(MessageLocation { mailbox: some.mailbox, uid: record.uid });
         }
     }
     let uids = work.add(DELETED_MAILBOX, incoming, modseq)?;
@@ -324,10 +312,7 @@ pub(super) fn restore(
         }
         remove(work, &uids, modseq)?;
     }
-    Ok(Reply::Restored(Restored {
-        messages: uids.len(),
-        mailboxes: targets.names,
-    }))
+    Ok(Reply::Restored(Restored { messages: uids.len(), mailboxes: targets.names }))
 }
 
 /// The mailboxes that deleted mail is restored to.
@@ -344,10 +329,7 @@ impl RestoreTargets {
     fn of(work: &mut Workspace<'_>, wanted: &BTreeSet<MailboxId>, modseq: ModSeq) -> Result<Self, Abort> {
         let rows = read::deleted_mailbox_rows(work.stored())?;
         let mut targets = Self {
-            successors: rows
-                .iter()
-                .filter_map(|row| Some((row.id, row.restored?)))
-                .collect(),
+            successors: rows.iter().filter_map(|row| Some((row.id, row.restored?))).collect(),
             names: Vec::new(),
         };
         let wanted: BTreeSet<MailboxId> = wanted.iter().map(|id| targets.newest(*id)).collect();
@@ -413,24 +395,14 @@ fn expire(
         return Ok(Reply::Done);
     }
     show(work, name)?;
-    let gone = read::saved_before(
-        work.stored(),
-        DELETED_MAILBOX,
-        deleted_before,
-        EXPIRED_MESSAGES_MAX,
-    )?;
+    let gone = read::saved_before(work.stored(), DELETED_MAILBOX, deleted_before, EXPIRED_MESSAGES_MAX)?;
     removal::forget(work, deleted_before, &gone)?;
     expunge::expunge_uids(work, DELETED_MAILBOX, gone)
 }
 
 /// Purges all deleted mail, and the records retained for sessions that have not been notified of recent expunges.
 fn purge(work: &mut Workspace<'_>) -> Result<Reply, Abort> {
-    for range in [
-        key::deleted_mailboxes(),
-        key::all_removals(),
-        key::all_expunged(),
-        key::all_expiries(),
-    ] {
+    for range in [key::deleted_mailboxes(), key::all_removals(), key::all_expunged(), key::all_expiries()] {
         work.delete_range(range);
     }
     work.erases_history = true;
@@ -440,10 +412,6 @@ fn purge(work: &mut Workspace<'_>) -> Result<Reply, Abort> {
     if states.is_empty() {
         Ok(Reply::Done)
     } else {
-        expunge::expunge_uids(
-            work,
-            DELETED_MAILBOX,
-            states.iter().map(|state| state.uid).collect(),
-        )
+        expunge::expunge_uids(work, DELETED_MAILBOX, states.iter().map(|state| state.uid).collect())
     }
 }

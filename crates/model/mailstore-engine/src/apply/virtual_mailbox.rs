@@ -95,11 +95,7 @@ fn count(work: &Workspace<'_>) -> Result<usize, TableError> {
 
 /// Rejects a virtual mailbox, including that of deleted messages, as the target of new messages or of sharing.
 pub(super) fn check_real(work: &mut Workspace<'_>, id: MailboxId) -> Result<(), Abort> {
-    if work.mailbox(id)?.mailbox.is_virtual {
-        Err(Rejection::VirtualMailbox.into())
-    } else {
-        Ok(())
-    }
+    if work.mailbox(id)?.mailbox.is_virtual { Err(Rejection::VirtualMailbox.into()) } else { Ok(()) }
 }
 
 /// Groups messages by the mailbox that stores them: their own, or the sources of a virtual mailbox.
@@ -115,16 +111,11 @@ pub(super) fn locations(
     let mut locations: BTreeMap<MailboxId, BTreeSet<Uid>> = BTreeMap::new();
     for uid in uids.iter() {
         if let Some(location) = links.location(work, uid)? {
-            locations
-                .entry(location.mailbox)
-                .or_default()
-                .insert(location.uid);
+            locations.entry(location.mailbox).or_default().insert(location.uid);
         }
     }
     let locations = locations.into_iter();
-    Ok(locations
-        .map(|(mailbox, uids)| (mailbox, uids.into_iter().collect()))
-        .collect())
+    Ok(locations.map(|(mailbox, uids)| (mailbox, uids.into_iter().collect())).collect())
 }
 
 /// Returns the current states of messages. For a virtual mailbox, the source messages may have changed since the last
@@ -172,10 +163,7 @@ pub(super) fn flags_in(
     for (mailbox, uids) in locations(work, id, &uids)? {
         let states = work.select(mailbox, &uids)?;
         let flags = copy_move::flags_in(work, mailbox, &states, target)?;
-        let location = |state: &MessageState| MessageLocation {
-            mailbox,
-            uid: state.uid,
-        };
+        let location = |state: &MessageState| MessageLocation { mailbox, uid: state.uid };
         known.extend(states.iter().map(location).zip(flags));
     }
     let mut links = SourceRefs::of(id);
@@ -390,9 +378,7 @@ fn show(
         work.remove(id, &gone, modseq)?;
     }
     let changed = delta.changed.into_iter();
-    let changed: Vec<_> = changed
-        .map(|(uid, flags)| MessageState { uid, flags, modseq })
-        .collect();
+    let changed: Vec<_> = changed.map(|(uid, flags)| MessageState { uid, flags, modseq }).collect();
     work.change(id, &changed)?;
     if !delta.added.is_empty() {
         add(work, &mut links, delta.added, modseq)?;
@@ -420,9 +406,7 @@ fn add(
         messages.sort_by_key(|(record, location, _)| (record.internal_date.seconds, *location));
     }
     let locations: Vec<MessageLocation> = messages.iter().map(|(_, location, _)| *location).collect();
-    let incoming = messages
-        .iter()
-        .map(|(record, _, flags)| Incoming::from_record(record, *flags));
+    let incoming = messages.iter().map(|(record, _, flags)| Incoming::from_record(record, *flags));
     let uids = work.add(links.mailbox, incoming.collect(), modseq)?;
     for (uid, location) in uids.iter().zip(locations) {
         links.link(work, uid, location)?;

@@ -60,10 +60,7 @@ fn enqueue(
 fn mark_unreported(work: &Workspace<'_>, queue: &mut EventQueue) {
     let time = work.counters.log_time;
     queue.unreported = Some(LostEvents {
-        count: queue
-            .unreported
-            .map_or(0, |changes| changes.count)
-            .saturating_add(1),
+        count: queue.unreported.map_or(0, |changes| changes.count).saturating_add(1),
         through: next_number(queue, time),
         time,
     });
@@ -109,8 +106,5 @@ fn remove_oldest(
 }
 
 fn put_queue(work: &mut Workspace<'_>, queue: &EventQueue) {
-    work.put(
-        key::WEBHOOK_QUEUE.to_vec(),
-        row::write(&proto::WebhookQueue::from(queue)),
-    );
+    work.put(key::WEBHOOK_QUEUE.to_vec(), row::write(&proto::WebhookQueue::from(queue)));
 }

@@ -137,12 +137,7 @@ impl<'a> Workspace<'a> {
         let profile = rows.get(key::PROFILE)?.ok_or(DecodeError::Missing("profile"))?;
         let profile = Profile::decode(&profile)?;
         let stored = Some(profile.clone());
-        Ok(Some(Self::with(
-            rows,
-            Counters::decode(&counters)?,
-            profile,
-            stored,
-        )))
+        Ok(Some(Self::with(rows, Counters::decode(&counters)?, profile, stored)))
     }
 
     /// Starts an account that is not stored yet.
@@ -196,16 +191,11 @@ impl<'a> Workspace<'a> {
     }
 
     pub(super) fn is_being_restored(&self) -> bool {
-        self.profile
-            .restoration
-            .is_some_and(|restoration| !restoration.is_complete)
+        self.profile.restoration.is_some_and(|restoration| !restoration.is_complete)
     }
 
     pub(super) fn checkpoint(&self) -> Checkpoint {
-        Checkpoint {
-            counters: self.counters.clone(),
-            profile: self.profile.clone(),
-        }
+        Checkpoint { counters: self.counters.clone(), profile: self.profile.clone() }
     }
 
     /// Discards all changes of the command.
@@ -319,9 +309,7 @@ impl<'a> Workspace<'a> {
     /// Evicts a mailbox from the cache and deletes its rows.
     pub(super) fn remove_mailbox(&mut self, id: MailboxId) {
         self.mailboxes.remove(&id);
-        key::of_mailbox(id)
-            .into_iter()
-            .for_each(|range| self.delete_range(range));
+        key::of_mailbox(id).into_iter().for_each(|range| self.delete_range(range));
     }
 
     /// Returns the row of a mailbox name.
@@ -370,9 +358,7 @@ impl<'a> Workspace<'a> {
     /// Caches a block of states that was read from its row, unless it is already cached.
     pub(super) fn cache_hot(&mut self, mailbox: MailboxId, block: u32, value: HotBlock) {
         let changed = false;
-        self.hot
-            .entry((mailbox, block))
-            .or_insert(Cached { value, changed });
+        self.hot.entry((mailbox, block)).or_insert(Cached { value, changed });
     }
 
     /// Returns a block of records; empty if none is stored.
@@ -408,10 +394,7 @@ impl<'a> Workspace<'a> {
 
     /// Returns what an enclosing entry must know of a command that has run on this workspace, besides its rows.
     pub(super) fn take_effects(&mut self) -> Effects {
-        Effects {
-            events: std::mem::take(&mut self.events),
-            has_expunged: self.expunged_now,
-        }
+        Effects { events: std::mem::take(&mut self.events), has_expunged: self.expunged_now }
     }
 
     /// Takes over the results of commands that have run on top of the stored rows. Nothing else may have changed here.
@@ -432,17 +415,14 @@ impl<'a> Workspace<'a> {
     pub(super) fn take_events(&mut self, account: AccountId) -> Vec<Event> {
         let events = std::mem::take(&mut self.events);
         let event = |event| match event {
-            WorkEvent::Mailbox(mailbox) => Event::MailboxChanged {
-                account,
-                mailbox,
-                modseq: self.counters.modseq,
-            },
+            WorkEvent::Mailbox(mailbox) => {
+                Event::MailboxChanged { account, mailbox, modseq: self.counters.modseq }
+            }
             WorkEvent::Deleted(mailbox) => Event::MailboxDeleted { account, mailbox },
             WorkEvent::Tree => Event::TreeChanged { account },
-            WorkEvent::Account => Event::AccountChanged {
-                account,
-                credentials_version: self.profile.credentials_version,
-            },
+            WorkEvent::Account => {
+                Event::AccountChanged { account, credentials_version: self.profile.credentials_version }
+            }
             WorkEvent::TransferBegun => Event::TransferBegun { account },
             WorkEvent::WebhookQueued => Event::WebhookQueued { account },
             WorkEvent::OutgoingAdded => Event::OutgoingAdded { account },

@@ -16,10 +16,9 @@ pub(crate) fn encode(key: AccessKey) -> Bytes {
 
 pub(crate) fn decode(row: &[u8]) -> Result<AccessKey, DecodeError> {
     match row.split_first() {
-        Some((&VERSION, key)) => key
-            .try_into()
-            .map(AccessKey)
-            .map_err(|_| DecodeError::Invalid("access key")),
+        Some((&VERSION, key)) => {
+            key.try_into().map(AccessKey).map_err(|_| DecodeError::Invalid("access key"))
+        }
         Some((other, _)) => Err(DecodeError::Format(u32::from(*other))),
         None => Err(DecodeError::Missing("row")),
     }

@@ -35,11 +35,7 @@ impl AddressIndex {
             return Ok(Self::default());
         };
         let row: proto::AddressIndexRow = read(&bytes)?;
-        Ok(Self {
-            root: row.root,
-            last_node: row.last_node,
-            entries: row.entries,
-        })
+        Ok(Self { root: row.root, last_node: row.last_node, entries: row.entries })
     }
 
     /// Returns up to `limit` entries that follow `after`.
@@ -72,10 +68,7 @@ impl AddressIndex {
             index.root = index.add_node(rows, &Node::default());
         }
         if let Some((bound, sibling)) = index.insert_below(rows, index.root, entry)? {
-            let root = Node {
-                entries: vec![bound.clone(), bound],
-                children: vec![index.root, sibling],
-            };
+            let root = Node { entries: vec![bound.clone(), bound], children: vec![index.root, sibling] };
             index.root = index.add_node(rows, &root);
         }
         index.store(rows);
@@ -156,11 +149,8 @@ impl AddressIndex {
         if self.entries == 0 {
             return rows.delete(key::ADDRESS_INDEX.to_vec());
         }
-        let row = proto::AddressIndexRow {
-            root: self.root,
-            last_node: self.last_node,
-            entries: self.entries,
-        };
+        let row =
+            proto::AddressIndexRow { root: self.root, last_node: self.last_node, entries: self.entries };
         rows.put(key::ADDRESS_INDEX.to_vec(), write(&row));
     }
 }
@@ -170,11 +160,7 @@ impl Node {
         let bytes = rows.get(&key::address_node(number))?;
         let row: proto::AddressNodeRow = read(&bytes.ok_or(DecodeError::Missing("address node"))?)?;
         Ok(Self {
-            entries: row
-                .entries
-                .into_iter()
-                .map(TryInto::try_into)
-                .collect::<Result<_, DecodeError>>()?,
+            entries: row.entries.into_iter().map(TryInto::try_into).collect::<Result<_, DecodeError>>()?,
             children: row.children,
         })
     }
@@ -221,10 +207,7 @@ mod tests {
     fn check(rows: &MemoryRows, model: &BTreeSet<NamedAccount>, after: &NamedAccount) {
         let index = AddressIndex::load(rows).expect("intact rows");
         let expected = Vec::from_iter(model.iter().filter(|entry| *entry > after).take(150).cloned());
-        assert_eq!(
-            index.entries_after(rows, after, 150).expect("intact rows"),
-            expected
-        );
+        assert_eq!(index.entries_after(rows, after, 150).expect("intact rows"), expected);
         assert_eq!(index.entries, model.len() as u64);
     }
 
@@ -234,12 +217,9 @@ mod tests {
         const COUNT: u32 = 4_001;
         let mut rows = MemoryRows::new();
         let mut model = BTreeSet::new();
-        for (stride, count, is_added) in [
-            (1_237, COUNT + 50, true),
-            (1, 1_500, false),
-            (7, 500, true),
-            (311, COUNT, false),
-        ] {
+        for (stride, count, is_added) in
+            [(1_237, COUNT + 50, true), (1, 1_500, false), (7, 500, true), (311, COUNT, false)]
+        {
             for step in 0..count {
                 let changed = entry(step * stride % COUNT);
                 if is_added {
@@ -255,9 +235,7 @@ mod tests {
             }
         }
         let everything = key::everything();
-        let scanned = rows.scan(&everything.start, &everything.end, &mut |key, _| {
-            panic!("{key:?} is left")
-        });
+        let scanned = rows.scan(&everything.start, &everything.end, &mut |key, _| panic!("{key:?} is left"));
         scanned.expect("intact rows");
     }
 }

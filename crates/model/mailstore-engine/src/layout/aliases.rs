@@ -11,9 +11,7 @@ use mailstore::codec::proto;
 use mailstore::error::DecodeError;
 
 pub(crate) fn encode(aliases: &BTreeSet<Address>) -> Bytes {
-    write(&proto::AliasesRow {
-        addresses: texts(aliases),
-    })
+    write(&proto::AliasesRow { addresses: texts(aliases) })
 }
 
 pub(crate) fn decode(bytes: &Bytes) -> Result<BTreeSet<Address>, DecodeError> {

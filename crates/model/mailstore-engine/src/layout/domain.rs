@@ -29,11 +29,7 @@ impl DomainRow {
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let row: proto::DomainRow = read(bytes)?;
-        Ok(Self {
-            domain: required(row.domain, "domain")?,
-            index: row.index,
-            creation: row.creation,
-        })
+        Ok(Self { domain: required(row.domain, "domain")?, index: row.index, creation: row.creation })
     }
 }
 
@@ -76,18 +72,12 @@ pub(crate) struct LinkRow {
 
 impl LinkRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::LinkRow {
-            link: Some((&self.link).into()),
-            changed: self.changed.0,
-        })
+        write(&proto::LinkRow { link: Some((&self.link).into()), changed: self.changed.0 })
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let row: proto::LinkRow = read(bytes)?;
-        Ok(Self {
-            link: required(row.link, "link")?,
-            changed: Timestamp(row.changed),
-        })
+        Ok(Self { link: required(row.link, "link")?, changed: Timestamp(row.changed) })
     }
 }
 

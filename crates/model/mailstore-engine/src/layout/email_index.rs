@@ -65,10 +65,7 @@ pub(crate) fn decode_emails(bytes: &[u8]) -> Result<Vec<IndexedEmail>, DecodeErr
     decode_list(Reader::new(VERSION, bytes)?, |reader| {
         Ok(IndexedEmail {
             id: EmailId(reader.array()?),
-            stamp: Stamp {
-                thread: ThreadId(reader.array()?),
-                has_attachment: reader.number()? != 0,
-            },
+            stamp: Stamp { thread: ThreadId(reader.array()?), has_attachment: reader.number()? != 0 },
             digest: u64::from_le_bytes(reader.array()?),
         })
     })
@@ -111,10 +108,7 @@ pub(crate) fn encode_links(links: &[ThreadLink]) -> Bytes {
 
 pub(crate) fn decode_links(bytes: &[u8]) -> Result<Vec<ThreadLink>, DecodeError> {
     decode_list(Reader::new(VERSION, bytes)?, |reader| {
-        Ok(ThreadLink {
-            id: ThreadId(reader.array()?),
-            thread: ThreadId(reader.array()?),
-        })
+        Ok(ThreadLink { id: ThreadId(reader.array()?), thread: ThreadId(reader.array()?) })
     })
 }
 

@@ -34,15 +34,8 @@ pub(crate) fn decode_into(bytes: &[u8], uids: &mut UidSet) -> Result<(), DecodeE
     let mut reader = Reader::new(VERSION, bytes)?;
     let mut end = 0_u32;
     for _ in 0..reader.number32()? {
-        let first = end
-            .checked_add(reader.number32()?)
-            .and_then(Uid::new)
-            .ok_or(INVALID)?;
-        let last = first
-            .get()
-            .checked_add(reader.number32()?)
-            .and_then(Uid::new)
-            .ok_or(INVALID)?;
+        let first = end.checked_add(reader.number32()?).and_then(Uid::new).ok_or(INVALID)?;
+        let last = first.get().checked_add(reader.number32()?).and_then(Uid::new).ok_or(INVALID)?;
         uids.insert_range(first, last);
         end = last.get();
     }
@@ -66,10 +59,7 @@ impl Expiry {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(VERSION, bytes)?;
-        let expiry = Self {
-            removed_at: Timestamp(reader.number()?),
-            records: reader.number32()?,
-        };
+        let expiry = Self { removed_at: Timestamp(reader.number()?), records: reader.number32()? };
         reader.finish()?;
         Ok(expiry)
     }

@@ -78,25 +78,15 @@ struct DeltaBase {
 
 impl DeltaBase {
     fn for_records<'a>(mut records: impl Iterator<Item = &'a MessageRecord>) -> Self {
-        Self {
-            has_threads: records.any(|record| record.joined_thread.is_some()),
-            ..Self::default()
-        }
+        Self { has_threads: records.any(|record| record.joined_thread.is_some()), ..Self::default() }
     }
 
     fn for_row(bytes: &[u8]) -> Self {
-        Self {
-            has_threads: bytes.first() == Some(&THREADED_VERSION),
-            ..Self::default()
-        }
+        Self { has_threads: bytes.first() == Some(&THREADED_VERSION), ..Self::default() }
     }
 
     fn version(&self) -> u8 {
-        if self.has_threads {
-            THREADED_VERSION
-        } else {
-            VERSION
-        }
+        if self.has_threads { THREADED_VERSION } else { VERSION }
     }
 
     fn write(&mut self, writer: &mut Writer, record: &MessageRecord) {
@@ -108,10 +98,7 @@ impl DeltaBase {
         writer.signed(record.saved.0.wrapping_sub(self.saved).cast_signed());
         if self.has_threads {
             writer.number(record.joined_thread.is_some().into());
-            record
-                .joined_thread
-                .iter()
-                .for_each(|thread| writer.bytes(&thread.0));
+            record.joined_thread.iter().for_each(|thread| writer.bytes(&thread.0));
         }
         self.date = record.internal_date.seconds;
         self.saved = record.saved.0;
@@ -130,10 +117,7 @@ impl DeltaBase {
             uid,
             blob,
             size,
-            internal_date: InternalDate {
-                seconds: self.date,
-                zone_minutes,
-            },
+            internal_date: InternalDate { seconds: self.date, zone_minutes },
             saved: Timestamp(self.saved),
             email_id,
         })
@@ -188,23 +172,14 @@ mod tests {
     use super::*;
 
     fn records() -> impl Strategy<Value = Vec<MessageRecord>> {
-        let values = (
-            any::<u8>(),
-            any::<u32>(),
-            any::<i64>(),
-            any::<i16>(),
-            any::<u64>(),
-        );
+        let values = (any::<u8>(), any::<u32>(), any::<i64>(), any::<i16>(), any::<u64>());
         proptest::collection::btree_map(0_u32..64, values, 0..64).prop_map(|slots| {
             let record = |(offset, (byte, size, seconds, zone_minutes, saved))| MessageRecord {
                 joined_thread: (byte > 240).then_some(ThreadId([byte; 12])),
                 uid: Uid::new(640 + offset).expect("nonzero"),
                 blob: BlobId([byte; 32]),
                 size,
-                internal_date: InternalDate {
-                    seconds,
-                    zone_minutes,
-                },
+                internal_date: InternalDate { seconds, zone_minutes },
                 saved: Timestamp(saved),
                 email_id: EmailId([byte; 12]),
             };

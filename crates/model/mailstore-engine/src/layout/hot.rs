@@ -36,10 +36,7 @@ impl HotHeader {
     }
 
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        Ok(Self {
-            highest: ModSeq(reader.number()?),
-            presence: Presence::read(reader)?,
-        })
+        Ok(Self { highest: ModSeq(reader.number()?), presence: Presence::read(reader)? })
     }
 }
 
@@ -83,9 +80,8 @@ impl HotBlock {
         if count > 64 {
             return Err(INVALID);
         }
-        let distinct: Vec<FlagBits> = (0..count)
-            .map(|_| reader.wide().map(FlagBits))
-            .collect::<Result<_, _>>()?;
+        let distinct: Vec<FlagBits> =
+            (0..count).map(|_| reader.wide().map(FlagBits)).collect::<Result<_, _>>()?;
         let mut states = Vec::with_capacity(header.presence.count());
         for uid in header.presence.uids(block) {
             let index = if count > 1 { reader.number()? } else { 0 };
@@ -139,9 +135,7 @@ mod tests {
             flags: FlagBits::EMPTY,
             modseq: ModSeq(1_000_000),
         });
-        let block = HotBlock {
-            states: states.collect(),
-        };
+        let block = HotBlock { states: states.collect() };
         assert!(block.encode().len() < 80);
     }
 }

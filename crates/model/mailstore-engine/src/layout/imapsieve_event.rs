@@ -35,9 +35,9 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<ImapSieveEvent, DecodeError> {
         cause: match row.cause.ok_or(DecodeError::Unknown("cause"))? {
             Kind::Append(_) => ImapSieveCause::Append,
             Kind::Copy(_) => ImapSieveCause::Copy,
-            Kind::Flags(bits) => ImapSieveCause::Flags(FlagBits(u128::from_be_bytes(codec::field::fixed(
-                &bits, "flags",
-            )?))),
+            Kind::Flags(bits) => {
+                ImapSieveCause::Flags(FlagBits(u128::from_be_bytes(codec::field::fixed(&bits, "flags")?)))
+            }
         },
     })
 }

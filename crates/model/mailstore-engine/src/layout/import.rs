@@ -66,10 +66,7 @@ fn advance(uid: Uid, count: u32) -> Uid {
 impl ImportReservations {
     /// Returns the import state of an unused mailbox with this HIGHESTMODSEQ.
     pub(crate) fn beginning_at(last_import_modseq: ModSeq) -> Self {
-        Self {
-            last_import_modseq,
-            ..Self::default()
-        }
+        Self { last_import_modseq, ..Self::default() }
     }
 
     /// Returns the first UID that is not reserved for any source.
@@ -87,11 +84,7 @@ impl ImportReservations {
 
     /// Returns whether untracked imports from a source with this UIDVALIDITY kept their UIDs.
     pub(crate) fn has_kept_uids_of(&self, source: UidValidity) -> bool {
-        let mut spans = self
-            .spans
-            .iter()
-            .filter(|span| span.source == Some(source))
-            .peekable();
+        let mut spans = self.spans.iter().filter(|span| span.source == Some(source)).peekable();
         spans.peek().is_some() && spans.all(|span| span.first == span.local)
     }
 
@@ -102,9 +95,7 @@ impl ImportReservations {
             let Some(source) = span.source else { continue };
             let local =
                 imported.intersection(&UidSet::range(span.local, advance(span.local, span.count - 1)));
-            let pairs = local
-                .iter()
-                .map(|uid| (advance(span.first, uid.get() - span.local.get()), uid));
+            let pairs = local.iter().map(|uid| (advance(span.first, uid.get() - span.local.get()), uid));
             maps.entry(source).or_default().extend(pairs);
         }
         maps
@@ -161,12 +152,7 @@ impl ImportReservations {
             let first = self.own().next_back().map_or(Uid::MIN, UidSpan::source_end);
             let source = self.source;
             let local = next.max(self.end());
-            self.spans.push(UidSpan {
-                source,
-                first,
-                local,
-                count: 0,
-            });
+            self.spans.push(UidSpan { source, first, local, count: 0 });
         }
         let span = self.spans.last_mut().ok_or(Rejection::UidsExhausted)?;
         let count =
@@ -213,12 +199,7 @@ impl ImportReservations {
             source: source_of(imports.source)?,
             last_import_modseq: ModSeq(imports.left_at),
             spans: imports.spans.iter().map(span).collect::<Result<_, _>>()?,
-            owner: imports
-                .owner
-                .as_deref()
-                .map(OriginKey::try_from)
-                .transpose()
-                .map_err(|_| INVALID)?,
+            owner: imports.owner.as_deref().map(OriginKey::try_from).transpose().map_err(|_| INVALID)?,
             reserved: field::optional_uid(imports.reserved)?,
         })
     }
@@ -242,9 +223,7 @@ pub(crate) fn decode_origin(row: &Bytes) -> Result<ImportOrigin, DecodeError> {
 }
 
 pub(crate) fn encode_uid_map(map: &UidMap) -> Bytes {
-    write(&proto::UidMapRow {
-        uids: encode_runs(map),
-    })
+    write(&proto::UidMapRow { uids: encode_runs(map) })
 }
 
 pub(crate) fn decode_uid_map(row: &Bytes) -> Result<UidMap, DecodeError> {
@@ -253,21 +232,15 @@ pub(crate) fn decode_uid_map(row: &Bytes) -> Result<UidMap, DecodeError> {
 
 /// Encodes a row of POP3 unique-ids.
 pub(crate) fn encode_uidls(uidls: &BTreeMap<Uid, Uidl>) -> Bytes {
-    let messages = uidls.iter().map(|(uid, uidl)| proto::NamedMessage {
-        uid: uid.get(),
-        uidl: Some(uidl.into()),
-    });
-    write(&proto::UidlsRow {
-        messages: messages.collect(),
-    })
+    let messages =
+        uidls.iter().map(|(uid, uidl)| proto::NamedMessage { uid: uid.get(), uidl: Some(uidl.into()) });
+    write(&proto::UidlsRow { messages: messages.collect() })
 }
 
 /// Decodes a row of POP3 unique-ids.
 pub(crate) fn decode_uidls(row: &Bytes) -> Result<BTreeMap<Uid, Uidl>, DecodeError> {
     let messages = read::<proto::UidlsRow>(row)?.messages.into_iter();
-    messages
-        .map(|message| Ok((field::uid(message.uid)?, required(message.uidl, "uidl")?)))
-        .collect()
+    messages.map(|message| Ok((field::uid(message.uid)?, required(message.uidl, "uidl")?))).collect()
 }
 
 #[cfg(test)]
@@ -279,10 +252,7 @@ mod tests {
     }
 
     fn imports() -> ImportReservations {
-        ImportReservations {
-            source: UidValidity::new(7),
-            ..ImportReservations::default()
-        }
+        ImportReservations { source: UidValidity::new(7), ..ImportReservations::default() }
     }
 
     fn local(imports: &ImportReservations, source_uids: u32) -> Option<u32> {
@@ -305,10 +275,7 @@ mod tests {
         assert!(imports.preserves_uids());
         assert_eq!(imports.reserve(uid(end), uid(end + 3)), Ok(()));
         assert!(!imports.preserves_uids());
-        assert_eq!(
-            (local(&imports, end - 1), local(&imports, end)),
-            (Some(end - 1), Some(end + 3))
-        );
+        assert_eq!((local(&imports, end - 1), local(&imports, end)), (Some(end - 1), Some(end + 3)));
         let all = UidSet::range(uid(1), uid(end + 1));
         assert_eq!(imports.to_local(&all).len(), all.len());
         assert_eq!(imports.to_source(&imports.to_local(&all)), all);

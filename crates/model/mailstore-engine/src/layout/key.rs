@@ -307,11 +307,7 @@ const SHARED_USER: AccountId = AccountId([0; 16]);
 /// The row of one annotation. `user` is ignored for a shared entry, and a `mailbox` of `None` means the server.
 pub(crate) fn annotation(mailbox: Option<MailboxId>, user: AccountId, entry: &EntryName) -> Vec<u8> {
     let user = if entry.is_private() { user } else { SHARED_USER };
-    let mut key = with_mailbox(
-        kind::ANNOTATION,
-        mailbox.unwrap_or(SERVER),
-        16 + entry.as_str().len(),
-    );
+    let mut key = with_mailbox(kind::ANNOTATION, mailbox.unwrap_or(SERVER), 16 + entry.as_str().len());
     key.extend(user.0);
     key.extend(entry.as_str().as_bytes());
     key

@@ -27,18 +27,12 @@ pub(crate) struct AppPasswords {
 
 impl AppPasswords {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::AppPasswordsRow {
-            last: self.last,
-            passwords: all(&self.passwords),
-        })
+        write(&proto::AppPasswordsRow { last: self.last, passwords: all(&self.passwords) })
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let row: proto::AppPasswordsRow = read(bytes)?;
-        Ok(Self {
-            last: row.last,
-            passwords: each(row.passwords)?,
-        })
+        Ok(Self { last: row.last, passwords: each(row.passwords)? })
     }
 }
 

@@ -30,12 +30,7 @@ pub(crate) fn decode(id: PackId, bytes: &Bytes) -> Result<Pack, DecodeError> {
         (Some(_), true) => return Err(DecodeError::Invalid("pack state")),
     };
     let since = Timestamp(row.since);
-    Ok(Pack {
-        id,
-        state,
-        since,
-        is_damaged: row.is_damaged,
-    })
+    Ok(Pack { id, state, since, is_damaged: row.is_damaged })
 }
 
 pub(crate) fn encode_counters(counters: PackCounters) -> Bytes {
@@ -48,9 +43,5 @@ pub(crate) fn encode_counters(counters: PackCounters) -> Bytes {
 
 pub(crate) fn decode_counters(bytes: &Bytes) -> Result<PackCounters, DecodeError> {
     let row: proto::PackCountersRow = read(bytes)?;
-    Ok(PackCounters {
-        newest: row.newest,
-        version: row.version,
-        is_purged: row.is_purged,
-    })
+    Ok(PackCounters { newest: row.newest, version: row.version, is_purged: row.is_purged })
 }

@@ -96,10 +96,7 @@ impl MembersRow {
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let row: proto::AccountMembersRow = read(bytes)?;
         let former = row.former.iter().map(|account| account_id(account));
-        Ok(Self {
-            members: members::decode(&row.members)?,
-            former: former.collect::<Result<_, _>>()?,
-        })
+        Ok(Self { members: members::decode(&row.members)?, former: former.collect::<Result<_, _>>()? })
     }
 
     /// Returns whether an encoded row has a member. It parses no address, because every command of another user asks this.

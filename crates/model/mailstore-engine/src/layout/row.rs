@@ -139,10 +139,7 @@ impl Counters {
             subscriptions: row.subscriptions,
             special_uses: codec::field::special_use(row.special_uses)?,
             usage: required(row.usage, "usage")?,
-            overdraft: QuotaUsage {
-                storage_bytes: row.overdraft_bytes,
-                messages: row.overdraft_messages,
-            },
+            overdraft: QuotaUsage { storage_bytes: row.overdraft_bytes, messages: row.overdraft_messages },
             expunged_records: row.expunged_records,
             expunged_oldest: row.expunged_oldest.map(Timestamp),
             requests_oldest: row.requests_oldest,
@@ -253,11 +250,7 @@ impl Profile {
                 recipients_per_hour: row.recipients_per_hour,
             },
             marks: AccountMarks(row.marks),
-            unsettled_address: row
-                .unsettled_address
-                .as_deref()
-                .map(codec::field::address)
-                .transpose()?,
+            unsettled_address: row.unsettled_address.as_deref().map(codec::field::address).transpose()?,
         })
     }
 
@@ -293,12 +286,7 @@ pub(crate) struct MailboxRow {
 impl MailboxRow {
     /// Returns the row of a new mailbox.
     pub(crate) fn of(mailbox: Mailbox) -> Self {
-        Self {
-            mailbox,
-            log_rows: 0,
-            log_ranges: 0,
-            imports: ImportReservations::default(),
-        }
+        Self { mailbox, log_rows: 0, log_ranges: 0, imports: ImportReservations::default() }
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -330,18 +318,12 @@ pub(crate) struct NameRow {
 
 impl NameRow {
     pub(crate) fn encode(self) -> Bytes {
-        write(&proto::NameRow {
-            mailbox: self.mailbox.map(|id| id.0),
-            subscribed: self.subscribed,
-        })
+        write(&proto::NameRow { mailbox: self.mailbox.map(|id| id.0), subscribed: self.subscribed })
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let row: proto::NameRow = read(bytes)?;
-        Ok(Self {
-            mailbox: row.mailbox.map(MailboxId),
-            subscribed: row.subscribed,
-        })
+        Ok(Self { mailbox: row.mailbox.map(MailboxId), subscribed: row.subscribed })
     }
 }
 

@@ -22,10 +22,7 @@ pub(crate) fn encode_state(state: &SlotState) -> Bytes {
             (move_id, State::Released(proto::SlotReleased { epoch, to }))
         }
     };
-    write(&proto::SlotRow {
-        moving: move_id.0,
-        state: Some(state),
-    })
+    write(&proto::SlotRow { moving: move_id.0, state: Some(state) })
 }
 
 pub(crate) fn decode_state(bytes: &Bytes) -> Result<SlotState, DecodeError> {
@@ -33,23 +30,12 @@ pub(crate) fn decode_state(bytes: &Bytes) -> Result<SlotState, DecodeError> {
     let row: proto::SlotRow = read(bytes)?;
     let move_id = MoveId(row.moving);
     Ok(match row.state.ok_or(DecodeError::Unknown("slot state"))? {
-        State::Owned(owned) => SlotState::Owned {
-            ended: move_id,
-            from: owned.from.map(GroupId),
-        },
-        State::ArrivingFrom(from) => SlotState::Arriving {
-            move_id,
-            from: GroupId(from),
-        },
-        State::FrozenFor(to) => SlotState::Frozen {
-            move_id,
-            to: GroupId(to),
-        },
-        State::Released(released) => SlotState::Released {
-            move_id,
-            epoch: released.epoch,
-            to: released.to.map(GroupId),
-        },
+        State::Owned(owned) => SlotState::Owned { ended: move_id, from: owned.from.map(GroupId) },
+        State::ArrivingFrom(from) => SlotState::Arriving { move_id, from: GroupId(from) },
+        State::FrozenFor(to) => SlotState::Frozen { move_id, to: GroupId(to) },
+        State::Released(released) => {
+            SlotState::Released { move_id, epoch: released.epoch, to: released.to.map(GroupId) }
+        }
     })
 }
 

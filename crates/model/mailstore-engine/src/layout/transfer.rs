@@ -32,10 +32,7 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<Transfer, DecodeError> {
 }
 
 pub(crate) fn encode_outcome(number: TransferNumber, outcome: &TransferOutcome) -> Bytes {
-    write(&proto::TransferOutcomeRow {
-        number: number.0,
-        outcome: Some(outcome.into()),
-    })
+    write(&proto::TransferOutcomeRow { number: number.0, outcome: Some(outcome.into()) })
 }
 
 pub(crate) fn decode_outcome(bytes: &Bytes) -> Result<(TransferNumber, TransferOutcome), DecodeError> {

@@ -89,10 +89,7 @@ impl RefBlock {
             let mailbox = MailboxId(reader.number32()?);
             before = before.checked_add(reader.signed()?).ok_or(INVALID)?;
             let there = u32::try_from(before).ok().and_then(Uid::new);
-            let location = MessageLocation {
-                mailbox,
-                uid: there.ok_or(INVALID)?,
-            };
+            let location = MessageLocation { mailbox, uid: there.ok_or(INVALID)? };
             links.insert(uid?, location);
         }
         reader.finish()?;

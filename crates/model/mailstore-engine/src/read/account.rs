@@ -42,9 +42,7 @@ pub fn account(rows: &dyn ReadRows) -> Result<Option<Account>, ReadError> {
 /// # Errors
 /// If the tables cannot be read.
 pub fn next_mailbox_id(rows: &dyn ReadRows) -> Result<MailboxId, ReadError> {
-    Ok(MailboxId(
-        counters(rows)?.map_or(1, |counters| counters.next_mailbox),
-    ))
+    Ok(MailboxId(counters(rows)?.map_or(1, |counters| counters.next_mailbox)))
 }
 
 /// Returns whether the account exists and is neither suspended nor removed.
@@ -67,10 +65,7 @@ pub fn account_info(rows: &dyn ReadRows) -> Result<Option<AccountInfo>, ReadErro
     let login_names = profile.credentials.login_names().into_iter().collect();
     let is_from_source = profile.credentials.0.starts_with(&[Credentials::AT_SOURCE])
         || profile.marks.has(AccountMarks::TEAM_FROM_SOURCE);
-    let profile = Profile {
-        credentials: Default::default(),
-        ..profile
-    };
+    let profile = Profile { credentials: Default::default(), ..profile };
     let mut app_passwords = app_passwords(rows)?;
     for password in &mut app_passwords {
         password.credentials = Default::default();
@@ -131,9 +126,7 @@ pub fn quota(rows: &dyn ReadRows) -> Result<Option<Quota>, ReadError> {
 pub fn quota_warning(rows: &dyn ReadRows, levels: &[u8]) -> Result<Option<u8>, ReadError> {
     let used = profile_and_counters(rows)?.and_then(|(profile, counters)| {
         let used = profile.limits.used_percent(&counters.usage);
-        let is_crossed = levels
-            .iter()
-            .any(|level| (counters.quota_warned < *level) && (*level <= used));
+        let is_crossed = levels.iter().any(|level| (counters.quota_warned < *level) && (*level <= used));
         is_crossed.then_some(used)
     });
     Ok(used)
@@ -225,13 +218,6 @@ pub fn changed_at(rows: &dyn ReadRows) -> Result<Option<mailstore::time::Timesta
 /// # Errors
 /// If the tables cannot be read.
 pub fn needs_renumbering(rows: &dyn ReadRows) -> Result<bool, ReadError> {
-    let profile = rows
-        .get(key::PROFILE)?
-        .map(|row| Profile::decode(&row))
-        .transpose()?;
-    Ok(profile.is_some_and(|profile| {
-        profile
-            .marks
-            .has(mailstore::border::AccountMarks::NEEDS_RENUMBERING)
-    }))
+    let profile = rows.get(key::PROFILE)?.map(|row| Profile::decode(&row)).transpose()?;
+    Ok(profile.is_some_and(|profile| profile.marks.has(mailstore::border::AccountMarks::NEEDS_RENUMBERING)))
 }

@@ -36,11 +36,7 @@ pub fn annotations(
             if let Some(row) = rows.get(&key::annotation(mailbox, user, entry))? {
                 let entry = entry.clone();
                 let value = raw_value::decode(&row)?;
-                found.push(Annotation {
-                    mailbox,
-                    entry,
-                    value,
-                });
+                found.push(Annotation { mailbox, entry, value });
             }
         }
         return Ok(Ok(found));
@@ -49,11 +45,7 @@ pub fn annotations(
     scan(rows, &range, &mut |key, row| {
         let key = AnnotationKey::read(key)?;
         if key.is_for(user) && query.wants(&key.entry) {
-            found.push(Annotation {
-                mailbox: key.mailbox,
-                entry: key.entry,
-                value: raw_value::decode(row)?,
-            });
+            found.push(Annotation { mailbox: key.mailbox, entry: key.entry, value: raw_value::decode(row)? });
         }
         Ok(true)
     })?;

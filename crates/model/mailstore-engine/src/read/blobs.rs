@@ -42,11 +42,7 @@ pub fn live_blobs(rows: &dyn ReadRows, visit: &mut dyn FnMut(BlobId)) -> Result<
     })?;
     scan(rows, &key::all_transfers(), &mut |_, value| {
         let transfer = transfer::decode(value)?;
-        transfer
-            .payload
-            .messages
-            .iter()
-            .for_each(|message| visit(message.blob));
+        transfer.payload.messages.iter().for_each(|message| visit(message.blob));
         if let Some(blob) = transfer.fallback.and_then(|fallback| fallback.blob()) {
             visit(blob);
         }

@@ -124,10 +124,7 @@ pub fn mailbox_summary(
             found => found,
         },
     };
-    Ok(Some(MailboxSummary {
-        mailbox,
-        first_unseen,
-    }))
+    Ok(Some(MailboxSummary { mailbox, first_unseen }))
 }
 
 /// Finds the sequence number of the first unseen message. Scans backwards from the newest, because old messages are
@@ -197,12 +194,7 @@ pub fn changes(
     } else {
         Vanished::AllBut { present }
     };
-    Ok(Some(MailboxChanges {
-        mailbox,
-        since,
-        changed,
-        vanished,
-    }))
+    Ok(Some(MailboxChanges { mailbox, since, changed, vanished }))
 }
 
 /// Returns the UIDs expunged after `since`; `None` if the expunge log does not reach back that far or there is no such

@@ -21,10 +21,7 @@ use mailstore::rights::{Grantee, Rights};
 /// # Errors
 /// If the tables cannot be read.
 pub fn domain(rows: &dyn ReadRows) -> Result<Option<Domain>, ReadError> {
-    let row = rows
-        .get(key::DOMAIN)?
-        .map(|row| DomainRow::decode(&row))
-        .transpose()?;
+    let row = rows.get(key::DOMAIN)?.map(|row| DomainRow::decode(&row)).transpose()?;
     Ok(row.map(|row| row.domain))
 }
 
@@ -75,10 +72,7 @@ pub fn has_address_index(rows: &dyn ReadRows) -> Result<bool, ReadError> {
 /// # Errors
 /// If the tables cannot be read.
 pub fn domain_survey(rows: &dyn ReadRows) -> Result<Option<Survey>, ReadError> {
-    Ok(rows
-        .get(key::SURVEY)?
-        .map(|row| decode_survey(&row))
-        .transpose()?)
+    Ok(rows.get(key::SURVEY)?.map(|row| decode_survey(&row)).transpose()?)
 }
 
 /// Returns up to `limit` of the domain's links of one kind, but at least one if it has any.
@@ -107,9 +101,7 @@ pub fn named_domains(rows: &dyn ReadRows) -> Result<BTreeSet<DomainName>, ReadEr
     let Some((profile, counters)) = profile_and_counters(rows)? else {
         return Ok(BTreeSet::new());
     };
-    let addresses = aliases(rows)?
-        .into_iter()
-        .chain(profile.unsettled_address.clone());
+    let addresses = aliases(rows)?.into_iter().chain(profile.unsettled_address.clone());
     let mut named: BTreeSet<_> = addresses.filter_map(|address| DomainName::of(&address)).collect();
     let account = profile.account(&counters);
     for (_, grant) in all_grants(rows)? {

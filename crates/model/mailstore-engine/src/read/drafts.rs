@@ -24,19 +24,14 @@ const REPLACEMENT_SECONDS: i64 = 60;
 pub fn deleted_drafts(rows: &dyn ReadRows) -> Result<Vec<MessageRecord>, ReadError> {
     let mut deleted = Vec::new();
     if let Some(retained) = mailbox(rows, &MailboxRef::Id(MailboxId::DELETED))? {
-        each_message(rows, &retained, &mut |flags, record| {
-            deleted.push((flags, record))
-        })?;
+        each_message(rows, &retained, &mut |flags, record| deleted.push((flags, record)))?;
     }
     let origins = origins(rows, &deleted.iter().map(|(_, record)| record.uid).collect())?;
-    let drafts = mailboxes(rows)?
-        .into_iter()
-        .find(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
+    let drafts =
+        mailboxes(rows)?.into_iter().find(|mailbox| mailbox.special_use.contains(SpecialUse::DRAFTS));
     deleted.retain(|(flags, record)| {
         flags.has(SystemFlag::Draft)
-            || drafts
-                .as_ref()
-                .is_some_and(|drafts| origins.get(&record.uid) == Some(&drafts.id))
+            || drafts.as_ref().is_some_and(|drafts| origins.get(&record.uid) == Some(&drafts.id))
     });
     Ok(deleted.into_iter().map(|(_, record)| record).collect())
 }
@@ -51,10 +46,7 @@ pub(super) fn superseded_drafts(rows: &dyn ReadRows) -> Result<UidSet, ReadError
     // For each second of arrival, when its messages were deleted.
     let mut successors = BTreeMap::<_, BTreeSet<_>>::new();
     for draft in &deleted {
-        successors
-            .entry(draft.internal_date.seconds)
-            .or_default()
-            .insert((draft.saved, draft.email_id));
+        successors.entry(draft.internal_date.seconds).or_default().insert((draft.saved, draft.email_id));
     }
     for mailbox in mailboxes(rows)? {
         if mailbox.special_use.contains(SpecialUse::DRAFTS) || mailbox.special_use.contains(SpecialUse::SENT)
@@ -70,14 +62,10 @@ pub(super) fn superseded_drafts(rows: &dyn ReadRows) -> Result<UidSet, ReadError
     let mut superseded = UidSet::new();
     for draft in deleted {
         let deletion = draft.saved.seconds().cast_signed();
-        let first = draft
-            .internal_date
-            .seconds
-            .clamp(deletion - REPLACEMENT_SECONDS, deletion);
+        let first = draft.internal_date.seconds.clamp(deletion - REPLACEMENT_SECONDS, deletion);
         // Each message replaces only one draft, which it outlives.
-        let successor = successors
-            .range_mut(first..=deletion + REPLACEMENT_SECONDS)
-            .find_map(|(_, arrived)| {
+        let successor =
+            successors.range_mut(first..=deletion + REPLACEMENT_SECONDS).find_map(|(_, arrived)| {
                 while arrived.first()?.0 <= draft.saved {
                     arrived.pop_first();
                 }

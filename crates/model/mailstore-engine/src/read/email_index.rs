@@ -36,9 +36,7 @@ pub fn indexed_emails(rows: &dyn ReadRows, visit: &mut dyn FnMut(IndexedEmail)) 
 /// # Errors
 /// If the tables cannot be read.
 pub fn indexed_mailboxes(rows: &dyn ReadRows) -> Result<Vec<IndexedMailbox>, ReadError> {
-    let mailboxes = rows
-        .get(key::INDEXED_MAILBOXES)?
-        .map(|row| layout::decode_mailboxes(&row));
+    let mailboxes = rows.get(key::INDEXED_MAILBOXES)?.map(|row| layout::decode_mailboxes(&row));
     Ok(mailboxes.transpose()?.unwrap_or_default())
 }
 
@@ -51,9 +49,7 @@ pub fn each_change_row(
     from: State,
     visit: &mut dyn FnMut(Vec<(State, Change)>) -> bool,
 ) -> Result<(), ReadError> {
-    scan(rows, &key::email_changes_from(from.0), &mut |_, row| {
-        Ok(visit(layout::decode_changes(row)?))
-    })
+    scan(rows, &key::email_changes_from(from.0), &mut |_, row| Ok(visit(layout::decode_changes(row)?)))
 }
 
 /// Returns an expunged copy of an Email whose record is still retained.
@@ -71,9 +67,7 @@ pub fn expunged_copy(
             .into_iter()
             .map(|removed| removed.record)
             .find(|record| record.email_id == id);
-        found = record
-            .filter(|_| mailbox != MailboxId::DELETED)
-            .map(|record| (mailbox, record));
+        found = record.filter(|_| mailbox != MailboxId::DELETED).map(|record| (mailbox, record));
         Ok(found.is_none())
     })?;
     Ok(found)

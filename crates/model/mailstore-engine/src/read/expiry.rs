@@ -28,9 +28,7 @@ pub fn expired_mailboxes(
     times: &[(SpecialUse, Timestamp)],
 ) -> Result<Vec<(MailboxId, Timestamp)>, ReadError> {
     let time_for = |uses: SpecialUse| {
-        let matching = times
-            .iter()
-            .filter(|(special_use, _)| uses.contains(*special_use));
+        let matching = times.iter().filter(|(special_use, _)| uses.contains(*special_use));
         matching.map(|(_, time)| *time).max()
     };
     let mut found = Vec::new();
@@ -60,15 +58,9 @@ pub fn expired_mailboxes(
 /// If the tables cannot be read.
 pub fn has_misdated_mail(rows: &dyn ReadRows, wrong: &RangeInclusive<Timestamp>) -> Result<bool, ReadError> {
     Ok(!misdated_blocks(rows, wrong)?.is_empty()
-        || counters(rows)?
-            .and_then(|counters| counters.removed_at)
-            .is_some_and(|time| wrong.contains(&time))
-        || misdated_outgoing(rows, wrong)?
-            .iter()
-            .any(|queued| wrong.contains(&queued.created))
-        || deleted_mailbox_rows(rows)?
-            .iter()
-            .any(|row| wrong.contains(&row.deleted)))
+        || counters(rows)?.and_then(|counters| counters.removed_at).is_some_and(|time| wrong.contains(&time))
+        || misdated_outgoing(rows, wrong)?.iter().any(|queued| wrong.contains(&queued.created))
+        || deleted_mailbox_rows(rows)?.iter().any(|row| wrong.contains(&row.deleted)))
 }
 
 /// Returns the outgoing mail that was queued or is due at one of these times.
@@ -102,21 +94,13 @@ pub(crate) fn misdated_blocks(
     })?;
     let mut found = Vec::new();
     for mailbox in expiring {
-        scan(
-            rows,
-            &key::fixed_blocks(mailbox, 0, u32::MAX),
-            &mut |key, value| {
-                let block = key::block_in(key)?;
-                if FixedBlock::decode(block, value)?
-                    .records
-                    .iter()
-                    .any(|record| wrong.contains(&record.saved))
-                {
-                    found.push((mailbox, block));
-                }
-                Ok(true)
-            },
-        )?;
+        scan(rows, &key::fixed_blocks(mailbox, 0, u32::MAX), &mut |key, value| {
+            let block = key::block_in(key)?;
+            if FixedBlock::decode(block, value)?.records.iter().any(|record| wrong.contains(&record.saved)) {
+                found.push((mailbox, block));
+            }
+            Ok(true)
+        })?;
     }
     Ok(found)
 }
@@ -143,18 +127,14 @@ pub(crate) fn first_messages(
     is_match: &mut dyn FnMut(&MessageRecord) -> bool,
 ) -> Result<UidSet, ReadError> {
     let mut uids = UidSet::new();
-    scan(
-        rows,
-        &key::fixed_blocks(mailbox, 0, u32::MAX),
-        &mut |key, value| {
-            for record in FixedBlock::decode(key::block_in(key)?, value)?.records {
-                if !is_match(&record) {
-                    return Ok(false);
-                }
-                uids.insert(record.uid);
+    scan(rows, &key::fixed_blocks(mailbox, 0, u32::MAX), &mut |key, value| {
+        for record in FixedBlock::decode(key::block_in(key)?, value)?.records {
+            if !is_match(&record) {
+                return Ok(false);
             }
-            Ok(true)
-        },
-    )?;
+            uids.insert(record.uid);
+        }
+        Ok(true)
+    })?;
     Ok(uids)
 }

@@ -15,10 +15,7 @@ use mailstore::support::{History, HistoryItem, HistoryQuery, Ring, Tallies, Tall
 use mailstore::time::Timestamp;
 
 pub(crate) fn history_rings(rows: &dyn ReadRows) -> Result<Option<HistoryRingsRow>, ReadError> {
-    Ok(rows
-        .get(key::HISTORY_RINGS)?
-        .map(|bytes| row::read(&bytes))
-        .transpose()?)
+    Ok(rows.get(key::HISTORY_RINGS)?.map(|bytes| row::read(&bytes)).transpose()?)
 }
 
 /// Returns the stored tallies with the leader's newer ones, as far as they end at or after `horizon`.
@@ -28,10 +25,7 @@ pub(crate) fn tallies(
     horizon: Timestamp,
     eviction: TallyEviction,
 ) -> Result<Tallies, ReadError> {
-    let stored = rows
-        .get(key::TALLIES)?
-        .map(|bytes| row::read(&bytes))
-        .transpose()?;
+    let stored = rows.get(key::TALLIES)?.map(|bytes| row::read(&bytes)).transpose()?;
     let TalliesRow { items, dropped } = stored.unwrap_or_default();
     let mut tallies = Tallies { items, dropped };
     let erased = history_rings(rows)?.map_or(0, |rings| rings.erased);
@@ -49,13 +43,9 @@ pub(crate) fn name_app_password(rows: &dyn ReadRows, item: &mut HistoryItem) -> 
     if let Some(actor) = &mut item.actor
         && let Some(number) = actor.app_password_number
     {
-        let known = app_passwords(rows)?
-            .into_iter()
-            .find(|known| known.number.0 == number);
-        actor.app_password = known.map_or_else(
-            || format!("number {number}"),
-            |known| known.name.as_str().to_owned(),
-        );
+        let known = app_passwords(rows)?.into_iter().find(|known| known.number.0 == number);
+        actor.app_password =
+            known.map_or_else(|| format!("number {number}"), |known| known.name.as_str().to_owned());
     }
     Ok(())
 }
@@ -67,11 +57,7 @@ pub(crate) fn name_app_password(rows: &dyn ReadRows, item: &mut HistoryItem) -> 
 pub fn is_history_overdue(rows: &dyn ReadRows, horizon: Option<Timestamp>) -> Result<bool, ReadError> {
     let is_old = |time| horizon.is_none_or(|horizon| time < horizon.0);
     let has_old_item = |stored: HistoryRingsRow| {
-        horizon.is_none()
-            || stored
-                .rings
-                .iter()
-                .any(|ring| ring.first < ring.next && is_old(ring.oldest))
+        horizon.is_none() || stored.rings.iter().any(|ring| ring.first < ring.next && is_old(ring.oldest))
     };
     Ok(history_rings(rows)?.is_some_and(has_old_item)
         || tallies(rows, &[], Timestamp(0), TallyEviction::Common)?
@@ -105,10 +91,7 @@ pub fn history(
         all.push((cursor(&item, ring << 56 | number), item));
         Ok(true)
     })?;
-    let name = query
-        .mailbox
-        .as_deref()
-        .and_then(|name| MailboxName::parse(name).ok());
+    let name = query.mailbox.as_deref().and_then(|name| MailboxName::parse(name).ok());
     let current = name
         .map(|name| mailbox(rows, &MailboxRef::Name(name)))
         .transpose()?
@@ -124,17 +107,11 @@ pub fn history(
     if has_more {
         all.truncate(query.limit as usize);
     }
-    let stored = history_rings(rows)?.unwrap_or(HistoryRingsRow {
-        began: retained.end.0,
-        ..HistoryRingsRow::default()
-    });
+    let stored = history_rings(rows)?
+        .unwrap_or(HistoryRingsRow { began: retained.end.0, ..HistoryRingsRow::default() });
     let began = stored.began.max(retained.start.0);
-    let [arrivals_since, changes_since, settings_since] = Ring::ALL.map(|ring| {
-        stored
-            .rings
-            .get(ring as usize)
-            .map_or(began, |ring| ring.dropped.max(began))
-    });
+    let [arrivals_since, changes_since, settings_since] =
+        Ring::ALL.map(|ring| stored.rings.get(ring as usize).map_or(began, |ring| ring.dropped.max(began)));
     Ok(History {
         next: all.last().filter(|_| has_more).map(|(cursor, _)| cursor.clone()),
         items: all.into_iter().map(|(_, item)| item).collect(),
@@ -155,12 +132,6 @@ fn is_match(query: &HistoryQuery, item: &HistoryItem, mailbox: Option<u32>) -> b
         && query.before.is_none_or(|before| item.time < before)
         && (query.kinds.is_empty() || query.kinds.contains(&item.kind))
         && query.mailbox.as_deref().is_none_or(is_named)
-        && query
-            .transaction
-            .as_ref()
-            .is_none_or(|id| item.transaction.eq_ignore_ascii_case(id.trim()))
-        && query
-            .sender
-            .as_ref()
-            .is_none_or(|part| item.sender.to_lowercase().contains(&part.to_lowercase()))
+        && query.transaction.as_ref().is_none_or(|id| item.transaction.eq_ignore_ascii_case(id.trim()))
+        && query.sender.as_ref().is_none_or(|part| item.sender.to_lowercase().contains(&part.to_lowercase()))
 }

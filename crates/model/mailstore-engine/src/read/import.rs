@@ -30,10 +30,7 @@ pub fn import_status(
     let Some(account) = account(rows)? else {
         return Ok(Err(Rejection::NoSuchAccount));
     };
-    let mut status = ImportStatus {
-        origins: origins_of(rows, mailbox)?,
-        ..ImportStatus::default()
-    };
+    let mut status = ImportStatus { origins: origins_of(rows, mailbox)?, ..ImportStatus::default() };
     let mut scope = AnnotationScope::Server;
     if let Some(id) = mailbox {
         let Some(row) = rows.get(&key::mailbox(id))? else {
@@ -42,15 +39,11 @@ pub fn import_status(
         let row = MailboxRow::decode(&row)?;
         // A restore is an untracked import too, but its messages may have any origin.
         if account.restoration.is_none() {
-            status
-                .untracked
-                .extend(row.imports.untracked(&imported(rows, id)?));
+            status.untracked.extend(row.imports.untracked(&imported(rows, id)?));
         }
         let name = row.mailbox.name;
         let shared = access(rows, &Visitor::unrestricted(account.id), Some(&name))?.into_iter();
-        let grants = shared
-            .flat_map(|access| access.mailboxes)
-            .flat_map(|mailbox| mailbox.grants);
+        let grants = shared.flat_map(|access| access.mailboxes).flat_map(|mailbox| mailbox.grants);
         status.rights.extend(grants.map(|grant| ImportedGrant {
             mailbox: name.clone(),
             to: grant.to.address(),
@@ -63,16 +56,11 @@ pub fn import_status(
     }
     let query = AnnotationQuery {
         scope,
-        entries: ["/private", "/shared"]
-            .into_iter()
-            .filter_map(EntryName::parse)
-            .collect(),
+        entries: ["/private", "/shared"].into_iter().filter_map(EntryName::parse).collect(),
         depth: EntryDepth::All,
     };
     let found = annotations(rows, account.id, &query)?.unwrap_or_default();
-    status
-        .annotations
-        .extend(found.into_iter().map(|annotation| annotation.entry));
+    status.annotations.extend(found.into_iter().map(|annotation| annotation.entry));
     Ok(Ok(status))
 }
 
@@ -87,14 +75,9 @@ pub(crate) fn origins_of(
         let (id, origin, is_map) = key::origin_in(key)?;
         if !is_map {
             current = Some(origin);
-            records.push(OriginRecord {
-                mailbox: id,
-                origin: decode_origin(row)?,
-                uids: UidMap::new(),
-            });
-        } else if let Some(record) = records
-            .last_mut()
-            .filter(|_| mailbox.is_some() && current == Some(origin))
+            records.push(OriginRecord { mailbox: id, origin: decode_origin(row)?, uids: UidMap::new() });
+        } else if let Some(record) =
+            records.last_mut().filter(|_| mailbox.is_some() && current == Some(origin))
         {
             record.uids.extend(decode_uid_map(row)?);
         }
@@ -107,9 +90,7 @@ pub(crate) fn origins_of(
 pub(crate) fn is_in_use(rows: &dyn ReadRows) -> Result<bool, ReadError> {
     let is_served = account(rows)?.is_some_and(|account| {
         account.restoration.is_some()
-            || account
-                .backend
-                .is_some_and(|backend| backend.state == BackendState::Local)
+            || account.backend.is_some_and(|backend| backend.state == BackendState::Local)
     });
     let mut mailboxes = BTreeMap::new();
     scan(rows, &key::mailboxes(), &mut |_, row| {
@@ -157,10 +138,7 @@ pub fn imported_from_elsewhere(rows: &dyn ReadRows, mailbox: MailboxId) -> Resul
         return imported(rows, mailbox);
     }
     let records = origins_of(rows, Some(mailbox))?;
-    Ok(records
-        .into_iter()
-        .flat_map(|record| record.uids.into_values())
-        .collect())
+    Ok(records.into_iter().flat_map(|record| record.uids.into_values()).collect())
 }
 
 /// Returns the local UIDs of all imported messages, including expunged ones.

@@ -50,15 +50,11 @@ pub fn present_messages(
 ) -> Result<Vec<MessageRecord>, ReadError> {
     let mut records = Vec::new();
     for (first, last) in block::runs(uids) {
-        scan(
-            rows,
-            &key::fixed_blocks(mailbox, first, last),
-            &mut |key, value| {
-                let found = FixedBlock::decode(key::block_in(key)?, value)?.records;
-                records.extend(found.into_iter().filter(|record| uids.contains(record.uid)));
-                Ok(records.len() < limit)
-            },
-        )?;
+        scan(rows, &key::fixed_blocks(mailbox, first, last), &mut |key, value| {
+            let found = FixedBlock::decode(key::block_in(key)?, value)?.records;
+            records.extend(found.into_iter().filter(|record| uids.contains(record.uid)));
+            Ok(records.len() < limit)
+        })?;
         if records.len() >= limit {
             break;
         }
@@ -82,21 +78,17 @@ pub fn with_records(
     let mut rest = messages.iter().peekable();
     let mut absent = UidSet::new();
     for (first, last) in block::runs(&uids) {
-        scan(
-            rows,
-            &key::fixed_blocks(mailbox, first, last),
-            &mut |key, value| {
-                for record in FixedBlock::decode(key::block_in(key)?, value)?.records {
-                    while let Some(passed) = rest.next_if(|message| message.uid < record.uid) {
-                        absent.insert(passed.uid);
-                    }
-                    if let Some(message) = rest.next_if(|message| message.uid == record.uid) {
-                        visit(message, record);
-                    }
+        scan(rows, &key::fixed_blocks(mailbox, first, last), &mut |key, value| {
+            for record in FixedBlock::decode(key::block_in(key)?, value)?.records {
+                while let Some(passed) = rest.next_if(|message| message.uid < record.uid) {
+                    absent.insert(passed.uid);
                 }
-                Ok(true)
-            },
-        )?;
+                if let Some(message) = rest.next_if(|message| message.uid == record.uid) {
+                    visit(message, record);
+                }
+            }
+            Ok(true)
+        })?;
     }
     absent.extend(rest.map(|message| message.uid));
     for Removed { record, .. } in removed(rows, mailbox, &absent)? {

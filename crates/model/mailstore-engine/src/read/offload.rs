@@ -26,9 +26,7 @@ use mailstore::uid_set::UidSet;
 /// # Errors
 /// If the tables cannot be read.
 pub fn pack_counters(rows: &dyn ReadRows) -> Result<PackCounters, ReadError> {
-    let counters = rows
-        .get(key::PACK_COUNTERS)?
-        .map(|row| offload::decode_counters(&row));
+    let counters = rows.get(key::PACK_COUNTERS)?.map(|row| offload::decode_counters(&row));
     Ok(counters.transpose()?.unwrap_or_default())
 }
 
@@ -37,10 +35,7 @@ pub fn pack_counters(rows: &dyn ReadRows) -> Result<PackCounters, ReadError> {
 /// # Errors
 /// If the tables cannot be read.
 pub fn pack(rows: &dyn ReadRows, id: PackId) -> Result<Option<Pack>, ReadError> {
-    Ok(rows
-        .get(&key::pack(id))?
-        .map(|row| offload::decode(id, &row))
-        .transpose()?)
+    Ok(rows.get(&key::pack(id))?.map(|row| offload::decode(id, &row)).transpose()?)
 }
 
 /// Returns all packs, oldest first.
@@ -80,11 +75,8 @@ pub fn local_blobs_of_changes(
     visit: &mut dyn FnMut(BlobId),
 ) -> Result<(), ReadError> {
     // These rows decide whether the messages in others count.
-    let has_changed = |kind: &key::KeyRange| {
-        changed
-            .iter()
-            .any(|key| *kind.start <= **key && **key < *kind.end)
-    };
+    let has_changed =
+        |kind: &key::KeyRange| changed.iter().any(|key| *kind.start <= **key && **key < *kind.end);
     if has_changed(&key::all_packs()) || has_changed(&key::virtual_mailboxes()) {
         return local_blobs(rows, visit);
     }
@@ -119,11 +111,7 @@ impl ReadRows for ChangedMessages<'_> {
         if start != key::all_fixed().start && start != key::all_expunged().start {
             return self.rows.scan(start, end, visit);
         }
-        for key in self
-            .changed
-            .iter()
-            .filter(|key| start <= &key[..] && &key[..] < end)
-        {
+        for key in self.changed.iter().filter(|key| start <= &key[..] && &key[..] < end) {
             if self.rows.get(key)?.is_some_and(|value| !visit(key, &value)) {
                 break;
             }
@@ -145,9 +133,7 @@ pub fn offloaded_since(rows: &dyn ReadRows, since: Timestamp) -> Result<Vec<Blob
         }
     }
     if !names.is_empty() {
-        live_blobs(rows, &mut |blob| {
-            blobs.extend(names.remove(&BodyName::of(blob)).then_some(blob))
-        })?;
+        live_blobs(rows, &mut |blob| blobs.extend(names.remove(&BodyName::of(blob)).then_some(blob)))?;
     }
     Ok(blobs)
 }
@@ -161,10 +147,7 @@ pub fn messages_with(
     blobs: &BTreeSet<BlobId>,
 ) -> Result<Vec<(MailboxName, UidSet)>, ReadError> {
     let found = messages_where(rows, &|record| blobs.contains(&record.blob))?;
-    Ok(found
-        .into_iter()
-        .map(|(mailbox, uids)| (mailbox.name, uids))
-        .collect())
+    Ok(found.into_iter().map(|(mailbox, uids)| (mailbox.name, uids)).collect())
 }
 
 pub(crate) fn messages_where(
@@ -172,10 +155,7 @@ pub(crate) fn messages_where(
     is_wanted: &dyn Fn(&mailstore::message::MessageRecord) -> bool,
 ) -> Result<Vec<(Mailbox, UidSet)>, ReadError> {
     let mut found = Vec::new();
-    for mailbox in mailboxes(rows)?
-        .into_iter()
-        .filter(|mailbox| !mailbox.is_saved_search())
-    {
+    for mailbox in mailboxes(rows)?.into_iter().filter(|mailbox| !mailbox.is_saved_search()) {
         let mut uids = UidSet::new();
         first_messages(rows, mailbox.id, &mut |record| {
             uids.extend(is_wanted(record).then_some(record.uid));

@@ -83,11 +83,7 @@ pub fn outgoing_queue(rows: &dyn ReadRows, route: Route) -> Result<Option<Outgoi
         oldest = oldest.min(queued.lifetime_start);
         Ok(queued.mail.hold_until().is_some())
     })?;
-    Ok(Some(OutgoingQueue {
-        next,
-        oldest,
-        waiting: outgoing_count(rows)?,
-    }))
+    Ok(Some(OutgoingQueue { next, oldest, waiting: outgoing_count(rows)? }))
 }
 
 /// Like [`outgoing_queue`] for the smarthost, as if the scheduled mail that has had no attempt were not there.
@@ -106,11 +102,7 @@ pub fn released_queue(rows: &dyn ReadRows) -> Result<Option<OutgoingQueue>, Read
         if !next.awaits_release() {
             let oldest = next.mail.earliest(next.created);
             let waiting = outgoing_count(rows)?;
-            return Ok(Some(OutgoingQueue {
-                next,
-                waiting,
-                oldest,
-            }));
+            return Ok(Some(OutgoingQueue { next, waiting, oldest }));
         }
     }
     Ok(None)

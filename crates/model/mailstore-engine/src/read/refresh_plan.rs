@@ -72,11 +72,8 @@ impl RefreshPlan {
     /// nothing.
     #[must_use]
     pub fn finish(self, matching: Vec<UidSet>) -> Option<RefreshResult> {
-        let evaluated: u64 = self
-            .source_changes
-            .iter()
-            .map(|source_changes| source_changes.messages.len())
-            .sum();
+        let evaluated: u64 =
+            self.source_changes.iter().map(|source_changes| source_changes.messages.len()).sum();
         let kind = self.kind;
         let has_changes = self.has_changes();
         let holds = |(source_changes, matching): (&SourceChanges, &UidSet)| {

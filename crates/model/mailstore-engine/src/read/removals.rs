@@ -23,9 +23,7 @@ pub(crate) fn single_removals(
     for ((modseq, mailbox), expiry) in commands.into_iter().filter(|(_, expiry)| expiry.records == 1) {
         scan(rows, &key::expunged_by(mailbox, modseq), &mut |_, row| {
             found.extend(
-                decode_removed(row)?
-                    .into_iter()
-                    .map(|removed| (expiry.removed_at, mailbox, removed)),
+                decode_removed(row)?.into_iter().map(|removed| (expiry.removed_at, mailbox, removed)),
             );
             Ok(true)
         })?;

@@ -49,11 +49,7 @@ struct Owner {
 impl Owner {
     /// Returns those rights in a mailbox. A virtual one could show mail that was deleted.
     fn derived_in(&self, mailbox: &Mailbox) -> Rights {
-        if mailbox.is_virtual {
-            Rights::NONE
-        } else {
-            self.derived
-        }
+        if mailbox.is_virtual { Rights::NONE } else { self.derived }
     }
 }
 
@@ -166,10 +162,7 @@ pub fn access(
         },
         None => visible_mailboxes(rows, &owner, user)?,
     };
-    Ok(Ok(AccountAccess {
-        owner: owner.profile.address,
-        mailboxes,
-    }))
+    Ok(Ok(AccountAccess { owner: owner.profile.address, mailboxes }))
 }
 
 /// Any of these rights reveals the existence of a mailbox to a user who names it (RFC 4314 §4, MYRIGHTS).
@@ -199,11 +192,7 @@ fn named_mailbox(
     if !rights.contains(Rights::ADMINISTER) {
         grants.clear();
     }
-    let access = MailboxAccess {
-        mailbox,
-        rights,
-        grants,
-    };
+    let access = MailboxAccess { mailbox, rights, grants };
     Ok(rights.intersects(REVEALING).then_some(access))
 }
 
@@ -308,9 +297,7 @@ pub fn all_grants(rows: &dyn ReadRows) -> Result<Vec<(MailboxName, Grant)>, Read
     })?;
     let mut all = Vec::new();
     for (id, grants) in lists {
-        let name = mailbox(rows, &MailboxRef::Id(id))?
-            .ok_or(DecodeError::Missing("mailbox"))?
-            .name;
+        let name = mailbox(rows, &MailboxRef::Id(id))?.ok_or(DecodeError::Missing("mailbox"))?.name;
         all.extend(grants.into_iter().map(|grant| (name.clone(), grant)));
     }
     Ok(all)

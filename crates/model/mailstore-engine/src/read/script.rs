@@ -62,11 +62,7 @@ pub fn tracking_records(rows: &dyn ReadRows) -> Result<Vec<TrackingRecord>, Read
     let mut tracking_records = Vec::new();
     scan(rows, &key::all_tracking_expiries(), &mut |name, _| {
         let (until, key) = key::tracking_expiry_in(name)?;
-        tracking_records.push(TrackingRecord {
-            key,
-            until,
-            was_known: false,
-        });
+        tracking_records.push(TrackingRecord { key, until, was_known: false });
         Ok(true)
     })?;
     Ok(tracking_records)

@@ -70,11 +70,7 @@ impl Removal {
             uids: required(row.uids, "uids")?,
             marked: row.marked.unwrap_or_default().try_into()?,
             withheld: row.withheld.unwrap_or_default().try_into()?,
-            inherited: row
-                .inherited
-                .into_iter()
-                .map(TryInto::try_into)
-                .collect::<Result<_, _>>()?,
+            inherited: row.inherited.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -84,11 +80,7 @@ impl Removal {
 /// # Errors
 /// If the tables cannot be read.
 pub fn removal(rows: &dyn ReadRows, id: &str) -> Result<Option<Removal>, ReadError> {
-    Ok(rows
-        .get(&key::removal(id))?
-        .as_ref()
-        .map(Removal::decode)
-        .transpose()?)
+    Ok(rows.get(&key::removal(id))?.as_ref().map(Removal::decode).transpose()?)
 }
 
 /// Returns all removals with their keys.
@@ -110,13 +102,9 @@ pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<Quot
         more.storage_bytes += deleted.size_bytes;
         more.messages += u64::from(deleted.messages);
     }
-    let limits = profile_and_counters(rows)?
-        .map(|(profile, _)| profile.limits)
-        .unwrap_or_default();
+    let limits = profile_and_counters(rows)?.map(|(profile, _)| profile.limits).unwrap_or_default();
     Ok(QuotaUsage {
-        storage_bytes: more
-            .storage_bytes
-            .saturating_sub(limits.storage_bytes.unwrap_or(u64::MAX)),
+        storage_bytes: more.storage_bytes.saturating_sub(limits.storage_bytes.unwrap_or(u64::MAX)),
         messages: more.messages.saturating_sub(limits.messages.unwrap_or(u64::MAX)),
     })
 }
@@ -127,19 +115,13 @@ pub fn deleted_surplus(rows: &dyn ReadRows, mut more: QuotaUsage) -> Result<Quot
 /// If the tables cannot be read.
 pub fn removed_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
     let removals = all_removals(rows)?;
-    Ok(removals
-        .iter()
-        .flat_map(|(_, removal)| removal.uids.iter().chain(removal.withheld.iter()))
-        .collect())
+    Ok(removals.iter().flat_map(|(_, removal)| removal.uids.iter().chain(removal.withheld.iter())).collect())
 }
 
 /// Returns the deleted messages that an ordinary undelete skips.
 fn hidden_uids(rows: &dyn ReadRows) -> Result<UidSet, ReadError> {
     let mut hidden = UidSet::new();
-    for (_, removal) in all_removals(rows)?
-        .iter()
-        .filter(|(_, removal)| removal.is_hidden)
-    {
+    for (_, removal) in all_removals(rows)?.iter().filter(|(_, removal)| removal.is_hidden) {
         hidden.extend(removal.uids.iter().chain(removal.withheld.iter()));
     }
     Ok(hidden)
@@ -164,14 +146,8 @@ pub fn candidates(rows: &dyn ReadRows, selection: &MailSelection) -> Result<Vec<
     for mailbox in covered {
         let mut messages = Vec::new();
         each_message(rows, &mailbox, &mut |flags, record| {
-            let dated = u64::try_from(record.internal_date.seconds)
-                .unwrap_or(0)
-                .saturating_mul(1000);
-            let arrival = if is_by_save_date {
-                record.saved.0
-            } else {
-                dated.min(record.saved.0)
-            };
+            let dated = u64::try_from(record.internal_date.seconds).unwrap_or(0).saturating_mul(1000);
+            let arrival = if is_by_save_date { record.saved.0 } else { dated.min(record.saved.0) };
             if period.contains(&arrival) && (!selection.is_marked_deleted || flags.has(SystemFlag::Deleted)) {
                 messages.push((flags, record));
             }
@@ -209,17 +185,12 @@ pub fn lost(
     let wanted: UidSet = records.iter().map(|record| record.uid).collect();
     let returning: BTreeSet<_> = found.mailboxes.iter().map(|mailbox| mailbox.id).collect();
     let mut lost = BTreeSet::new();
-    for row in deleted_mailbox_rows(rows)?
-        .iter()
-        .filter(|row| returning.contains(&row.id))
-    {
+    for row in deleted_mailbox_rows(rows)?.iter().filter(|row| returning.contains(&row.id)) {
         lost.extend(row.messages.intersection(&wanted).iter());
     }
     let mailboxes = mailboxes(rows)?;
     let origins = origins(rows, &wanted)?;
-    let trash = mailboxes
-        .iter()
-        .find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));
+    let trash = mailboxes.iter().find(|mailbox| mailbox.special_use.contains(SpecialUse::TRASH));
 
     if !includes_old_drafts {
         let old = super::drafts::superseded_drafts(rows)?;
@@ -227,17 +198,11 @@ pub fn lost(
     }
     // The last copy wins.
     records.sort_by_key(|record| {
-        (
-            lost.contains(&record.uid),
-            trash.is_none_or(|trash| origins.get(&record.uid) != Some(&trash.id)),
-        )
+        (lost.contains(&record.uid), trash.is_none_or(|trash| origins.get(&record.uid) != Some(&trash.id)))
     });
     let mut missing = BTreeMap::new();
     missing.extend(records.iter().map(|record| (content(record), record.uid)));
-    for mailbox in mailboxes
-        .iter()
-        .filter(|mailbox| !mailbox.is_virtual && !records.is_empty())
-    {
+    for mailbox in mailboxes.iter().filter(|mailbox| !mailbox.is_virtual && !records.is_empty()) {
         each_message(rows, mailbox, &mut |flags, record| {
             if !flags.has(SystemFlag::Deleted) {
                 missing.remove(&content(&record));
@@ -256,9 +221,7 @@ pub(super) fn each_message(
     if mailbox.messages > 0
         && let Some(all) = changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?
     {
-        with_records(rows, mailbox.id, &all.changed, &mut |state, record| {
-            visit(state.flags, record)
-        })?;
+        with_records(rows, mailbox.id, &all.changed, &mut |state, record| visit(state.flags, record))?;
     }
     Ok(())
 }

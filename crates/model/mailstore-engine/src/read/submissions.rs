@@ -27,10 +27,7 @@ pub fn submissions(
     for id in &selection.ids {
         records.extend(submission(rows, id)?);
     }
-    Ok(SubmissionList {
-        log: Some(submission_log(rows)?),
-        records,
-    })
+    Ok(SubmissionList { log: Some(submission_log(rows)?), records })
 }
 
 /// Returns one record.
@@ -38,18 +35,11 @@ pub fn submissions(
 /// # Errors
 /// If the tables cannot be read.
 pub fn submission(rows: &dyn ReadRows, id: &[u8]) -> Result<Option<SubmissionRecord>, ReadError> {
-    Ok(rows
-        .get(&key::submission(id))?
-        .map(|row| read(&row))
-        .transpose()?)
+    Ok(rows.get(&key::submission(id))?.map(|row| read(&row)).transpose()?)
 }
 
 pub(crate) fn submission_log(rows: &dyn ReadRows) -> Result<SubmissionLog, ReadError> {
-    Ok(rows
-        .get(key::SUBMISSION_LOG)?
-        .map(|row| read(&row))
-        .transpose()?
-        .unwrap_or_default())
+    Ok(rows.get(key::SUBMISSION_LOG)?.map(|row| read(&row)).transpose()?.unwrap_or_default())
 }
 
 /// Returns the oldest records whose mail left the queue before a time.
@@ -61,10 +51,7 @@ pub(crate) fn ended_submissions(
     let mut found = Vec::new();
     scan(rows, &key::all_submissions(), &mut |_, row| {
         let record: SubmissionRecord = read(row)?;
-        let is_old = record
-            .label
-            .as_ref()
-            .is_some_and(|label| label.submitted < before.0);
+        let is_old = record.label.as_ref().is_some_and(|label| label.submitted < before.0);
         if record.ended.is_some_and(|ended| ended < before.0) {
             found.push(record);
         }

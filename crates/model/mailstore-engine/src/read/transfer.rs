@@ -62,9 +62,7 @@ pub fn transfer_state(
         return Ok(Some(TransferState::Waiting));
     }
     let row = rows.get(&key::outcome(number))?;
-    let known = row
-        .map(|row| rows_of_transfers::decode_outcome(&row))
-        .transpose()?;
+    let known = row.map(|row| rows_of_transfers::decode_outcome(&row)).transpose()?;
     Ok(known.map(|(_, outcome)| TransferState::Settled(outcome)))
 }
 

@@ -38,11 +38,7 @@ pub fn deleted(
     let source_mailboxes = source_mailboxes(rows, &messages, &deleted)?;
     deleted.retain(|row| row.restored.is_none() && since <= row.deleted && row.deleted < before);
     if let Some(name) = name {
-        let times: Vec<_> = deleted
-            .iter()
-            .filter(|row| row.name == *name)
-            .map(|row| row.deleted)
-            .collect();
+        let times: Vec<_> = deleted.iter().filter(|row| row.name == *name).map(|row| row.deleted).collect();
         let is_only_parent = times.is_empty() && holder(rows, name)?.is_none();
         let went_along = |deleted: Timestamp| {
             is_only_parent
@@ -58,12 +54,9 @@ pub fn deleted(
             let then = deleted.iter().map(|row| &row.messages);
             union(then).intersection(&messages)
         }
-        Some(name) => union(
-            source_mailboxes
-                .iter()
-                .filter(|(location, _)| location == name)
-                .map(|(_, uids)| uids),
-        ),
+        Some(name) => {
+            union(source_mailboxes.iter().filter(|(location, _)| location == name).map(|(_, uids)| uids))
+        }
     };
     let mailboxes = deleted.into_iter().map(|row| DeletedMailbox {
         id: row.id,
@@ -71,11 +64,7 @@ pub fn deleted(
         deleted: row.deleted,
         messages: row.messages.intersection(&messages).len(),
     });
-    Ok(FoundDeleted {
-        mailboxes: mailboxes.collect(),
-        messages,
-        source_mailboxes,
-    })
+    Ok(FoundDeleted { mailboxes: mailboxes.collect(), messages, source_mailboxes })
 }
 
 fn union<'a>(sets: impl Iterator<Item = &'a UidSet>) -> UidSet {
@@ -100,10 +89,7 @@ fn source_mailboxes(
     for (id, uids) in source_mailboxes {
         let name = match mailbox(rows, &MailboxRef::Id(id))? {
             Some(mailbox) => Some(mailbox.name),
-            None => deleted
-                .iter()
-                .find(|row| row.id == id)
-                .map(|row| row.name.clone()),
+            None => deleted.iter().find(|row| row.id == id).map(|row| row.name.clone()),
         };
         named.extend(name.map(|name| (name, uids)));
     }
@@ -158,9 +144,7 @@ pub fn deleted_maintenance_status(
         Some(name) => !(is_shown && mailbox.name == *name) && holder(rows, name)?.is_none(),
     };
     is_due |= !saved_before(rows, MailboxId::DELETED, deleted_before, 1)?.is_empty();
-    is_due |= super::all_removals(rows)?
-        .iter()
-        .any(|(_, removal)| removal.time < deleted_before);
+    is_due |= super::all_removals(rows)?.iter().any(|(_, removal)| removal.time < deleted_before);
     Ok((mailbox.size_bytes, is_due))
 }
 

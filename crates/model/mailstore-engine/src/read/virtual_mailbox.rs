@@ -35,11 +35,7 @@ pub fn refresh_plan(
     id: MailboxId,
     refresh: impl Into<RefreshOptions>,
 ) -> Result<Option<RefreshPlan>, ReadError> {
-    let RefreshOptions {
-        kind,
-        held_after,
-        parser_version,
-    } = refresh.into();
+    let RefreshOptions { kind, held_after, parser_version } = refresh.into();
     let row = rows.get(&key::virtual_mailbox(id))?;
     let (Some(row), Some(counters)) = (row, counters(rows)?) else {
         return Ok(None);
@@ -65,11 +61,7 @@ pub fn refresh_plan(
     let mut source_changes = Vec::new();
     let mut sources = BTreeSet::new();
     for source in row.search.sources(&tree) {
-        let since = if row.sources.contains(&source.id) {
-            compared
-        } else {
-            ModSeq::ZERO
-        };
+        let since = if row.sources.contains(&source.id) { compared } else { ModSeq::ZERO };
         if source.highest_modseq > since {
             source_changes.extend(source_changes_of(rows, id, source.id, since, held_after)?);
         }
@@ -117,10 +109,7 @@ fn source_changes_of(
         let known = shown.get(&uid).and_then(|uid| known.get(uid));
         known.is_some_and(|known| *known < modseq)
     };
-    let newer = now
-        .changed
-        .iter()
-        .filter(|state| is_newer(state.uid, state.modseq));
+    let newer = now.changed.iter().filter(|state| is_newer(state.uid, state.modseq));
     let changed: BTreeSet<Uid> = newer.map(|state| state.uid).chain(gone.into_keys()).collect();
     let held = now.changed.iter().filter(|state| {
         shown.contains_key(&state.uid) && held_after.is_some_and(|opened| state.modseq > opened)

@@ -50,9 +50,6 @@ pub(crate) fn each_event(
     visit: &mut dyn FnMut(WebhookEvent, usize) -> bool,
 ) -> Result<(), ReadError> {
     scan(rows, &key::webhook_events_after(after), &mut |_, bytes| {
-        Ok(visit(
-            row::read::<proto::WebhookEvent>(bytes)?.try_into()?,
-            bytes.len(),
-        ))
+        Ok(visit(row::read::<proto::WebhookEvent>(bytes)?.try_into()?, bytes.len()))
     })
 }

@@ -9,10 +9,7 @@ use mailstore::slots::{CopiedRow, INSTALL_BYTES_MAX};
 pub fn into_chunks(rows: impl IntoIterator<Item = (Bytes, Bytes)>) -> Vec<Vec<CopiedRow>> {
     let mut chunks = vec![Vec::new()];
     let mut capacity = INSTALL_BYTES_MAX;
-    for (key, value) in rows
-        .into_iter()
-        .filter(|(key, _)| crate::layout::key::is_copied(key))
-    {
+    for (key, value) in rows.into_iter().filter(|(key, _)| crate::layout::key::is_copied(key)) {
         let mut rest = value;
         let mut append = false;
         loop {
@@ -58,10 +55,7 @@ mod tests {
         check(&[], &[&[]]);
         check(&[0, 5], &[&[(0, false), (5, false)]]);
         check(&[MAX - 10, 10], &[&[(MAX - 10, false)], &[(10, false)]]);
-        check(
-            &[2 * MAX],
-            &[&[(MAX - 4, false)], &[(MAX - 4, true)], &[(8, true)]],
-        );
+        check(&[2 * MAX], &[&[(MAX - 4, false)], &[(MAX - 4, true)], &[(8, true)]]);
     }
 
     #[test]

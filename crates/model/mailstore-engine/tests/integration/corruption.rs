@@ -47,10 +47,7 @@ fn message() -> NewMessage {
         blob: BlobId([1; 32]),
         size: 10,
         flags: flags(),
-        internal_date: InternalDate {
-            seconds: 3,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 3, zone_minutes: 0 },
         email_id: EmailId([1; 12]),
     }
 }
@@ -154,29 +151,15 @@ fn virtual_mailbox_commands() -> [Command; 3] {
             search: Some(search),
         }))
     };
-    let create = MailboxCommand::Create {
-        name: name(),
-        special_use: SpecialUse::NONE,
-    };
-    let all = SavedSearch {
-        key: SearchKey::All,
-        mailboxes: Vec::new(),
-    };
-    [
-        Command::Mailbox(create),
-        annotate(SearchChange::Remove),
-        annotate(SearchChange::Show(all)),
-    ]
+    let create = MailboxCommand::Create { name: name(), special_use: SpecialUse::NONE };
+    let all = SavedSearch { key: SearchKey::All, mailboxes: Vec::new() };
+    [Command::Mailbox(create), annotate(SearchChange::Remove), annotate(SearchChange::Show(all))]
 }
 
 /// Commands that change messages through a virtual mailbox and leave some of them.
 fn commands_via_virtual_mailbox() -> [Command; 4] {
-    let uids = |first, last| {
-        UidSet::range(
-            Uid::new(first).expect("nonzero"),
-            Uid::new(last).expect("nonzero"),
-        )
-    };
+    let uids =
+        |first, last| UidSet::range(Uid::new(first).expect("nonzero"), Uid::new(last).expect("nonzero"));
     let mailbox = VIRTUAL;
     [
         Command::Message(MessageCommand::Store {
@@ -193,15 +176,8 @@ fn commands_via_virtual_mailbox() -> [Command; 4] {
             trash_allowance: QuotaUsage::default(),
             requires_all: false,
         }),
-        Command::Message(MessageCommand::Move {
-            mailbox,
-            uids: uids(11, 20),
-            target: inbox(),
-        }),
-        Command::Message(MessageCommand::Expunge {
-            mailbox,
-            uids: Some(uids(21, 30)),
-        }),
+        Command::Message(MessageCommand::Move { mailbox, uids: uids(11, 20), target: inbox() }),
+        Command::Message(MessageCommand::Expunge { mailbox, uids: Some(uids(21, 30)) }),
     ]
 }
 
@@ -236,17 +212,9 @@ fn import_commands() -> [Command; 3] {
 
 /// Undelete commands that leave some deleted mail.
 fn undelete_commands() -> [Command; 4] {
-    let self_service = SelfServicePolicy {
-        mailbox: MailboxName::parse("Recover").ok(),
-        purge: true,
-    };
-    let expunge = Command::Message(MessageCommand::Expunge {
-        mailbox: MailboxId(1),
-        uids: None,
-    });
-    let delete = Command::Mailbox(MailboxCommand::Delete {
-        name: MailboxName::parse("a").expect("a name"),
-    });
+    let self_service = SelfServicePolicy { mailbox: MailboxName::parse("Recover").ok(), purge: true };
+    let expunge = Command::Message(MessageCommand::Expunge { mailbox: MailboxId(1), uids: None });
+    let delete = Command::Mailbox(MailboxCommand::Delete { name: MailboxName::parse("a").expect("a name") });
     [
         expunge.with_undelete(&self_service),
         delete.with_undelete(&self_service),
@@ -254,21 +222,15 @@ fn undelete_commands() -> [Command; 4] {
             messages: UidSet::range(Uid::MIN, Uid::new(5).expect("nonzero")),
             mailboxes: vec![MailboxId(2)],
         }),
-        Command::Undelete(UndeleteCommand::Expire {
-            deleted_before: Timestamp(1),
-            mailbox: None,
-        }),
+        Command::Undelete(UndeleteCommand::Expire { deleted_before: Timestamp(1), mailbox: None }),
     ]
 }
 
 /// Returns the command that refreshes the virtual mailbox, if the rows are still readable.
 fn refresh(rows: &MemoryRows) -> Option<Command> {
     let refresh_plan = read::refresh_plan(rows, VIRTUAL, RefreshKind::Opening).ok()??;
-    let all = refresh_plan
-        .source_changes
-        .iter()
-        .map(|source_changes| source_changes.messages.clone())
-        .collect();
+    let all =
+        refresh_plan.source_changes.iter().map(|source_changes| source_changes.messages.clone()).collect();
     let refresh_result = refresh_plan.finish(all)?;
     Some(Command::Message(MessageCommand::RefreshVirtual(refresh_result)))
 }
@@ -287,19 +249,13 @@ fn commands() -> Vec<Command> {
     let alias = Address::parse("info@example.org").expect("an address");
     vec![
         Command::Account(AccountCommand::Create(account)),
-        Command::Mailbox(MailboxCommand::Create {
-            name: sub.clone(),
-            special_use: SpecialUse::SENT,
-        }),
+        Command::Mailbox(MailboxCommand::Create { name: sub.clone(), special_use: SpecialUse::SENT }),
         Command::Message(MessageCommand::Append {
             mailbox: inbox(),
             messages: vec![message(); 100],
             create: false,
         }),
-        Command::Message(MessageCommand::Expunge {
-            mailbox,
-            uids: Some(UidSet::range(Uid::MIN, Uid::MIN)),
-        }),
+        Command::Message(MessageCommand::Expunge { mailbox, uids: Some(UidSet::range(Uid::MIN, Uid::MIN)) }),
         Command::Message(MessageCommand::Store {
             mailbox,
             uids: everything(),
@@ -324,10 +280,7 @@ fn commands() -> Vec<Command> {
             mailbox: inbox(),
             key: AccessKey([1; 32]),
         })),
-        Command::Mailbox(MailboxCommand::Rename {
-            from: sub,
-            to: other.clone(),
-        }),
+        Command::Mailbox(MailboxCommand::Rename { from: sub, to: other.clone() }),
         Command::Mailbox(MailboxCommand::Delete { name: other }),
         Command::Account(AccountCommand::AddAlias(alias)),
     ]
@@ -338,17 +291,12 @@ fn run(rows: &mut MemoryRows, start: u64) {
     let renew = Command::Account(AccountCommand::RenewUidValidity);
     let commands = [renew].into_iter().chain(commands()).chain(sharing_commands());
     let mut index = start;
-    for command in commands
-        .chain(script_commands())
-        .chain(virtual_mailbox_commands())
-    {
+    for command in commands.chain(script_commands()).chain(virtual_mailbox_commands()) {
         commit(rows, &mut index, command);
     }
     let found = refresh(rows).into_iter().chain(settle(rows));
-    let others = commands_via_virtual_mailbox()
-        .into_iter()
-        .chain(import_commands())
-        .chain(undelete_commands());
+    let others =
+        commands_via_virtual_mailbox().into_iter().chain(import_commands()).chain(undelete_commands());
     for command in found.chain(others) {
         commit(rows, &mut index, command);
     }
@@ -358,11 +306,7 @@ fn commit(rows: &mut MemoryRows, index: &mut u64, command: Command) {
     let time = Timestamp(1_000_000 * *index);
     let entry = Entry {
         subject: Subject::Account(AccountId([1; 16])),
-        request: Some(RequestId {
-            session: SessionId([1; 16]),
-            sequence: *index,
-            created: time,
-        }),
+        request: Some(RequestId { session: SessionId([1; 16]), sequence: *index, created: time }),
         time,
         command,
         inline_blobs: Vec::new(),

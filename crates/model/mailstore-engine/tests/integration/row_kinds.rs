@@ -47,9 +47,7 @@ fn every_row_kind_is_classified_for_encryption_and_the_sweep() {
     for (kind, number) in ROW_KINDS {
         let is_in = |kinds: &str| kinds.split(' ').any(|listed| listed == *kind);
         assert!(
-            [WITH_TEXT, WITH_BLOBS, WITH_PACKS, WITH_NEITHER]
-                .into_iter()
-                .any(is_in),
+            [WITH_TEXT, WITH_BLOBS, WITH_PACKS, WITH_NEITHER].into_iter().any(is_in),
             "list whether {kind} rows have a user's text in their keys, or reference blobs"
         );
         assert_eq!(text_in_key(&[*number]).is_some(), is_in(WITH_TEXT), "{kind}");

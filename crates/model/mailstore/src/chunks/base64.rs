@@ -55,17 +55,13 @@ pub(super) fn pack(raw: &[u8]) -> Option<Vec<u8>> {
     }
     let mut packed = Vec::with_capacity(raw.len());
     packed.push(TAG);
-    let runs = parts
-        .runs
-        .iter()
-        .flat_map(|run| [run.text_before, run.width, run.lines]);
+    let runs = parts.runs.iter().flat_map(|run| [run.text_before, run.width, run.lines]);
     for number in std::iter::once(parts.runs.len()).chain(runs) {
         packed.extend(u16::try_from(number).ok()?.to_le_bytes());
     }
     for (section, may_shrink) in [(&parts.text, true), (&parts.data, is_uneven(&parts.data))] {
-        let compressed = (may_shrink && section.len() >= SAMPLE_BYTES)
-            .then(|| zstd::compress(section))
-            .flatten();
+        let compressed =
+            (may_shrink && section.len() >= SAMPLE_BYTES).then(|| zstd::compress(section)).flatten();
         let bytes = compressed.as_deref().unwrap_or(section);
         packed.push(u8::from(compressed.is_some()));
         packed.extend(u32::try_from(bytes.len()).ok()?.to_le_bytes());
@@ -77,13 +73,8 @@ pub(super) fn pack(raw: &[u8]) -> Option<Vec<u8>> {
 /// Unpacks a chunk without its tag; `None` if it is corrupt or holds more than `bytes_max`.
 pub(super) fn unpack(mut packed: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let mut number = || packed.try_get_u16_le().ok().map(usize::from);
-    let runs = (0..number()?).map(|_| {
-        Some(Run {
-            text_before: number()?,
-            width: number()?,
-            lines: number()?,
-        })
-    });
+    let runs =
+        (0..number()?).map(|_| Some(Run { text_before: number()?, width: number()?, lines: number()? }));
     let parts = Parts {
         runs: runs.collect::<Option<_>>()?,
         text: section(&mut packed, bytes_max)?,
@@ -117,22 +108,14 @@ impl Parts<'_> {
             let width = end.saturating_sub(1);
             let is_candidate =
                 width >= WIDTH_MIN && width % 4 == 0 && rest.get(..width)?.iter().all(is_symbol);
-            let lines = if is_candidate {
-                decode_run(rest, width, &mut block, &mut data)
-            } else {
-                0
-            };
+            let lines = if is_candidate { decode_run(rest, width, &mut block, &mut data) } else { 0 };
             if lines == 0 {
                 at += end + 1;
                 continue;
             }
             texts.push(raw.get(text_start..at)?);
             let text_before = at - text_start;
-            runs.push(Run {
-                text_before,
-                width,
-                lines,
-            });
+            runs.push(Run { text_before, width, lines });
             at += lines * (width + CRLF.len());
             text_start = at;
         }
@@ -148,17 +131,9 @@ impl Parts<'_> {
     fn join(&self, bytes_max: usize) -> Option<Vec<u8>> {
         let mut text = &*self.text;
         let mut data = &*self.data;
-        let encoded = self
-            .runs
-            .iter()
-            .map(|run| run.lines.saturating_mul(run.width + CRLF.len()));
+        let encoded = self.runs.iter().map(|run| run.lines.saturating_mul(run.width + CRLF.len()));
         let length = encoded.fold(text.len(), usize::saturating_add);
-        if length > bytes_max
-            || self
-                .runs
-                .iter()
-                .any(|run| run.width < WIDTH_MIN || run.width % 4 != 0)
-        {
+        if length > bytes_max || self.runs.iter().any(|run| run.width < WIDTH_MIN || run.width % 4 != 0) {
             return None;
         }
         let mut raw = Vec::with_capacity(length);
@@ -166,10 +141,7 @@ impl Parts<'_> {
         for run in &self.runs {
             raw.extend_from_slice(text.split_off(..run.text_before)?);
             let line_bytes = run.width / 4 * 3;
-            for decoded in data
-                .split_off(..run.lines * line_bytes)?
-                .chunks(BLOCK_LINES * line_bytes)
-            {
+            for decoded in data.split_off(..run.lines * line_bytes)?.chunks(BLOCK_LINES * line_bytes) {
                 block.resize(decoded.len() / 3 * 4, 0);
                 CODEC.encode_slice(decoded, &mut block).ok()?;
                 for line in block.chunks_exact(run.width) {
@@ -192,10 +164,7 @@ fn decode_run(rest: &[u8], width: usize, block: &mut Vec<u8>, data: &mut Vec<u8>
     // Starts small, so that a short run does not pay for a whole block.
     for wanted in std::iter::successors(Some(1), |wanted| Some(BLOCK_LINES.min(wanted * 4))) {
         block.clear();
-        lines
-            .by_ref()
-            .take(wanted)
-            .for_each(|line| block.extend_from_slice(line));
+        lines.by_ref().take(wanted).for_each(|line| block.extend_from_slice(line));
         let before = data.len();
         if CODEC.decode_vec(&block, data).is_err() {
             block.truncate(block.iter().take_while(|byte| is_symbol(byte)).count() / width * width);
@@ -225,11 +194,7 @@ const SAMPLE_BYTES: usize = 1024;
 fn is_uneven(data: &[u8]) -> bool {
     const STRETCH_BYTES: usize = 16;
     let step = (data.len() / SAMPLE_BYTES).max(1);
-    let sample = data
-        .chunks(STRETCH_BYTES)
-        .step_by(step)
-        .flatten()
-        .take(SAMPLE_BYTES);
+    let sample = data.chunks(STRETCH_BYTES).step_by(step).flatten().take(SAMPLE_BYTES);
     let mut counts = [0; 256];
     let mut equal_pairs = 0;
     for byte in sample {
@@ -258,9 +223,7 @@ mod tests {
     fn attachment(data: &[u8], width: usize, line_end: &str) -> Vec<u8> {
         let encoded = base64::engine::general_purpose::STANDARD.encode(data);
         let lines = encoded.as_bytes().chunks(width);
-        lines
-            .flat_map(|line| [line, line_end.as_bytes()].concat())
-            .collect()
+        lines.flat_map(|line| [line, line_end.as_bytes()].concat()).collect()
     }
 
     fn round_trip(raw: &[u8]) -> Option<usize> {
@@ -274,11 +237,7 @@ mod tests {
     #[test]
     fn attachment_takes_the_size_of_its_data_or_less() {
         for width in [64, 72, 76, 996] {
-            let raw = [
-                b"Subject: x\r\n\r\n".to_vec(),
-                attachment(&noise(40_000), width, "\r\n"),
-            ]
-            .concat();
+            let raw = [b"Subject: x\r\n\r\n".to_vec(), attachment(&noise(40_000), width, "\r\n")].concat();
             assert!(round_trip(&raw).unwrap() < 40_500, "{width}");
         }
         let document = b"A line of a spreadsheet;1;2;3\n".repeat(1000);
@@ -296,13 +255,8 @@ mod tests {
     /// The stored form must stay readable.
     #[test]
     fn format_is_fixed() {
-        let packed = [
-            &[1, 0, 1, 0, 32, 0, 1, 0, 0, 2, 0, 0, 0][..],
-            b"ab",
-            &[0, 24, 0, 0, 0],
-            &[0; 24],
-        ]
-        .concat();
+        let packed =
+            [&[1, 0, 1, 0, 32, 0, 1, 0, 0, 2, 0, 0, 0][..], b"ab", &[0, 24, 0, 0, 0], &[0; 24]].concat();
         let raw = format!("a{}\r\nb", "A".repeat(32));
         assert_eq!(unpack(&packed, raw.len()), Some(raw.clone().into_bytes()));
         assert_eq!(unpack(&packed, raw.len() - 1), None);

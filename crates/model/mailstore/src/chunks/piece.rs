@@ -63,11 +63,7 @@ impl Packer {
     /// Returns a packer. Without a packing, it passes all pieces on as they are.
     #[must_use]
     pub fn new(packing: Option<Packing>) -> Self {
-        Self {
-            packing,
-            short: None,
-            buffer: Vec::new(),
-        }
+        Self { packing, short: None, buffer: Vec::new() }
     }
 
     /// Adds a piece, and returns the chunks that it completes.
@@ -82,10 +78,7 @@ impl Packer {
                 self.buffer.extend_from_slice(&short.raw);
             }
             let length = piece.raw.len().min(CHUNK_BYTES - self.buffer.len());
-            let head = Piece {
-                stored: piece.stored.take(),
-                raw: piece.raw.split_to(length),
-            };
+            let head = Piece { stored: piece.stored.take(), raw: piece.raw.split_to(length) };
             if !self.buffer.is_empty() {
                 self.buffer.extend_from_slice(&head.raw);
                 if self.buffer.len() == CHUNK_BYTES {
@@ -136,10 +129,7 @@ mod tests {
 
     #[test]
     fn chunk_with_a_wrong_length_is_refused() {
-        let stored = pack([text(20_000).into()], Packing::Zstd)[0]
-            .stored()
-            .unwrap()
-            .clone();
+        let stored = pack([text(20_000).into()], Packing::Zstd)[0].stored().unwrap().clone();
         for length in [0, stored.len() - 1, 19_999, 20_001, CHUNK_BYTES + 1] {
             assert_eq!(Piece::unpack(stored.clone(), length), None, "{length}");
         }

@@ -26,18 +26,11 @@ impl TryFrom<proto::RestoreIds> for NumberingCommand {
     type Error = DecodeError;
 
     fn try_from(ids: proto::RestoreIds) -> Result<Self, DecodeError> {
-        let mailboxes = ids
-            .mailboxes
-            .iter()
-            .map(|saved| Ok((MailboxId(saved.id), name(&saved.name)?)));
+        let mailboxes = ids.mailboxes.iter().map(|saved| Ok((MailboxId(saved.id), name(&saved.name)?)));
         Ok(Self::RestoreIds {
             next: MailboxId(ids.next_mailbox),
             mailboxes: mailboxes.collect::<Result<_, DecodeError>>()?,
-            empty: ids
-                .empty
-                .into_iter()
-                .map(TryInto::try_into)
-                .collect::<Result<_, _>>()?,
+            empty: ids.empty.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -47,13 +40,8 @@ impl TryFrom<proto::FinishRestoration> for AccountCommand {
 
     fn try_from(finish: proto::FinishRestoration) -> Result<Self, DecodeError> {
         let restoration = finish.restoration.ok_or(DecodeError::Missing("restoration"))?;
-        let lease = finish.lease[..]
-            .try_into()
-            .map_err(|_| DecodeError::Invalid("lease"))?;
-        Ok(Self::FinishRestoration(
-            restoration.try_into()?,
-            TrackingKey(lease),
-        ))
+        let lease = finish.lease[..].try_into().map_err(|_| DecodeError::Invalid("lease"))?;
+        Ok(Self::FinishRestoration(restoration.try_into()?, TrackingKey(lease)))
     }
 }
 
@@ -117,15 +105,10 @@ pub(super) fn account_kind(command: &AccountCommand) -> Kind {
                 blobs: blobs.iter().map(|blob| bytes_of(&blob.0)).collect(),
             })
         }
-        AccountCommand::Numbering(NumberingCommand::RestoreIds {
-            next,
-            mailboxes,
-            empty,
-        }) => {
-            let mailboxes = mailboxes.iter().map(|(id, name)| proto::SavedMailboxId {
-                id: id.0,
-                name: name.as_str().to_owned(),
-            });
+        AccountCommand::Numbering(NumberingCommand::RestoreIds { next, mailboxes, empty }) => {
+            let mailboxes = mailboxes
+                .iter()
+                .map(|(id, name)| proto::SavedMailboxId { id: id.0, name: name.as_str().to_owned() });
             Kind::AccountRestoreIds(proto::RestoreIds {
                 next_mailbox: next.0,
                 mailboxes: mailboxes.collect(),
@@ -152,10 +135,7 @@ impl TryFrom<proto::Discard> for NumberingCommand {
     type Error = DecodeError;
 
     fn try_from(wire: proto::Discard) -> Result<Self, DecodeError> {
-        let blobs = wire
-            .blobs
-            .iter()
-            .map(|blob| fixed(blob, "blob").map(crate::BlobId));
+        let blobs = wire.blobs.iter().map(|blob| fixed(blob, "blob").map(crate::BlobId));
         Ok(Self::Discard {
             saved_since: Timestamp(wire.saved_since),
             blobs: blobs.collect::<Result<_, _>>()?,
@@ -169,10 +149,7 @@ pub(super) fn removal(purge_after: Timestamp) -> AccountCommand {
 
 impl From<proto::UpgradeCredentials> for AccountCommand {
     fn from(upgrade: proto::UpgradeCredentials) -> Self {
-        Self::UpgradeCredentials {
-            credentials: Credentials(upgrade.credentials),
-            version: upgrade.version,
-        }
+        Self::UpgradeCredentials { credentials: Credentials(upgrade.credentials), version: upgrade.version }
     }
 }
 
@@ -216,11 +193,7 @@ messages! {
 
 impl From<&BodyKey> for proto::BodyKey {
     fn from(key: &BodyKey) -> Self {
-        Self {
-            number: key.number.0,
-            secret: bytes_of(&key.secret),
-            created: key.created.0,
-        }
+        Self { number: key.number.0, secret: bytes_of(&key.secret), created: key.created.0 }
     }
 }
 
@@ -262,39 +235,25 @@ impl TryFrom<proto::QuotaChange> for QuotaChange {
 
 impl From<&QuotaLimits> for proto::QuotaLimits {
     fn from(limits: &QuotaLimits) -> Self {
-        Self {
-            storage_bytes: limits.storage_bytes,
-            messages: limits.messages,
-            mailboxes: limits.mailboxes,
-        }
+        Self { storage_bytes: limits.storage_bytes, messages: limits.messages, mailboxes: limits.mailboxes }
     }
 }
 
 impl From<proto::QuotaLimits> for QuotaLimits {
     fn from(limits: proto::QuotaLimits) -> Self {
-        Self {
-            storage_bytes: limits.storage_bytes,
-            messages: limits.messages,
-            mailboxes: limits.mailboxes,
-        }
+        Self { storage_bytes: limits.storage_bytes, messages: limits.messages, mailboxes: limits.mailboxes }
     }
 }
 
 impl From<&QuotaUsage> for proto::QuotaUsage {
     fn from(usage: &QuotaUsage) -> Self {
-        Self {
-            storage_bytes: usage.storage_bytes,
-            messages: usage.messages,
-        }
+        Self { storage_bytes: usage.storage_bytes, messages: usage.messages }
     }
 }
 
 impl From<proto::QuotaUsage> for QuotaUsage {
     fn from(usage: proto::QuotaUsage) -> Self {
-        Self {
-            storage_bytes: usage.storage_bytes,
-            messages: usage.messages,
-        }
+        Self { storage_bytes: usage.storage_bytes, messages: usage.messages }
     }
 }
 
@@ -318,9 +277,7 @@ impl TryFrom<proto::AccountState> for AccountState {
         Ok(match state.kind.ok_or(DecodeError::Unknown("account state"))? {
             Kind::Active(_) => Self::Active,
             Kind::Suspended(_) => Self::Suspended,
-            Kind::RemovedPurgeAfter(time) => Self::Removed {
-                purge_after: Timestamp(time),
-            },
+            Kind::RemovedPurgeAfter(time) => Self::Removed { purge_after: Timestamp(time) },
         })
     }
 }
@@ -439,11 +396,7 @@ impl TryFrom<proto::AddressRecord> for AddressRecord {
             proto::AddressState::Active => AddressState::Active,
             proto::AddressState::Alias => AddressState::Alias,
         };
-        Ok(Self {
-            address: address(&record.address)?,
-            account: account_id(&record.account)?,
-            state,
-        })
+        Ok(Self { address: address(&record.address)?, account: account_id(&record.account)?, state })
     }
 }
 

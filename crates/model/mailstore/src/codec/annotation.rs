@@ -10,9 +10,7 @@ use crate::error::DecodeError;
 use crate::ids::MailboxId;
 
 fn entry(text: &str) -> Result<EntryName, DecodeError> {
-    EntryName::parse(text)
-        .filter(|entry| entry.as_str() == text)
-        .ok_or(DecodeError::Invalid("entry"))
+    EntryName::parse(text).filter(|entry| entry.as_str() == text).ok_or(DecodeError::Invalid("entry"))
 }
 
 messages! {
@@ -21,10 +19,7 @@ messages! {
 
 impl From<&AnnotationChange> for proto::AnnotationChange {
     fn from(change: &AnnotationChange) -> Self {
-        Self {
-            entry: change.entry.as_str().to_owned(),
-            value: change.value.clone(),
-        }
+        Self { entry: change.entry.as_str().to_owned(), value: change.value.clone() }
     }
 }
 
@@ -32,10 +27,7 @@ impl TryFrom<proto::AnnotationChange> for AnnotationChange {
     type Error = DecodeError;
 
     fn try_from(change: proto::AnnotationChange) -> Result<Self, DecodeError> {
-        Ok(Self {
-            entry: entry(&change.entry)?,
-            value: change.value,
-        })
+        Ok(Self { entry: entry(&change.entry)?, value: change.value })
     }
 }
 
@@ -48,11 +40,7 @@ impl From<&AnnotationQuery> for proto::AnnotationQuery {
                 AnnotationScope::Mailbox(name) => Place::Mailbox(name.as_str().to_owned()),
                 AnnotationScope::Mailboxes => Place::Mailboxes(proto::Unit {}),
             }),
-            entries: query
-                .entries
-                .iter()
-                .map(|entry| entry.as_str().to_owned())
-                .collect(),
+            entries: query.entries.iter().map(|entry| entry.as_str().to_owned()).collect(),
             depth: proto::EntryDepth::from(query.depth).into(),
         }
     }
@@ -70,11 +58,7 @@ impl TryFrom<proto::AnnotationQuery> for AnnotationQuery {
                 Place::Mailbox(text) => AnnotationScope::Mailbox(name(&text)?),
                 Place::Mailboxes(_) => AnnotationScope::Mailboxes,
             },
-            entries: query
-                .entries
-                .iter()
-                .map(|text| entry(text))
-                .collect::<Result<_, _>>()?,
+            entries: query.entries.iter().map(|text| entry(text)).collect::<Result<_, _>>()?,
             depth,
         })
     }
@@ -127,9 +111,7 @@ impl TryFrom<proto::Annotation> for Annotation {
 
 impl From<&[Annotation]> for proto::Annotations {
     fn from(annotations: &[Annotation]) -> Self {
-        Self {
-            annotations: all(annotations),
-        }
+        Self { annotations: all(annotations) }
     }
 }
 

@@ -9,9 +9,7 @@ use crate::time::Timestamp;
 
 /// Decodes the name of a backend.
 pub(super) fn backend_server(text: &str) -> Result<BackendServer, DecodeError> {
-    BackendServer::parse(text)
-        .filter(|server| server.as_str() == text)
-        .ok_or(DecodeError::Invalid("server"))
+    BackendServer::parse(text).filter(|server| server.as_str() == text).ok_or(DecodeError::Invalid("server"))
 }
 
 impl From<&BackendAssignment> for proto::Home {
@@ -38,9 +36,7 @@ impl TryFrom<proto::Home> for BackendAssignment {
             server: backend_server(&backend.server)?,
             state: match backend.state.ok_or(DecodeError::Unknown("backend state"))? {
                 State::There(_) => BackendState::Passthrough,
-                State::HeldUntil(until) => BackendState::Frozen {
-                    until: Timestamp(until),
-                },
+                State::HeldUntil(until) => BackendState::Frozen { until: Timestamp(until) },
                 State::Here(_) => BackendState::Local,
             },
             cut_over_at: backend.taken_over.map(Timestamp),

@@ -18,10 +18,7 @@ impl From<&BorderCommand> for proto::BorderCommand {
             BorderCommand::SetSuspended(is_suspended) => Kind::SetSuspended(*is_suspended),
             BorderCommand::Remove { purge_after } => Kind::Remove(purge_after.0),
             BorderCommand::Restore => Kind::Restore(proto::Unit {}),
-            BorderCommand::SetPassword {
-                credentials,
-                is_temporary,
-            } => {
+            BorderCommand::SetPassword { credentials, is_temporary } => {
                 if *is_temporary {
                     Kind::SetTemporaryPassword(credentials.0.clone())
                 } else {
@@ -29,24 +26,21 @@ impl From<&BorderCommand> for proto::BorderCommand {
                 }
             }
             BorderCommand::ReleaseDomain(domain) => Kind::ReleaseDomain(bytes_of(&domain.0)),
-            BorderCommand::BeginRename { from, to } => Kind::BeginRename(proto::RenameBegin {
-                from: from.to_string(),
-                to: to.to_string(),
-            }),
-            BorderCommand::FinishRename { to, aliases } => Kind::FinishRename(proto::RenameFinish {
-                to: to.to_string(),
-                aliases: texts(aliases),
-            }),
+            BorderCommand::BeginRename { from, to } => {
+                Kind::BeginRename(proto::RenameBegin { from: from.to_string(), to: to.to_string() })
+            }
+            BorderCommand::FinishRename { to, aliases } => {
+                Kind::FinishRename(proto::RenameFinish { to: to.to_string(), aliases: texts(aliases) })
+            }
             BorderCommand::Settle(address) => Kind::Settle(address.to_string()),
             BorderCommand::EndRetention => Kind::EndRetention(proto::Unit {}),
-            BorderCommand::SwitchProtocols {
-                switch,
-                is_by_customer,
-            } => Kind::SwitchProtocols(proto::ProtocolSwitch {
-                on: switch.on.bits().into(),
-                off: switch.off.bits().into(),
-                by_customer: *is_by_customer,
-            }),
+            BorderCommand::SwitchProtocols { switch, is_by_customer } => {
+                Kind::SwitchProtocols(proto::ProtocolSwitch {
+                    on: switch.on.bits().into(),
+                    off: switch.off.bits().into(),
+                    by_customer: *is_by_customer,
+                })
+            }
         };
         Self { kind: Some(kind) }
     }
@@ -56,39 +50,28 @@ impl TryFrom<proto::BorderCommand> for BorderCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::BorderCommand) -> Result<Self, DecodeError> {
-        let password = |bytes, is_temporary| Self::SetPassword {
-            credentials: Credentials(bytes),
-            is_temporary,
-        };
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("border command"))? {
-                Kind::SetSuspended(is_suspended) => Self::SetSuspended(is_suspended),
-                Kind::Remove(time) => Self::Remove {
-                    purge_after: Timestamp(time),
-                },
-                Kind::Restore(_) => Self::Restore,
-                Kind::SetPassword(bytes) => password(bytes, false),
-                Kind::SetTemporaryPassword(bytes) => password(bytes, true),
-                Kind::ReleaseDomain(id) => Self::ReleaseDomain(domain_id(&id)?),
-                Kind::BeginRename(begin) => Self::BeginRename {
-                    from: address(&begin.from)?,
-                    to: address(&begin.to)?,
-                },
-                Kind::FinishRename(finish) => Self::FinishRename {
-                    to: address(&finish.to)?,
-                    aliases: addresses(&finish.aliases)?,
-                },
-                Kind::Settle(text) => Self::Settle(address(&text)?),
-                Kind::EndRetention(_) => Self::EndRetention,
-                Kind::SwitchProtocols(switch) => Self::SwitchProtocols {
-                    switch: ProtocolSwitch {
-                        on: protocols(switch.on)?,
-                        off: protocols(switch.off)?,
-                    },
-                    is_by_customer: switch.by_customer,
-                },
+        let password =
+            |bytes, is_temporary| Self::SetPassword { credentials: Credentials(bytes), is_temporary };
+        Ok(match command.kind.ok_or(DecodeError::Unknown("border command"))? {
+            Kind::SetSuspended(is_suspended) => Self::SetSuspended(is_suspended),
+            Kind::Remove(time) => Self::Remove { purge_after: Timestamp(time) },
+            Kind::Restore(_) => Self::Restore,
+            Kind::SetPassword(bytes) => password(bytes, false),
+            Kind::SetTemporaryPassword(bytes) => password(bytes, true),
+            Kind::ReleaseDomain(id) => Self::ReleaseDomain(domain_id(&id)?),
+            Kind::BeginRename(begin) => {
+                Self::BeginRename { from: address(&begin.from)?, to: address(&begin.to)? }
+            }
+            Kind::FinishRename(finish) => {
+                Self::FinishRename { to: address(&finish.to)?, aliases: addresses(&finish.aliases)? }
+            }
+            Kind::Settle(text) => Self::Settle(address(&text)?),
+            Kind::EndRetention(_) => Self::EndRetention,
+            Kind::SwitchProtocols(switch) => Self::SwitchProtocols {
+                switch: ProtocolSwitch { on: protocols(switch.on)?, off: protocols(switch.off)? },
+                is_by_customer: switch.by_customer,
             },
-        )
+        })
     }
 }
 
@@ -96,9 +79,6 @@ impl TryFrom<proto::AddressTakeOver> for AddressCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::AddressTakeOver) -> Result<Self, DecodeError> {
-        Ok(Self::TakeOver {
-            from: account_id(&command.from)?,
-            account: account_id(&command.account)?,
-        })
+        Ok(Self::TakeOver { from: account_id(&command.from)?, account: account_id(&command.account)? })
     }
 }

@@ -66,10 +66,7 @@ impl TryFrom<proto::Fallback> for Fallback {
         let script = |name: String| ScriptName::parse(&name).ok_or(DecodeError::Invalid("script name"));
         let script = fallback.script.map(script).transpose()?;
         let line = fallback.line;
-        Ok(Self {
-            source: script.map(|script| ScriptLine { script, line }),
-            copy: optional(fallback.copy)?,
-        })
+        Ok(Self { source: script.map(|script| ScriptLine { script, line }), copy: optional(fallback.copy)? })
     }
 }
 
@@ -79,10 +76,7 @@ impl From<&FallbackCopy> for proto::FallbackCopy {
         Self {
             key: bytes_of(&copy.key.0),
             mailbox: copy.mailbox.as_str().to_owned(),
-            content: Some(proto::StoredBlob {
-                blob: bytes_of(&message.blob.0),
-                size: message.size,
-            }),
+            content: Some(proto::StoredBlob { blob: bytes_of(&message.blob.0), size: message.size }),
             flags: Some((&message.flags).into()),
             internal_date: Some((&message.internal_date).into()),
             email_id: bytes_of(&message.email_id.0),
@@ -124,11 +118,7 @@ impl TryFrom<proto::Append> for DeliveredCopy {
 
     fn try_from(copy: proto::Append) -> Result<Self, DecodeError> {
         let [message] = <[_; 1]>::try_from(copy.messages).map_err(|_| DecodeError::Invalid("copy"))?;
-        Ok(Self {
-            mailbox: name(&copy.mailbox)?,
-            message: message.try_into()?,
-            create: copy.create,
-        })
+        Ok(Self { mailbox: name(&copy.mailbox)?, message: message.try_into()?, create: copy.create })
     }
 }
 
@@ -177,10 +167,9 @@ impl From<&DeliveryOutcome> for proto::Delivered {
             DeliveryOutcome::RejectedByScript(reason) => {
                 (refused(&Rejection::AccountNotActive), Some(reason.clone()))
             }
-            DeliveryOutcome::Loop => (
-                refused(&Rejection::AccountNotActive),
-                Some(DeliveryOutcome::LOOP_TEXT.to_owned()),
-            ),
+            DeliveryOutcome::Loop => {
+                (refused(&Rejection::AccountNotActive), Some(DeliveryOutcome::LOOP_TEXT.to_owned()))
+            }
             DeliveryOutcome::Deferred(error) => (Kind::Later(error.into()), None),
         };
         Self {

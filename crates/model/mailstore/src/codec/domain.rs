@@ -26,8 +26,7 @@ pub(super) fn domain_id(bytes: &[u8]) -> Result<DomainId, DecodeError> {
 }
 
 fn sharing(name: Option<String>) -> Result<Option<SharingPolicy>, DecodeError> {
-    name.map(|name| SharingPolicy::parse(&name).ok_or(DecodeError::Unknown("sharing policy")))
-        .transpose()
+    name.map(|name| SharingPolicy::parse(&name).ok_or(DecodeError::Unknown("sharing policy"))).transpose()
 }
 
 impl From<&DomainSettings> for proto::DomainSettings {
@@ -120,10 +119,7 @@ impl TryFrom<proto::SetDomainPolicy> for AccountCommand {
     type Error = DecodeError;
 
     fn try_from(set: proto::SetDomainPolicy) -> Result<Self, DecodeError> {
-        Ok(Self::SetDomainPolicy(
-            domain_id(&set.domain)?,
-            required(set.policy, "policy")?,
-        ))
+        Ok(Self::SetDomainPolicy(domain_id(&set.domain)?, required(set.policy, "policy")?))
     }
 }
 
@@ -142,11 +138,7 @@ impl From<&DomainChange> for proto::DomainChange {
         Self {
             name: change.name.to_string(),
             settings: Some((&change.settings).into()),
-            fields: change
-                .fields
-                .iter()
-                .map(|field| field.as_str().to_owned())
-                .collect(),
+            fields: change.fields.iter().map(|field| field.as_str().to_owned()).collect(),
         }
     }
 }
@@ -168,19 +160,14 @@ impl From<&DomainCommand> for proto::DomainCommand {
     fn from(command: &DomainCommand) -> Self {
         let kind = match command {
             DomainCommand::Configure(change) => Kind::Configure(change.into()),
-            DomainCommand::Create(change, attempt) => Kind::Create(proto::DomainCreation {
-                change: Some(change.into()),
-                attempt: *attempt,
-            }),
+            DomainCommand::Create(change, attempt) => {
+                Kind::Create(proto::DomainCreation { change: Some(change.into()), attempt: *attempt })
+            }
             DomainCommand::Remove => Kind::Remove(proto::Unit {}),
             DomainCommand::ChangeMembers(change) => Kind::ChangeMembers(proto::MemberChange {
                 name: change.name.to_string(),
                 admitted: all(&change.admitted),
-                released: change
-                    .released
-                    .iter()
-                    .map(|account| bytes_of(&account.0))
-                    .collect(),
+                released: change.released.iter().map(|account| bytes_of(&account.0)).collect(),
                 check: Some(match change.check {
                     MemberCheck::Limits => Check::Limits(proto::Unit {}),
                     MemberCheck::Conversion => Check::Conversion(proto::Unit {}),
@@ -204,37 +191,29 @@ impl TryFrom<proto::DomainCommand> for DomainCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::DomainCommand) -> Result<Self, DecodeError> {
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("domain command"))? {
-                Kind::Configure(change) => Self::Configure(change.try_into()?),
-                Kind::Create(creation) => {
-                    Self::Create(required(creation.change, "change")?, creation.attempt)
-                }
-                Kind::Remove(_) => Self::Remove,
-                Kind::ChangeMembers(change) => Self::ChangeMembers(MemberChange {
-                    name: domain_name(&change.name)?,
-                    admitted: each(change.admitted)?,
-                    released: change
-                        .released
-                        .iter()
-                        .map(|id| account_id(id))
-                        .collect::<Result<_, _>>()?,
-                    check: match change.check.ok_or(DecodeError::Unknown("member check"))? {
-                        Check::Limits(_) => MemberCheck::Limits,
-                        Check::Conversion(_) => MemberCheck::Conversion,
-                        Check::Nothing(_) => MemberCheck::Nothing,
-                        Check::UnchangedSince(time) => MemberCheck::UnchangedSince(Timestamp(time)),
-                    },
-                }),
-                Kind::MarkPolicyApplied(version) => Self::MarkPolicyApplied(version),
-                Kind::ChangeLinks(change) => Self::ChangeLinks(LinkChange {
-                    added: each(change.added)?,
-                    dropped: each(change.dropped)?,
-                    unchanged_since: Timestamp(change.unchanged_since),
-                }),
-                Kind::RecordSurvey(survey) => Self::RecordSurvey(Box::new(survey.try_into()?)),
-            },
-        )
+        Ok(match command.kind.ok_or(DecodeError::Unknown("domain command"))? {
+            Kind::Configure(change) => Self::Configure(change.try_into()?),
+            Kind::Create(creation) => Self::Create(required(creation.change, "change")?, creation.attempt),
+            Kind::Remove(_) => Self::Remove,
+            Kind::ChangeMembers(change) => Self::ChangeMembers(MemberChange {
+                name: domain_name(&change.name)?,
+                admitted: each(change.admitted)?,
+                released: change.released.iter().map(|id| account_id(id)).collect::<Result<_, _>>()?,
+                check: match change.check.ok_or(DecodeError::Unknown("member check"))? {
+                    Check::Limits(_) => MemberCheck::Limits,
+                    Check::Conversion(_) => MemberCheck::Conversion,
+                    Check::Nothing(_) => MemberCheck::Nothing,
+                    Check::UnchangedSince(time) => MemberCheck::UnchangedSince(Timestamp(time)),
+                },
+            }),
+            Kind::MarkPolicyApplied(version) => Self::MarkPolicyApplied(version),
+            Kind::ChangeLinks(change) => Self::ChangeLinks(LinkChange {
+                added: each(change.added)?,
+                dropped: each(change.dropped)?,
+                unchanged_since: Timestamp(change.unchanged_since),
+            }),
+            Kind::RecordSurvey(survey) => Self::RecordSurvey(Box::new(survey.try_into()?)),
+        })
     }
 }
 

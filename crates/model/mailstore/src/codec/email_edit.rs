@@ -28,10 +28,7 @@ impl From<&EditCommand> for proto::EditCommand {
             .located
             .copies
             .iter()
-            .map(|(mailbox, uids)| proto::MailboxMessages {
-                mailbox: mailbox.0,
-                uids: Some(uids.into()),
-            });
+            .map(|(mailbox, uids)| proto::MailboxMessages { mailbox: mailbox.0, uids: Some(uids.into()) });
         let undelete = command.undelete.as_ref();
         Self {
             edits: Some((&command.edits).into()),
@@ -82,14 +79,8 @@ impl From<&Reader> for proto::EmailReader {
             .scope
             .0
             .iter()
-            .map(|(mailbox, rights)| proto::ReaderRights {
-                mailbox: mailbox.0,
-                rights: rights.0.into(),
-            });
-        Self {
-            account: bytes_of(&reader.account.0),
-            mailboxes: mailboxes.collect(),
-        }
+            .map(|(mailbox, rights)| proto::ReaderRights { mailbox: mailbox.0, rights: rights.0.into() });
+        Self { account: bytes_of(&reader.account.0), mailboxes: mailboxes.collect() }
     }
 }
 
@@ -98,10 +89,7 @@ impl TryFrom<proto::EmailReader> for Reader {
 
     fn try_from(reader: proto::EmailReader) -> Result<Self, DecodeError> {
         let mailboxes = reader.mailboxes.into_iter().map(|one| {
-            let rights = one
-                .rights
-                .try_into()
-                .map_err(|_| DecodeError::Invalid("rights"))?;
+            let rights = one.rights.try_into().map_err(|_| DecodeError::Invalid("rights"))?;
             Ok((MailboxId(one.mailbox), Rights(rights)))
         });
         let account = reader.account[..].try_into();
@@ -141,10 +129,7 @@ impl TryFrom<proto::EmailEdits> for Edits {
 
     fn try_from(edits: proto::EmailEdits) -> Result<Self, DecodeError> {
         let create = edits.create.into_iter().map(|new| {
-            Ok(NewEmail {
-                message: required(new.message, "message")?,
-                mailboxes: mailboxes(new.mailboxes),
-            })
+            Ok(NewEmail { message: required(new.message, "message")?, mailboxes: mailboxes(new.mailboxes) })
         });
         let update = edits.update.into_iter().map(|wire| {
             let patch = Patch {
@@ -164,11 +149,7 @@ impl TryFrom<proto::EmailEdits> for Edits {
         Ok(Self {
             create: create.collect::<Result<_, DecodeError>>()?,
             update: update.collect::<Result<_, DecodeError>>()?,
-            destroy: edits
-                .destroy
-                .iter()
-                .map(|id| email_id(id))
-                .collect::<Result<_, _>>()?,
+            destroy: edits.destroy.iter().map(|id| email_id(id)).collect::<Result<_, _>>()?,
             keeps_drafts: edits.keeps_drafts,
         })
     }
@@ -176,14 +157,11 @@ impl TryFrom<proto::EmailEdits> for Edits {
 
 impl From<&Edited> for proto::Edited {
     fn from(edited: &Edited) -> Self {
-        let refusals = edited
-            .refusals
-            .iter()
-            .map(|((operation, id), cause)| proto::EditRefusal {
-                operation: *operation as u32,
-                email_id: bytes_of(&id.0),
-                rejection: rejection_number(cause),
-            });
+        let refusals = edited.refusals.iter().map(|((operation, id), cause)| proto::EditRefusal {
+            operation: *operation as u32,
+            email_id: bytes_of(&id.0),
+            rejection: rejection_number(cause),
+        });
         Self {
             refusals: refusals.collect(),
             modseq_steps: edited.modseq_steps,
@@ -199,10 +177,7 @@ impl TryFrom<proto::Edited> for Edited {
         let refusals = edited.refusals.iter().map(|refusal| {
             let operation = Operation::ALL.get(refusal.operation as usize);
             let operation = *operation.ok_or(DecodeError::Unknown("operation"))?;
-            Ok((
-                (operation, email_id(&refusal.email_id)?),
-                rejection(refusal.rejection)?,
-            ))
+            Ok(((operation, email_id(&refusal.email_id)?), rejection(refusal.rejection)?))
         });
         Ok(Self {
             refusals: refusals.collect::<Result<_, DecodeError>>()?,
@@ -222,11 +197,7 @@ impl From<&Relocation> for proto::Relocation {
             Relocation::Moved(source, target, moved) => (source, target.as_str(), Kind::Moved(moved.into())),
             Relocation::Expunged(source, expunged) => (source, "", Kind::Expunged(expunged.into())),
         };
-        Self {
-            source: source.0,
-            target: target.to_owned(),
-            kind: Some(kind),
-        }
+        Self { source: source.0, target: target.to_owned(), kind: Some(kind) }
     }
 }
 

@@ -27,11 +27,7 @@ impl From<&IndexUpdate> for proto::IndexUpdate {
             emails: emails.collect(),
             removed: update.removed.iter().map(|id| bytes_of(&id.0)).collect(),
             mailboxes: mailboxes.collect(),
-            changes: update
-                .changes
-                .iter()
-                .flat_map(|change| change.to_bytes())
-                .collect(),
+            changes: update.changes.iter().flat_map(|change| change.to_bytes()).collect(),
         }
     }
 }
@@ -62,9 +58,7 @@ impl TryFrom<proto::IndexUpdate> for IndexUpdate {
             emails: emails.collect::<Result<_, DecodeError>>()?,
             removed: removed.collect::<Result<_, _>>()?,
             mailboxes: mailboxes.collect(),
-            changes: changes
-                .collect::<Option<_>>()
-                .ok_or(DecodeError::Invalid("change"))?,
+            changes: changes.collect::<Option<_>>().ok_or(DecodeError::Invalid("change"))?,
         })
     }
 }

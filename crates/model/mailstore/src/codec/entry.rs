@@ -106,10 +106,7 @@ impl From<&Command> for proto::Command {
             Command::Rows(RowsCommand::Install(piece)) => Kind::InstallRows(piece.into()),
             Command::Rows(RowsCommand::Remove) => Kind::RemoveRows(proto::Unit {}),
         };
-        Self {
-            kind: Some(kind),
-            witness: None,
-        }
+        Self { kind: Some(kind), witness: None }
     }
 }
 
@@ -247,10 +244,7 @@ impl TryFrom<proto::MailboxRename> for MailboxCommand {
     type Error = DecodeError;
 
     fn try_from(rename: proto::MailboxRename) -> Result<Self, DecodeError> {
-        Ok(Self::Rename {
-            from: name(&rename.from)?,
-            to: name(&rename.to)?,
-        })
+        Ok(Self::Rename { from: name(&rename.from)?, to: name(&rename.to)? })
     }
 }
 
@@ -258,9 +252,6 @@ impl TryFrom<proto::MailboxSubscribe> for MailboxCommand {
     type Error = DecodeError;
 
     fn try_from(change: proto::MailboxSubscribe) -> Result<Self, DecodeError> {
-        Ok(Self::Subscribe {
-            name: name(&change.name)?,
-            subscribed: change.subscribed,
-        })
+        Ok(Self::Subscribe { name: name(&change.name)?, subscribed: change.subscribed })
     }
 }

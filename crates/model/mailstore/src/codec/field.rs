@@ -82,9 +82,7 @@ pub fn name(text: &str) -> Result<MailboxName, DecodeError> {
 }
 
 pub fn address(text: &str) -> Result<Address, DecodeError> {
-    Address::parse(text)
-        .filter(|address| address.as_str() == text)
-        .ok_or(DecodeError::Invalid("address"))
+    Address::parse(text).filter(|address| address.as_str() == text).ok_or(DecodeError::Invalid("address"))
 }
 
 pub fn addresses(texts: &[String]) -> Result<BTreeSet<Address>, DecodeError> {
@@ -92,37 +90,23 @@ pub fn addresses(texts: &[String]) -> Result<BTreeSet<Address>, DecodeError> {
 }
 
 pub fn texts(addresses: &BTreeSet<Address>) -> Vec<String> {
-    addresses
-        .iter()
-        .map(|address| address.as_str().to_owned())
-        .collect()
+    addresses.iter().map(|address| address.as_str().to_owned()).collect()
 }
 
 pub fn special_use(bits: u32) -> Result<SpecialUse, DecodeError> {
-    u8::try_from(bits)
-        .map(SpecialUse)
-        .map_err(|_| DecodeError::Invalid("special_use"))
+    u8::try_from(bits).map(SpecialUse).map_err(|_| DecodeError::Invalid("special_use"))
 }
 
 pub fn percent(value: u32) -> Result<u8, DecodeError> {
-    u8::try_from(value)
-        .ok()
-        .filter(|percent| *percent <= 100)
-        .ok_or(DecodeError::Invalid("percent"))
+    u8::try_from(value).ok().filter(|percent| *percent <= 100).ok_or(DecodeError::Invalid("percent"))
 }
 
 pub fn keywords(texts: &[String]) -> Result<Vec<Keyword>, DecodeError> {
-    texts
-        .iter()
-        .map(|text| Keyword::new(text).ok_or(DecodeError::Invalid("keyword")))
-        .collect()
+    texts.iter().map(|text| Keyword::new(text).ok_or(DecodeError::Invalid("keyword"))).collect()
 }
 
 pub fn strings(keywords: &[Keyword]) -> Vec<String> {
-    keywords
-        .iter()
-        .map(|keyword| keyword.as_str().to_owned())
-        .collect()
+    keywords.iter().map(|keyword| keyword.as_str().to_owned()).collect()
 }
 
 impl From<&NamedFlags> for proto::NamedFlags {
@@ -141,19 +125,13 @@ impl TryFrom<proto::NamedFlags> for NamedFlags {
         if u128::from(flags.system) & !SYSTEM_FLAGS != 0 {
             return Err(DecodeError::Unknown("system flag"));
         }
-        Ok(Self {
-            system: FlagBits(u128::from(flags.system)),
-            keywords: keywords(&flags.keywords)?,
-        })
+        Ok(Self { system: FlagBits(u128::from(flags.system)), keywords: keywords(&flags.keywords)? })
     }
 }
 
 impl From<&InternalDate> for proto::InternalDate {
     fn from(date: &InternalDate) -> Self {
-        Self {
-            seconds: date.seconds,
-            zone_minutes: i32::from(date.zone_minutes),
-        }
+        Self { seconds: date.seconds, zone_minutes: i32::from(date.zone_minutes) }
     }
 }
 

@@ -31,10 +31,7 @@ impl TryFrom<proto::Forward> for Forward<Target> {
     type Error = DecodeError;
 
     fn try_from(forward: proto::Forward) -> Result<Self, DecodeError> {
-        Ok(Self {
-            targets: targets(&forward.targets, forward.bound)?,
-            keeps_copy: forward.keeps_copy,
-        })
+        Ok(Self { targets: targets(&forward.targets, forward.bound)?, keeps_copy: forward.keeps_copy })
     }
 }
 
@@ -46,15 +43,11 @@ impl From<&Target> for proto::Target {
             Binding::Pending => WireBinding::Pending(proto::Unit {}),
             Binding::Orphaned => WireBinding::Orphaned(proto::Unit {}),
             Binding::Lapsed => WireBinding::Lapsed(proto::Unit {}),
-            Binding::Account { id, detail } => WireBinding::Account(proto::TargetAccount {
-                id: bytes_of(&id.0),
-                detail: detail.clone(),
-            }),
+            Binding::Account { id, detail } => {
+                WireBinding::Account(proto::TargetAccount { id: bytes_of(&id.0), detail: detail.clone() })
+            }
         };
-        Self {
-            address: target.address.to_string(),
-            binding: Some(binding),
-        }
+        Self { address: target.address.to_string(), binding: Some(binding) }
     }
 }
 
@@ -64,19 +57,15 @@ impl TryFrom<proto::Target> for Target {
     fn try_from(target: proto::Target) -> Result<Self, DecodeError> {
         Ok(Self {
             address: address(&target.address)?,
-            binding: match target
-                .binding
-                .ok_or(DecodeError::Unknown("binding of a target"))?
-            {
+            binding: match target.binding.ok_or(DecodeError::Unknown("binding of a target"))? {
                 WireBinding::Unbound(_) => Binding::Unbound,
                 WireBinding::Elsewhere(_) => Binding::Elsewhere,
                 WireBinding::Pending(_) => Binding::Pending,
                 WireBinding::Orphaned(_) => Binding::Orphaned,
                 WireBinding::Lapsed(_) => Binding::Lapsed,
-                WireBinding::Account(account) => Binding::Account {
-                    id: account_id(&account.id)?,
-                    detail: account.detail,
-                },
+                WireBinding::Account(account) => {
+                    Binding::Account { id: account_id(&account.id)?, detail: account.detail }
+                }
             },
         })
     }
@@ -132,11 +121,7 @@ impl From<&ForwardingCommand> for proto::ForwardingCommand {
                 expected: Some((&swap.expected).into()),
                 new: Some((&swap.new).into()),
             }),
-            ForwardingCommand::MakeTeam {
-                creates,
-                targets,
-                is_from_source,
-            } => Kind::MakeTeam(proto::Team {
+            ForwardingCommand::MakeTeam { creates, targets, is_from_source } => Kind::MakeTeam(proto::Team {
                 creates: creates.as_ref().map(ToString::to_string),
                 targets: unbound(targets),
                 bound: bound(targets),
@@ -150,13 +135,10 @@ impl From<&ForwardingCommand> for proto::ForwardingCommand {
                 })
             }
             ForwardingCommand::Rebind(pairs) => {
-                let pairs = pairs.iter().map(|(from, to)| proto::Rebinding {
-                    from: Some(from.into()),
-                    to: Some(to.into()),
-                });
-                Kind::Rebind(proto::Rebindings {
-                    pairs: pairs.collect(),
-                })
+                let pairs = pairs
+                    .iter()
+                    .map(|(from, to)| proto::Rebinding { from: Some(from.into()), to: Some(to.into()) });
+                Kind::Rebind(proto::Rebindings { pairs: pairs.collect() })
             }
             ForwardingCommand::MarkAsTarget => Kind::MarkAsTarget(proto::Unit {}),
         };
@@ -168,37 +150,30 @@ impl TryFrom<proto::ForwardingCommand> for ForwardingCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::ForwardingCommand) -> Result<Self, DecodeError> {
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("forwarding command"))? {
-                Kind::SetForward(forward) => Self::SetForward(forward.try_into()?),
-                Kind::SetVacation(vacation) => Self::SetVacation(Some(vacation.try_into()?)),
-                Kind::EndVacation(_) => Self::SetVacation(None),
-                Kind::SwapVacation(swap) => Self::SwapVacation(Box::new(VacationSwap {
-                    expected: required(swap.expected, "expected")?,
-                    new: required(swap.new, "new")?,
-                })),
-                Kind::MakeTeam(team) => Self::MakeTeam {
-                    creates: team.creates.as_deref().map(address).transpose()?,
-                    targets: targets(&team.targets, team.bound)?,
-                    is_from_source: team.from_source,
-                },
-                Kind::ChangeTargets(change) => Self::ChangeTargets(change.try_into()?),
-                Kind::ChangeForward(wire) => Self::ChangeForward {
-                    change: super::required(wire.targets, "targets")?,
-                    keeps_copy: wire.keeps_copy,
-                },
-                Kind::Rebind(all) => {
-                    let pair =
-                        |pair: proto::Rebinding| Ok((required(pair.from, "from")?, required(pair.to, "to")?));
-                    Self::Rebind(
-                        all.pairs
-                            .into_iter()
-                            .map(pair)
-                            .collect::<Result<_, DecodeError>>()?,
-                    )
-                }
-                Kind::MarkAsTarget(_) => Self::MarkAsTarget,
+        Ok(match command.kind.ok_or(DecodeError::Unknown("forwarding command"))? {
+            Kind::SetForward(forward) => Self::SetForward(forward.try_into()?),
+            Kind::SetVacation(vacation) => Self::SetVacation(Some(vacation.try_into()?)),
+            Kind::EndVacation(_) => Self::SetVacation(None),
+            Kind::SwapVacation(swap) => Self::SwapVacation(Box::new(VacationSwap {
+                expected: required(swap.expected, "expected")?,
+                new: required(swap.new, "new")?,
+            })),
+            Kind::MakeTeam(team) => Self::MakeTeam {
+                creates: team.creates.as_deref().map(address).transpose()?,
+                targets: targets(&team.targets, team.bound)?,
+                is_from_source: team.from_source,
             },
-        )
+            Kind::ChangeTargets(change) => Self::ChangeTargets(change.try_into()?),
+            Kind::ChangeForward(wire) => Self::ChangeForward {
+                change: super::required(wire.targets, "targets")?,
+                keeps_copy: wire.keeps_copy,
+            },
+            Kind::Rebind(all) => {
+                let pair =
+                    |pair: proto::Rebinding| Ok((required(pair.from, "from")?, required(pair.to, "to")?));
+                Self::Rebind(all.pairs.into_iter().map(pair).collect::<Result<_, DecodeError>>()?)
+            }
+            Kind::MarkAsTarget(_) => Self::MarkAsTarget,
+        })
     }
 }

@@ -15,15 +15,11 @@ pub(super) fn imapsieve_command(command: &ImapSieveCommand) -> proto::Command {
     use proto::occasion_change::Kind as Change;
     let change = match command {
         ImapSieveCommand::Trigger(context, command) => {
-            return proto::Command {
-                witness: Some(context.into()),
-                ..(&**command).into()
-            };
+            return proto::Command { witness: Some(context.into()), ..(&**command).into() };
         }
-        ImapSieveCommand::Settle { number, uids } => Change::Settle(proto::SettleOccasion {
-            number: number.0,
-            uids: Some(uids.into()),
-        }),
+        ImapSieveCommand::Settle { number, uids } => {
+            Change::Settle(proto::SettleOccasion { number: number.0, uids: Some(uids.into()) })
+        }
         ImapSieveCommand::ScriptDecision(review) => Change::Review((&**review).into()),
     };
     proto::Command {
@@ -37,15 +33,13 @@ impl TryFrom<proto::OccasionChange> for ImapSieveCommand {
 
     fn try_from(change: proto::OccasionChange) -> Result<Self, DecodeError> {
         use proto::occasion_change::Kind as Change;
-        Ok(
-            match change.kind.ok_or(DecodeError::Unknown("IMAPSIEVE command"))? {
-                Change::Settle(settle) => Self::Settle {
-                    number: ImapSieveEventNumber(settle.number),
-                    uids: required(settle.uids, "uids")?,
-                },
-                Change::Review(review) => Self::ScriptDecision(Box::new(review.try_into()?)),
+        Ok(match change.kind.ok_or(DecodeError::Unknown("IMAPSIEVE command"))? {
+            Change::Settle(settle) => Self::Settle {
+                number: ImapSieveEventNumber(settle.number),
+                uids: required(settle.uids, "uids")?,
             },
-        )
+            Change::Review(review) => Self::ScriptDecision(Box::new(review.try_into()?)),
+        })
     }
 }
 
@@ -62,10 +56,9 @@ impl From<&ScriptDecision> for proto::Review {
             uid: review.uid.get(),
             fate: Some(match &review.disposition {
                 MessageDisposition::Kept => Kind::Kept(proto::Unit {}),
-                MessageDisposition::Flagged(flags, since) => Kind::Flagged(proto::NewFlags {
-                    flags: Some(flags.into()),
-                    unchanged_since: since.0,
-                }),
+                MessageDisposition::Flagged(flags, since) => {
+                    Kind::Flagged(proto::NewFlags { flags: Some(flags.into()), unchanged_since: since.0 })
+                }
                 MessageDisposition::Deleted => Kind::Deleted(proto::Unit {}),
             }),
             delivery: Some((&review.delivery).into()),

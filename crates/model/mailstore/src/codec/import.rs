@@ -14,10 +14,9 @@ impl From<&ImportCommand> for proto::ImportCommand {
         use proto::import_command::Kind;
         let kind = match command {
             ImportCommand::Mailbox(mailbox) => Kind::Mailbox(mailbox.into()),
-            ImportCommand::Messages { mailbox, messages } => Kind::Messages(proto::ImportedMessages {
-                mailbox: mailbox.0,
-                messages: all(messages),
-            }),
+            ImportCommand::Messages { mailbox, messages } => {
+                Kind::Messages(proto::ImportedMessages { mailbox: mailbox.0, messages: all(messages) })
+            }
             ImportCommand::Changes { mailbox, flags, gone } => Kind::Changes(proto::ImportedChanges {
                 mailbox: mailbox.0,
                 flags: all(flags),
@@ -38,10 +37,9 @@ impl TryFrom<proto::ImportCommand> for ImportCommand {
         use proto::import_command::Kind;
         Ok(match command.kind.ok_or(DecodeError::Unknown("import"))? {
             Kind::Mailbox(mailbox) => Self::Mailbox(mailbox.try_into()?),
-            Kind::Messages(messages) => Self::Messages {
-                mailbox: MailboxId(messages.mailbox),
-                messages: each(messages.messages)?,
-            },
+            Kind::Messages(messages) => {
+                Self::Messages { mailbox: MailboxId(messages.mailbox), messages: each(messages.messages)? }
+            }
             Kind::Changes(changes) => Self::Changes {
                 mailbox: MailboxId(changes.mailbox),
                 flags: each(changes.flags)?,
@@ -69,10 +67,7 @@ messages! {
 impl From<&(Uid, NamedFlags)> for proto::ImportedFlags {
     fn from(message: &(Uid, NamedFlags)) -> Self {
         let (uid, flags) = message;
-        Self {
-            uid: uid.get(),
-            flags: Some(flags.into()),
-        }
+        Self { uid: uid.get(), flags: Some(flags.into()) }
     }
 }
 
@@ -86,11 +81,7 @@ impl TryFrom<proto::ImportedFlags> for (Uid, NamedFlags) {
 
 impl From<&Uidl> for proto::Uidl {
     fn from(uidl: &Uidl) -> Self {
-        Self {
-            text: uidl.as_str().to_owned(),
-            place: uidl.position(),
-            pinned: uidl.is_pinned(),
-        }
+        Self { text: uidl.as_str().to_owned(), place: uidl.position(), pinned: uidl.is_pinned() }
     }
 }
 

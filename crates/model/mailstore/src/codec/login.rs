@@ -24,17 +24,12 @@ impl TryFrom<proto::LoginRules> for LoginRules {
     fn try_from(rules: proto::LoginRules) -> Result<Self, DecodeError> {
         let networks = rules.networks.iter();
         let networks = networks.map(|network| network.parse().map_err(|_| DecodeError::Invalid("network")));
-        Ok(Self {
-            protocols: protocols(rules.protocols)?,
-            networks: networks.collect::<Result<_, _>>()?,
-        })
+        Ok(Self { protocols: protocols(rules.protocols)?, networks: networks.collect::<Result<_, _>>()? })
     }
 }
 
 pub(super) fn protocols(bits: u32) -> Result<Protocols, DecodeError> {
-    u8::try_from(bits)
-        .map(Protocols::from_bits)
-        .map_err(|_| DecodeError::Invalid("protocols"))
+    u8::try_from(bits).map(Protocols::from_bits).map_err(|_| DecodeError::Invalid("protocols"))
 }
 
 fn app_password_name(text: &str) -> Result<AppPasswordName, DecodeError> {

@@ -22,10 +22,7 @@ impl TryFrom<proto::NewMailbox> for MailboxCommand {
     type Error = DecodeError;
 
     fn try_from(mailbox: proto::NewMailbox) -> Result<Self, DecodeError> {
-        Ok(Self::Create {
-            name: name(&mailbox.name)?,
-            special_use: special_use(mailbox.special_use)?,
-        })
+        Ok(Self::Create { name: name(&mailbox.name)?, special_use: special_use(mailbox.special_use)? })
     }
 }
 
@@ -89,11 +86,7 @@ impl From<&MailboxTree> for proto::MailboxTree {
         Self {
             entries: all(&tree.entries),
             sharers: tree.sharers.iter().map(|account| bytes_of(&account.0)).collect(),
-            memberships: tree
-                .memberships
-                .iter()
-                .map(|account| bytes_of(&account.0))
-                .collect(),
+            memberships: tree.memberships.iter().map(|account| bytes_of(&account.0)).collect(),
         }
     }
 }
@@ -121,9 +114,7 @@ impl From<&[MessageState]> for proto::MessageStates {
         let mut before = 0;
         let mut known = BTreeMap::new();
         for state in states {
-            result
-                .modseq_deltas
-                .push(state.modseq.0.wrapping_sub(before).cast_signed());
+            result.modseq_deltas.push(state.modseq.0.wrapping_sub(before).cast_signed());
             before = state.modseq.0;
             let index = *known.entry(state.flags).or_insert_with(|| {
                 result.flags_low.push(half(state.flags.0));

@@ -13,9 +13,7 @@ use crate::target::BoundTargets;
 #[must_use]
 pub fn encode(members: &Members) -> Vec<proto::AccountMember> {
     let members = members.iter();
-    members
-        .map(|(account, address)| encode_one(*account, address))
-        .collect()
+    members.map(|(account, address)| encode_one(*account, address)).collect()
 }
 
 /// Decodes members.
@@ -27,10 +25,7 @@ pub fn decode(members: &[proto::AccountMember]) -> Result<Members, DecodeError> 
 }
 
 fn encode_one(account: AccountId, address: &Address) -> proto::AccountMember {
-    proto::AccountMember {
-        account: bytes_of(&account.0),
-        address: address.to_string(),
-    }
+    proto::AccountMember { account: bytes_of(&account.0), address: address.to_string() }
 }
 
 fn decode_one(member: &proto::AccountMember) -> Result<(AccountId, Address), DecodeError> {
@@ -40,10 +35,9 @@ fn decode_one(member: &proto::AccountMember) -> Result<(AccountId, Address), Dec
 impl From<&MembersCommand> for proto::MembersCommand {
     fn from(command: &MembersCommand) -> Self {
         let kind = match command {
-            MembersCommand::Change { added, removed } => Kind::Change(proto::AccountMembersChange {
-                added: encode(added),
-                removed: encode(removed),
-            }),
+            MembersCommand::Change { added, removed } => {
+                Kind::Change(proto::AccountMembersChange { added: encode(added), removed: encode(removed) })
+            }
             MembersCommand::Restore(account, address) => Kind::Restore(encode_one(*account, address)),
             MembersCommand::Convert(conversion) => Kind::Convert(conversion.as_ref().into()),
         };
@@ -55,19 +49,16 @@ impl TryFrom<proto::MembersCommand> for MembersCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::MembersCommand) -> Result<Self, DecodeError> {
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("members command"))? {
-                Kind::Change(change) => Self::Change {
-                    added: decode(&change.added)?,
-                    removed: decode(&change.removed)?,
-                },
-                Kind::Restore(member) => {
-                    let (account, address) = decode_one(&member)?;
-                    Self::Restore(account, address)
-                }
-                Kind::Convert(conversion) => Self::Convert(Box::new(conversion.try_into()?)),
-            },
-        )
+        Ok(match command.kind.ok_or(DecodeError::Unknown("members command"))? {
+            Kind::Change(change) => {
+                Self::Change { added: decode(&change.added)?, removed: decode(&change.removed)? }
+            }
+            Kind::Restore(member) => {
+                let (account, address) = decode_one(&member)?;
+                Self::Restore(account, address)
+            }
+            Kind::Convert(conversion) => Self::Convert(Box::new(conversion.try_into()?)),
+        })
     }
 }
 

@@ -18,68 +18,47 @@ use proto::command::Kind;
 
 pub(super) fn message_kind(command: &MessageCommand) -> Kind {
     match command {
-        MessageCommand::Append {
-            mailbox,
-            messages,
-            create,
-        } => Kind::Append(proto::Append {
+        MessageCommand::Append { mailbox, messages, create } => Kind::Append(proto::Append {
             mailbox: mailbox.as_str().to_owned(),
             messages: all(messages),
             create: *create,
         }),
         MessageCommand::Deliver(delivery) => Kind::Deliver(delivery.into()),
-        MessageCommand::Store {
-            mailbox,
-            uids,
-            operation,
-            flags,
-            unchanged_since,
-        } => Kind::Store(proto::Store {
-            mailbox: mailbox.0,
-            uids: Some(uids.into()),
-            operation: proto::FlagOperation::from(*operation).into(),
-            flags: Some(flags.into()),
-            unchanged_since: unchanged_since.map(|modseq| modseq.0),
-            within: match operation {
-                FlagOperation::ReplaceWithin(rights) => u32::from(rights.0),
-                FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => 0,
-            },
-        }),
-        MessageCommand::Replace {
-            mailbox,
-            uid,
-            target,
-            message,
-        } => Kind::Replace(proto::Replace {
+        MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since } => {
+            Kind::Store(proto::Store {
+                mailbox: mailbox.0,
+                uids: Some(uids.into()),
+                operation: proto::FlagOperation::from(*operation).into(),
+                flags: Some(flags.into()),
+                unchanged_since: unchanged_since.map(|modseq| modseq.0),
+                within: match operation {
+                    FlagOperation::ReplaceWithin(rights) => u32::from(rights.0),
+                    FlagOperation::Replace | FlagOperation::Add | FlagOperation::Remove => 0,
+                },
+            })
+        }
+        MessageCommand::Replace { mailbox, uid, target, message } => Kind::Replace(proto::Replace {
             mailbox: mailbox.0,
             uid: uid.get(),
             target: target.as_str().to_owned(),
             message: Some(message.into()),
         }),
-        MessageCommand::Copy {
-            mailbox,
-            uids,
-            target,
-            trash_allowance,
-            requires_all,
-        } => Kind::Copy(proto::Copy {
-            requires_all: *requires_all,
-            ..copy_message(*mailbox, uids, target, *trash_allowance)
-        }),
-        MessageCommand::Move {
-            mailbox,
-            uids,
-            target,
-        } => Kind::Move(copy_message(*mailbox, uids, target, QuotaUsage::default())),
-        MessageCommand::Expunge { mailbox, uids } => Kind::Expunge(proto::Expunge {
-            mailbox: mailbox.0,
-            uids: uids.as_ref().map(proto::UidSet::from),
-        }),
+        MessageCommand::Copy { mailbox, uids, target, trash_allowance, requires_all } => {
+            Kind::Copy(proto::Copy {
+                requires_all: *requires_all,
+                ..copy_message(*mailbox, uids, target, *trash_allowance)
+            })
+        }
+        MessageCommand::Move { mailbox, uids, target } => {
+            Kind::Move(copy_message(*mailbox, uids, target, QuotaUsage::default()))
+        }
+        MessageCommand::Expunge { mailbox, uids } => {
+            Kind::Expunge(proto::Expunge { mailbox: mailbox.0, uids: uids.as_ref().map(proto::UidSet::from) })
+        }
         MessageCommand::Expire(expire) => Kind::Expire(expire.into()),
-        MessageCommand::ClaimRecent { mailbox, below } => Kind::ClaimRecent(proto::ClaimRecent {
-            mailbox: mailbox.0,
-            below: below.map(Uid::get),
-        }),
+        MessageCommand::ClaimRecent { mailbox, below } => {
+            Kind::ClaimRecent(proto::ClaimRecent { mailbox: mailbox.0, below: below.map(Uid::get) })
+        }
         MessageCommand::PinUidls { mailbox, uidls } => pin_kind(*mailbox, uidls),
         MessageCommand::RefreshVirtual(refresh_result) => Kind::Gather(refresh_result.into()),
     }
@@ -126,28 +105,19 @@ impl TryFrom<proto::Expunge> for MessageCommand {
     type Error = DecodeError;
 
     fn try_from(expunge: proto::Expunge) -> Result<Self, DecodeError> {
-        Ok(Self::Expunge {
-            mailbox: MailboxId(expunge.mailbox),
-            uids: optional(expunge.uids)?,
-        })
+        Ok(Self::Expunge { mailbox: MailboxId(expunge.mailbox), uids: optional(expunge.uids)? })
     }
 }
 
 impl From<&Expire> for proto::Expire {
     fn from(expire: &Expire) -> Self {
-        Self {
-            mailbox: expire.mailbox.0,
-            saved_before: expire.saved_before.0,
-        }
+        Self { mailbox: expire.mailbox.0, saved_before: expire.saved_before.0 }
     }
 }
 
 impl From<proto::Expire> for Expire {
     fn from(expire: proto::Expire) -> Self {
-        Self {
-            mailbox: MailboxId(expire.mailbox),
-            saved_before: Timestamp(expire.saved_before),
-        }
+        Self { mailbox: MailboxId(expire.mailbox), saved_before: Timestamp(expire.saved_before) }
     }
 }
 
@@ -155,10 +125,7 @@ impl TryFrom<proto::ClaimRecent> for MessageCommand {
     type Error = DecodeError;
 
     fn try_from(claim: proto::ClaimRecent) -> Result<Self, DecodeError> {
-        Ok(Self::ClaimRecent {
-            mailbox: MailboxId(claim.mailbox),
-            below: optional_uid(claim.below)?,
-        })
+        Ok(Self::ClaimRecent { mailbox: MailboxId(claim.mailbox), below: optional_uid(claim.below)? })
     }
 }
 
@@ -227,14 +194,9 @@ messages! {
 }
 
 fn pin_kind(mailbox: MailboxId, uidls: &[(Uid, Uidl)]) -> Kind {
-    let messages = uidls.iter().map(|(uid, uidl)| proto::NamedMessage {
-        uid: uid.get(),
-        uidl: Some(uidl.into()),
-    });
-    Kind::PinUidls(proto::PinUidls {
-        mailbox: mailbox.0,
-        messages: messages.collect(),
-    })
+    let messages =
+        uidls.iter().map(|(uid, uidl)| proto::NamedMessage { uid: uid.get(), uidl: Some(uidl.into()) });
+    Kind::PinUidls(proto::PinUidls { mailbox: mailbox.0, messages: messages.collect() })
 }
 
 impl TryFrom<proto::PinUidls> for MessageCommand {

@@ -23,10 +23,9 @@ impl From<&PackCommand> for proto::PackCommand {
             PackCommand::Return(blobs) => Kind::Return(proto::ReturnedBodies {
                 blobs: blobs.iter().map(|blob| bytes_of(&blob.0)).collect(),
             }),
-            PackCommand::Report { id, is_damaged } => Kind::Report(proto::PackDamage {
-                id: bytes_of(&id.0),
-                is_damaged: *is_damaged,
-            }),
+            PackCommand::Report { id, is_damaged } => {
+                Kind::Report(proto::PackDamage { id: bytes_of(&id.0), is_damaged: *is_damaged })
+            }
         };
         Self { kind: Some(kind) }
     }
@@ -52,10 +51,7 @@ impl TryFrom<proto::PackCommand> for PackCommand {
             Kind::Return(returned) => {
                 Self::Return(returned.blobs.iter().map(blob).collect::<Result<_, _>>()?)
             }
-            Kind::Report(damage) => Self::Report {
-                id: pack(&damage.id)?,
-                is_damaged: damage.is_damaged,
-            },
+            Kind::Report(damage) => Self::Report { id: pack(&damage.id)?, is_damaged: damage.is_damaged },
         })
     }
 }
@@ -83,14 +79,11 @@ impl TryFrom<proto::PackContents> for PackContents {
             return Err(DecodeError::Invalid("list of packed bodies"));
         }
         let sizes = contents.frame_bytes.into_iter().zip(contents.summary_bytes);
-        let bodies = names
-            .iter()
-            .zip(sizes)
-            .map(|(name, (frame_bytes, summary_bytes))| PackedBody {
-                name: BodyName(*name),
-                frame_bytes,
-                summary_bytes,
-            });
+        let bodies = names.iter().zip(sizes).map(|(name, (frame_bytes, summary_bytes))| PackedBody {
+            name: BodyName(*name),
+            frame_bytes,
+            summary_bytes,
+        });
         Ok(Self {
             key: PackKey(fixed(&contents.key, "pack key")?),
             summaries: BlobId(fixed(&contents.summaries, "blob id")?),

@@ -15,32 +15,26 @@ use proto::command::Kind;
 
 pub(super) fn outgoing_kind(command: &OutgoingCommand) -> Kind {
     match command {
-        OutgoingCommand::RecordAttempt {
-            number,
-            attempts,
-            due,
-            last_result: answer,
-        } => Kind::NoteAttempt(proto::NoteAttempt {
-            number: number.0,
-            attempts: *attempts,
-            due: due.0,
-            answer: answer.clone(),
-        }),
+        OutgoingCommand::RecordAttempt { number, attempts, due, last_result: answer } => {
+            Kind::NoteAttempt(proto::NoteAttempt {
+                number: number.0,
+                attempts: *attempts,
+                due: due.0,
+                answer: answer.clone(),
+            })
+        }
         OutgoingCommand::Submission(change) => Kind::ChangeSubmission(change.as_ref().clone()),
         OutgoingCommand::Retry(number) => Kind::RetryOutgoing(number.0),
-        OutgoingCommand::Settle {
-            number,
-            recipients,
-            report,
-            failures,
-        } => Kind::SettleOutgoing(proto::SettleOutgoing {
-            failures: failures.clone(),
-            number: number.0,
-            recipients: recipients.clone(),
-            report: report.as_deref().map(proto::OutgoingMail::from),
-            is_requeue: false,
-            salvaged: None,
-        }),
+        OutgoingCommand::Settle { number, recipients, report, failures } => {
+            Kind::SettleOutgoing(proto::SettleOutgoing {
+                failures: failures.clone(),
+                number: number.0,
+                recipients: recipients.clone(),
+                report: report.as_deref().map(proto::OutgoingMail::from),
+                is_requeue: false,
+                salvaged: None,
+            })
+        }
         OutgoingCommand::Requeue { number, mail } => Kind::SettleOutgoing(proto::SettleOutgoing {
             number: number.0,
             recipients: mail.recipients.iter().map(|to| to.address.clone()).collect(),
@@ -89,12 +83,9 @@ impl TryFrom<proto::SettleOutgoing> for OutgoingCommand {
                 Self::Salvage { origin, mail }
             }
             (Some(mail), None) if settle.is_requeue => Self::Requeue { number, mail },
-            (report, _) => Self::Settle {
-                number,
-                recipients: settle.recipients,
-                failures: settle.failures,
-                report,
-            },
+            (report, _) => {
+                Self::Settle { number, recipients: settle.recipients, failures: settle.failures, report }
+            }
         })
     }
 }
@@ -194,21 +185,13 @@ impl TryFrom<proto::OutgoingRecipient> for OutgoingRecipient {
 
 impl From<&DeliverBy> for proto::DeliverBy {
     fn from(deliver_by: &DeliverBy) -> Self {
-        Self {
-            time: deliver_by.time.0,
-            returns: deliver_by.returns,
-            traces: deliver_by.traces,
-        }
+        Self { time: deliver_by.time.0, returns: deliver_by.returns, traces: deliver_by.traces }
     }
 }
 
 impl From<proto::DeliverBy> for DeliverBy {
     fn from(deliver_by: proto::DeliverBy) -> Self {
-        Self {
-            time: Timestamp(deliver_by.time),
-            returns: deliver_by.returns,
-            traces: deliver_by.traces,
-        }
+        Self { time: Timestamp(deliver_by.time), returns: deliver_by.returns, traces: deliver_by.traces }
     }
 }
 
@@ -216,9 +199,7 @@ impl TryFrom<proto::TeamCopy> for Expansion {
     type Error = DecodeError;
 
     fn try_from(copy: proto::TeamCopy) -> Result<Self, DecodeError> {
-        let key = copy
-            .local_key
-            .map(|key| fixed(&key, "message key").map(MessageKey));
+        let key = copy.local_key.map(|key| fixed(&key, "message key").map(MessageKey));
         Ok(match key.transpose()? {
             Some(key) if copy.of_forward => Self::Forward(key),
             Some(key) => Self::Team(key),

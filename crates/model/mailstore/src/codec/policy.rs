@@ -44,13 +44,11 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
         let names = names.map(|bound| Ok((name(&bound.name)?, special_use(bound.special_use)?)));
         Ok(Self {
             special_names: names.collect::<Result<_, DecodeError>>()?,
-            origin: policy.is_from_user.map(|is_from_user| {
-                if is_from_user {
-                    Origin::User
-                } else {
-                    Origin::System
-                }
-            }),
+            origin: policy.is_from_user.map(
+                |is_from_user| {
+                    if is_from_user { Origin::User } else { Origin::System }
+                },
+            ),
             has_wide_limits: policy.has_wide_limits,
             records_release: policy.records_release,
             has_complete_events: policy.has_complete_events,
@@ -60,17 +58,10 @@ impl TryFrom<proto::EntryPolicy> for EntryPolicy {
             lineages: each(policy.lineages)?,
             history: policy.history_seconds.map(std::time::Duration::from_secs),
             attribution: policy.attribution.map(Box::new),
-            clock: policy.is_clock_doubted.map(|is_doubted| {
-                if is_doubted {
-                    ClockTrust::Doubted
-                } else {
-                    ClockTrust::Trusted
-                }
-            }),
-            guard: Guard {
-                modseq: policy.expected_modseq.map(ModSeq),
-                conditions: each(policy.conditions)?,
-            },
+            clock: policy
+                .is_clock_doubted
+                .map(|is_doubted| if is_doubted { ClockTrust::Doubted } else { ClockTrust::Trusted }),
+            guard: Guard { modseq: policy.expected_modseq.map(ModSeq), conditions: each(policy.conditions)? },
         })
     }
 }
@@ -83,10 +74,9 @@ impl From<&Condition> for proto::Condition {
     fn from(condition: &Condition) -> Self {
         use proto::condition::Kind;
         let kind = match condition {
-            Condition::Named(name, mailbox) => Kind::Named(proto::MailboxBinding {
-                name: name.as_str().to_owned(),
-                mailbox: mailbox.0,
-            }),
+            Condition::Named(name, mailbox) => {
+                Kind::Named(proto::MailboxBinding { name: name.as_str().to_owned(), mailbox: mailbox.0 })
+            }
             Condition::Childless(name) => Kind::Childless(name.as_str().to_owned()),
             Condition::Empty(mailbox) => Kind::Empty(mailbox.0),
             Condition::Annotation(entry, value) => Kind::Annotation(proto::ExpectedAnnotation {
@@ -122,11 +112,7 @@ impl From<&Lineage> for proto::Lineage {
             thread: field::bytes_of(&lineage.thread.0),
             own: lineage.own.map(|id| field::bytes_of(&id.0)),
             topic: lineage.topic.map(|id| field::bytes_of(&id.0)),
-            ancestors: lineage
-                .ancestors
-                .iter()
-                .map(|id| field::bytes_of(&id.0))
-                .collect(),
+            ancestors: lineage.ancestors.iter().map(|id| field::bytes_of(&id.0)).collect(),
         }
     }
 }
@@ -140,11 +126,7 @@ impl TryFrom<proto::Lineage> for Lineage {
             thread: field::thread_id(&wire.thread)?,
             own: wire.own.as_deref().map(field::thread_id).transpose()?,
             topic: wire.topic.as_deref().map(field::thread_id).transpose()?,
-            ancestors: wire
-                .ancestors
-                .iter()
-                .map(|id| field::thread_id(id))
-                .collect::<Result<_, _>>()?,
+            ancestors: wire.ancestors.iter().map(|id| field::thread_id(id)).collect::<Result<_, _>>()?,
         })
     }
 }

@@ -69,9 +69,7 @@ impl TryFrom<proto::MailboxChanges> for MailboxChanges {
             changed: states(changes.changed)?,
             vanished: match changes.vanished.ok_or(DecodeError::Unknown("vanished"))? {
                 Kind::Exactly(gone) => Vanished::Exactly(gone.try_into()?),
-                Kind::AllBut(present) => Vanished::AllBut {
-                    present: present.try_into()?,
-                },
+                Kind::AllBut(present) => Vanished::AllBut { present: present.try_into()? },
             },
         })
     }
@@ -79,9 +77,7 @@ impl TryFrom<proto::MailboxChanges> for MailboxChanges {
 
 impl From<&[FetchedMessage]> for proto::MessageAnswers {
     fn from(answers: &[FetchedMessage]) -> Self {
-        Self {
-            answers: all(answers),
-        }
+        Self { answers: all(answers) }
     }
 }
 

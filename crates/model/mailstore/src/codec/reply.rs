@@ -41,9 +41,9 @@ impl From<&Reply> for proto::Reply {
             }),
             Reply::Copied(copied) => Kind::Copied(copied.into()),
             Reply::Expunged(expunged) => Kind::Expunged(expunged.into()),
-            Reply::RecentClaimed { first } => Kind::RecentClaimed(proto::RecentClaimed {
-                first: first.map(Uid::get),
-            }),
+            Reply::RecentClaimed { first } => {
+                Kind::RecentClaimed(proto::RecentClaimed { first: first.map(Uid::get) })
+            }
             Reply::Restored(restored) => Kind::Restored(restored.into()),
             Reply::RowsRemoved { more } => Kind::RowsRemovedMore(*more),
             Reply::TransferBegun(begun) => Kind::TransferBegun(proto::TransferBegun {
@@ -66,9 +66,7 @@ impl TryFrom<proto::Reply> for Reply {
         use proto::reply::Kind;
         Ok(match reply.kind.ok_or(DecodeError::Unknown("reply"))? {
             Kind::Done(_) => Self::Done,
-            Kind::Created(mailbox) => Self::Created {
-                mailbox: MailboxId(mailbox),
-            },
+            Kind::Created(mailbox) => Self::Created { mailbox: MailboxId(mailbox) },
             Kind::Appended(appended) => Self::Appended(Appended {
                 mailbox: MailboxId(appended.mailbox),
                 uid_validity: uid_validity(appended.uid_validity)?,
@@ -86,9 +84,7 @@ impl TryFrom<proto::Reply> for Reply {
             }),
             Kind::Copied(copied) => Self::Copied(copied.try_into()?),
             Kind::Expunged(expunged) => Self::Expunged(expunged.try_into()?),
-            Kind::RecentClaimed(claimed) => Self::RecentClaimed {
-                first: optional_uid(claimed.first)?,
-            },
+            Kind::RecentClaimed(claimed) => Self::RecentClaimed { first: optional_uid(claimed.first)? },
             Kind::Restored(restored) => Self::Restored(restored.try_into()?),
             Kind::RowsRemovedMore(more) => Self::RowsRemoved { more },
             Kind::TransferBegun(begun) => Self::TransferBegun(TransferBegun {
@@ -228,16 +224,12 @@ pub(super) fn rejection_number(rejection: &Rejection) -> i32 {
 
 /// Decodes a rejection from its enum number.
 pub(super) fn rejection(number: i32) -> Result<Rejection, DecodeError> {
-    proto::Rejection::try_from(number)
-        .map_err(|_| DecodeError::Unknown("rejection"))?
-        .try_into()
+    proto::Rejection::try_from(number).map_err(|_| DecodeError::Unknown("rejection"))?.try_into()
 }
 
 impl From<&Rejection> for proto::RejectionMessage {
     fn from(rejection: &Rejection) -> Self {
-        Self {
-            rejection: rejection_number(rejection),
-        }
+        Self { rejection: rejection_number(rejection) }
     }
 }
 
@@ -277,11 +269,7 @@ impl From<&Event> for proto::Event {
     fn from(event: &Event) -> Self {
         use proto::event::Kind;
         let unit = proto::Unit {};
-        let of_no_account = |kind| Self {
-            account: bytes_of(&[]),
-            kind: Some(kind),
-            credentials_version: 0,
-        };
+        let of_no_account = |kind| Self { account: bytes_of(&[]), kind: Some(kind), credentials_version: 0 };
         let (account, kind) = match event {
             Event::SlotReleased { slot } => return of_no_account(Kind::SlotReleased(u32::from(slot.0))),
             Event::SlotOwned { slot } => return of_no_account(Kind::SlotOwned(u32::from(slot.0))),
@@ -289,33 +277,20 @@ impl From<&Event> for proto::Event {
             Event::OutgoingAdded { account } => (account, Kind::OutgoingAdded(unit)),
             Event::WebhookQueued { account } => (account, Kind::WebhookQueued(unit)),
             Event::ImapSieveEventQueued { account } => (account, Kind::OccasionNoted(unit)),
-            Event::MailboxChanged {
-                account,
-                mailbox,
-                modseq,
-            } => {
+            Event::MailboxChanged { account, mailbox, modseq } => {
                 let mailbox = mailbox.0;
                 let modseq = modseq.0;
-                (
-                    account,
-                    Kind::MailboxChanged(proto::MailboxChanged { mailbox, modseq }),
-                )
+                (account, Kind::MailboxChanged(proto::MailboxChanged { mailbox, modseq }))
             }
             Event::MailboxDeleted { account, mailbox } => (account, Kind::MailboxDeleted(mailbox.0)),
             Event::TreeChanged { account } => (account, Kind::TreeChanged(unit)),
             Event::AccountChanged { account, .. } => (account, Kind::AccountChanged(unit)),
         };
         let credentials_version = match event {
-            Event::AccountChanged {
-                credentials_version, ..
-            } => *credentials_version,
+            Event::AccountChanged { credentials_version, .. } => *credentials_version,
             _ => 0,
         };
-        Self {
-            account: bytes_of(&account.0),
-            kind: Some(kind),
-            credentials_version,
-        }
+        Self { account: bytes_of(&account.0), kind: Some(kind), credentials_version }
     }
 }
 
@@ -325,16 +300,10 @@ impl TryFrom<proto::Event> for Event {
     fn try_from(event: proto::Event) -> Result<Self, DecodeError> {
         use proto::event::Kind;
         let kind = event.kind.ok_or(DecodeError::Unknown("event"))?;
-        let slot = |slot| {
-            u16::try_from(slot)
-                .map(Slot)
-                .map_err(|_| DecodeError::Invalid("slot"))
-        };
+        let slot = |slot| u16::try_from(slot).map(Slot).map_err(|_| DecodeError::Invalid("slot"));
         let account = || account_id(&event.account);
         Ok(match kind {
-            Kind::SlotReleased(released) => Self::SlotReleased {
-                slot: slot(released)?,
-            },
+            Kind::SlotReleased(released) => Self::SlotReleased { slot: slot(released)? },
             Kind::SlotOwned(owned) => Self::SlotOwned { slot: slot(owned)? },
             Kind::TransferBegun(_) => Self::TransferBegun { account: account()? },
             Kind::OutgoingAdded(_) => Self::OutgoingAdded { account: account()? },
@@ -345,15 +314,13 @@ impl TryFrom<proto::Event> for Event {
                 mailbox: MailboxId(changed.mailbox),
                 modseq: ModSeq(changed.modseq),
             },
-            Kind::MailboxDeleted(mailbox) => Self::MailboxDeleted {
-                account: account()?,
-                mailbox: MailboxId(mailbox),
-            },
+            Kind::MailboxDeleted(mailbox) => {
+                Self::MailboxDeleted { account: account()?, mailbox: MailboxId(mailbox) }
+            }
             Kind::TreeChanged(_) => Self::TreeChanged { account: account()? },
-            Kind::AccountChanged(_) => Self::AccountChanged {
-                account: account()?,
-                credentials_version: event.credentials_version,
-            },
+            Kind::AccountChanged(_) => {
+                Self::AccountChanged { account: account()?, credentials_version: event.credentials_version }
+            }
         })
     }
 }
@@ -414,10 +381,9 @@ impl From<&StoreError> for proto::StoreError {
                 StoreError::Unauthorized => Kind::Unauthorized(unit),
                 StoreError::Unavailable(text) => Kind::Unavailable(text.to_string()),
                 StoreError::NotLeader { hint } => Kind::NotLeader(proto::NotLeader { hint: hint.clone() }),
-                StoreError::WrongGroup { epoch, group } => Kind::WrongGroup(proto::SlotReleased {
-                    epoch: *epoch,
-                    to: group.map(|group| group.0),
-                }),
+                StoreError::WrongGroup { epoch, group } => {
+                    Kind::WrongGroup(proto::SlotReleased { epoch: *epoch, to: group.map(|group| group.0) })
+                }
                 StoreError::Overloaded => Kind::Overloaded(unit),
                 StoreError::NoSpace => Kind::NoSpace(unit),
                 StoreError::OutcomeUnknown => Kind::OutcomeUnknown(unit),
@@ -442,16 +408,13 @@ impl TryFrom<proto::StoreError> for StoreError {
             Kind::Rejected(number) => Self::Rejected(rejection(number)?),
             Kind::Unauthorized(_) => Self::Unauthorized,
             Kind::Unavailable(text) => {
-                let named = NAMED_OUTAGES
-                    .into_iter()
-                    .find(|outage| outage.to_string() == text);
+                let named = NAMED_OUTAGES.into_iter().find(|outage| outage.to_string() == text);
                 Self::Unavailable(named.unwrap_or_else(|| Outage::Described(cause(&text))))
             }
             Kind::NotLeader(answer) => Self::NotLeader { hint: answer.hint },
-            Kind::WrongGroup(answer) => Self::WrongGroup {
-                epoch: answer.epoch,
-                group: answer.to.map(GroupId),
-            },
+            Kind::WrongGroup(answer) => {
+                Self::WrongGroup { epoch: answer.epoch, group: answer.to.map(GroupId) }
+            }
             Kind::Overloaded(_) => Self::Overloaded,
             Kind::NoSpace(_) => Self::NoSpace,
             Kind::OutcomeUnknown(_) => Self::OutcomeUnknown,

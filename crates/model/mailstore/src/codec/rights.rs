@@ -38,21 +38,13 @@ fn grantee(account: &[u8], text: &str) -> Result<Grantee, DecodeError> {
     if account == DOMAIN {
         return domain_name(text).map(Grantee::Domain);
     }
-    Ok(Grantee::Account {
-        account: account_id(account)?,
-        address: address(text)?,
-    })
+    Ok(Grantee::Account { account: account_id(account)?, address: address(text)? })
 }
 
 impl From<&Grant> for proto::Grant {
     fn from(grant: &Grant) -> Self {
         let (account, address) = named(&grant.to);
-        Self {
-            account,
-            address,
-            rights: bits(grant.rights),
-            denied: bits(grant.denied),
-        }
+        Self { account, address, rights: bits(grant.rights), denied: bits(grant.denied) }
     }
 }
 

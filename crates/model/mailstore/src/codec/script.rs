@@ -10,9 +10,7 @@ use crate::time::Timestamp;
 
 /// Decodes the name of a script.
 pub(super) fn script_name(text: &str) -> Result<ScriptName, DecodeError> {
-    ScriptName::parse(text)
-        .filter(|name| name.as_str() == text)
-        .ok_or(DecodeError::Invalid("script name"))
+    ScriptName::parse(text).filter(|name| name.as_str() == text).ok_or(DecodeError::Invalid("script name"))
 }
 
 impl From<&ScriptCommand> for proto::ScriptChange {
@@ -21,20 +19,15 @@ impl From<&ScriptCommand> for proto::ScriptChange {
         let text = |name: &ScriptName| name.as_str().to_owned();
         Self {
             kind: Some(match command {
-                ScriptCommand::Put {
-                    name,
-                    content,
-                    replace,
-                } => Kind::Put(proto::NewScript {
+                ScriptCommand::Put { name, content, replace } => Kind::Put(proto::NewScript {
                     name: text(name),
                     content: content.clone(),
                     replace: *replace,
                 }),
                 ScriptCommand::Delete { name } => Kind::Delete(text(name)),
-                ScriptCommand::Rename { from, to } => Kind::Rename(proto::ScriptRename {
-                    from: text(from),
-                    to: text(to),
-                }),
+                ScriptCommand::Rename { from, to } => {
+                    Kind::Rename(proto::ScriptRename { from: text(from), to: text(to) })
+                }
                 ScriptCommand::Activate(Some(name)) => Kind::Activate(text(name)),
                 ScriptCommand::Activate(None) => Kind::Deactivate(proto::Unit {}),
             }),
@@ -48,18 +41,13 @@ impl TryFrom<proto::ScriptChange> for ScriptCommand {
     fn try_from(change: proto::ScriptChange) -> Result<Self, DecodeError> {
         use proto::script_change::Kind;
         Ok(match change.kind.ok_or(DecodeError::Unknown("script command"))? {
-            Kind::Put(new) => Self::Put {
-                name: script_name(&new.name)?,
-                content: new.content,
-                replace: new.replace,
-            },
-            Kind::Delete(name) => Self::Delete {
-                name: script_name(&name)?,
-            },
-            Kind::Rename(rename) => Self::Rename {
-                from: script_name(&rename.from)?,
-                to: script_name(&rename.to)?,
-            },
+            Kind::Put(new) => {
+                Self::Put { name: script_name(&new.name)?, content: new.content, replace: new.replace }
+            }
+            Kind::Delete(name) => Self::Delete { name: script_name(&name)? },
+            Kind::Rename(rename) => {
+                Self::Rename { from: script_name(&rename.from)?, to: script_name(&rename.to)? }
+            }
             Kind::Activate(name) => Self::Activate(Some(script_name(&name)?)),
             Kind::Deactivate(_) => Self::Activate(None),
         })
@@ -68,11 +56,7 @@ impl TryFrom<proto::ScriptChange> for ScriptCommand {
 
 impl From<&TrackingRecord> for proto::Memory {
     fn from(tracking: &TrackingRecord) -> Self {
-        Self {
-            key: bytes_of(&tracking.key.0),
-            until: tracking.until.0,
-            was_known: tracking.was_known,
-        }
+        Self { key: bytes_of(&tracking.key.0), until: tracking.until.0, was_known: tracking.was_known }
     }
 }
 
@@ -97,10 +81,7 @@ impl From<&ScriptList> for proto::ScriptList {
             id: list.ids.get(name).copied(),
             is_withheld: list.withheld.contains(name),
         });
-        Self {
-            scripts: scripts.collect(),
-            active: list.active.as_ref().map(|name| name.as_str().to_owned()),
-        }
+        Self { scripts: scripts.collect(), active: list.active.as_ref().map(|name| name.as_str().to_owned()) }
     }
 }
 
@@ -117,9 +98,7 @@ impl TryFrom<proto::ScriptList> for ScriptList {
             .filter_map(|script| Some((ScriptName::parse(&script.name)?, script.id?)))
             .collect();
         let withheld = list.scripts.iter().filter(|script| script.is_withheld);
-        let withheld = withheld
-            .map(|script| script_name(&script.name))
-            .collect::<Result<_, _>>()?;
+        let withheld = withheld.map(|script| script_name(&script.name)).collect::<Result<_, _>>()?;
         let failed = list.scripts.into_iter().filter_map(|script| {
             let failure = ScriptFailure::from(script.failure?);
             Some(script_name(&script.name).map(|name| (name, failure)))
@@ -136,30 +115,19 @@ impl TryFrom<proto::ScriptList> for ScriptList {
 
 impl From<&ScriptFailure> for proto::ScriptFailure {
     fn from(failure: &ScriptFailure) -> Self {
-        Self {
-            time: failure.time.0,
-            line: failure.line,
-            cause: failure.cause.clone(),
-        }
+        Self { time: failure.time.0, line: failure.line, cause: failure.cause.clone() }
     }
 }
 
 impl From<proto::ScriptFailure> for ScriptFailure {
     fn from(failure: proto::ScriptFailure) -> Self {
-        Self {
-            time: Timestamp(failure.time),
-            line: failure.line,
-            cause: failure.cause,
-        }
+        Self { time: Timestamp(failure.time), line: failure.line, cause: failure.cause }
     }
 }
 
 impl From<&FailedScript> for proto::FailedScript {
     fn from(failed: &FailedScript) -> Self {
-        Self {
-            name: failed.name.as_str().to_owned(),
-            failure: Some((&failed.failure).into()),
-        }
+        Self { name: failed.name.as_str().to_owned(), failure: Some((&failed.failure).into()) }
     }
 }
 
@@ -167,9 +135,6 @@ impl TryFrom<proto::FailedScript> for FailedScript {
     type Error = DecodeError;
 
     fn try_from(failed: proto::FailedScript) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: script_name(&failed.name)?,
-            failure: required(failed.failure, "failure")?,
-        })
+        Ok(Self { name: script_name(&failed.name)?, failure: required(failed.failure, "failure")? })
     }
 }

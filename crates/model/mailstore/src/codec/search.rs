@@ -56,10 +56,7 @@ fn comparator(encoded: Option<i32>) -> Result<Comparator, DecodeError> {
 
 impl From<&SortCriterion> for proto::SortCriterion {
     fn from(criterion: &SortCriterion) -> Self {
-        Self {
-            key: proto::SortKey::from(criterion.key).into(),
-            reverse: criterion.reverse,
-        }
+        Self { key: proto::SortKey::from(criterion.key).into(), reverse: criterion.reverse }
     }
 }
 
@@ -67,10 +64,7 @@ impl TryFrom<proto::SortCriterion> for SortCriterion {
     type Error = DecodeError;
 
     fn try_from(criterion: proto::SortCriterion) -> Result<Self, DecodeError> {
-        Ok(Self {
-            key: criterion.key().try_into()?,
-            reverse: criterion.reverse,
-        })
+        Ok(Self { key: criterion.key().try_into()?, reverse: criterion.reverse })
     }
 }
 
@@ -130,11 +124,7 @@ impl TryFrom<proto::SearchResult> for SearchResult {
             uids: required(result.uids, "uids")?,
             highest_modseq: result.highest_modseq.map(ModSeq),
             order: result.order.into_iter().map(uid).collect::<Result<_, _>>()?,
-            relevancy: result
-                .relevancy
-                .into_iter()
-                .map(percent)
-                .collect::<Result<_, _>>()?,
+            relevancy: result.relevancy.into_iter().map(percent).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -189,10 +179,7 @@ impl TryFrom<proto::ThreadAlgorithm> for ThreadAlgorithm {
 impl From<&[ThreadMember]> for proto::Threads {
     fn from(members: &[ThreadMember]) -> Self {
         Self {
-            uids: members
-                .iter()
-                .map(|member| member.uid.map_or(0, Uid::get))
-                .collect(),
+            uids: members.iter().map(|member| member.uid.map_or(0, Uid::get)).collect(),
             depths: members.iter().map(|member| member.depth).collect(),
         }
     }
@@ -226,9 +213,9 @@ impl From<&SearchKey> for proto::SearchKey {
         let kind = match key {
             SearchKey::All => Kind::All(proto::Unit {}),
             SearchKey::And(keys) => Kind::And(proto::SearchKeys { keys: all(keys) }),
-            SearchKey::Or(keys) => Kind::Or(proto::SearchKeys {
-                keys: vec![(&keys.0).into(), (&keys.1).into()],
-            }),
+            SearchKey::Or(keys) => {
+                Kind::Or(proto::SearchKeys { keys: vec![(&keys.0).into(), (&keys.1).into()] })
+            }
             SearchKey::Not(key) => Kind::Not(Box::new((&**key).into())),
             SearchKey::Uids(uids) => Kind::Uids(uids.into()),
             SearchKey::Flag(flag) => Kind::Flag(u32::from(*flag as u8)),
@@ -242,24 +229,20 @@ impl From<&SearchKey> for proto::SearchKey {
                 comparison: proto::Comparison::from(*comparison).into(),
                 size: *size,
             }),
-            SearchKey::Younger { seconds, now } => Kind::Younger(proto::SearchYounger {
-                seconds: *seconds,
-                now: *now,
-            }),
-            SearchKey::Header { name, value } => Kind::Header(proto::SearchHeader {
-                name: name.clone(),
-                value: value.clone(),
-            }),
+            SearchKey::Younger { seconds, now } => {
+                Kind::Younger(proto::SearchYounger { seconds: *seconds, now: *now })
+            }
+            SearchKey::Header { name, value } => {
+                Kind::Header(proto::SearchHeader { name: name.clone(), value: value.clone() })
+            }
             SearchKey::Body(text) => Kind::Body(text.clone()),
             SearchKey::Text(text) => Kind::Text(text.clone()),
-            SearchKey::Fuzzy(place, text) => Kind::Fuzzy(proto::SearchFuzzy {
-                text: text.clone(),
-                place: Some(place.into()),
-            }),
-            SearchKey::Visible(place, text) => Kind::Visible(proto::SearchFuzzy {
-                text: text.clone(),
-                place: Some(place.into()),
-            }),
+            SearchKey::Fuzzy(place, text) => {
+                Kind::Fuzzy(proto::SearchFuzzy { text: text.clone(), place: Some(place.into()) })
+            }
+            SearchKey::Visible(place, text) => {
+                Kind::Visible(proto::SearchFuzzy { text: text.clone(), place: Some(place.into()) })
+            }
             SearchKey::ModSeq(modseq) => Kind::Modseq(modseq.0),
             SearchKey::EmailId(id) => Kind::EmailId(bytes_of(&id.0)),
             SearchKey::ThreadId(id) => Kind::ThreadId(bytes_of(&id.0)),
@@ -276,9 +259,8 @@ impl TryFrom<proto::SearchKey> for SearchKey {
             Kind::All(_) => Self::All,
             Kind::And(keys) => Self::And(each(keys.keys)?),
             Kind::Or(keys) => {
-                let keys: [SearchKey; 2] = each(keys.keys)?
-                    .try_into()
-                    .map_err(|_| DecodeError::Invalid("or"))?;
+                let keys: [SearchKey; 2] =
+                    each(keys.keys)?.try_into().map_err(|_| DecodeError::Invalid("or"))?;
                 Self::Or(Box::new(keys.into()))
             }
             Kind::Not(key) => Self::Not(Box::new((*key).try_into()?)),
@@ -287,24 +269,17 @@ impl TryFrom<proto::SearchKey> for SearchKey {
             Kind::Keyword(text) => Self::Keyword(Keyword::new(&text).ok_or(DecodeError::Invalid("keyword"))?),
             Kind::Date(date) => Self::Date(date.field().try_into()?, date.comparison().try_into()?, date.day),
             Kind::Size(size) => Self::Size(size.comparison().try_into()?, size.size),
-            Kind::Younger(younger) => Self::Younger {
-                seconds: younger.seconds,
-                now: younger.now,
-            },
-            Kind::Header(header) => Self::Header {
-                name: header.name,
-                value: header.value,
-            },
+            Kind::Younger(younger) => Self::Younger { seconds: younger.seconds, now: younger.now },
+            Kind::Header(header) => Self::Header { name: header.name, value: header.value },
             Kind::Body(text) => Self::Body(text),
             Kind::Text(text) => Self::Text(text),
             Kind::Fuzzy(fuzzy) => {
                 let place = fuzzy.place.ok_or(DecodeError::Missing("place"))?;
                 Self::Fuzzy(place.into(), fuzzy.text)
             }
-            Kind::Visible(visible) => Self::Visible(
-                visible.place.ok_or(DecodeError::Missing("place"))?.into(),
-                visible.text,
-            ),
+            Kind::Visible(visible) => {
+                Self::Visible(visible.place.ok_or(DecodeError::Missing("place"))?.into(), visible.text)
+            }
             Kind::Modseq(modseq) => Self::ModSeq(ModSeq(modseq)),
             Kind::EmailId(id) => Self::EmailId(email_id(&id)?),
             Kind::ThreadId(id) => Self::ThreadId(thread_id(&id)?),

@@ -249,10 +249,7 @@ impl From<LoginFailure> for FailureParts {
             token_fault: proto::AccessTokenFault::Unspecified,
             rule: proto::LoginRule::Unspecified,
         };
-        let limited = |failure, limit: LoginLimit| Self {
-            limit: limit.into(),
-            ..alone(failure)
-        };
+        let limited = |failure, limit: LoginLimit| Self { limit: limit.into(), ..alone(failure) };
         match failure {
             LoginFailure::Credentials => alone(Wire::Credentials),
             LoginFailure::Malformed => alone(Wire::Malformed),
@@ -260,10 +257,9 @@ impl From<LoginFailure> for FailureParts {
             LoginFailure::Limited(limit) => limited(Wire::Limited, limit),
             LoginFailure::TooManySessions(limit) => limited(Wire::TooManySessions, limit),
             LoginFailure::Cancelled => alone(Wire::Cancelled),
-            LoginFailure::AccessToken(fault) => Self {
-                token_fault: fault.into(),
-                ..alone(Wire::AccessToken)
-            },
+            LoginFailure::AccessToken(fault) => {
+                Self { token_fault: fault.into(), ..alone(Wire::AccessToken) }
+            }
             LoginFailure::Certificate => alone(Wire::Certificate),
             LoginFailure::Forbidden(rule) => {
                 let (rule, failure) = match rule {
@@ -271,10 +267,7 @@ impl From<LoginFailure> for FailureParts {
                     LoginRule::Network => (proto::LoginRule::Network, Wire::Credentials),
                     LoginRule::Backend => (proto::LoginRule::Backend, Wire::Unavailable),
                 };
-                Self {
-                    rule,
-                    ..alone(failure)
-                }
+                Self { rule, ..alone(failure) }
             }
             LoginFailure::Unavailable => alone(Wire::Unavailable),
         }
@@ -321,23 +314,16 @@ impl From<&SaslOutcome> for proto::SaslOutcome {
                 rule = parts.rule;
                 Kind::Failure(parts.failure.into())
             }
-            SaslOutcome::Handoff {
-                user,
-                handoff_token: pass,
-                additional,
-            } => Kind::Elsewhere(proto::SaslElsewhere {
-                user: user.as_str().to_owned(),
-                pass: pass.clone(),
-                additional: additional.clone(),
-            }),
+            SaslOutcome::Handoff { user, handoff_token: pass, additional } => {
+                Kind::Elsewhere(proto::SaslElsewhere {
+                    user: user.as_str().to_owned(),
+                    pass: pass.clone(),
+                    additional: additional.clone(),
+                })
+            }
             SaslOutcome::Passthrough(server) => Kind::AtHome(server.to_string()),
         };
-        Self {
-            kind: Some(kind),
-            limit: limit.into(),
-            token_fault: token_fault.into(),
-            rule: rule.into(),
-        }
+        Self { kind: Some(kind), limit: limit.into(), token_fault: token_fault.into(), rule: rule.into() }
     }
 }
 
@@ -358,10 +344,9 @@ impl TryFrom<proto::SaslOutcome> for SaslOutcome {
         };
         Ok(match outcome.kind.ok_or(UNKNOWN)? {
             Kind::Challenge(bytes) => Self::Challenge(bytes),
-            Kind::Success(success) => Self::Success {
-                login: required(success.login, "login")?,
-                additional: success.additional,
-            },
+            Kind::Success(success) => {
+                Self::Success { login: required(success.login, "login")?, additional: success.additional }
+            }
             Kind::Failure(number) => {
                 let failure = proto::LoginFailure::try_from(number).map_err(|_| UNKNOWN)?;
                 Self::Failure(failure_of(failure, limit, token_fault, rule)?)
@@ -452,9 +437,7 @@ impl TryFrom<proto::SessionInfo> for SessionInfo {
 
 impl From<&[SessionInfo]> for proto::SessionInfos {
     fn from(sessions: &[SessionInfo]) -> Self {
-        Self {
-            sessions: all(sessions),
-        }
+        Self { sessions: all(sessions) }
     }
 }
 

@@ -8,9 +8,7 @@ use crate::slots::{Amendment, CopiedRow, InstallRows, MoveId, SlotCommand, SlotS
 
 impl From<&SlotSet> for proto::SlotSet {
     fn from(slots: &SlotSet) -> Self {
-        Self {
-            slots: slots.iter().map(|slot| u32::from(slot.0)).collect(),
-        }
+        Self { slots: slots.iter().map(|slot| u32::from(slot.0)).collect() }
     }
 }
 
@@ -20,10 +18,7 @@ impl TryFrom<proto::SlotSet> for SlotSet {
     fn try_from(set: proto::SlotSet) -> Result<Self, DecodeError> {
         let slot = |slot: &u32| u16::try_from(*slot).map(Slot);
         let slots = set.slots.iter().map(slot).collect::<Result<SlotSet, _>>();
-        slots
-            .ok()
-            .filter(|slots| slots.len() == set.slots.len())
-            .ok_or(DecodeError::Invalid("slots"))
+        slots.ok().filter(|slots| slots.len() == set.slots.len()).ok_or(DecodeError::Invalid("slots"))
     }
 }
 
@@ -74,10 +69,7 @@ impl TryFrom<proto::SlotCommand> for SlotCommand {
 
 impl From<&Amendment> for proto::Amendment {
     fn from(amendment: &Amendment) -> Self {
-        Self {
-            base: amendment.base,
-            removed: amendment.removed.clone(),
-        }
+        Self { base: amendment.base, removed: amendment.removed.clone() }
     }
 }
 

@@ -16,35 +16,29 @@ use crate::undelete::SelfServicePolicy;
 impl From<&SupportCommand> for proto::SupportCommand {
     fn from(command: &SupportCommand) -> Self {
         let kind = match command.clone() {
-            SupportCommand::Secure {
-                credentials,
-                is_temporary,
-            } => Kind::Secure(proto::Secure {
-                credentials: credentials.map(|new| new.0),
-                is_temporary,
-            }),
+            SupportCommand::Secure { credentials, is_temporary } => {
+                Kind::Secure(proto::Secure { credentials: credentials.map(|new| new.0), is_temporary })
+            }
             SupportCommand::SetSendingLimit(Some(limit)) => Kind::SetSendingLimit(limit),
             SupportCommand::SetSendingLimit(None) => Kind::ClearSendingLimit(proto::Unit {}),
             SupportCommand::ReportSendingLimit => Kind::ReportSendingLimit(proto::Unit {}),
-            SupportCommand::SwitchProtocols {
-                switch,
-                is_by_customer,
-            } => Kind::SwitchProtocols(proto::ProtocolSwitch {
-                on: switch.on.bits().into(),
-                off: switch.off.bits().into(),
-                by_customer: is_by_customer,
-            }),
+            SupportCommand::SwitchProtocols { switch, is_by_customer } => {
+                Kind::SwitchProtocols(proto::ProtocolSwitch {
+                    on: switch.on.bits().into(),
+                    off: switch.off.bits().into(),
+                    by_customer: is_by_customer,
+                })
+            }
             SupportCommand::ReleaseQueue => Kind::ReleaseQueue(proto::Unit {}),
             SupportCommand::PruneHistory => Kind::PruneHistory(proto::Unit {}),
             SupportCommand::RestoreSecured(time) => Kind::RestoreSecured(time.0),
             SupportCommand::EndSessions => Kind::EndSessions(proto::Unit {}),
-            SupportCommand::RestoreAccess {
-                credentials_version,
-                access_changed,
-            } => Kind::RestoreAccess(proto::RestoreAccess {
-                credentials_version,
-                access_changed: access_changed.map(|time| time.0),
-            }),
+            SupportCommand::RestoreAccess { credentials_version, access_changed } => {
+                Kind::RestoreAccess(proto::RestoreAccess {
+                    credentials_version,
+                    access_changed: access_changed.map(|time| time.0),
+                })
+            }
         };
         Self { kind: Some(kind) }
     }
@@ -54,32 +48,27 @@ impl TryFrom<proto::SupportCommand> for SupportCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::SupportCommand) -> Result<Self, DecodeError> {
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("support command"))? {
-                Kind::Secure(secure) => Self::Secure {
-                    credentials: secure.credentials.map(Credentials),
-                    is_temporary: secure.is_temporary,
-                },
-                Kind::SetSendingLimit(limit) => Self::SetSendingLimit(Some(limit)),
-                Kind::ClearSendingLimit(_) => Self::SetSendingLimit(None),
-                Kind::ReportSendingLimit(_) => Self::ReportSendingLimit,
-                Kind::SwitchProtocols(switch) => Self::SwitchProtocols {
-                    switch: ProtocolSwitch {
-                        on: protocols(switch.on)?,
-                        off: protocols(switch.off)?,
-                    },
-                    is_by_customer: switch.by_customer,
-                },
-                Kind::ReleaseQueue(_) => Self::ReleaseQueue,
-                Kind::PruneHistory(_) => Self::PruneHistory,
-                Kind::RestoreSecured(time) => Self::RestoreSecured(Timestamp(time)),
-                Kind::EndSessions(_) => Self::EndSessions,
-                Kind::RestoreAccess(access) => Self::RestoreAccess {
-                    credentials_version: access.credentials_version,
-                    access_changed: access.access_changed.map(Timestamp),
-                },
+        Ok(match command.kind.ok_or(DecodeError::Unknown("support command"))? {
+            Kind::Secure(secure) => Self::Secure {
+                credentials: secure.credentials.map(Credentials),
+                is_temporary: secure.is_temporary,
             },
-        )
+            Kind::SetSendingLimit(limit) => Self::SetSendingLimit(Some(limit)),
+            Kind::ClearSendingLimit(_) => Self::SetSendingLimit(None),
+            Kind::ReportSendingLimit(_) => Self::ReportSendingLimit,
+            Kind::SwitchProtocols(switch) => Self::SwitchProtocols {
+                switch: ProtocolSwitch { on: protocols(switch.on)?, off: protocols(switch.off)? },
+                is_by_customer: switch.by_customer,
+            },
+            Kind::ReleaseQueue(_) => Self::ReleaseQueue,
+            Kind::PruneHistory(_) => Self::PruneHistory,
+            Kind::RestoreSecured(time) => Self::RestoreSecured(Timestamp(time)),
+            Kind::EndSessions(_) => Self::EndSessions,
+            Kind::RestoreAccess(access) => Self::RestoreAccess {
+                credentials_version: access.credentials_version,
+                access_changed: access.access_changed.map(Timestamp),
+            },
+        })
     }
 }
 

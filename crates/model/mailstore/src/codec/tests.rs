@@ -329,11 +329,7 @@ master: None,
 fn entry() -> Entry {
     Entry {
         subject: Subject::Account(AccountId([7; 16])),
-        request: Some(RequestId {
-            session: SessionId([1; 16]),
-            sequence: 3,
-            created: Timestamp(5),
-        }),
+        request: Some(RequestId { session: SessionId([1; 16]), sequence: 3, created: Timestamp(5) }),
         time: Timestamp(9),
         command: Command::Mailbox(MailboxCommand::Delete {
             name: MailboxName::parse("a/b").expect("a name"),
@@ -353,14 +349,8 @@ fn decoded_causes_are_printable_and_bounded() {
     let decoded = |cause: String| {
         decode_store_error(encode_store_error(&StoreError::Unavailable(cause.into()))).expect("a valid error")
     };
-    assert_eq!(
-        decoded("no\x1b leader\r\n".into()),
-        StoreError::unavailable("no leader")
-    );
-    assert_eq!(
-        decoded("x".repeat(9999)),
-        StoreError::Unavailable("x".repeat(512).into())
-    );
+    assert_eq!(decoded("no\x1b leader\r\n".into()), StoreError::unavailable("no leader"));
+    assert_eq!(decoded("x".repeat(9999)), StoreError::Unavailable("x".repeat(512).into()));
 }
 
 #[test]
@@ -374,10 +364,7 @@ fn an_entry_of_unknown_kind_or_format_is_an_error() {
     unknown.command = None;
     let mut bytes = unknown.encode_to_vec();
     bytes.extend([0x2a, 3, 0xa0, 0x38, 1]);
-    assert_eq!(
-        decode_entry(Bytes::from(bytes)),
-        Err(DecodeError::Unknown("command"))
-    );
+    assert_eq!(decode_entry(Bytes::from(bytes)), Err(DecodeError::Unknown("command")));
 }
 
 #[test]
@@ -387,27 +374,14 @@ fn huge_uid_range_is_rejected_cheaply() {
         uids: Some((&UidSet::range(crate::Uid::MIN, crate::Uid::MAX)).into()),
         ..proto::MessageStates::default()
     };
-    assert_eq!(
-        mailbox::states(Some(changes)),
-        Err(DecodeError::Invalid("message states"))
-    );
+    assert_eq!(mailbox::states(Some(changes)), Err(DecodeError::Invalid("message states")));
 }
 
 #[test]
 fn uid_sets_have_one_encoding() {
-    let set = |deltas: &[u32]| {
-        UidSet::try_from(proto::UidSet {
-            deltas: deltas.to_vec(),
-        })
-    };
+    let set = |deltas: &[u32]| UidSet::try_from(proto::UidSet { deltas: deltas.to_vec() });
     assert!(set(&[1, 0, 2, 0]).is_ok());
-    for wrong in [
-        &[0, 1][..],
-        &[1],
-        &[1, 0, 1, 0],
-        &[u32::MAX, 1],
-        &[5, 0, u32::MAX, 0],
-    ] {
+    for wrong in [&[0, 1][..], &[1], &[1, 0, 1, 0], &[u32::MAX, 1], &[5, 0, u32::MAX, 0]] {
         assert_eq!(set(wrong), Err(DecodeError::Invalid("uid set")), "{wrong:?}");
     }
 }
@@ -426,10 +400,7 @@ fn overly_nested_search_is_rejected() {
         order: Vec::new(),
         relevancy: false,
     });
-    assert!(matches!(
-        decode_search_program(bytes),
-        Err(DecodeError::Malformed(_))
-    ));
+    assert!(matches!(decode_search_program(bytes), Err(DecodeError::Malformed(_))));
 }
 
 /// Entries stay in logs as long as a group lags, and are sent between versions, so their encoding is fixed.
@@ -438,10 +409,7 @@ fn slot_move_entries_match_golden_bytes() {
     let step = SlotCommand {
         move_id: MoveId(300),
         slots: [Slot(1), Slot(200)].into_iter().collect(),
-        step: SlotStep::Release {
-            epoch: 9,
-            to: GroupId(4),
-        },
+        step: SlotStep::Release { epoch: 9, to: GroupId(4) },
     };
     let bytes = encode_command(&Command::Slots(step.clone()));
     let golden = b"\xb2\x04\x10\x08\xac\x02\x12\x05\x0a\x03\x01\xc8\x01\x32\x04\x08\x09\x10\x04";
@@ -464,14 +432,8 @@ fn slot_move_entries_match_golden_bytes() {
     let bytes = encode_command(&Command::Rows(RowsCommand::Install(piece.clone())));
     let golden = b"\xba\x04\x14\x08\x01\x10\x02\x18\x03\x20\x04\x28\x01\x32\x08\x0a\x01k\x12\x01v\x18\x01";
     assert_eq!(bytes.as_ref(), golden);
-    assert_eq!(
-        decode_command(&golden[..]),
-        Ok(Command::Rows(RowsCommand::Install(piece)))
-    );
-    assert_eq!(
-        encode_command(&Command::Rows(RowsCommand::Remove)).as_ref(),
-        b"\xc2\x04\x00"
-    );
+    assert_eq!(decode_command(&golden[..]), Ok(Command::Rows(RowsCommand::Install(piece))));
+    assert_eq!(encode_command(&Command::Rows(RowsCommand::Remove)).as_ref(), b"\xc2\x04\x00");
     assert_eq!(encode_subject(&Subject::Header).as_ref(), b"\x1a\x00");
 }
 
@@ -493,55 +455,28 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
     let limit = |text: &str| Kind::Limit(text.to_owned());
     let outage = |text: &str| Kind::Unavailable(text.to_owned());
     let cases: [(StoreError, Kind); 13] = [
-        (
-            crate::Outage::ReplicaBehind.into(),
-            outage("the replica is catching up"),
-        ),
-        (
-            crate::Outage::NewVoterBehind.into(),
-            outage("the new voter has not caught up yet"),
-        ),
-        (
-            crate::Outage::QuorumBehind.into(),
-            outage("no quorum of the voters has caught up yet"),
-        ),
-        (
-            crate::Outage::Unreachable.into(),
-            outage("the storage node cannot be reached"),
-        ),
-        (
-            crate::Outage::AccountMoving.into(),
-            outage("the account is being moved"),
-        ),
+        (crate::Outage::ReplicaBehind.into(), outage("the replica is catching up")),
+        (crate::Outage::NewVoterBehind.into(), outage("the new voter has not caught up yet")),
+        (crate::Outage::QuorumBehind.into(), outage("no quorum of the voters has caught up yet")),
+        (crate::Outage::Unreachable.into(), outage("the storage node cannot be reached")),
+        (crate::Outage::AccountMoving.into(), outage("the account is being moved")),
         (
             crate::Outage::AccountsAwaited.into(),
             outage("accounts have yet to return from the backup; see `facteur doctor`"),
         ),
-        (
-            crate::Outage::NoBackups.into(),
-            outage("`backup.place` names no place for backups"),
-        ),
+        (crate::Outage::NoBackups.into(), outage("`backup.place` names no place for backups")),
         (
             crate::Outage::NoSuchCluster.into(),
             outage("no cluster of that id has saved there; `facteur backup list` names those that have"),
         ),
-        (
-            UploadBudget.into(),
-            limit("the account has uploaded too much (`quota.upload_factor`)"),
-        ),
+        (UploadBudget.into(), limit("the account has uploaded too much (`quota.upload_factor`)")),
         (
             ScriptBudget.into(),
             limit("the account's scripts have used too much CPU time (`sieve.cpu_per_hour_max`)"),
         ),
         (SourceTimeout.into(), limit("identity source timed out")),
-        (
-            OtherOwner.into(),
-            limit("the account belongs to another user of the identity source"),
-        ),
-        (
-            StoreError::AmbiguousAddress("two".to_owned()),
-            Kind::Internal("ambiguous address: two".to_owned()),
-        ),
+        (OtherOwner.into(), limit("the account belongs to another user of the identity source")),
+        (StoreError::AmbiguousAddress("two".to_owned()), Kind::Internal("ambiguous address: two".to_owned())),
     ];
     for (error, kind) in cases {
         let sent = proto::StoreError { kind: Some(kind) };

@@ -13,32 +13,25 @@ impl From<&TrackedImport> for proto::TrackedImport {
     fn from(import: &TrackedImport) -> Self {
         let step = match &import.step {
             ImportStep::Open(mailbox) => Step::Open(mailbox.into()),
-            ImportStep::Messages { mailbox, messages } => Step::Messages(proto::ImportedMessages {
-                mailbox: mailbox.0,
-                messages: all(messages),
-            }),
-            ImportStep::Link { mailbox, uids } => Step::Link(proto::ImportLink {
-                mailbox: mailbox.0,
-                uids: encode_runs(uids),
-            }),
+            ImportStep::Messages { mailbox, messages } => {
+                Step::Messages(proto::ImportedMessages { mailbox: mailbox.0, messages: all(messages) })
+            }
+            ImportStep::Link { mailbox, uids } => {
+                Step::Link(proto::ImportLink { mailbox: mailbox.0, uids: encode_runs(uids) })
+            }
             ImportStep::Changes { mailbox, flags, gone } => Step::Changes(proto::ImportedChanges {
                 mailbox: mailbox.0,
                 flags: all(flags),
                 gone: Some(gone.into()),
             }),
-            ImportStep::Finish {
-                mailbox,
-                uid_next,
-                highest_modseq,
-            } => Step::Finish(proto::ImportFinish {
+            ImportStep::Finish { mailbox, uid_next, highest_modseq } => Step::Finish(proto::ImportFinish {
                 mailbox: mailbox.0,
                 uid_next: uid_next.map(Uid::get),
                 highest_modseq: highest_modseq.0,
             }),
-            ImportStep::Unlink { mailbox, uids } => Step::Unlink(proto::ImportUnlink {
-                mailbox: mailbox.0,
-                uids: Some(uids.into()),
-            }),
+            ImportStep::Unlink { mailbox, uids } => {
+                Step::Unlink(proto::ImportUnlink { mailbox: mailbox.0, uids: Some(uids.into()) })
+            }
             ImportStep::Retire { mailbox } => Step::Retire(mailbox.0),
         };
         Self {
@@ -81,9 +74,7 @@ impl TryFrom<proto::TrackedImport> for TrackedImport {
                 mailbox: MailboxId(unlink.mailbox),
                 uids: required(unlink.uids, "uids")?,
             },
-            Step::Retire(mailbox) => ImportStep::Retire {
-                mailbox: MailboxId(mailbox),
-            },
+            Step::Retire(mailbox) => ImportStep::Retire { mailbox: MailboxId(mailbox) },
         };
         let undelete = import.undelete.map(|undelete| {
             Ok::<_, DecodeError>(SelfServicePolicy {

@@ -23,11 +23,7 @@ pub fn leaves(kind: TransferKind) -> bool {
 
 /// Decodes the transfer kind from the `leaves` flag.
 pub fn kind(leaves: bool) -> TransferKind {
-    if leaves {
-        TransferKind::Move
-    } else {
-        TransferKind::Copy
-    }
+    if leaves { TransferKind::Move } else { TransferKind::Copy }
 }
 
 pub(super) fn transfer_kind(command: &TransferCommand) -> Kind {
@@ -51,23 +47,20 @@ pub(super) fn transfer_kind(command: &TransferCommand) -> Kind {
             number: transfer.number.0,
             reason: rejection_number(reason),
         }),
-        TransferCommand::Settle {
-            number,
-            outcome,
-            undelete,
-        } => Kind::SettleTransfer(proto::SettleTransfer {
-            number: number.0,
-            outcome: Some(outcome.into()),
-            undelete: undelete.as_ref().map(|policy| proto::KeepOriginals {
-                shown_in: policy.mailbox.as_ref().map(|mailbox| mailbox.as_str().to_owned()),
-                purge: policy.purge,
-            }),
-        }),
+        TransferCommand::Settle { number, outcome, undelete } => {
+            Kind::SettleTransfer(proto::SettleTransfer {
+                number: number.0,
+                outcome: Some(outcome.into()),
+                undelete: undelete.as_ref().map(|policy| proto::KeepOriginals {
+                    shown_in: policy.mailbox.as_ref().map(|mailbox| mailbox.as_str().to_owned()),
+                    purge: policy.purge,
+                }),
+            })
+        }
         TransferCommand::RecordSharing(notice) => Kind::NoteSharing(notice.into()),
-        TransferCommand::SharingAcknowledged { account, number } => Kind::SharingNoted(proto::SharingNoted {
-            to: bytes_of(&account.0),
-            number: number.0,
-        }),
+        TransferCommand::SharingAcknowledged { account, number } => {
+            Kind::SharingNoted(proto::SharingNoted { to: bytes_of(&account.0), number: number.0 })
+        }
         TransferCommand::RemoveGrantee(account) => Kind::ForgetGrantee(bytes_of(&account.0)),
     }
 }
@@ -126,10 +119,7 @@ impl TryFrom<proto::RefuseTransfer> for TransferCommand {
 }
 
 fn transfer_id(from: &[u8], number: u64) -> Result<TransferId, DecodeError> {
-    Ok(TransferId {
-        from: account_id(from)?,
-        number: TransferNumber(number),
-    })
+    Ok(TransferId { from: account_id(from)?, number: TransferNumber(number) })
 }
 
 impl TryFrom<proto::SettleTransfer> for TransferCommand {
@@ -138,10 +128,7 @@ impl TryFrom<proto::SettleTransfer> for TransferCommand {
     fn try_from(settle: proto::SettleTransfer) -> Result<Self, DecodeError> {
         let undelete = settle.undelete.map(|kept| {
             let mailbox = kept.shown_in.as_deref().map(super::field::name).transpose();
-            mailbox.map(|mailbox| crate::undelete::SelfServicePolicy {
-                mailbox,
-                purge: kept.purge,
-            })
+            mailbox.map(|mailbox| crate::undelete::SelfServicePolicy { mailbox, purge: kept.purge })
         });
         Ok(Self::Settle {
             undelete: undelete.transpose()?,
@@ -155,11 +142,7 @@ impl From<&TransferPayload> for proto::Parcel {
     fn from(payload: &TransferPayload) -> Self {
         Self {
             mailbox: payload.mailbox.as_str().to_owned(),
-            keywords: payload
-                .keywords
-                .iter()
-                .map(|word| word.as_str().to_owned())
-                .collect(),
+            keywords: payload.keywords.iter().map(|word| word.as_str().to_owned()).collect(),
             messages: all(&payload.messages),
             sender: payload.sender.map(|sender| bytes_of(&sender.0)),
             filing: payload.filing.map(|Filing { create }| proto::Filing { create }),
@@ -231,12 +214,10 @@ impl TryFrom<proto::TransferOutcome> for TransferOutcome {
 
     fn try_from(outcome: proto::TransferOutcome) -> Result<Self, DecodeError> {
         use proto::transfer_outcome::Kind;
-        Ok(
-            match outcome.kind.ok_or(DecodeError::Unknown("transfer outcome"))? {
-                Kind::Received(copied) => Ok(copied.try_into()?),
-                Kind::Refused(number) => Err(rejection(number)?),
-            },
-        )
+        Ok(match outcome.kind.ok_or(DecodeError::Unknown("transfer outcome"))? {
+            Kind::Received(copied) => Ok(copied.try_into()?),
+            Kind::Refused(number) => Err(rejection(number)?),
+        })
     }
 }
 

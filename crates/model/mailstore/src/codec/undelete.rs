@@ -17,10 +17,7 @@ impl From<&UndeleteCommand> for proto::DeletedChange {
     fn from(command: &UndeleteCommand) -> Self {
         use proto::deleted_change::Kind;
         let kind = match command {
-            UndeleteCommand::Keep {
-                deletion,
-                self_service,
-            } => Kind::Keep(proto::KeepDeletion {
+            UndeleteCommand::Keep { deletion, self_service } => Kind::Keep(proto::KeepDeletion {
                 deletion: Some(deletion.into()),
                 shown_in: self_service.mailbox.as_ref().map(text),
                 purge: self_service.purge,
@@ -29,21 +26,16 @@ impl From<&UndeleteCommand> for proto::DeletedChange {
                 messages: Some(messages.into()),
                 mailboxes: mailboxes.iter().map(|mailbox| mailbox.0).collect(),
             }),
-            UndeleteCommand::Expire {
-                deleted_before,
-                mailbox,
-            } => Kind::Expire(proto::ExpireDeleted {
+            UndeleteCommand::Expire { deleted_before, mailbox } => Kind::Expire(proto::ExpireDeleted {
                 deleted_before: deleted_before.0,
                 shown_in: mailbox.as_ref().map(text),
             }),
             UndeleteCommand::Remove(remove) => Kind::Remove(remove.as_ref().into()),
             UndeleteCommand::Undo(id) => Kind::Undo(id.clone()),
             UndeleteCommand::Purge => Kind::Purge(proto::Unit {}),
-            UndeleteCommand::Redate { wrong, to } => Kind::Redate(proto::RedateDeleted {
-                first: wrong.start().0,
-                last: wrong.end().0,
-                to: to.0,
-            }),
+            UndeleteCommand::Redate { wrong, to } => {
+                Kind::Redate(proto::RedateDeleted { first: wrong.start().0, last: wrong.end().0, to: to.0 })
+            }
         };
         Self { kind: Some(kind) }
     }
@@ -100,10 +92,9 @@ impl TryFrom<proto::keep_deletion::Deletion> for Deletion {
     fn try_from(deletion: proto::keep_deletion::Deletion) -> Result<Self, DecodeError> {
         use proto::keep_deletion::Deletion as Kind;
         Ok(match deletion {
-            Kind::Messages(expunge) => Self::Messages {
-                mailbox: MailboxId(expunge.mailbox),
-                uids: optional(expunge.uids)?,
-            },
+            Kind::Messages(expunge) => {
+                Self::Messages { mailbox: MailboxId(expunge.mailbox), uids: optional(expunge.uids)? }
+            }
             Kind::Mailbox(text) => Self::Mailbox(name(&text)?),
         })
     }
@@ -111,10 +102,7 @@ impl TryFrom<proto::keep_deletion::Deletion> for Deletion {
 
 impl From<&Restored> for proto::Restored {
     fn from(restored: &Restored) -> Self {
-        Self {
-            messages: restored.messages,
-            mailboxes: restored.mailboxes.iter().map(text).collect(),
-        }
+        Self { messages: restored.messages, mailboxes: restored.mailboxes.iter().map(text).collect() }
     }
 }
 

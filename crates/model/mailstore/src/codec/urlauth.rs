@@ -22,10 +22,7 @@ impl From<&AccessKeyChange> for proto::AccessKeyChange {
 }
 
 fn new_key(mailbox: &MailboxName, key: &AccessKey) -> proto::NewAccessKey {
-    proto::NewAccessKey {
-        mailbox: mailbox.as_str().to_owned(),
-        key: bytes_of(&key.0),
-    }
+    proto::NewAccessKey { mailbox: mailbox.as_str().to_owned(), key: bytes_of(&key.0) }
 }
 
 impl TryFrom<proto::AccessKeyChange> for AccessKeyChange {
@@ -37,19 +34,17 @@ impl TryFrom<proto::AccessKeyChange> for AccessKeyChange {
             let key = fixed(&new.key, "access key").map(AccessKey)?;
             Ok::<_, DecodeError>((name(&new.mailbox)?, key))
         };
-        Ok(
-            match change.kind.ok_or(DecodeError::Unknown("access key change"))? {
-                Kind::Provide(new) => {
-                    let (mailbox, key) = parts(&new)?;
-                    Self::Ensure { mailbox, key }
-                }
-                Kind::Replace(new) => {
-                    let (mailbox, key) = parts(&new)?;
-                    Self::Replace { mailbox, key }
-                }
-                Kind::RemoveAll(_) => Self::RemoveAll,
-            },
-        )
+        Ok(match change.kind.ok_or(DecodeError::Unknown("access key change"))? {
+            Kind::Provide(new) => {
+                let (mailbox, key) = parts(&new)?;
+                Self::Ensure { mailbox, key }
+            }
+            Kind::Replace(new) => {
+                let (mailbox, key) = parts(&new)?;
+                Self::Replace { mailbox, key }
+            }
+            Kind::RemoveAll(_) => Self::RemoveAll,
+        })
     }
 }
 

@@ -63,12 +63,10 @@ impl TryFrom<proto::SearchChange> for SearchChange {
 
     fn try_from(change: proto::SearchChange) -> Result<Self, DecodeError> {
         use proto::search_change::Kind;
-        Ok(
-            match change.kind.ok_or(DecodeError::Unknown("saved search change"))? {
-                Kind::Show(search) => Self::Show(search.try_into()?),
-                Kind::Remove(_) => Self::Remove,
-            },
-        )
+        Ok(match change.kind.ok_or(DecodeError::Unknown("saved search change"))? {
+            Kind::Show(search) => Self::Show(search.try_into()?),
+            Kind::Remove(_) => Self::Remove,
+        })
     }
 }
 
@@ -94,11 +92,7 @@ impl TryFrom<proto::Gathered> for RefreshResult {
             mailbox: MailboxId(refresh_result.mailbox),
             last: ModSeq(refresh_result.last),
             until: ModSeq(refresh_result.until),
-            kind: if refresh_result.opening {
-                RefreshKind::Opening
-            } else {
-                RefreshKind::Polling
-            },
+            kind: if refresh_result.opening { RefreshKind::Opening } else { RefreshKind::Polling },
             sources: refresh_result.sources.into_iter().map(MailboxId).collect(),
             found: each(refresh_result.found)?,
             parser_version: refresh_result.parser_version,

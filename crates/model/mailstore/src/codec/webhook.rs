@@ -25,13 +25,11 @@ impl TryFrom<proto::WebhookCommand> for WebhookCommand {
     type Error = DecodeError;
 
     fn try_from(command: proto::WebhookCommand) -> Result<Self, DecodeError> {
-        Ok(
-            match command.kind.ok_or(DecodeError::Unknown("webhook command"))? {
-                Kind::Acknowledge(number) => Self::Acknowledge(EventNumber(number)),
-                Kind::Expire(time) => Self::Expire(Timestamp(time)),
-                Kind::ReportRefusal(_) => Self::ReportRefusal,
-            },
-        )
+        Ok(match command.kind.ok_or(DecodeError::Unknown("webhook command"))? {
+            Kind::Acknowledge(number) => Self::Acknowledge(EventNumber(number)),
+            Kind::Expire(time) => Self::Expire(Timestamp(time)),
+            Kind::ReportRefusal(_) => Self::ReportRefusal,
+        })
     }
 }
 
@@ -94,11 +92,7 @@ impl From<&EventQueue> for proto::WebhookQueue {
 impl From<proto::WebhookQueue> for EventQueue {
     fn from(queue: proto::WebhookQueue) -> Self {
         let lost = |count, through, time| {
-            (count > 0).then_some(LostEvents {
-                count,
-                through: EventNumber(through),
-                time: Timestamp(time),
-            })
+            (count > 0).then_some(LostEvents { count, through: EventNumber(through), time: Timestamp(time) })
         };
         Self {
             newest: EventNumber(queue.newest),

@@ -26,9 +26,7 @@ impl Command {
             Self::Message(command) => command.new_blobs().collect(),
             Self::Emails(command) => {
                 let created = command.edits.create.iter().map(|new| new.message.blob);
-                created
-                    .chain(command.outgoing.iter().flat_map(OutgoingMail::blobs))
-                    .collect()
+                created.chain(command.outgoing.iter().flat_map(OutgoingMail::blobs)).collect()
             }
             Self::Import(command) => command.new_blobs().collect(),
             Self::Outgoing(command) => command.new_blobs().collect(),
@@ -68,10 +66,7 @@ impl Command {
         match command {
             AccountCommand::Pack(PackCommand::Commit(commit)) => {
                 let summaries = commit.contents.bodies.first().map(|_| commit.contents.summaries);
-                summaries
-                    .into_iter()
-                    .chain(commit.returned.iter().copied())
-                    .collect()
+                summaries.into_iter().chain(commit.returned.iter().copied()).collect()
             }
             AccountCommand::Pack(PackCommand::Return(blobs)) => blobs.clone(),
             AccountCommand::Pack(
@@ -122,14 +117,8 @@ impl Command {
             Self::Message(MessageCommand::Deliver(delivery)) => of_delivery(delivery),
             Self::Import(
                 ImportCommand::Messages { messages, .. }
-                | ImportCommand::Tracked(TrackedImport {
-                    step: ImportStep::Messages { messages, .. },
-                    ..
-                }),
-            ) => messages
-                .iter_mut()
-                .map(|imported| &mut imported.message.blob)
-                .collect(),
+                | ImportCommand::Tracked(TrackedImport { step: ImportStep::Messages { messages, .. }, .. }),
+            ) => messages.iter_mut().map(|imported| &mut imported.message.blob).collect(),
             Self::Emails(command) => of_edits(command),
             Self::Outgoing(command) => of_outgoing(command),
             Self::ImapSieveEvent(ImapSieveCommand::ScriptDecision(review)) => {
@@ -190,17 +179,12 @@ fn of_delivery(delivery: &mut NewDelivery) -> Vec<&mut BlobId> {
     let copies = delivery.copies.iter_mut().map(|copy| &mut copy.message.blob);
     let shared = delivery.shared_copies.iter_mut();
     let shared = shared.flat_map(|shared| [Some(&mut shared.copy.message.blob), shared.fallback.blob_mut()]);
-    copies
-        .chain(delivery.outgoing.iter_mut().flat_map(of_mail))
-        .chain(shared.flatten())
-        .collect()
+    copies.chain(delivery.outgoing.iter_mut().flat_map(of_mail)).chain(shared.flatten()).collect()
 }
 
 fn of_edits(command: &mut EditCommand) -> Vec<&mut BlobId> {
     let created = command.edits.create.iter_mut().map(|new| &mut new.message.blob);
-    created
-        .chain(command.outgoing.iter_mut().flat_map(of_mail))
-        .collect()
+    created.chain(command.outgoing.iter_mut().flat_map(of_mail)).collect()
 }
 
 fn of_outgoing(command: &mut OutgoingCommand) -> Vec<&mut BlobId> {

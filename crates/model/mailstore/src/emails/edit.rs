@@ -31,11 +31,7 @@ pub struct SetPatch<T> {
 
 impl<T> Default for SetPatch<T> {
     fn default() -> Self {
-        Self {
-            replaces: false,
-            added: BTreeSet::new(),
-            removed: BTreeSet::new(),
-        }
+        Self { replaces: false, added: BTreeSet::new(), removed: BTreeSet::new() }
     }
 }
 
@@ -107,17 +103,13 @@ impl Edits {
         let filed = fitting.count();
         let creations = filed.min(self.create.len());
         let create = self.create.drain(..creations).collect();
-        let update = (creations..filed)
-            .map_while(|_| self.update.pop_first())
-            .collect();
+        let update = (creations..filed).map_while(|_| self.update.pop_first()).collect();
         let is_next = self.create.is_empty() && self.update.is_empty();
         let destructions = if is_next { EDITED_EMAILS_MAX - filed } else { 0 };
         Self {
             create,
             update,
-            destroy: (0..destructions)
-                .map_while(|_| self.destroy.pop_first())
-                .collect(),
+            destroy: (0..destructions).map_while(|_| self.destroy.pop_first()).collect(),
             keeps_drafts: self.keeps_drafts,
         }
     }
@@ -130,14 +122,9 @@ impl Edits {
 
     /// Returns what is done to which Email.
     pub fn operations(&self) -> impl Iterator<Item = (Operation, EmailId)> {
-        let created = self
-            .create
-            .iter()
-            .map(|new| (Operation::Create, new.message.email_id));
+        let created = self.create.iter().map(|new| (Operation::Create, new.message.email_id));
         let updated = self.update.keys().map(|id| (Operation::Update, *id));
-        created
-            .chain(updated)
-            .chain(self.destroy.iter().map(|id| (Operation::Destroy, *id)))
+        created.chain(updated).chain(self.destroy.iter().map(|id| (Operation::Destroy, *id)))
     }
 
     /// Returns the existing Emails that they concern.
@@ -273,21 +260,11 @@ impl Relocation {
             }
             Self::Moved(mailbox, target, moved) => {
                 let uids = moved.source.clone();
-                (
-                    MessageCommand::Move {
-                        mailbox,
-                        uids,
-                        target,
-                    },
-                    Reply::Copied(moved),
-                )
+                (MessageCommand::Move { mailbox, uids, target }, Reply::Copied(moved))
             }
             Self::Expunged(mailbox, expunged) => {
                 let uids = Some(expunged.uids.clone());
-                (
-                    MessageCommand::Expunge { mailbox, uids },
-                    Reply::Expunged(expunged),
-                )
+                (MessageCommand::Expunge { mailbox, uids }, Reply::Expunged(expunged))
             }
         };
         (Command::Message(command), reply)
@@ -306,10 +283,9 @@ mod tests {
 
     #[test]
     fn entries_keep_the_order_of_edits_and_the_limits() {
-        for (labels, expected) in [
-            (1, &[(1_000, 0), (200, 800), (0, 700)][..]),
-            (10, &[(400, 0), (400, 0), (400, 600), (0, 900)]),
-        ] {
+        for (labels, expected) in
+            [(1, &[(1_000, 0), (200, 800), (0, 700)][..]), (10, &[(400, 0), (400, 0), (400, 600), (0, 900)])]
+        {
             let mut patch = Patch::default();
             patch.mailboxes.added = (0..labels).map(MailboxId).collect();
             let mut edits = Edits {

@@ -72,12 +72,8 @@ pub struct Change {
 impl Change {
     /// The length of its encoding.
     pub const BYTES: usize = 13;
-    const KINDS: [ChangeKind; 4] = [
-        ChangeKind::Created,
-        ChangeKind::Updated,
-        ChangeKind::Counted,
-        ChangeKind::Destroyed,
-    ];
+    const KINDS: [ChangeKind; 4] =
+        [ChangeKind::Created, ChangeKind::Updated, ChangeKind::Counted, ChangeKind::Destroyed];
 
     /// Returns its encoding in entries and rows.
     #[must_use]

@@ -103,11 +103,7 @@ impl UidRun {
                 {
                     run.count += 1;
                 }
-                _ => runs.push(Self {
-                    source,
-                    local,
-                    count: 1,
-                }),
+                _ => runs.push(Self { source, local, count: 1 }),
             }
         }
         runs
@@ -206,12 +202,7 @@ impl<M> TrackedImport<M> {
     /// Returns a step that is not forced.
     #[must_use]
     pub fn new(origin: ImportOrigin, step: ImportStep<M>) -> Self {
-        Self {
-            origin,
-            step,
-            force: false,
-            undelete: None,
-        }
+        Self { origin, step, force: false, undelete: None }
     }
 
     /// Separates messages from the other steps, which do not depend on the type of a message.
@@ -224,24 +215,13 @@ impl<M> TrackedImport<M> {
             ImportStep::Open(mailbox) => ImportStep::Open(mailbox),
             ImportStep::Link { mailbox, uids } => ImportStep::Link { mailbox, uids },
             ImportStep::Changes { mailbox, flags, gone } => ImportStep::Changes { mailbox, flags, gone },
-            ImportStep::Finish {
-                mailbox,
-                uid_next,
-                highest_modseq,
-            } => ImportStep::Finish {
-                mailbox,
-                uid_next,
-                highest_modseq,
-            },
+            ImportStep::Finish { mailbox, uid_next, highest_modseq } => {
+                ImportStep::Finish { mailbox, uid_next, highest_modseq }
+            }
             ImportStep::Unlink { mailbox, uids } => ImportStep::Unlink { mailbox, uids },
             ImportStep::Retire { mailbox } => ImportStep::Retire { mailbox },
         };
-        Ok(TrackedImport {
-            origin: self.origin,
-            step,
-            force: self.force,
-            undelete: self.undelete,
-        })
+        Ok(TrackedImport { origin: self.origin, step, force: self.force, undelete: self.undelete })
     }
 }
 

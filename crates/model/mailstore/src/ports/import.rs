@@ -153,10 +153,7 @@ mod tests {
         let message = |size: &usize| MessageWithContent {
             content: vec![b'x'; *size].into(),
             flags: NamedFlags::default(),
-            internal_date: InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
             saved: None,
             uid: None,
             uidl: None,

@@ -70,10 +70,7 @@ impl OffloadProgress {
         self.repaired += other.repaired;
         self.orphans += other.orphans;
         self.finished.extend(&other.finished);
-        other
-            .failures
-            .iter()
-            .for_each(|failure| self.fail(failure.clone()));
+        other.failures.iter().for_each(|failure| self.fail(failure.clone()));
         self
     }
 }

@@ -220,8 +220,6 @@ pub trait Authentication: Send + Sync {
     /// If the storage is unreachable.
     async fn account_at(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         let _ = address;
-        Err(StoreError::unavailable(
-            "this storage implementation does not support other accounts",
-        ))
+        Err(StoreError::unavailable("this storage implementation does not support other accounts"))
     }
 }

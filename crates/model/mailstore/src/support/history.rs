@@ -43,10 +43,7 @@ impl HistoryKind {
         let all = || (1..).map_while(|number: i32| Self::try_from(number).ok());
         let wanted = text.trim().to_ascii_lowercase().replace('-', "_");
         all().find(|kind| kind.label() == wanted).ok_or_else(|| {
-            format!(
-                "expected one of {}",
-                all().map(Self::label).collect::<Vec<_>>().join(", ")
-            )
+            format!("expected one of {}", all().map(Self::label).collect::<Vec<_>>().join(", "))
         })
     }
 
@@ -93,22 +90,13 @@ impl HistoryKind {
 /// Returns the start of a text, without control characters.
 #[must_use]
 pub fn clipped(text: &str) -> String {
-    let start = text
-        .char_indices()
-        .take_while(|(at, character)| at + character.len_utf8() <= TEXT_BYTES_MAX);
-    start
-        .map(|(_, character)| character)
-        .filter(|character| !character.is_control())
-        .collect()
+    let start = text.char_indices().take_while(|(at, character)| at + character.len_utf8() <= TEXT_BYTES_MAX);
+    start.map(|(_, character)| character).filter(|character| !character.is_control()).collect()
 }
 
 impl From<HistoryKind> for HistoryItem {
     fn from(kind: HistoryKind) -> Self {
-        Self {
-            kind: kind.into(),
-            count: 1,
-            ..Self::default()
-        }
+        Self { kind: kind.into(), count: 1, ..Self::default() }
     }
 }
 
@@ -116,10 +104,7 @@ impl HistoryItem {
     /// Returns it with a detail.
     #[must_use]
     pub fn with_detail(self, detail: &str) -> Self {
-        Self {
-            detail: clipped(detail),
-            ..self
-        }
+        Self { detail: clipped(detail), ..self }
     }
 
     /// Returns the UIDs that it names, which may be fewer than its count.
@@ -141,12 +126,7 @@ impl HistoryItem {
     /// Returns what identifies the actor's device at any address.
     fn device(&self) -> Option<(&str, &str, &str, Option<u32>)> {
         let actor = self.actor.as_ref()?;
-        Some((
-            &actor.name,
-            &actor.protocol,
-            &actor.program,
-            actor.app_password_number,
-        ))
+        Some((&actor.name, &actor.protocol, &actor.program, actor.app_password_number))
     }
 
     /// Returns the first two numbers of the client's address, which stand for its provider.
@@ -158,22 +138,14 @@ impl HistoryItem {
     /// Names the first of these UIDs.
     pub fn set_uids(&mut self, uids: &UidSet) {
         let ranges = uids.ranges().take(UID_RANGES_MAX);
-        self.uid_ranges = ranges
-            .flat_map(|(first, last)| [first.get(), last.get()])
-            .collect();
+        self.uid_ranges = ranges.flat_map(|(first, last)| [first.get(), last.get()]).collect();
     }
 
     /// Returns whether both tell of the same thing by the same actor.
     #[must_use]
     pub fn is_like(&self, other: &Self) -> bool {
         fn device(actor: &Actor) -> impl PartialEq {
-            (
-                actor.party,
-                &actor.name,
-                &actor.protocol,
-                &actor.address,
-                actor.app_password_number,
-            )
+            (actor.party, &actor.name, &actor.protocol, &actor.address, actor.app_password_number)
         }
         fn subject(item: &HistoryItem) -> impl PartialEq {
             let actor = item.actor.as_ref();
@@ -188,14 +160,7 @@ impl HistoryItem {
                 &item.recipient,
                 &item.detail,
             ];
-            (
-                item.kind,
-                item.mailbox_id,
-                item.line,
-                actor.map(device),
-                program,
-                texts,
-            )
+            (item.kind, item.mailbox_id, item.line, actor.map(device), program, texts)
         }
         subject(self) == subject(other)
     }
@@ -259,12 +224,7 @@ impl Tallies {
 
     /// Returns the position of the item to drop, if there are too many of a kind.
     fn surplus(&self, kind: HistoryKind, capacity: usize, eviction: TallyEviction) -> Option<usize> {
-        let of_kind = |kind| {
-            self.items
-                .iter()
-                .enumerate()
-                .filter(move |(_, item)| item.kind() == kind)
-        };
+        let of_kind = |kind| self.items.iter().enumerate().filter(move |(_, item)| item.kind() == kind);
         let (oldest, _) = of_kind(kind).nth(capacity)?;
         if eviction == TallyEviction::Common && kind == HistoryKind::Login {
             return commonest(of_kind(kind));
@@ -287,9 +247,8 @@ impl Tallies {
 ///
 /// This runs for each login from a new address, so it sorts them instead of comparing each with all others.
 fn commonest<'a>(logins: impl Iterator<Item = (usize, &'a HistoryItem)>) -> Option<usize> {
-    let mut logins: Vec<_> = logins
-        .map(|(position, item)| (item.device(), item.network(), position))
-        .collect();
+    let mut logins: Vec<_> =
+        logins.map(|(position, item)| (item.device(), item.network(), position)).collect();
     logins.sort_unstable();
     let mut commonest = None;
     for of_device in logins.chunk_by(|(one, ..), (other, ..)| one == other) {
@@ -309,11 +268,7 @@ mod tests {
     fn roaming_device_displaces_only_its_own_logins() {
         let login = |until: u64, address: String, program: &str| HistoryItem {
             until,
-            actor: Some(Actor {
-                address,
-                program: program.to_owned(),
-                ..Actor::default()
-            }),
+            actor: Some(Actor { address, program: program.to_owned(), ..Actor::default() }),
             ..HistoryKind::Login.into()
         };
         // The thief has another program in the phone's network, or the same one in another network.
@@ -336,10 +291,7 @@ mod tests {
     fn guesses_do_not_hide_the_failure_of_a_known_device() {
         let item = |kind: HistoryKind, client: u64| HistoryItem {
             until: client,
-            actor: Some(Actor {
-                address: format!("192.0.2.{client}"),
-                ..Actor::default()
-            }),
+            actor: Some(Actor { address: format!("192.0.2.{client}"), ..Actor::default() }),
             ..kind.into()
         };
         for (eviction, stays) in [(TallyEviction::Oldest, false), (TallyEviction::Strangers, true)] {

@@ -122,9 +122,7 @@ impl RemovalRequest {
             check_removal_id(&self.id)?;
         }
         let selection = self.selection.clone().unwrap_or_default();
-        let mut texts = [&selection.message_id, &selection.sender, &selection.subject]
-            .into_iter()
-            .flatten();
+        let mut texts = [&selection.message_id, &selection.sender, &selection.subject].into_iter().flatten();
         let is_telling = |character: char| !character.is_whitespace() && !character.is_ascii_punctuation();
         let mailbox = selection.mailbox.as_deref();
         let is_unknown = |name: &str| {
@@ -136,11 +134,7 @@ impl RemovalRequest {
             Err("a selection can name at most 500 exact senders")
         } else if mailbox.is_some_and(is_unknown) {
             Err("the mailbox is neither a valid name nor a special use such as \\Junk")
-        } else if selection
-            .since
-            .zip(selection.before)
-            .is_some_and(|(since, before)| before <= since)
-        {
+        } else if selection.since.zip(selection.before).is_some_and(|(since, before)| before <= since) {
             Err("the end of the period is not after its start")
         } else if selection.is_duplicate && selection.since.is_some() {
             Err("duplicates cannot be selected by a start time, since their originals may be older")
@@ -223,15 +217,9 @@ impl MailSelection {
         };
         let roots: Vec<_> = mailboxes.iter().filter(is_root).collect();
         let is_skipped = |mailbox: &&Mailbox| {
-            roots
-                .iter()
-                .any(|root| mailbox.id == root.id || mailbox.name.is_below(&root.name))
+            roots.iter().any(|root| mailbox.id == root.id || mailbox.name.is_below(&root.name))
         };
-        mailboxes
-            .iter()
-            .filter(is_skipped)
-            .map(|mailbox| mailbox.id)
-            .collect()
+        mailboxes.iter().filter(is_skipped).map(|mailbox| mailbox.id).collect()
     }
 
     /// Returns whether it names a mailbox, or all.

@@ -64,10 +64,7 @@ impl Compiler<'_> {
                 return Err(Diagnostic::new(at, message));
             }
             "require" => {
-                return Err(Diagnostic::new(
-                    at,
-                    "\"require\" must come before all other commands.",
-                ));
+                return Err(Diagnostic::new(at, "\"require\" must come before all other commands."));
             }
             "keep" => self.keep(node)?,
             "stop" => self.without_arguments(node, Action::Stop)?,
@@ -137,17 +134,12 @@ impl Compiler<'_> {
 
     pub(super) fn mailbox(&mut self, arguments: &Arguments<'_>, name: Text) -> Result<Mailbox, Diagnostic> {
         if name.constant().is_some_and(<[u8]>::is_empty) {
-            return Err(Diagnostic::new(
-                arguments.at,
-                "The mailbox name must not be empty.",
-            ));
+            return Err(Diagnostic::new(arguments.at, "The mailbox name must not be empty."));
         }
         // RFC 9042 §4.2
         arguments.one_of(&["specialuse", "mailboxid"])?;
         let special_use = arguments.text("specialuse", self)?;
-        let constant = special_use
-            .as_ref()
-            .and_then(|special_use| special_use.constant());
+        let constant = special_use.as_ref().and_then(|special_use| special_use.constant());
         if constant.is_some_and(|special_use| !crate::run::is_special_use(special_use)) {
             let message = "\":specialuse\" expects a special-use attribute such as \"\\\\Junk\".";
             return Err(Diagnostic::new(arguments.offset_of("specialuse"), message));
@@ -170,10 +162,7 @@ impl Compiler<'_> {
         if let Some(address) = address.constant().filter(|_| !is_list)
             && crate::mail::address::outbound(address).is_none()
         {
-            let message = format!(
-                "\"{}\" is not a valid email address.",
-                String::from_utf8_lossy(address)
-            );
+            let message = format!("\"{}\" is not a valid email address.", String::from_utf8_lossy(address));
             return Err(Diagnostic::new(literal.at, message));
         }
         let by_time = match arguments.one_of(&["bytimerelative", "bytimeabsolute"])? {
@@ -225,11 +214,7 @@ impl Compiler<'_> {
         let value = arguments.next_text("a value", self)?;
         arguments.finish()?;
         self.variables.set(&variable);
-        Ok(Action::Set {
-            variable,
-            modifiers,
-            value,
-        })
+        Ok(Action::Set { variable, modifiers, value })
     }
 
     pub(super) fn next_variable(&mut self, arguments: &mut Arguments<'_>) -> Result<Variable, Diagnostic> {
@@ -253,26 +238,14 @@ impl Compiler<'_> {
         if let Some(variable) = &variable {
             self.variables.set(variable);
         }
-        Ok(Action::Flags {
-            change,
-            variable,
-            flags,
-        })
+        Ok(Action::Flags { change, variable, flags })
     }
 
     /// `mark` and `unmark`, which exist only in `imapflags`.
     fn mark(&mut self, node: &Node, change: FlagChange) -> Result<Action, Diagnostic> {
-        self.need(
-            Extension::Imapflags,
-            node.span.start,
-            &format!("\"{}\"", node.name),
-        )?;
+        self.need(Extension::Imapflags, node.span.start, &format!("\"{}\"", node.name))?;
         let flags = vec![Text::Constant(b"\\Flagged".as_slice().into())];
-        let action = Action::Flags {
-            change,
-            variable: None,
-            flags,
-        };
+        let action = Action::Flags { change, variable: None, flags };
         self.without_arguments(node, action)
     }
 
@@ -280,11 +253,7 @@ impl Compiler<'_> {
         if self.enabled.has(Extension::Imapflags) {
             return Ok(());
         }
-        self.need(
-            Extension::Imap4flags,
-            node.span.start,
-            &format!("\"{}\"", node.name),
-        )
+        self.need(Extension::Imap4flags, node.span.start, &format!("\"{}\"", node.name))
     }
 }
 

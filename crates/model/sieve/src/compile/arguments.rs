@@ -24,20 +24,12 @@ pub(super) enum Takes {
 
 /// Returns a tag of the base language.
 pub(super) const fn tag(name: &'static str, takes: Takes) -> Tag {
-    Tag {
-        name,
-        needs: None,
-        takes,
-    }
+    Tag { name, needs: None, takes }
 }
 
 /// Returns a tag that an extension adds.
 pub(super) const fn extension_tag(name: &'static str, needs: Extension, takes: Takes) -> Tag {
-    Tag {
-        name,
-        needs: Some(needs),
-        takes,
-    }
+    Tag { name, needs: Some(needs), takes }
 }
 
 struct Found<'n> {
@@ -58,19 +50,13 @@ impl<'n> Arguments<'n> {
     /// Parses the arguments of a command or test that takes neither tests nor a block.
     pub fn of(node: &'n Node, rules: &[&[Tag]], compiler: &mut Compiler<'_>) -> Result<Self, Diagnostic> {
         if node.block.is_some() {
-            return Err(Diagnostic::new(
-                node.span.end,
-                format!("\"{}\" does not take a block.", node.name),
-            ));
+            return Err(Diagnostic::new(node.span.end, format!("\"{}\" does not take a block.", node.name)));
         }
         match &node.tests {
             Tests::None => {}
             // Without a semicolon, two commands parse as one command with a test.
             Tests::One(test) => {
-                let message = format!(
-                    "Missing semicolon between \"{}\" and \"{}\".",
-                    node.name, test.name
-                );
+                let message = format!("Missing semicolon between \"{}\" and \"{}\".", node.name, test.name);
                 return Err(Diagnostic::new(test.span.start, message));
             }
             Tests::List(_) => {
@@ -96,23 +82,15 @@ impl<'n> Arguments<'n> {
             tags: Vec::new(),
             others: node.arguments.iter(),
         };
-        while let Some(Argument {
-            at,
-            value: Value::Tag(name),
-        }) = arguments.others.as_slice().first()
-        {
+        while let Some(Argument { at, value: Value::Tag(name) }) = arguments.others.as_slice().first() {
             arguments.others.next();
             arguments.tag(name, *at, rules, compiler)?;
         }
         let mut behind = arguments.others.clone();
         match behind.find(|argument| matches!(argument.value, Value::Tag(_))) {
-            Some(Argument {
-                at,
-                value: Value::Tag(name),
-            }) => Err(Diagnostic::new(
-                *at,
-                format!("\":{name}\" must come before the positional arguments."),
-            )),
+            Some(Argument { at, value: Value::Tag(name) }) => {
+                Err(Diagnostic::new(*at, format!("\":{name}\" must come before the positional arguments.")))
+            }
             _ => Ok(arguments),
         }
     }
@@ -124,10 +102,7 @@ impl<'n> Arguments<'n> {
         rules: &[&[Tag]],
         compiler: &mut Compiler<'_>,
     ) -> Result<(), Diagnostic> {
-        let rule = rules
-            .iter()
-            .flat_map(|rules| rules.iter())
-            .find(|rule| rule.name == name);
+        let rule = rules.iter().flat_map(|rules| rules.iter()).find(|rule| rule.name == name);
         let Some(rule) = rule else {
             let message = format!("\"{}\" does not accept \":{name}\".", self.name);
             return Err(Diagnostic::missing_extension(at, message));
@@ -152,11 +127,7 @@ impl<'n> Arguments<'n> {
                 Some(&next.ok_or_else(missing)?.value)
             }
         };
-        self.tags.push(Found {
-            name: rule.name,
-            at,
-            value,
-        });
+        self.tags.push(Found { name: rule.name, at, value });
         Ok(())
     }
 
@@ -179,10 +150,7 @@ impl<'n> Arguments<'n> {
         let mut found = self.tags.iter().filter(|tag| names.contains(&tag.name));
         match (found.next(), found.next()) {
             (Some(first), Some(second)) => {
-                let message = format!(
-                    "\":{}\" and \":{}\" are mutually exclusive.",
-                    first.name, second.name
-                );
+                let message = format!("\":{}\" and \":{}\" are mutually exclusive.", first.name, second.name);
                 Err(Diagnostic::new(second.at, message))
             }
             (found, _) => Ok(found.map(|tag| tag.name)),
@@ -208,18 +176,13 @@ impl<'n> Arguments<'n> {
 
     /// Returns a tag's compiled string.
     pub fn text(&self, name: &str, compiler: &mut Compiler<'_>) -> Result<Option<Text>, Diagnostic> {
-        self.literal(name)
-            .map(|literal| compiler.text(literal))
-            .transpose()
+        self.literal(name).map(|literal| compiler.text(literal)).transpose()
     }
 
     /// Returns a tag's compiled string list.
     pub fn list(&self, name: &str, compiler: &mut Compiler<'_>) -> Result<Option<Vec<Text>>, Diagnostic> {
         let value = self.found(name).and_then(|tag| tag.value);
-        value
-            .and_then(literals)
-            .map(|list| compiler.texts(list))
-            .transpose()
+        value.and_then(literals).map(|list| compiler.texts(list)).transpose()
     }
 
     /// Returns the number of remaining positional arguments.
@@ -255,11 +218,7 @@ impl<'n> Arguments<'n> {
 
     /// Returns the literals of the next string list.
     pub fn next_literals(&mut self, what: &str) -> Result<&'n [Literal], Diagnostic> {
-        let next = self
-            .others
-            .as_slice()
-            .first()
-            .and_then(|argument| literals(&argument.value));
+        let next = self.others.as_slice().first().and_then(|argument| literals(&argument.value));
         let found = next.ok_or_else(|| self.missing(what))?;
         self.others.next();
         Ok(found)

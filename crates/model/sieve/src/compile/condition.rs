@@ -72,17 +72,12 @@ impl Compiler<'_> {
             "notify_method_capability" | "valid_notify_method" => Extension::Enotify,
             "valid_ext_list" => Extension::Extlists,
             _ => {
-                return Err(Diagnostic::missing_extension(
-                    at,
-                    format!("Unknown test \"{name}\"."),
-                ));
+                return Err(Diagnostic::missing_extension(at, format!("Unknown test \"{name}\".")));
             }
         };
         self.need(extension, at, &format!("\"{name}\""))?;
-        let has_keys = matches!(
-            name,
-            "environment" | "metadata" | "servermetadata" | "notify_method_capability"
-        );
+        let has_keys =
+            matches!(name, "environment" | "metadata" | "servermetadata" | "notify_method_capability");
         let mut arguments = Arguments::of(node, if has_keys { &[MATCH] } else { &[] }, self)?;
         let test_kind = match name {
             "environment" => ExternalTest::Environment {
@@ -245,10 +240,7 @@ impl Compiler<'_> {
         let tags = &[tag("over", Takes::Nothing), tag("under", Takes::Nothing)];
         let mut arguments = Arguments::of(node, &[tags], self)?;
         let Some(side) = arguments.one_of(&["over", "under"])? else {
-            return Err(Diagnostic::new(
-                arguments.at,
-                "\"size\" needs \":over\" or \":under\".",
-            ));
+            return Err(Diagnostic::new(arguments.at, "\"size\" needs \":over\" or \":under\"."));
         };
         let limit = arguments.next_number("a number")?;
         arguments.finish()?;
@@ -259,11 +251,7 @@ impl Compiler<'_> {
     /// `body [COMPARATOR] [MATCH-TYPE] [BODY-TRANSFORM] <key-list: string-list>` (RFC 5173 §4)
     fn body(&mut self, node: &Node) -> Result<TestKind, Diagnostic> {
         self.need(Extension::Body, node.span.start, "\"body\"")?;
-        let tags = &[
-            tag("raw", Takes::Nothing),
-            tag("text", Takes::Nothing),
-            tag("content", Takes::List),
-        ];
+        let tags = &[tag("raw", Takes::Nothing), tag("text", Takes::Nothing), tag("content", Takes::List)];
         let mut arguments = Arguments::of(node, &[MATCH, tags], self)?;
         let transform = match arguments.one_of(&["raw", "text", "content"])? {
             Some("raw") => BodyTransform::Raw,
@@ -281,11 +269,8 @@ impl Compiler<'_> {
         const ZONE: &[Tag] = &[tag("zone", Takes::Text)];
         const ORIGINAL: &[Tag] = &[tag("originalzone", Takes::Nothing)];
         self.need(Extension::Date, node.span.start, &format!("\"{}\"", node.name))?;
-        let rules: &[&[Tag]] = if of_header {
-            &[MATCH, LIST, ZONE, ORIGINAL, INDEX]
-        } else {
-            &[MATCH, LIST, ZONE]
-        };
+        let rules: &[&[Tag]] =
+            if of_header { &[MATCH, LIST, ZONE, ORIGINAL, INDEX] } else { &[MATCH, LIST, ZONE] };
         let mut arguments = Arguments::of(node, rules, self)?;
         let zone = self.zone(&arguments)?;
         let header = of_header.then(|| arguments.next_text("a header name", self));
@@ -384,10 +369,7 @@ impl Compiler<'_> {
             "virustest" => (Extension::Virustest, &[MATCH]),
             _ => (
                 Extension::Spamtest,
-                &[
-                    MATCH,
-                    &[extension_tag("percent", Extension::Spamtestplus, Takes::Nothing)],
-                ],
+                &[MATCH, &[extension_tag("percent", Extension::Spamtestplus, Takes::Nothing)]],
             ),
         };
         self.need(extension, node.span.start, &format!("\"{}\"", node.name))?;
@@ -411,29 +393,15 @@ fn split_flags(literals: &[Literal]) -> Vec<Literal> {
             flags.push(literal.clone());
             continue;
         }
-        let words = literal
-            .bytes
-            .split(u8::is_ascii_whitespace)
-            .filter(|word| !word.is_empty());
-        flags.extend(words.map(|word| Literal {
-            bytes: word.to_vec(),
-            ..*literal
-        }));
+        let words = literal.bytes.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
+        flags.extend(words.map(|word| Literal { bytes: word.to_vec(), ..*literal }));
     }
     flags
 }
 
 /// Well-known fields that hold no addresses (RFC 5228 §5.1: only fields that do can be tested).
-const WITHOUT_ADDRESSES: [&str; 8] = [
-    "subject",
-    "date",
-    "message-id",
-    "received",
-    "content-type",
-    "mime-version",
-    "comments",
-    "keywords",
-];
+const WITHOUT_ADDRESSES: [&str; 8] =
+    ["subject", "date", "message-id", "received", "content-type", "mime-version", "comments", "keywords"];
 
 fn scope(arguments: &Arguments<'_>) -> Result<Scope, Diagnostic> {
     match (arguments.has("mime"), arguments.has("anychild")) {

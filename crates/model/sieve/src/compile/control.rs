@@ -28,10 +28,7 @@ impl Compiler<'_> {
             let test = match (&*node.name, &node.tests) {
                 ("else", Tests::None) => None,
                 ("else", _) => {
-                    return Err(Diagnostic::new(
-                        node.span.start,
-                        "\"else\" takes no test; use \"elsif\".",
-                    ));
+                    return Err(Diagnostic::new(node.span.start, "\"else\" takes no test; use \"elsif\"."));
                 }
                 (_, Tests::One(test)) => Some(self.test(test)),
                 (_, Tests::List(_)) => {
@@ -39,10 +36,7 @@ impl Compiler<'_> {
                     return Err(Diagnostic::new(node.span.start, message));
                 }
                 (name, Tests::None) => {
-                    return Err(Diagnostic::new(
-                        node.span.end,
-                        format!("\"{name}\" needs a test."),
-                    ));
+                    return Err(Diagnostic::new(node.span.end, format!("\"{name}\" needs a test.")));
                 }
             };
             let block = self.block(commands);
@@ -53,19 +47,14 @@ impl Compiler<'_> {
                 None => otherwise = Some(block),
             }
         }
-        Ok(Some(Action::If {
-            branches,
-            otherwise: otherwise.unwrap_or_default(),
-        }))
+        Ok(Some(Action::If { branches, otherwise: otherwise.unwrap_or_default() }))
     }
 
     /// `foreverypart [":name" string] <block>` (RFC 5703 §3)
     pub(super) fn for_every_part(&mut self, node: &Node) -> Result<Action, Diagnostic> {
         self.need(Extension::Foreverypart, node.span.start, "\"foreverypart\"")?;
         let arguments = Arguments::allowing_children(node, &[&[tag("name", Takes::Text)]], self)?;
-        let name = arguments
-            .literal("name")
-            .map(|name| self.constant(name, "A loop name"));
+        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name"));
         let name = name.transpose()?;
         arguments.finish()?;
         let commands = node.block.as_deref().filter(|_| node.tests == Tests::None);
@@ -81,9 +70,7 @@ impl Compiler<'_> {
     pub(super) fn break_loop(&mut self, node: &Node) -> Result<Action, Diagnostic> {
         self.need(Extension::Foreverypart, node.span.start, "\"break\"")?;
         let arguments = Arguments::of(node, &[&[tag("name", Takes::Text)]], self)?;
-        let name = arguments
-            .literal("name")
-            .map(|name| self.constant(name, "A loop name"));
+        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name"));
         let name = name.transpose()?;
         arguments.finish()?;
         let mut loops = self.loops.iter().rev();
@@ -117,12 +104,8 @@ impl Compiler<'_> {
         if !is_script_name(&name) {
             return Err(Diagnostic::new(literal.at, "Invalid script name."));
         }
-        let include = Include {
-            location,
-            name,
-            once: arguments.has("once"),
-            optional: arguments.has("optional"),
-        };
+        let include =
+            Include { location, name, once: arguments.has("once"), optional: arguments.has("optional") };
         arguments.finish()?;
         self.includes(&include);
         Ok(Action::Include(include))
@@ -151,9 +134,7 @@ impl Compiler<'_> {
             self.constant(literal, "An extension name")?;
             let known = self.extension(literal);
             let known = known.filter(|known| self.enabled.has(*known) || !OF_TEXTS.contains(known));
-            found = found
-                .zip(known)
-                .map(|(found, known)| found.and(with_implied(known)));
+            found = found.zip(known).map(|(found, known)| found.and(with_implied(known)));
         }
         arguments.finish()?;
         match found {

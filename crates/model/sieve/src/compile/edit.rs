@@ -35,11 +35,7 @@ impl Compiler<'_> {
             0 => None,
             _ => Some(self.matcher(&mut arguments)?),
         };
-        let delete = DeleteHeader {
-            name,
-            field_index: field_index(&arguments)?,
-            matcher,
-        };
+        let delete = DeleteHeader { name, field_index: field_index(&arguments)?, matcher };
         arguments.finish()?;
         Ok(Action::DeleteHeader(Box::new(delete)))
     }
@@ -74,11 +70,7 @@ impl Compiler<'_> {
     /// `replace [":mime"] [":subject" string] [":from" string] <replacement: string>` (RFC 5703 §5)
     pub(super) fn replace(&mut self, node: &Node) -> Result<Action, Diagnostic> {
         self.need(Extension::Replace, node.span.start, "\"replace\"")?;
-        let tags = &[
-            tag("mime", Takes::Nothing),
-            tag("subject", Takes::Text),
-            tag("from", Takes::Text),
-        ];
+        let tags = &[tag("mime", Takes::Nothing), tag("subject", Takes::Text), tag("from", Takes::Text)];
         let mut arguments = Arguments::of(node, &[tags], self)?;
         for name in ["subject", "from"] {
             arguments.one_of(&["mime", name])?;

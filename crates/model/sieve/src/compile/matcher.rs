@@ -53,10 +53,7 @@ impl Compiler<'_> {
         // RFC 6134 §2.2: the list provider does the comparison.
         arguments.one_of(&["list", "comparator"])?;
         let comparator = self.comparator(arguments)?;
-        let is_substring = matches!(
-            match_type,
-            MatchType::Contains | MatchType::Matches | MatchType::Regex
-        );
+        let is_substring = matches!(match_type, MatchType::Contains | MatchType::Matches | MatchType::Regex);
         if is_substring && comparator == Comparator::Numeric {
             let message = "The comparator \"i;ascii-numeric\" does not support substring matching.";
             return Err(Diagnostic::new(arguments.offset_of("comparator"), message));
@@ -77,11 +74,7 @@ impl Compiler<'_> {
                 text @ Text::Interpolated(_) => Key::Interpolated(text),
             });
         }
-        Ok(Matcher {
-            match_type,
-            comparator,
-            keys: ready,
-        })
+        Ok(Matcher { match_type, comparator, keys: ready })
     }
 
     /// `":comparator" <comparator-name: string>` (RFC 5228 §2.7.3)
@@ -144,14 +137,10 @@ pub(super) fn field_index(arguments: &Arguments<'_>) -> Result<Option<FieldIndex
     let number = arguments.number("index");
     let from_last = arguments.has("last");
     match number {
-        None if from_last => Err(Diagnostic::new(
-            arguments.offset_of("last"),
-            "\":last\" requires \":index\".",
-        )),
-        Some(0) => Err(Diagnostic::new(
-            arguments.offset_of("index"),
-            "\":index\" must be at least 1.",
-        )),
+        None if from_last => {
+            Err(Diagnostic::new(arguments.offset_of("last"), "\":last\" requires \":index\"."))
+        }
+        Some(0) => Err(Diagnostic::new(arguments.offset_of("index"), "\":index\" must be at least 1.")),
         number => Ok(number.map(|number| FieldIndex { number, from_last })),
     }
 }

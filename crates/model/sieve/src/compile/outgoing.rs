@@ -40,19 +40,14 @@ impl Compiler<'_> {
         let literal = arguments.next_literal("the reply text")?;
         let mut identity = blake3::Hasher::new();
         for tag in ["subject", "from", "mime"] {
-            add(
-                &mut identity,
-                arguments.literal(tag).map(|literal| literal.bytes.as_slice()),
-            );
+            add(&mut identity, arguments.literal(tag).map(|literal| literal.bytes.as_slice()));
         }
         add(&mut identity, arguments.has("mime").then_some(b""));
         add(&mut identity, Some(&literal.bytes));
         let vacation = Vacation {
             seconds: match arguments.number("seconds") {
                 Some(seconds) => Some(seconds),
-                None => arguments
-                    .number("days")
-                    .map(|days| days.saturating_mul(DAY_SECONDS)),
+                None => arguments.number("days").map(|days| days.saturating_mul(DAY_SECONDS)),
             },
             may_repeat,
             subject: arguments.text("subject", self)?,
@@ -73,10 +68,7 @@ impl Compiler<'_> {
         let from = arguments.text("from", self)?;
         let constant = from.as_ref().and_then(|from| from.constant());
         if constant.is_some_and(|from| address::mailbox_list(from).is_none()) {
-            Err(Diagnostic::new(
-                arguments.offset_of("from"),
-                "\":from\" expects valid email addresses.",
-            ))
+            Err(Diagnostic::new(arguments.offset_of("from"), "\":from\" expects valid email addresses."))
         } else {
             Ok(from)
         }
@@ -137,10 +129,7 @@ fn is_option(option: &[u8]) -> bool {
 /// Hashes an optional value with a length prefix, so that the encoding is unambiguous.
 fn add(hasher: &mut blake3::Hasher, value: Option<&[u8]>) {
     match value {
-        Some(value) => hasher
-            .update(&[1])
-            .update(&value.len().to_le_bytes())
-            .update(value),
+        Some(value) => hasher.update(&[1]).update(&value.len().to_le_bytes()).update(value),
         None => hasher.update(&[0]),
     };
 }

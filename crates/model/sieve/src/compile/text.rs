@@ -21,9 +21,7 @@ impl Compiler<'_> {
             let (before, reference) = rest.split_at(start);
             plain.extend_from_slice(before);
             let found = match braced(reference) {
-                Some((name, behind)) => self
-                    .reference(name, literal.at)?
-                    .map(|variable| (variable, behind)),
+                Some((name, behind)) => self.reference(name, literal.at)?.map(|variable| (variable, behind)),
                 None => None,
             };
             rest = match found {
@@ -59,10 +57,9 @@ impl Compiler<'_> {
         match self.text(literal)? {
             Text::Constant(bytes) => String::from_utf8(bytes.into())
                 .map_err(|_| Diagnostic::new(literal.at, format!("{what} must be valid UTF-8."))),
-            Text::Interpolated(_) => Err(Diagnostic::new(
-                literal.at,
-                format!("{what} must not contain variables."),
-            )),
+            Text::Interpolated(_) => {
+                Err(Diagnostic::new(literal.at, format!("{what} must not contain variables.")))
+            }
         }
     }
 
@@ -83,11 +80,7 @@ impl Compiler<'_> {
         let name = String::from_utf8_lossy(name).to_ascii_lowercase();
         if !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit()) {
             let digits = name.trim_start_matches('0');
-            let number = if digits.is_empty() {
-                Some(0)
-            } else {
-                digits.parse().ok()
-            };
+            let number = if digits.is_empty() { Some(0) } else { digits.parse().ok() };
             let number = number.filter(|number| *number < CAPTURES_MAX);
             let known = number.ok_or_else(|| {
                 Diagnostic::new(at, format!("The match variable \"${{{name}}}\" is out of range."))
@@ -110,15 +103,11 @@ impl Compiler<'_> {
             Some(("global", _)) if !self.enabled.has(Extension::Include) => {
                 Err(self.not_required(Extension::Include, at, "The \"global\" namespace"))
             }
-            Some((space, _)) => Err(Diagnostic::new(
-                at,
-                format!("Unknown variable in namespace \"{space}\"."),
-            )),
+            Some((space, _)) => {
+                Err(Diagnostic::new(at, format!("Unknown variable in namespace \"{space}\".")))
+            }
             None if is_identifier(&name) => self.variables.find(&name, at),
-            None => Err(Diagnostic::new(
-                at,
-                format!("\"{name}\" is not a valid variable name."),
-            )),
+            None => Err(Diagnostic::new(at, format!("\"{name}\" is not a valid variable name."))),
         }
     }
 }
@@ -156,11 +145,7 @@ impl Variables {
         if self.names.len() == VARIABLES_MAX {
             return Err(Diagnostic::new(at, "This script has too many variables."));
         }
-        self.names.push(Name {
-            name: name.into(),
-            is_set: false,
-            is_global: false,
-        });
+        self.names.push(Name { name: name.into(), is_set: false, is_global: false });
         Ok(self.names.len() - 1)
     }
 
@@ -177,10 +162,7 @@ impl Variables {
     pub fn share(&mut self, name: &str, at: usize) -> Result<(), Diagnostic> {
         let name = name.to_ascii_lowercase();
         if !is_identifier(&name) {
-            return Err(Diagnostic::new(
-                at,
-                format!("\"{name}\" is not a valid variable name."),
-            ));
+            return Err(Diagnostic::new(at, format!("\"{name}\" is not a valid variable name.")));
         }
         let index = self.index(&name, at)?;
         match self.names.get_mut(index) {
@@ -204,9 +186,7 @@ impl Variables {
 /// `identifier = (ALPHA / "_") *(ALPHA / DIGIT / "_")` (RFC 5228 §8.1)
 fn is_identifier(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
 }
 
 /// Splits `${…}` into the text inside the braces and the rest.
@@ -244,20 +224,14 @@ fn decoded(text: &[u8]) -> Result<Vec<u8>, u32> {
 
 /// `"hex:" hex-pair-seq / "unicode:" unicode-hex-seq`
 fn encoded(inside: &[u8]) -> Result<Option<Vec<u8>>, u32> {
-    let Some((kind, codes)) = std::str::from_utf8(inside)
-        .ok()
-        .and_then(|text| text.split_once(':'))
-    else {
+    let Some((kind, codes)) = std::str::from_utf8(inside).ok().and_then(|text| text.split_once(':')) else {
         return Ok(None);
     };
     let is_hex = kind.eq_ignore_ascii_case("hex");
     if !is_hex && !kind.eq_ignore_ascii_case("unicode") {
         return Ok(None);
     }
-    let words: Vec<&str> = codes
-        .split([' ', '\t', '\r', '\n'])
-        .filter(|word| !word.is_empty())
-        .collect();
+    let words: Vec<&str> = codes.split([' ', '\t', '\r', '\n']).filter(|word| !word.is_empty()).collect();
     let is_valid =
         |word: &&str| word.bytes().all(|byte| byte.is_ascii_hexdigit()) && (!is_hex || word.len() <= 2);
     if words.is_empty() || !words.iter().all(is_valid) {

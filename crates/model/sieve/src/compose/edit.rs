@@ -60,15 +60,9 @@ impl Enclosure<'_> {
                 push_raw(mail, kept, &mut out);
             }
         }
-        let own = NamedAddress {
-            name: None,
-            address: self.address.to_owned(),
-        };
+        let own = NamedAddress { name: None, address: self.address.to_owned() };
         let old_id = mail.first("message-id").unwrap_or_default();
-        let id = message_id(
-            &[b"enclose", old_id.as_bytes(), self.date.as_bytes()],
-            self.address,
-        );
+        let id = message_id(&[b"enclose", old_id.as_bytes(), self.date.as_bytes()], self.address);
         let made = [
             ("From", address_field("From", &[own])),
             ("Date", field("Date", &self.date)),
@@ -90,11 +84,7 @@ impl Enclosure<'_> {
     fn end(&self, message: &[u8], out: &mut Vec<u8>) {
         let boundary = boundary(message, self.text.as_bytes());
         // message/rfc822 must not be transfer-encoded (RFC 2046 §5.2.1).
-        let encoding = if message.is_ascii() {
-            ""
-        } else {
-            "Content-Transfer-Encoding: 8bit\r\n"
-        };
+        let encoding = if message.is_ascii() { "" } else { "Content-Transfer-Encoding: 8bit\r\n" };
         let kind = format!("Content-Type: multipart/mixed; boundary=\"{boundary}\"\r\n");
         out.extend_from_slice(
             format!("MIME-Version: 1.0\r\n{kind}{encoding}\r\n--{boundary}\r\n").as_bytes(),

@@ -3,15 +3,8 @@
 use crate::mail::address::{NamedAddress, mailbox_list};
 
 /// Fields that list addresses, of which only the display names may be encoded (RFC 2047 §5).
-const ADDRESS_FIELDS: [&str; 7] = [
-    "from",
-    "sender",
-    "reply-to",
-    "to",
-    "cc",
-    "bcc",
-    "disposition-notification-to",
-];
+const ADDRESS_FIELDS: [&str; 7] =
+    ["from", "sender", "reply-to", "to", "cc", "bcc", "disposition-notification-to"];
 
 /// The longest encoded word (RFC 2047 §2).
 const WORD_CHARS_MAX: usize = 75;
@@ -24,15 +17,10 @@ const LINE_CHARS_MAX: usize = 78;
 /// Control characters become spaces to prevent header injection. Non-ASCII text is encoded, and lines are folded at
 /// white space.
 pub(crate) fn field(name: &str, value: &str) -> Vec<u8> {
-    let value: String = value
-        .chars()
-        .map(|c| if c.is_control() { ' ' } else { c })
-        .collect();
+    let value: String = value.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     let value = value.trim();
     if !value.is_ascii()
-        && ADDRESS_FIELDS
-            .iter()
-            .any(|known| known.eq_ignore_ascii_case(name))
+        && ADDRESS_FIELDS.iter().any(|known| known.eq_ignore_ascii_case(name))
         && let Some(list) = mailbox_list(value.as_bytes())
     {
         return address_field(name, &list);
@@ -49,10 +37,8 @@ pub(crate) fn field(name: &str, value: &str) -> Vec<u8> {
         while !rest.is_empty() {
             // Keep leading spaces with their word so that none are lost.
             let spaces = rest.len() - rest.trim_start_matches(' ').len();
-            let end = rest
-                .get(spaces..)
-                .and_then(|word| word.find(' '))
-                .map_or(rest.len(), |end| spaces + end);
+            let end =
+                rest.get(spaces..).and_then(|word| word.find(' ')).map_or(rest.len(), |end| spaces + end);
             let (word, behind) = rest.split_at(end);
             fold_before(word.len(), &mut out, &mut line_len);
             out.extend_from_slice(word.strip_prefix(' ').unwrap_or(word).as_bytes());
@@ -98,10 +84,7 @@ fn encoded_words(text: &str, first_max: usize) -> Vec<String> {
         word.push_str(&encoded);
     }
     words.push(word);
-    words
-        .into_iter()
-        .map(|word| format!("=?utf-8?q?{word}?="))
-        .collect()
+    words.into_iter().map(|word| format!("=?utf-8?q?{word}?=")).collect()
 }
 
 /// Formats an address field (RFC 5322 §3.4).
@@ -142,21 +125,12 @@ mod tests {
 
     #[test]
     fn fields_round_trip() {
-        for value in [
-            "a",
-            "a  b   c",
-            "",
-            &"long words ".repeat(40),
-            &"größer und größer ".repeat(20),
-            "=?x",
-        ] {
+        for value in ["a", "a  b   c", "", &"long words ".repeat(40), &"größer und größer ".repeat(20), "=?x"]
+        {
             let field = written(value);
             let read = header_fields(field.as_bytes()).next().expect("a field").text();
             assert_eq!(read, value.trim(), "{field}");
-            assert!(
-                field.is_ascii() && field.lines().all(|line| line.len() <= 78),
-                "{field}"
-            );
+            assert!(field.is_ascii() && field.lines().all(|line| line.len() <= 78), "{field}");
         }
     }
 
@@ -185,14 +159,8 @@ mod tests {
 
     #[test]
     fn display_names_are_quoted_or_encoded() {
-        let person = |name: &str| NamedAddress {
-            name: Some(name.to_owned()),
-            address: "a@b".to_owned(),
-        };
+        let person = |name: &str| NamedAddress { name: Some(name.to_owned()), address: "a@b".to_owned() };
         let found = address_field("From", &[person("A, \"B\""), person("é")]);
-        assert_eq!(
-            found,
-            b"From: \"A, \\\"B\\\"\" <a@b>, =?utf-8?q?=C3=A9?= <a@b>\r\n"
-        );
+        assert_eq!(found, b"From: \"A, \\\"B\\\"\" <a@b>, =?utf-8?q?=C3=A9?= <a@b>\r\n");
     }
 }

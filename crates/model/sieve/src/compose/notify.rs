@@ -17,16 +17,8 @@ pub(crate) struct Mailto {
 }
 
 /// Fields that a URI cannot set (RFC 5436 §2.7).
-const REFUSED: [&str; 8] = [
-    "from",
-    "sender",
-    "date",
-    "message-id",
-    "auto-submitted",
-    "received",
-    "return-path",
-    "mime-version",
-];
+const REFUSED: [&str; 8] =
+    ["from", "sender", "date", "message-id", "auto-submitted", "received", "return-path", "mime-version"];
 
 /// Maximum numbers of recipients and of extra fields per URI.
 const RECIPIENTS_MAX: usize = 10;
@@ -50,17 +42,14 @@ impl Mailto {
         let addresses = |list: &str| {
             // RFC 2368, on which RFC 5436 builds, encodes the comma between addresses; RFC 6068 does not.
             let parts = list.split(',').filter(|part| !part.is_empty());
-            let addresses: Option<Vec<Vec<NamedAddress>>> = parts
-                .map(|part| mailbox_list(decoded(part)?.as_bytes()))
-                .collect();
+            let addresses: Option<Vec<Vec<NamedAddress>>> =
+                parts.map(|part| mailbox_list(decoded(part)?.as_bytes())).collect();
             let addresses = addresses.map(|addresses| addresses.concat());
             addresses.ok_or_else(|| invalid("invalid email address"))
         };
         mailto.to = addresses(to)?;
         for header in headers.split('&').filter(|header| !header.is_empty()) {
-            let pair = header
-                .split_once('=')
-                .and_then(|(name, value)| Some((decoded(name)?, value)));
+            let pair = header.split_once('=').and_then(|(name, value)| Some((decoded(name)?, value)));
             let (name, value) =
                 pair.ok_or_else(|| invalid("parameters after \"?\" must have the form \"name=value\""))?;
             let text = || decoded(value).ok_or_else(|| invalid("invalid percent-encoding"));
@@ -88,10 +77,7 @@ impl Mailto {
     pub fn recipients(&self) -> Vec<String> {
         let mut recipients: Vec<String> = Vec::new();
         for person in self.to.iter().chain(&self.cc).chain(&self.bcc) {
-            if !recipients
-                .iter()
-                .any(|known| known.eq_ignore_ascii_case(&person.address))
-            {
+            if !recipients.iter().any(|known| known.eq_ignore_ascii_case(&person.address)) {
                 recipients.push(person.address.clone());
             }
         }
@@ -144,23 +130,11 @@ pub(crate) struct Notification<'a> {
 impl Notification<'_> {
     /// Builds the notification for a message (RFC 5436 §2.7).
     pub fn message(&self, mail: &Mail<'_>) -> Vec<u8> {
-        let own = NamedAddress {
-            name: None,
-            address: self.owner.to_owned(),
-        };
+        let own = NamedAddress { name: None, address: self.owner.to_owned() };
         let about = mail.first("message-id").unwrap_or_default();
         let recipients = self.mailto.recipients().join(",");
-        let parts = [
-            b"notify".as_slice(),
-            about.as_bytes(),
-            recipients.as_bytes(),
-            self.date.as_bytes(),
-        ];
-        let subject = self
-            .message
-            .as_deref()
-            .or(self.mailto.subject.as_deref())
-            .or(mail.first("subject"));
+        let parts = [b"notify".as_slice(), about.as_bytes(), recipients.as_bytes(), self.date.as_bytes()];
+        let subject = self.message.as_deref().or(self.mailto.subject.as_deref()).or(mail.first("subject"));
         let mut out = Vec::new();
         let owner = if self.owner.is_ascii() {
             format!("owner-email=\"{}\"", self.owner.replace(['\\', '"'], ""))
@@ -168,10 +142,7 @@ impl Notification<'_> {
             format!("owner-token={}", token(&[self.owner.as_bytes()]))
         };
         out.extend(field("Auto-Submitted", &format!("auto-notified; {owner}")));
-        out.extend(address_field(
-            "From",
-            std::slice::from_ref(self.from.as_ref().unwrap_or(&own)),
-        ));
+        out.extend(address_field("From", std::slice::from_ref(self.from.as_ref().unwrap_or(&own))));
         for (name, list) in [("To", &self.mailto.to), ("Cc", &self.mailto.cc)] {
             if !list.is_empty() {
                 out.extend(address_field(name, list));
@@ -212,15 +183,9 @@ mod tests {
         assert_eq!(found.recipients(), ["1@a.example", "b@b.example"]);
         assert_eq!(found.body.as_deref(), Some("x &y"));
         assert_eq!(found.fields, [("X-A".to_owned(), "b".to_owned())]);
-        for uri in [
-            "mailto:",
-            "tel:+1",
-            "a@b",
-            "mailto:a@b?x",
-            "mailto:a@b?x=%zz",
-            "mailto:a",
-            "mailto:a@b?a%0Ab=c",
-        ] {
+        for uri in
+            ["mailto:", "tel:+1", "a@b", "mailto:a@b?x", "mailto:a@b?x=%zz", "mailto:a", "mailto:a@b?a%0Ab=c"]
+        {
             assert!(Mailto::parse(uri).is_err(), "{uri}");
         }
     }

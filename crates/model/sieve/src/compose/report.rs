@@ -26,10 +26,7 @@ impl Report<'_> {
         );
         let header: Vec<u8> = mail.fields().flat_map(|field| mail.raw(field)).copied().collect();
         let boundary = boundary(&header, text.as_bytes());
-        let person = |address: &str| NamedAddress {
-            name: None,
-            address: address.to_owned(),
-        };
+        let person = |address: &str| NamedAddress { name: None, address: address.to_owned() };
         let mut out = address_field("From", &[person(self.address)]);
         out.extend(address_field("To", &[person(self.sender)]));
         out.extend(field("Subject", "Automatically rejected mail"));

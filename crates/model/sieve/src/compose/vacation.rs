@@ -21,22 +21,12 @@ pub(crate) struct Reply<'a> {
 impl Reply<'_> {
     /// Builds the reply to a message.
     pub fn message(&self, mail: &Mail<'_>) -> Vec<u8> {
-        let own = NamedAddress {
-            name: None,
-            address: self.address.to_owned(),
-        };
-        let to = NamedAddress {
-            name: None,
-            address: srs_original(self.to).unwrap_or_else(|| self.to.to_owned()),
-        };
+        let own = NamedAddress { name: None, address: self.address.to_owned() };
+        let to =
+            NamedAddress { name: None, address: srs_original(self.to).unwrap_or_else(|| self.to.to_owned()) };
         let answered = mail.first("message-id").unwrap_or_default();
         let id = message_id(
-            &[
-                b"vacation",
-                answered.as_bytes(),
-                self.to.as_bytes(),
-                self.date.as_bytes(),
-            ],
+            &[b"vacation", answered.as_bytes(), self.to.as_bytes(), self.date.as_bytes()],
             self.address,
         );
         let mut out = address_field("From", self.from.as_deref().unwrap_or(&[own]));
@@ -72,14 +62,8 @@ fn srs_original(address: &str) -> Option<String> {
 
 /// RFC 5322 §3.6.4
 fn references(mail: &Mail<'_>, answered: &str) -> String {
-    let before = mail
-        .first("references")
-        .or_else(|| mail.first("in-reply-to"))
-        .unwrap_or_default();
-    let mut ids: Vec<&str> = before
-        .split_whitespace()
-        .filter(|id| id.starts_with('<'))
-        .collect();
+    let before = mail.first("references").or_else(|| mail.first("in-reply-to")).unwrap_or_default();
+    let mut ids: Vec<&str> = before.split_whitespace().filter(|id| id.starts_with('<')).collect();
     ids.retain(|id| *id != answered);
     if ids.len() >= REFERENCES_MAX {
         ids.drain(1..=ids.len() - REFERENCES_MAX + 1);

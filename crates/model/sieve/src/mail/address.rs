@@ -21,10 +21,7 @@ pub(crate) fn outbound(text: &[u8]) -> Option<NamedAddress> {
     };
     let (name, address) = inside.rsplit_once('<')?;
     let name = without_encoded_words(&phrase(name.trim())?);
-    Some(NamedAddress {
-        name: (!name.is_empty()).then_some(name),
-        address: addr_spec(address.trim())?,
-    })
+    Some(NamedAddress { name: (!name.is_empty()).then_some(name), address: addr_spec(address.trim())? })
 }
 
 /// `mailbox-list = mailbox *("," mailbox)` (RFC 5322 §3.4)
@@ -93,21 +90,12 @@ fn is_local(local: &str) -> bool {
         return !unescaped.contains(|c: char| matches!(c, '"' | '\\') || c.is_control());
     }
     let is_atext = |c: char| c.is_alphanumeric() || "!#$%&'*+-/=?^_`{|}~.".contains(c) || !c.is_ascii();
-    !local.is_empty()
-        && local
-            .chars()
-            .all(|c| is_atext(c) && !c.is_whitespace() && !c.is_control())
+    !local.is_empty() && local.chars().all(|c| is_atext(c) && !c.is_whitespace() && !c.is_control())
 }
 
 fn is_domain(domain: &str) -> bool {
-    if let Some(literal) = domain
-        .strip_prefix('[')
-        .and_then(|inside| inside.strip_suffix(']'))
-    {
-        return !literal.is_empty()
-            && literal
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || ".:".contains(c));
+    if let Some(literal) = domain.strip_prefix('[').and_then(|inside| inside.strip_suffix(']')) {
+        return !literal.is_empty() && literal.chars().all(|c| c.is_ascii_alphanumeric() || ".:".contains(c));
     }
     let is_label =
         |label: &str| !label.is_empty() && label.chars().all(|c| c.is_alphanumeric() || c == '-' || c == '_');
@@ -122,9 +110,8 @@ mod tests {
     fn outbound_addresses_are_one_address() {
         let check = |text: &str, expected: Option<(&str, &str)>| {
             let found = outbound(text.as_bytes());
-            let found = found
-                .as_ref()
-                .map(|found| (found.name.as_deref().unwrap_or(""), found.address.as_str()));
+            let found =
+                found.as_ref().map(|found| (found.name.as_deref().unwrap_or(""), found.address.as_str()));
             assert_eq!(found, expected, "{text}");
         };
         check("a.b+c@example.org", Some(("", "a.b+c@example.org")));

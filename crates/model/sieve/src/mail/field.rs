@@ -22,12 +22,7 @@ enum FieldSource {
 
 impl Field {
     pub fn given(span: Range<usize>, name_len: usize) -> Self {
-        Self {
-            bytes: FieldSource::At(span),
-            name_len,
-            text: OnceCell::new(),
-            addresses: OnceCell::new(),
-        }
+        Self { bytes: FieldSource::At(span), name_len, text: OnceCell::new(), addresses: OnceCell::new() }
     }
 
     pub fn made(bytes: Vec<u8>, name_len: usize) -> Self {
@@ -58,10 +53,7 @@ impl Field {
     pub fn is(&self, name: &[u8], message: &[u8]) -> bool {
         self.name_len == name.len()
             && self.name_len > 0
-            && self
-                .raw(message)
-                .get(..self.name_len)
-                .is_some_and(|own| own.eq_ignore_ascii_case(name))
+            && self.raw(message).get(..self.name_len).is_some_and(|own| own.eq_ignore_ascii_case(name))
     }
 
     pub fn text<'s>(&'s self, message: &[u8]) -> &'s str {

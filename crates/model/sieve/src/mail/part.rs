@@ -67,9 +67,7 @@ impl<'s> PartView<'s> {
             Some(slash) => {
                 let (wanted_main, wanted_sub) = wanted.split_at(slash);
                 main.eq_ignore_ascii_case(wanted_main)
-                    && wanted_sub
-                        .get(1..)
-                        .is_some_and(|wanted| sub.eq_ignore_ascii_case(wanted))
+                    && wanted_sub.get(1..).is_some_and(|wanted| sub.eq_ignore_ascii_case(wanted))
             }
         }
     }
@@ -116,36 +114,23 @@ impl Mail<'_> {
             return None;
         }
         Some(match self.replaced.get(&index) {
-            Some(replacement) => PartView {
-                bytes: &replacement.bytes,
-                entity: &replacement.entity,
-            },
-            None => PartView {
-                bytes: self.bytes(),
-                entity,
-            },
+            Some(replacement) => PartView { bytes: &replacement.bytes, entity: &replacement.entity },
+            None => PartView { bytes: self.bytes(), entity },
         })
     }
 
     /// Returns the decoded text of a part (RFC 5173 §5.2), without markup if `is_shown` (§5.3). Both are cached.
     pub fn part_text(&self, index: usize, is_shown: bool) -> &str {
-        let texts = self
-            .texts
-            .get_or_init(|| self.parts().iter().map(|_| PartText::default()).collect());
+        let texts = self.texts.get_or_init(|| self.parts().iter().map(|_| PartText::default()).collect());
         let (Some(text), Some(part)) = (texts.get(index), self.part(index)) else {
             return "";
         };
         let decoded = text.decoded.get_or_init(|| {
             let decoded = part.decoded(self.text_bytes_left.get());
-            self.text_bytes_left
-                .set(self.text_bytes_left.get() - decoded.len());
+            self.text_bytes_left.set(self.text_bytes_left.get() - decoded.len());
             decoded
         });
-        if is_shown && part.is_html() {
-            text.shown.get_or_init(|| html_text(decoded))
-        } else {
-            decoded
-        }
+        if is_shown && part.is_html() { text.shown.get_or_init(|| html_text(decoded)) } else { decoded }
     }
 
     /// Returns a part's span, header included.

@@ -75,10 +75,7 @@ impl<U: Copy + Eq> Glob<U> {
             add_single_wildcards(text, start, &mut found);
             end = start + text.units.len();
         }
-        let start = value
-            .len()
-            .checked_sub(last.units.len())
-            .filter(|start| *start >= end)?;
+        let start = value.len().checked_sub(last.units.len()).filter(|start| *start >= end)?;
         if !last.is_at(value, start) {
             return None;
         }
@@ -89,12 +86,7 @@ impl<U: Copy + Eq> Glob<U> {
 
     /// Returns the cost factor per unit of a value.
     pub fn cost_factor(&self) -> usize {
-        let longest = self
-            .texts
-            .iter()
-            .map(|text| text.units.len())
-            .max()
-            .unwrap_or_default();
+        let longest = self.texts.iter().map(|text| text.units.len()).max().unwrap_or_default();
         // Each `*` records a capture, however short the value is.
         1 + (longest + self.texts.len()) / 16
     }

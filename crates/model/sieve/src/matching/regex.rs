@@ -31,10 +31,7 @@ pub(super) fn compile(key: &[u8], comparator: Comparator, bytes_left: &mut usize
         .dot_matches_new_line(true)
         .case_insensitive(matches!(comparator, Comparator::Ascii | Comparator::Unicode))
         .nest_limit(NESTING_MAX);
-    let built = Regex::builder()
-        .configure(engine)
-        .syntax(syntax)
-        .build(&expression);
+    let built = Regex::builder().configure(engine).syntax(syntax).build(&expression);
     let regex = built.map_err(|error| reason(&error))?;
     // Matching tracks every group's position per state, which costs about the same again for each group.
     let bytes = regex.memory_usage().saturating_mul(1 + regex.captures_len());
@@ -155,9 +152,7 @@ fn group<'k>(rest: &'k str, out: &mut String) -> Result<&'k str, String> {
         ("(?R", "Recursion"),
     ];
     match refused.iter().find(|(start, _)| rest.starts_with(start)) {
-        Some((start, what)) => Err(format!(
-            "{what} (\"{start}\") is not supported in regular expressions."
-        )),
+        Some((start, what)) => Err(format!("{what} (\"{start}\") is not supported in regular expressions.")),
         None => Ok(push(rest, "(", out)),
     }
 }
@@ -165,9 +160,8 @@ fn group<'k>(rest: &'k str, out: &mut String) -> Result<&'k str, String> {
 /// Translates BSD's `[[:<:]]` or `[[:>:]]` at the start of `rest`, and returns what follows it.
 fn word_boundary<'k>(rest: &'k str, out: &mut String) -> Option<&'k str> {
     let boundaries = [("[[:<:]]", "\\<"), ("[[:>:]]", "\\>")];
-    let (behind, boundary) = boundaries
-        .iter()
-        .find_map(|(written, boundary)| Some((rest.strip_prefix(written)?, boundary)))?;
+    let (behind, boundary) =
+        boundaries.iter().find_map(|(written, boundary)| Some((rest.strip_prefix(written)?, boundary)))?;
     out.push_str(boundary);
     Some(behind)
 }
@@ -185,10 +179,7 @@ fn bracket<'k>(rest: &'k str, out: &mut String) -> Result<&'k str, String> {
         rest = match character {
             ']' => return Ok(push(rest, "]", out)),
             '\\' if is_bracket_escape(rest, out) => {
-                let is_class = rest
-                    .chars()
-                    .nth(1)
-                    .is_some_and(|escaped| "dDwWsS".contains(escaped));
+                let is_class = rest.chars().nth(1).is_some_and(|escaped| "dDwWsS".contains(escaped));
                 match escape(rest, out)? {
                     // A class cannot start a range.
                     behind if is_class && behind.starts_with('-') => member(behind, '-', out),
@@ -249,10 +240,7 @@ fn is_bracket_escape(rest: &str, before: &str) -> bool {
 fn collating_element<'k>(rest: &'k str, out: &mut String) -> Result<&'k str, String> {
     let (opening, inside) = rest.split_at("[.".len());
     let closing = if opening == "[." { ".]" } else { "=]" };
-    let behind = inside
-        .chars()
-        .next()
-        .map(|character| member(inside, character, out));
+    let behind = inside.chars().next().map(|character| member(inside, character, out));
     behind
         .and_then(|behind| behind.strip_prefix(closing))
         .ok_or_else(|| format!("Exactly one character is required between \"{opening}\" and \"{closing}\"."))

@@ -20,30 +20,16 @@ fn captures(match_type: MatchType, comparator: Comparator, key: &str, value: &st
 fn wildcards_are_non_greedy() {
     let check = |key: &str, value: &str, expected: Option<&[&str]>| {
         let found = captures(MatchType::Matches, Comparator::Ascii, key, value);
-        let found = found
-            .as_ref()
-            .map(|found| found.iter().map(String::as_str).collect::<Vec<_>>());
+        let found = found.as_ref().map(|found| found.iter().map(String::as_str).collect::<Vec<_>>());
         assert_eq!(found.as_deref(), expected, "{key} {value}");
     };
-    check(
-        "*<*@*",
-        "List <a@b.c>",
-        Some(&["List <a@b.c>", "List ", "a", "b.c>"]),
-    );
+    check("*<*@*", "List <a@b.c>", Some(&["List <a@b.c>", "List ", "a", "b.c>"]));
     check(
         "[*] *",
         "[acme-users] [fwd] version 1.0 is out",
-        Some(&[
-            "[acme-users] [fwd] version 1.0 is out",
-            "acme-users",
-            "[fwd] version 1.0 is out",
-        ]),
+        Some(&["[acme-users] [fwd] version 1.0 is out", "acme-users", "[fwd] version 1.0 is out"]),
     );
-    check(
-        "coyote@**.com",
-        "coyote@ACME.Example.COM",
-        Some(&["coyote@ACME.Example.COM", "", "ACME.Example"]),
-    );
+    check("coyote@**.com", "coyote@ACME.Example.COM", Some(&["coyote@ACME.Example.COM", "", "ACME.Example"]));
     check("?a?*", "xAyz", Some(&["xAyz", "x", "y", "z"]));
     check("a\\*b\\?\\\\", "a*b?\\", Some(&["a*b?\\"]));
     check("*a", "b", None);
@@ -55,10 +41,7 @@ fn wildcards_are_non_greedy() {
 
 #[test]
 fn question_mark_matches_one_comparator_character() {
-    assert_eq!(
-        captures(MatchType::Matches, Comparator::Ascii, "caf?", "café"),
-        None
-    );
+    assert_eq!(captures(MatchType::Matches, Comparator::Ascii, "caf?", "café"), None);
     assert_eq!(
         captures(MatchType::Matches, Comparator::Unicode, "CAF?*", "café!"),
         Some(vec!["café!".into(), "é".into(), "!".into()])
@@ -112,26 +95,17 @@ fn numbers_are_compared_by_their_digits() {
 fn posix_and_pcre_syntax_is_accepted() {
     let check = |key: &str, value: &str, expected: Option<&[&str]>| {
         let found = captures(MatchType::Regex, Comparator::Ascii, key, value);
-        let found = found
-            .as_ref()
-            .map(|found| found.iter().map(String::as_str).collect::<Vec<_>>());
+        let found = found.as_ref().map(|found| found.iter().map(String::as_str).collect::<Vec<_>>());
         assert_eq!(found.as_deref(), expected, "{key} {value}");
     };
-    check(
-        "me(\\+.*)?@company\\.com",
-        "ME+x@company.com",
-        Some(&["ME+x@company.com", "+x"]),
-    );
+    check("me(\\+.*)?@company\\.com", "ME+x@company.com", Some(&["ME+x@company.com", "+x"]));
     check("^[[:digit:]]+$", "123", Some(&["123"]));
     check("[]a[]+", "x[a]", Some(&["[a]"]));
     check("a{2}b{", "aab{", Some(&["aab{"]));
     check("[a&&b]+", "&&", Some(&["&&"]));
     check("(?:a|b)\\s\\d", "b 1", Some(&["b 1"]));
     check("(x)?y", "y", Some(&["y", ""]));
-    assert_eq!(
-        captures(MatchType::Regex, Comparator::Octet, "^[^[:lower:]]+$", "Ab"),
-        None
-    );
+    assert_eq!(captures(MatchType::Regex, Comparator::Octet, "^[^[:lower:]]+$", "Ab"), None);
 }
 
 /// POSIX.1 §9.3.5, §9.4.4
@@ -165,13 +139,8 @@ fn regular_expressions_follow_posix_and_keep_pcre_escapes() {
 #[test]
 fn backtracking_features_are_rejected() {
     let check = |key: &str, part: &str| {
-        let error = Pattern::new(
-            MatchType::Regex,
-            Comparator::Ascii,
-            key.as_bytes(),
-            &mut (1 << 18),
-        )
-        .unwrap_err();
+        let error =
+            Pattern::new(MatchType::Regex, Comparator::Ascii, key.as_bytes(), &mut (1 << 18)).unwrap_err();
         assert!(error.contains(part) && error.ends_with('.'), "{error}");
     };
     check("(?=a)", "Lookahead");

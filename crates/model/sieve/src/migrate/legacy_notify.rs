@@ -43,11 +43,7 @@ pub(super) fn convert(nodes: &[&Node], editor: &mut Editor<'_>) {
     let uses_captures = has_reference(u8::is_ascii_digit);
     for (node, notify) in &converted {
         editor.replace(node.span.clone(), notify.commands());
-        editor.record_conversion(
-            node,
-            "converted the deprecated \"notify\" command to \"enotify\"",
-            false,
-        );
+        editor.record_conversion(node, "converted the deprecated \"notify\" command to \"enotify\"", false);
         if notify.message.to_ascii_lowercase().contains("$text") {
             editor.record_conversion(node, "\"$text$\" is not replaced in the notification", true);
         }
@@ -56,10 +52,7 @@ pub(super) fn convert(nodes: &[&Node], editor: &mut Editor<'_>) {
         }
     }
     let mut extensions = vec!["enotify", "variables"];
-    if converted
-        .iter()
-        .any(|(_, notify)| notify.message.contains("${notify_sender}"))
-    {
+    if converted.iter().any(|(_, notify)| notify.message.contains("${notify_sender}")) {
         extensions.push("envelope");
     }
     replace_requirement(nodes, required, &extensions, editor);
@@ -90,20 +83,14 @@ impl Notify {
         }
         let texts = |tag: &str| -> Option<Vec<String>> {
             let literals = tag_value(node, tag).iter();
-            literals
-                .map(|literal| String::from_utf8(literal.bytes.clone()).ok())
-                .collect()
+            literals.map(|literal| String::from_utf8(literal.bytes.clone()).ok()).collect()
         };
         let recipients = texts("options")?;
-        let is_mail = texts("method")?
-            .iter()
-            .all(|method| method.eq_ignore_ascii_case("mailto"));
+        let is_mail = texts("method")?.iter().all(|method| method.eq_ignore_ascii_case("mailto"));
         if !is_mail || recipients.is_empty() || recipients.iter().any(|address| address.contains("${")) {
             return None;
         }
-        let mut message = texts("message")?
-            .pop()
-            .unwrap_or_else(|| DEFAULT_MESSAGE.to_owned());
+        let mut message = texts("message")?.pop().unwrap_or_else(|| DEFAULT_MESSAGE.to_owned());
         for (placeholder, variable, _) in PLACEHOLDERS {
             message = replace_ignoring_case(&message, placeholder, &format!("${{{variable}}}"));
         }
@@ -112,18 +99,12 @@ impl Notify {
             (_, true) => '3',
             _ => '2',
         };
-        Some(Self {
-            recipients,
-            importance,
-            message,
-        })
+        Some(Self { recipients, importance, message })
     }
 
     /// Returns the variables that the message needs, each with the test that captures its value.
     fn placeholders(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let all = PLACEHOLDERS
-            .into_iter()
-            .map(|(_, variable, test)| (variable, test));
+        let all = PLACEHOLDERS.into_iter().map(|(_, variable, test)| (variable, test));
         all.filter(|(variable, _)| self.message.contains(&format!("${{{variable}}}")))
     }
 
@@ -133,11 +114,8 @@ impl Notify {
         for (variable, test) in self.placeholders() {
             let _ = write!(out, "if {test} \"*\" {{ set \"{variable}\" \"${{1}}\"; }} ");
         }
-        let recipients: Vec<String> = self
-            .recipients
-            .iter()
-            .map(|address| encoded(address.as_bytes(), b"@.-_+"))
-            .collect();
+        let recipients: Vec<String> =
+            self.recipients.iter().map(|address| encoded(address.as_bytes(), b"@.-_+")).collect();
         let _ = write!(
             out,
             "set :encodeurl \"notify_body\" {}; notify :importance \"{}\" :message \"New mail notification\" \

@@ -69,9 +69,7 @@ pub(crate) fn cut(value: &mut Vec<u8>, bytes_max: usize) {
     }
     let is_inside = |at: usize| value.get(at).is_some_and(|byte| byte & 0xc0 == 0x80);
     // A UTF-8 character has at most four bytes.
-    let end = (bytes_max.saturating_sub(3)..=bytes_max)
-        .rev()
-        .find(|at| !is_inside(*at));
+    let end = (bytes_max.saturating_sub(3)..=bytes_max).rev().find(|at| !is_inside(*at));
     value.truncate(end.unwrap_or(bytes_max));
 }
 

@@ -37,25 +37,17 @@ impl Run<'_, '_> {
             Action::Reject { reason, by } => self.reject(reason, *by)?,
             Action::Vacation(vacation) => self.vacation(vacation)?,
             Action::Notify(notify) => self.notify(notify)?,
-            Action::Set {
-                variable,
-                modifiers,
-                value,
-            } => {
+            Action::Set { variable, modifiers, value } => {
                 let value = modified(self.value(value)?, modifiers);
                 self.trace_value(&value);
                 self.set_variable(variable, value);
             }
-            Action::Flags {
-                change,
-                variable,
-                flags,
-            } => self.change_flags(*change, variable.as_ref(), flags)?,
-            Action::ExtractText {
-                variable,
-                modifiers,
-                first,
-            } => self.extract_text(variable, modifiers, *first)?,
+            Action::Flags { change, variable, flags } => {
+                self.change_flags(*change, variable.as_ref(), flags)?
+            }
+            Action::ExtractText { variable, modifiers, first } => {
+                self.extract_text(variable, modifiers, *first)?
+            }
             Action::Replace(replace) => self.replace(replace)?,
             Action::Enclose(enclose) => self.enclose(enclose)?,
             Action::AddHeader { name, value, last } => self.add_header(name, value, *last)?,
@@ -80,17 +72,9 @@ impl Run<'_, '_> {
         let around = self.part();
         let first = if is_nested { around + 1 } else { around };
         let end = self.mail.next_part(around);
-        self.loops.push(Loop {
-            part: first,
-            is_replaced: false,
-            end,
-        });
+        self.loops.push(Loop { part: first, is_replaced: false, end });
         let flow = loop {
-            let current = self
-                .loops
-                .last()
-                .copied()
-                .filter(|current| current.part < current.end);
+            let current = self.loops.last().copied().filter(|current| current.part < current.end);
             let Some(current) = current else { break Flow::Next };
             self.budget.step(1)?;
             if self.mail.part(current.part).is_some() {
@@ -117,11 +101,7 @@ impl Run<'_, '_> {
         let choice = self.choice(mailbox)?;
         let flags = self.flags_or_set(mailbox.flags.as_ref())?;
         self.trace_value(choice.name.as_bytes());
-        let store = Store {
-            target: Target::Mailbox(choice),
-            flags,
-            message: self.edited()?,
-        };
+        let store = Store { target: Target::Mailbox(choice), flags, message: self.edited()? };
         self.plan.store(store, self.options)?;
         // RFC 3894 §3
         if !copy {
@@ -138,15 +118,8 @@ impl Run<'_, '_> {
             return Err(format!("\"{}\" is not a valid mailbox name.", name.escape_debug()).into());
         }
         let special_use = self.some_text(mailbox.special_use.as_ref())?;
-        if let Some(wrong) = special_use
-            .as_ref()
-            .filter(|name| !is_special_use(name.as_bytes()))
-        {
-            return Err(format!(
-                "\"{}\" is not a valid special-use attribute.",
-                wrong.escape_debug()
-            )
-            .into());
+        if let Some(wrong) = special_use.as_ref().filter(|name| !is_special_use(name.as_bytes())) {
+            return Err(format!("\"{}\" is not a valid special-use attribute.", wrong.escape_debug()).into());
         }
         Ok(MailboxChoice {
             id: self.some_text(mailbox.id.as_ref())?,
@@ -210,19 +183,13 @@ impl Run<'_, '_> {
         let Some(time) = &redirect.by_time else {
             return Ok(None);
         };
-        let mode = self
-            .some_text(redirect.by_mode.as_ref())?
-            .unwrap_or_else(|| "return".to_owned());
+        let mode = self.some_text(redirect.by_mode.as_ref())?.unwrap_or_else(|| "return".to_owned());
         let returns = match mode.to_ascii_lowercase().as_str() {
             "notify" => false,
             "return" => true,
             _ => return Err(format!("\":bymode\" must be \"notify\" or \"return\", not \"{mode}\".").into()),
         };
-        Ok(Some(DeliverBy {
-            time: self.deliver_by(time)?,
-            returns,
-            traces: redirect.by_trace,
-        }))
+        Ok(Some(DeliverBy { time: self.deliver_by(time)?, returns, traces: redirect.by_trace }))
     }
 
     /// Returns whether a delivery-only command should run. It is an error in an IMAP event (RFC 6785 §3.11), and is
@@ -243,9 +210,7 @@ impl Run<'_, '_> {
 fn check_dsn(notify: Option<&str>, ret: Option<&str>) -> Result<(), Halt> {
     let is_valid = notify.is_none_or(|notify| {
         let is_event = |event: &str| {
-            ["SUCCESS", "FAILURE", "DELAY"]
-                .iter()
-                .any(|known| known.eq_ignore_ascii_case(event))
+            ["SUCCESS", "FAILURE", "DELAY"].iter().any(|known| known.eq_ignore_ascii_case(event))
         };
         notify.eq_ignore_ascii_case("NEVER") || notify.split(',').all(is_event)
     });

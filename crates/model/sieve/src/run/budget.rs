@@ -39,8 +39,7 @@ impl Budget {
 
     fn pay(&self, bytes: u64) -> Result<(), Halt> {
         let left = self.bytes_left.get().checked_sub(bytes);
-        self.bytes_left
-            .set(left.ok_or("The scripts exceeded the execution limit.")?);
+        self.bytes_left.set(left.ok_or("The scripts exceeded the execution limit.")?);
         Ok(())
     }
 

@@ -133,8 +133,7 @@ impl Run<'_, '_> {
         field_index: Option<FieldIndex>,
     ) -> Result<Vec<AnyField<'s>>, Halt> {
         let mut found = Vec::new();
-        self.budget
-            .charge_scan(64 + 4 * names.len() * self.mail.fields().len())?;
+        self.budget.charge_scan(64 + 4 * names.len() * self.mail.fields().len())?;
         if part == 0 {
             for name in names {
                 let fields = self.mail.fields().filter(|field| self.mail.is_named(field, name));
@@ -149,12 +148,9 @@ impl Run<'_, '_> {
             }
         }
         Ok(match field_index {
-            Some(field_index) => field_index
-                .among(found.len())
-                .and_then(|at| found.get(at))
-                .copied()
-                .into_iter()
-                .collect(),
+            Some(field_index) => {
+                field_index.among(found.len()).and_then(|at| found.get(at)).copied().into_iter().collect()
+            }
             None => found,
         })
     }
@@ -189,8 +185,7 @@ impl Run<'_, '_> {
         matching: &mut Matching<'_>,
     ) -> Result<bool, Halt> {
         let field = field.parsed();
-        self.budget
-            .charge_scan(field.map_or(0, |field| field.raw().len()))?;
+        self.budget.charge_scan(field.map_or(0, |field| field.raw().len()))?;
         let content = field.and_then(|field| field.content());
         let value = match (of_content, &content) {
             (ContentPart::Parameters(_), content) => {
@@ -279,9 +274,7 @@ impl Run<'_, '_> {
     }
 
     fn size(&self) -> Result<usize, Halt> {
-        let part = Some(self.frame.root)
-            .filter(|root| *root > 0)
-            .and_then(|root| self.mail.part(root));
+        let part = Some(self.frame.root).filter(|root| *root > 0).and_then(|root| self.mail.part(root));
         Ok(match (part, self.edited()?) {
             (Some(part), _) => part.header().len() + part.body().len(),
             (None, Some(edited)) => edited.len(),

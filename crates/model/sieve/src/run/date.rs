@@ -28,11 +28,7 @@ impl ZonedTime {
     pub fn new(unix_seconds: i64, offset_minutes: i16) -> Option<Self> {
         let offset = Offset::from_seconds(i32::from(offset_minutes) * 60).ok()?;
         let local = offset.to_datetime(Timestamp::from_second(unix_seconds).ok()?);
-        (0..=9999).contains(&local.year()).then_some(Self {
-            unix_seconds,
-            offset_minutes,
-            local,
-        })
+        (0..=9999).contains(&local.year()).then_some(Self { unix_seconds, offset_minutes, local })
     }
 
     /// Formats a date part (RFC 5260 §4.2).
@@ -72,10 +68,7 @@ impl ZonedTime {
     pub fn offer(self, part: DatePart, matching: &mut Matching<'_>, budget: &Budget) -> Result<bool, Halt> {
         let value = self.part(part).into_bytes();
         let times: Vec<Option<bool>> = match part {
-            DatePart::Iso8601 => matching
-                .patterns()
-                .map(|pattern| self.is_matched(pattern))
-                .collect(),
+            DatePart::Iso8601 => matching.patterns().map(|pattern| self.is_matched(pattern)).collect(),
             _ => Vec::new(),
         };
         if times.is_empty() || !times.iter().all(Option::is_some) {
@@ -107,11 +100,7 @@ pub(crate) fn zone_minutes(zone: &[u8]) -> Option<i16> {
         _ => return None,
     };
     let is_number = digits.len() == 4 && digits.iter().all(u8::is_ascii_digit);
-    let number: i16 = std::str::from_utf8(digits)
-        .ok()
-        .filter(|_| is_number)?
-        .parse()
-        .ok()?;
+    let number: i16 = std::str::from_utf8(digits).ok().filter(|_| is_number)?.parse().ok()?;
     let hours = number / 100;
     let minutes = number % 100;
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))
@@ -163,11 +152,7 @@ impl Run<'_, '_> {
     fn zone(&self, zone: &Text) -> Result<i16, Halt> {
         let zone = self.value(zone)?;
         zone_minutes(&zone).ok_or_else(|| {
-            format!(
-                "\"{}\" is not a zone offset such as \"+0100\".",
-                String::from_utf8_lossy(&zone)
-            )
-            .into()
+            format!("\"{}\" is not a zone offset such as \"+0100\".", String::from_utf8_lossy(&zone)).into()
         })
     }
 
@@ -175,9 +160,7 @@ impl Run<'_, '_> {
     pub(super) fn date_now(&self) -> String {
         let now = self.context.now();
         let zoned_time = ZonedTime::new(now, self.context.offset_minutes(now));
-        zoned_time
-            .map(|zoned_time| zoned_time.part(DatePart::Std11))
-            .unwrap_or_default()
+        zoned_time.map(|zoned_time| zoned_time.part(DatePart::Std11)).unwrap_or_default()
     }
 }
 

@@ -81,13 +81,8 @@ impl Run<'_, '_> {
         };
         // Never extract more than a variable can hold.
         let characters_max = first.and_then(|first| usize::try_from(first).ok());
-        let characters_max = characters_max
-            .unwrap_or(usize::MAX)
-            .min(self.options.variable_bytes_max);
-        let end = text
-            .char_indices()
-            .nth(characters_max)
-            .map_or(text.len(), |(at, _)| at);
+        let characters_max = characters_max.unwrap_or(usize::MAX).min(self.options.variable_bytes_max);
+        let end = text.char_indices().nth(characters_max).map_or(text.len(), |(at, _)| at);
         let text = text.get(..end).unwrap_or_default().as_bytes().to_vec();
         let value = modified(text.into(), modifiers);
         self.trace_value(&value);
@@ -131,8 +126,7 @@ impl Run<'_, '_> {
 
     /// Materialises the possibly edited message.
     fn bytes(&self, edited: Option<&Edited>) -> Result<Vec<u8>, Halt> {
-        self.budget
-            .charge_scan(edited.map_or(self.message.len(), Edited::len))?;
+        self.budget.charge_scan(edited.map_or(self.message.len(), Edited::len))?;
         Ok(edited.map_or_else(|| self.message.to_vec(), |edited| edited.to_vec(self.message)))
     }
 
@@ -172,7 +166,5 @@ impl Run<'_, '_> {
 }
 
 fn is_protected(name: &str) -> bool {
-    PROTECTED
-        .iter()
-        .any(|protected| name.eq_ignore_ascii_case(protected))
+    PROTECTED.iter().any(|protected| name.eq_ignore_ascii_case(protected))
 }

@@ -23,12 +23,12 @@ impl Run<'_, '_> {
                 let item = self.environment(&self.text(name)?.to_ascii_lowercase());
                 self.compare(item, matcher)
             }
-            ExternalTest::MailboxExists(names) => self.all(names, |run, name| {
-                Ok(run.context.has_mailbox(WhichMailbox::Named(name))?)
-            }),
-            ExternalTest::MailboxIdExists(ids) => self.all(ids, |run, id| {
-                Ok(run.context.has_mailbox(WhichMailbox::WithId(id))?)
-            }),
+            ExternalTest::MailboxExists(names) => {
+                self.all(names, |run, name| Ok(run.context.has_mailbox(WhichMailbox::Named(name))?))
+            }
+            ExternalTest::MailboxIdExists(ids) => {
+                self.all(ids, |run, id| Ok(run.context.has_mailbox(WhichMailbox::WithId(id))?))
+            }
             ExternalTest::SpecialUseExists { mailbox, uses } => {
                 let mailbox = self.some_text(mailbox.as_ref())?;
                 self.all(uses, |run, special_use| {
@@ -39,11 +39,7 @@ impl Run<'_, '_> {
                     Ok(run.context.has_mailbox(which)?)
                 })
             }
-            ExternalTest::Metadata {
-                mailbox,
-                name,
-                matcher,
-            } => {
+            ExternalTest::Metadata { mailbox, name, matcher } => {
                 let mailbox = self.some_text(mailbox.as_ref())?;
                 let name = self.text(name)?;
                 let value = self.context.annotation(mailbox.as_deref(), &name)?;
@@ -51,18 +47,12 @@ impl Run<'_, '_> {
             }
             ExternalTest::MetadataExists { mailbox, names } => {
                 let mailbox = self.some_text(mailbox.as_ref())?;
-                self.all(names, |run, name| {
-                    Ok(run.context.annotation(mailbox.as_deref(), name)?.is_some())
-                })
+                self.all(names, |run, name| Ok(run.context.annotation(mailbox.as_deref(), name)?.is_some()))
             }
             ExternalTest::ValidNotifyMethod(methods) => {
                 self.all(methods, |_, method| Ok(Mailto::parse(method).is_ok()))
             }
-            ExternalTest::NotifyCapability {
-                method,
-                capability,
-                matcher,
-            } => {
+            ExternalTest::NotifyCapability { method, capability, matcher } => {
                 let method = self.text(method)?;
                 let answer = match self.text(capability)?.to_ascii_lowercase().as_str() {
                     // Email has no presence information (RFC 5436 §2.2).
@@ -74,9 +64,9 @@ impl Run<'_, '_> {
                 self.compare(answer.map(str::to_owned), matcher)
             }
             ExternalTest::Verdict { about, matcher } => self.verdict(*about, matcher),
-            ExternalTest::ValidList(lists) => self.all(lists, |run, list| {
-                Ok(run.context.has_list(&full_list_name(list))?)
-            }),
+            ExternalTest::ValidList(lists) => {
+                self.all(lists, |run, list| Ok(run.context.has_list(&full_list_name(list))?))
+            }
         }
     }
 
@@ -182,17 +172,11 @@ impl Run<'_, '_> {
                 None => address,
             };
             let (local, domain) = address.rsplit_once('@').unwrap_or((address, ""));
-            let address = FieldAddress {
-                local: local.to_owned(),
-                domain: domain.to_owned(),
-            };
+            let address = FieldAddress { local: local.to_owned(), domain: domain.to_owned() };
             if address.local.is_empty() {
                 vec![String::new()]
             } else {
-                self.address_part(&address, part)
-                    .map(Into::into)
-                    .into_iter()
-                    .collect()
+                self.address_part(&address, part).map(Into::into).into_iter().collect()
             }
         };
         let parameters = &envelope.parameters;
@@ -203,10 +187,7 @@ impl Run<'_, '_> {
             EnvelopeItem::To => address(&envelope.to),
             EnvelopeItem::Notify => {
                 let values = parameters.notify.as_deref().unwrap_or_default().split(',');
-                values
-                    .filter(|value| !value.is_empty())
-                    .map(str::to_owned)
-                    .collect()
+                values.filter(|value| !value.is_empty()).map(str::to_owned).collect()
             }
             EnvelopeItem::Ret => one(&parameters.ret),
             EnvelopeItem::Orcpt => one(&parameters.orcpt),
@@ -232,11 +213,7 @@ impl Run<'_, '_> {
         let Some(id) = id.filter(|_| seconds > 0) else {
             return Ok(false);
         };
-        let handle = test
-            .handle
-            .as_ref()
-            .map(|handle| self.value(handle))
-            .transpose()?;
+        let handle = test.handle.as_ref().map(|handle| self.value(handle)).transpose()?;
         let key = TrackingKey::new(&[b"duplicate", handle.as_deref().unwrap_or_default(), &id]);
         // The lookup may hit the disk.
         self.budget.step(100)?;
@@ -245,11 +222,7 @@ impl Run<'_, '_> {
             if self.plan.remembered() >= self.options.duplicates_max {
                 return Err("Too many \"duplicate\" tests.".into());
             }
-            self.plan.remember(TrackingEntry {
-                key,
-                until: self.until(seconds),
-                is_reply: false,
-            });
+            self.plan.remember(TrackingEntry { key, until: self.until(seconds), is_reply: false });
         }
         self.trace_value(&id);
         Ok(is_known)

@@ -50,9 +50,7 @@ impl Run<'_, '_> {
 /// Returns the flags in a string.
 pub(super) fn split(value: &[u8]) -> Vec<String> {
     let words = value.split(u8::is_ascii_whitespace).filter(|word| is_flag(word));
-    words
-        .map(|word| String::from_utf8_lossy(word).into_owned())
-        .collect()
+    words.map(|word| String::from_utf8_lossy(word).into_owned()).collect()
 }
 
 fn has(flags: &[String], flag: &str) -> bool {
@@ -85,9 +83,7 @@ fn is_flag(word: &[u8]) -> bool {
         Some(name) => SYSTEM.iter().any(|known| known.eq_ignore_ascii_case(name)),
         None => {
             !word.is_empty()
-                && word
-                    .iter()
-                    .all(|byte| byte.is_ascii_graphic() && !b"(){%*\"\\]".contains(byte))
+                && word.iter().all(|byte| byte.is_ascii_graphic() && !b"(){%*\"\\]".contains(byte))
         }
     }
 }

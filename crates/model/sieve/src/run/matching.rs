@@ -37,8 +37,7 @@ impl Run<'_, '_> {
         matcher: &'t Matcher,
         split: impl Fn(Cow<'t, [u8]>) -> Vec<Cow<'t, [u8]>>,
     ) -> Result<Matching<'t>, Halt> {
-        self.budget
-            .charge_scan(STRING_OVERHEAD_BYTES * matcher.keys.len())?;
+        self.budget.charge_scan(STRING_OVERHEAD_BYTES * matcher.keys.len())?;
         let mut patterns = Vec::with_capacity(matcher.keys.len());
         let mut regex_bytes_left = self.options.regex_bytes_max;
         for key in &matcher.keys {
@@ -127,11 +126,7 @@ impl Run<'_, '_> {
     pub(super) fn list(&mut self, name: &str) -> Result<String, Halt> {
         let list = full_list_name(name);
         self.budget.step(10)?;
-        if self.context.has_list(&list)? {
-            Ok(list)
-        } else {
-            Err(format!("Unknown list \"{name}\".").into())
-        }
+        if self.context.has_list(&list)? { Ok(list) } else { Err(format!("Unknown list \"{name}\".").into()) }
     }
 }
 
@@ -181,10 +176,7 @@ impl Matching<'_> {
 
     /// Disables match variables, as `body` requires (RFC 5173 §6).
     pub fn without_captures(self) -> Self {
-        Self {
-            sets_captures: false,
-            ..self
-        }
+        Self { sets_captures: false, ..self }
     }
 
     pub fn patterns(&self) -> impl Iterator<Item = &Pattern> {

@@ -31,10 +31,7 @@ const REJECTED_AND_ANSWERED: &str = "A rejected message cannot also be answered 
 
 impl Plan {
     pub fn new(is_stored: bool) -> Self {
-        Self {
-            is_stored,
-            ..Self::default()
-        }
+        Self { is_stored, ..Self::default() }
     }
 
     /// Starts a script. Returns the flags of the previous script's explicit `keep`, if any.
@@ -93,11 +90,7 @@ impl Plan {
     pub fn store(&mut self, store: Store, options: &RunOptions) -> Result<(), Halt> {
         self.deliver()?;
         self.add_store(store);
-        let count = self
-            .actions
-            .iter()
-            .filter(|action| matches!(action, Action::Store(_)))
-            .count();
+        let count = self.actions.iter().filter(|action| matches!(action, Action::Store(_))).count();
         if count > options.stores_max {
             Err("The message is stored in too many mailboxes.".into())
         } else {
@@ -191,11 +184,7 @@ impl Plan {
     pub fn finish(mut self) -> (Vec<Action>, Vec<TrackingEntry>) {
         if let Some((flags, message)) = self.kept.take() {
             let target = Target::Keep;
-            self.add_store(Store {
-                target,
-                flags,
-                message,
-            });
+            self.add_store(Store { target, flags, message });
         }
         (self.actions, self.remember)
     }

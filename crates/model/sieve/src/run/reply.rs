@@ -21,15 +21,8 @@ const DAY_SECONDS: u64 = 86_400;
 const RECIPIENTS: [&str; 6] = ["to", "cc", "bcc", "resent-to", "resent-cc", "resent-bcc"];
 
 /// Local parts of automated senders (RFC 5230 §4.6, RFC 3834 §2).
-const AUTOMATIC: [&str; 7] = [
-    "mailer-daemon",
-    "listserv",
-    "majordomo",
-    "noreply",
-    "no-reply",
-    "donotreply",
-    "do-not-reply",
-];
+const AUTOMATIC: [&str; 7] =
+    ["mailer-daemon", "listserv", "majordomo", "noreply", "no-reply", "donotreply", "do-not-reply"];
 
 /// Returns the original of a sender, in lower case, that SRS or BATV has rewritten. Their tags change every day.
 fn without_tag(sender: &str) -> Option<String> {
@@ -54,16 +47,8 @@ impl Run<'_, '_> {
             return Ok(());
         }
         let seconds = vacation.seconds.unwrap_or(REPLY_SECONDS);
-        let seconds = if vacation.may_repeat {
-            seconds
-        } else {
-            seconds.max(DAY_SECONDS)
-        };
-        let handle = vacation
-            .handle
-            .as_ref()
-            .map(|handle| self.value(handle))
-            .transpose()?;
+        let seconds = if vacation.may_repeat { seconds } else { seconds.max(DAY_SECONDS) };
+        let handle = vacation.handle.as_ref().map(|handle| self.value(handle)).transpose()?;
         let (kind, name) = match &handle {
             Some(handle) => (b"handle".as_slice(), handle.as_ref()),
             None => (b"text".as_slice(), vacation.identity.as_slice()),
@@ -76,11 +61,7 @@ impl Run<'_, '_> {
                 self.trace_value(b"no reply: the sender was answered recently");
                 return Ok(());
             }
-            self.plan.remember(TrackingEntry {
-                key,
-                until: self.until(seconds),
-                is_reply: true,
-            });
+            self.plan.remember(TrackingEntry { key, until: self.until(seconds), is_reply: true });
         }
         let own = self.own_address().to_owned();
         let text = self.value(&vacation.reason)?;
@@ -133,11 +114,7 @@ impl Run<'_, '_> {
             .message(self.message),
             copy: None,
         });
-        let reason = if reason.is_ascii() {
-            reason
-        } else {
-            REFUSED.to_owned()
-        };
+        let reason = if reason.is_ascii() { reason } else { REFUSED.to_owned() };
         self.plan.reject(Reject { reason, report })
     }
 
@@ -150,10 +127,7 @@ impl Run<'_, '_> {
 
     /// Returns an address as it is written in a header field.
     fn written(&self, person: &NamedAddress) -> NamedAddress {
-        NamedAddress {
-            name: person.name.clone(),
-            address: self.context.written_address(&person.address),
-        }
+        NamedAddress { name: person.name.clone(), address: self.context.written_address(&person.address) }
     }
 
     /// Returns addresses as they are written in a header field.
@@ -198,10 +172,7 @@ impl Run<'_, '_> {
             known.map(String::as_str).chain(std::iter::once(recipient))
         };
         let is_own = |address: &str| own().any(|own| own.eq_ignore_ascii_case(address));
-        let local = sender
-            .rsplit_once('@')
-            .map_or(sender, |(local, _)| local)
-            .to_ascii_lowercase();
+        let local = sender.rsplit_once('@').map_or(sender, |(local, _)| local).to_ascii_lowercase();
         if sender.is_empty() || outbound(sender.as_bytes()).is_none() {
             return Some("the message has no sender");
         }
@@ -237,19 +208,10 @@ impl Run<'_, '_> {
         if self.is_auto_submitted() {
             return Some("the message is auto-submitted");
         }
-        let precedence = self
-            .mail
-            .first("precedence")
-            .unwrap_or_default()
-            .to_ascii_lowercase();
-        let suppressed = self
-            .mail
-            .first("x-auto-response-suppress")
-            .unwrap_or_default()
-            .to_ascii_lowercase();
-        let is_suppressed = suppressed
-            .split(',')
-            .any(|what| matches!(what.trim(), "all" | "oof" | "autoreply"));
+        let precedence = self.mail.first("precedence").unwrap_or_default().to_ascii_lowercase();
+        let suppressed = self.mail.first("x-auto-response-suppress").unwrap_or_default().to_ascii_lowercase();
+        let is_suppressed =
+            suppressed.split(',').any(|what| matches!(what.trim(), "all" | "oof" | "autoreply"));
         let is_bulk = matches!(precedence.as_str(), "bulk" | "junk" | "list");
         (is_bulk || is_suppressed).then_some("the message is bulk mail or suppresses auto-replies")
     }
@@ -272,7 +234,7 @@ impl Run<'_, '_> {
         let importance = importance.as_deref().unwrap_or("2");
         if !matches!(importance, "1" | "2" | "3") {
             return Err(
-                format!("\":importance\" must be \"1\", \"2\" or \"3\", not \"{importance}\".").into(),
+                format!("\":importance\" must be \"1\", \"2\" or \"3\", not \"{importance}\".").into()
             );
         }
         // Prevents notification loops (RFC 5436 §2.7).
@@ -280,11 +242,7 @@ impl Run<'_, '_> {
             self.trace_value(b"no notification: the message is auto-submitted");
             return Ok(());
         }
-        let sent = || {
-            self.plan
-                .sent()
-                .filter(|sent| sent.kind == OutgoingKind::Notification)
-        };
+        let sent = || self.plan.sent().filter(|sent| sent.kind == OutgoingKind::Notification);
         let mut recipients = mailto.recipients();
         let is_notified = |recipient: &str| {
             let mut notified = sent().flat_map(|sent| &sent.to);

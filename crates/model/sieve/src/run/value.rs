@@ -19,8 +19,7 @@ impl Run<'_, '_> {
             Text::Constant(_) => 1,
             Text::Interpolated(pieces) => pieces.len(),
         };
-        self.budget
-            .charge_scan(STRING_OVERHEAD_BYTES * pieces + value.len())?;
+        self.budget.charge_scan(STRING_OVERHEAD_BYTES * pieces + value.len())?;
         Ok(value)
     }
 
@@ -76,33 +75,20 @@ impl Run<'_, '_> {
 
 /// Applies the modifiers of `set` (RFC 5229 §4.1).
 pub(super) fn modified(value: Cow<'_, [u8]>, modifiers: &Modifiers) -> Vec<u8> {
-    modifiers
-        .0
-        .iter()
-        .fold(value.into_owned(), |value, modifier| modify(value, *modifier))
+    modifiers.0.iter().fold(value.into_owned(), |value, modifier| modify(value, *modifier))
 }
 
 fn modify(mut value: Vec<u8>, modifier: Modifier) -> Vec<u8> {
     match modifier {
         Modifier::Lower => value.make_ascii_lowercase(),
         Modifier::Upper => value.make_ascii_uppercase(),
-        Modifier::LowerFirst => value
-            .iter_mut()
-            .take(1)
-            .for_each(|byte| byte.make_ascii_lowercase()),
-        Modifier::UpperFirst => value
-            .iter_mut()
-            .take(1)
-            .for_each(|byte| byte.make_ascii_uppercase()),
+        Modifier::LowerFirst => value.iter_mut().take(1).for_each(|byte| byte.make_ascii_lowercase()),
+        Modifier::UpperFirst => value.iter_mut().take(1).for_each(|byte| byte.make_ascii_uppercase()),
         Modifier::QuoteWildcard => return quoted(&value, b"*?\\"),
         Modifier::QuoteRegex => return quoted(&value, b"^$.|()[]{}*+?\\"),
         Modifier::EncodeUrl => return crate::compose::notify::encoded(&value, b"-._~").into_bytes(),
         Modifier::Length => {
-            return String::from_utf8_lossy(&value)
-                .chars()
-                .count()
-                .to_string()
-                .into_bytes();
+            return String::from_utf8_lossy(&value).chars().count().to_string().into_bytes();
         }
     }
     value

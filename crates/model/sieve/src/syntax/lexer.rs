@@ -105,10 +105,7 @@ impl<'s> Lexer<'s> {
                 (Some(b'/'), Some(b'*')) => {
                     let inside = self.rest().get(2..).unwrap_or_default();
                     let Some(end) = memchr::memmem::find(inside, b"*/") else {
-                        return Err(Diagnostic::new(
-                            self.at,
-                            "Unterminated comment: \"*/\" is missing.",
-                        ));
+                        return Err(Diagnostic::new(self.at, "Unterminated comment: \"*/\" is missing."));
                     };
                     self.at += end + 4;
                 }
@@ -145,9 +142,7 @@ impl<'s> Lexer<'s> {
     fn tag(&mut self) -> Result<TokenKind, Diagnostic> {
         let at = self.at;
         self.at += 1;
-        let starts = self
-            .peek(0)
-            .is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_');
+        let starts = self.peek(0).is_some_and(|byte| byte.is_ascii_alphabetic() || byte == b'_');
         if !starts {
             return Err(Diagnostic::new(at, "Expected a tag name after the colon."));
         }
@@ -157,11 +152,7 @@ impl<'s> Lexer<'s> {
     /// `number = 1*DIGIT [ QUANTIFIER ]`
     fn number(&mut self) -> Result<TokenKind, Diagnostic> {
         let at = self.at;
-        let len = self
-            .rest()
-            .iter()
-            .take_while(|byte| byte.is_ascii_digit())
-            .count();
+        let len = self.rest().iter().take_while(|byte| byte.is_ascii_digit()).count();
         let digits = String::from_utf8_lossy(self.rest().get(..len).unwrap_or_default()).into_owned();
         self.at += len;
         let unit: u64 = match self.peek(0).map(|byte| byte.to_ascii_uppercase()) {
@@ -171,19 +162,10 @@ impl<'s> Lexer<'s> {
             _ => 1,
         };
         self.at += usize::from(unit > 1);
-        if self
-            .peek(0)
-            .is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-        {
-            return Err(Diagnostic::new(
-                at,
-                "A number consists of digits and an optional suffix K, M or G.",
-            ));
+        if self.peek(0).is_some_and(|byte| byte.is_ascii_alphanumeric() || byte == b'_') {
+            return Err(Diagnostic::new(at, "A number consists of digits and an optional suffix K, M or G."));
         }
-        let number = digits
-            .parse()
-            .ok()
-            .and_then(|number: u64| number.checked_mul(unit));
+        let number = digits.parse().ok().and_then(|number: u64| number.checked_mul(unit));
         let number = number.ok_or_else(|| Diagnostic::new(at, "This number is too large."))?;
         Ok(TokenKind::Number(number))
     }
@@ -201,14 +183,8 @@ impl<'s> Lexer<'s> {
         self.at += 1;
         loop {
             let rest = self.rest();
-            let Some(len) = rest
-                .iter()
-                .position(|byte| matches!(byte, b'"' | b'\\' | b'\n' | 0))
-            else {
-                return Err(Diagnostic::new(
-                    at,
-                    "Unterminated string: a double quote is missing.",
-                ));
+            let Some(len) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | b'\n' | 0)) else {
+                return Err(Diagnostic::new(at, "Unterminated string: a double quote is missing."));
             };
             bytes.extend_from_slice(rest.get(..len).unwrap_or_default());
             self.at += len + 1;
@@ -234,10 +210,7 @@ impl<'s> Lexer<'s> {
             self.at += 1;
         }
         if !matches!(self.peek(0), Some(b'#' | b'\n')) {
-            return Err(Diagnostic::new(
-                self.at,
-                "The text must begin on the line below \"text:\".",
-            ));
+            return Err(Diagnostic::new(self.at, "The text must begin on the line below \"text:\"."));
         }
         self.skip_line();
         let mut bytes = Vec::new();
@@ -257,10 +230,7 @@ impl<'s> Lexer<'s> {
             }
             bytes.extend_from_slice(b"\r\n");
         }
-        Err(Diagnostic::new(
-            at,
-            "Unterminated multi-line string: a line with only a dot is missing.",
-        ))
+        Err(Diagnostic::new(at, "Unterminated multi-line string: a line with only a dot is missing."))
     }
 }
 

@@ -9,18 +9,10 @@ use crate::error::Diagnostic;
 /// Blocks and tests may nest at most `nesting_max` deep.
 pub(crate) fn parse(source: &[u8], nesting_max: usize) -> Result<Vec<Node>, Diagnostic> {
     let line_end = super::line_end(source);
-    let source: Vec<_> = source
-        .iter()
-        .map(|&byte| if byte == line_end { b'\n' } else { byte })
-        .collect();
+    let source: Vec<_> = source.iter().map(|&byte| if byte == line_end { b'\n' } else { byte }).collect();
     let mut lexer = Lexer::new(&source);
     let token = lexer.next()?;
-    let mut parser = Parser {
-        end: 0,
-        lexer,
-        token,
-        nesting_left: nesting_max,
-    };
+    let mut parser = Parser { end: 0, lexer, token, nesting_left: nesting_max };
     let commands = parser.commands()?;
     match parser.token.what {
         TokenKind::End => Ok(commands),
@@ -114,10 +106,7 @@ impl Parser<'_> {
         if self.eat(b'}')? {
             Ok(commands)
         } else {
-            Err(Diagnostic::new(
-                open,
-                "Unterminated block: a closing brace is missing.",
-            ))
+            Err(Diagnostic::new(open, "Unterminated block: a closing brace is missing."))
         }
     }
 
@@ -125,10 +114,7 @@ impl Parser<'_> {
     fn node(&mut self) -> Result<Node, Diagnostic> {
         let Token { at, what } = self.take()?;
         let TokenKind::Word(name) = what else {
-            return Err(Diagnostic::new(
-                at,
-                format!("Expected a test, found {}.", what.described()),
-            ));
+            return Err(Diagnostic::new(at, format!("Expected a test, found {}.", what.described())));
         };
         let mut arguments = Vec::new();
         while let Some(argument) = self.argument()? {
@@ -140,13 +126,7 @@ impl Parser<'_> {
             _ => Tests::None,
         };
         let span = at..self.end;
-        Ok(Node {
-            name,
-            span,
-            arguments,
-            tests,
-            block: None,
-        })
+        Ok(Node { name, span, arguments, tests, block: None })
     }
 
     /// `test-list = "(" test *("," test) ")"`
@@ -197,10 +177,7 @@ impl Parser<'_> {
         loop {
             let Token { at, what } = self.take()?;
             let TokenKind::Text(literal) = what else {
-                return Err(Diagnostic::new(
-                    at,
-                    format!("Expected a string, found {}.", what.described()),
-                ));
+                return Err(Diagnostic::new(at, format!("Expected a string, found {}.", what.described())));
             };
             strings.push(literal);
             if self.eat(b']')? {

@@ -80,9 +80,7 @@ fn multi_line_strings_are_unstuffed_and_use_crlf() {
     for line_end in ["\n", "\r\n", "\r"] {
         let script = "x text: # note\n..a\n.b\n\n.\n;".replace('\n', line_end);
         let commands = parse(script.as_bytes(), 1).unwrap();
-        let Value::Text(text) = &commands[0].arguments[0].value else {
-            panic!("expected a string")
-        };
+        let Value::Text(text) = &commands[0].arguments[0].value else { panic!("expected a string") };
         assert_eq!(text.bytes, b".a\r\n.b\r\n\r\n");
     }
     assert_eq!(printed("x \"a\nb\";"), printed("x \"a\r\nb\";"));
@@ -93,10 +91,7 @@ fn multi_line_strings_are_unstuffed_and_use_crlf() {
 fn comment_ends_at_the_line_end_of_its_script() {
     for script in ["# a\rkeep;", "# a\rkeep;\r\r\n", "# a\rdiscard;\nkeep;"] {
         assert_eq!(printed(script).as_deref(), Ok("keep;\n"), "{script:?}");
-        assert_eq!(
-            crate::error::position(script.as_bytes(), script.find("keep").unwrap()),
-            (2, 1)
-        );
+        assert_eq!(crate::error::position(script.as_bytes(), script.find("keep").unwrap()), (2, 1));
     }
 }
 
@@ -127,11 +122,7 @@ fn syntax_errors_have_offsets() {
 }
 
 fn literal() -> impl Strategy<Value = Literal> {
-    "[a-z\"\\\\ .#é]{0,6}".prop_map(|text| Literal {
-        at: 0,
-        end: 0,
-        bytes: text.into_bytes(),
-    })
+    "[a-z\"\\\\ .#é]{0,6}".prop_map(|text| Literal { at: 0, end: 0, bytes: text.into_bytes() })
 }
 
 fn argument() -> impl Strategy<Value = Argument> {
@@ -164,10 +155,8 @@ fn node() -> impl Strategy<Value = Node> {
 
 fn command() -> impl Strategy<Value = Node> {
     node().prop_recursive(3, 12, 3, |inner| {
-        (node(), prop::collection::vec(inner, 0..3)).prop_map(|(node, block)| Node {
-            block: Some(block),
-            ..node
-        })
+        (node(), prop::collection::vec(inner, 0..3))
+            .prop_map(|(node, block)| Node { block: Some(block), ..node })
     })
 }
 

@@ -96,8 +96,7 @@ impl TestContext {
                 self.annotations.insert((mailbox, word()), word());
             }
             "list" => {
-                self.lists
-                    .insert(word(), rest.split(' ').skip(1).map(str::to_owned).collect());
+                self.lists.insert(word(), rest.split(' ').skip(1).map(str::to_owned).collect());
             }
             "spam" => self.verdicts[0] = rest.parse().ok(),
             "percent" => self.verdicts[1] = rest.parse().ok(),
@@ -111,31 +110,18 @@ impl TestContext {
 
     pub fn add_script(&mut self, qualified_name: &str, text: &str) {
         let (location, name) = qualified_name.split_once(' ').unwrap();
-        let location = if location == "global" {
-            Location::Global
-        } else {
-            Location::Personal
-        };
+        let location = if location == "global" { Location::Global } else { Location::Personal };
         let script = Script::compile(text.as_bytes(), &Options::default()).unwrap();
         self.scripts.insert((location, name.to_owned()), Arc::new(script));
     }
 
     /// Stores an outcome's tracking entries, as a delivery would.
     pub fn commit(&mut self, outcome: &Outcome) {
-        self.memory.extend(
-            outcome
-                .remember
-                .iter()
-                .map(|remember| (remember.key, remember.until)),
-        );
+        self.memory.extend(outcome.remember.iter().map(|remember| (remember.key, remember.until)));
     }
 
     fn up<T>(&self, answer: T) -> Result<T, Unavailable> {
-        if self.is_down {
-            Err(Unavailable("the mail store is down".to_owned()))
-        } else {
-            Ok(answer)
-        }
+        if self.is_down { Err(Unavailable("the mail store is down".to_owned())) } else { Ok(answer) }
     }
 }
 

@@ -62,14 +62,8 @@ impl Reader {
 
     /// One line: a test, and whether it is true.
     fn test(&mut self, required: &str, line: &str) {
-        let (test, expected) = line
-            .rsplit_once(" => ")
-            .unwrap_or_else(|| panic!("no test: {line}"));
-        let require = if required.is_empty() {
-            String::new()
-        } else {
-            format!("require [{required}]; ")
-        };
+        let (test, expected) = line.rsplit_once(" => ").unwrap_or_else(|| panic!("no test: {line}"));
+        let require = if required.is_empty() { String::new() } else { format!("require [{required}]; ") };
         let script = format!("{require}if {test} {{ discard; }} else {{ redirect \"false@example.org\"; }}");
         let expected = match expected {
             "true" => "discard",
@@ -100,22 +94,15 @@ impl Reader {
                 // Error messages are matched by substring.
                 let is_sentence = line.starts_with("error ") || line.starts_with("refused ");
                 let has_parts = |found: &String| line.split(" … ").all(|part| found.contains(part));
-                is_right &= found
-                    .get(at)
-                    .is_some_and(|found| found == line || is_sentence && has_parts(found));
+                is_right &=
+                    found.get(at).is_some_and(|found| found == line || is_sentence && has_parts(found));
                 at += 1;
             }
         }
         if !is_right || at != found.len() {
             let found = found.join("\n");
-            write!(
-                self.failures,
-                "\n{title}\n--- wanted\n{expected}\n--- found\n{found}\n"
-            )
-            .unwrap();
-            for message in messages
-                .iter()
-                .filter(|message| **message != self.message && !message.is_empty())
+            write!(self.failures, "\n{title}\n--- wanted\n{expected}\n--- found\n{found}\n").unwrap();
+            for message in messages.iter().filter(|message| **message != self.message && !message.is_empty())
             {
                 write!(self.failures, "---\n{message}\n").unwrap();
             }
@@ -126,22 +113,14 @@ impl Reader {
         let script = match Script::compile(script.as_bytes(), &Options::default()) {
             Ok(script) => script,
             Err(errors) => {
-                let lines: Vec<String> = errors
-                    .all()
-                    .iter()
-                    .map(|error| format!("refused {error}"))
-                    .collect();
+                let lines: Vec<String> =
+                    errors.all().iter().map(|error| format!("refused {error}")).collect();
                 return (lines.clone(), lines);
             }
         };
         let chain: Vec<&Script> = self.before.iter().chain([&script]).chain(&self.after).collect();
         let message = self.message.clone();
-        match evaluate(
-            &chain,
-            message.as_bytes(),
-            &mut self.around,
-            &RunOptions::default(),
-        ) {
+        match evaluate(&chain, message.as_bytes(), &mut self.around, &RunOptions::default()) {
             Ok(outcome) => {
                 self.around.commit(&outcome);
                 let rendered = rendered(&outcome, message.as_bytes()).into_iter();

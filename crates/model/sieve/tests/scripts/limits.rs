@@ -13,13 +13,7 @@ fn compiled(script: &str) -> Script {
 }
 
 fn run(script: &str, message: &str, options: &RunOptions) -> Outcome {
-    evaluate(
-        &[&compiled(script)],
-        message.as_bytes(),
-        &mut TestContext::usual(),
-        options,
-    )
-    .unwrap()
+    evaluate(&[&compiled(script)], message.as_bytes(), &mut TestContext::usual(), options).unwrap()
 }
 
 /// Asserts that the script fails with this error and the message is kept.
@@ -27,11 +21,7 @@ fn check_aborted(script: &str, message: &str, options: &RunOptions, part: &str) 
     let outcome = run(script, message, options);
     let error = outcome.error.expect("the limit is exceeded").to_string();
     assert!(error.contains(part), "{error}");
-    let kept = Action::Store(Store {
-        target: Target::Keep,
-        flags: Vec::new(),
-        message: None,
-    });
+    let kept = Action::Store(Store { target: Target::Keep, flags: Vec::new(), message: None });
     assert_eq!(outcome.actions, [kept]);
 }
 
@@ -46,41 +36,23 @@ fn actions_are_limited() {
         ..RunOptions::default()
     };
     let check = |required: &str, command: &str, part: &str| {
-        let times = |count: usize| {
-            (0..count)
-                .map(|at| command.replace('N', &at.to_string()))
-                .collect::<String>()
-        };
+        let times =
+            |count: usize| (0..count).map(|at| command.replace('N', &at.to_string())).collect::<String>();
         let script = |count: usize| format!("require [{required}]; {}", times(count));
         assert_eq!(run(&script(2), "a: b\r\n\r\n", &options).error, None, "{command}");
         check_aborted(&script(3), "a: b\r\n\r\n", &options, part);
     };
     check("\"fileinto\"", "fileinto \"N\";", "too many mailboxes");
     check("\"copy\"", "redirect \"N@a.example\";", "too many addresses");
-    check(
-        "\"enotify\"",
-        "notify \"mailto:N@a.example\";",
-        "too many notifications",
-    );
-    check(
-        "\"duplicate\"",
-        "if duplicate :uniqueid \"N\" { stop; }",
-        "Too many \"duplicate\" tests",
-    );
-    check(
-        "\"editheader\"",
-        "addheader \"X-N\" \"a\";",
-        "limit on message edits",
-    );
+    check("\"enotify\"", "notify \"mailto:N@a.example\";", "too many notifications");
+    check("\"duplicate\"", "if duplicate :uniqueid \"N\" { stop; }", "Too many \"duplicate\" tests");
+    check("\"editheader\"", "addheader \"X-N\" \"a\";", "limit on message edits");
 }
 
 /// Regardless of what the script requests (RFC 5230 §4.1).
 #[test]
 fn tracking_period_is_capped() {
-    let options = RunOptions {
-        memory_seconds_max: 100,
-        ..RunOptions::default()
-    };
+    let options = RunOptions { memory_seconds_max: 100, ..RunOptions::default() };
     let message = "To: user@example.org\r\n\r\n";
     let script = "require \"vacation\"; vacation :days 99999999999 \"away\";";
     let remembered = run(script, message, &options).remember;
@@ -98,10 +70,7 @@ fn execution_time_is_bounded() {
 /// Hundreds of fields, each compared with thousands of keys.
 #[test]
 fn short_strings_are_charged() {
-    let options = RunOptions {
-        steps_max: 10_000,
-        ..RunOptions::default()
-    };
+    let options = RunOptions { steps_max: 10_000, ..RunOptions::default() };
     let message = "A: b\r\n".repeat(200) + "\r\n";
     let script = format!("if header \"a\" [{}\"x\"] {{ discard; }}", "\"x\", ".repeat(2000));
     check_aborted(&script, &message, &options, "execution limit");
@@ -109,18 +78,10 @@ fn short_strings_are_charged() {
 
 #[test]
 fn variables_are_truncated() {
-    let options = RunOptions {
-        variable_bytes_max: 5,
-        ..RunOptions::default()
-    };
-    let outcome = run(
-        "require [\"variables\", \"fileinto\"]; set \"a\" \"1234é\"; fileinto \"${a}\";",
-        "",
-        &options,
-    );
-    let Action::Store(store) = &outcome.actions[0] else {
-        panic!("it is stored")
-    };
+    let options = RunOptions { variable_bytes_max: 5, ..RunOptions::default() };
+    let outcome =
+        run("require [\"variables\", \"fileinto\"]; set \"a\" \"1234é\"; fileinto \"${a}\";", "", &options);
+    let Action::Store(store) = &outcome.actions[0] else { panic!("it is stored") };
     assert!(matches!(&store.target, Target::Mailbox(choice) if choice.name == "1234"));
     // A value that doubles with each line ends at the limit.
     let doubling = "set \"a\" \"${a}${a}${a}${a}\";".repeat(1000);
@@ -133,20 +94,13 @@ fn included_scripts_are_counted() {
     let mut around = TestContext::usual();
     for at in 0..20 {
         let text = format!("require \"include\"; include :optional \"{}\";", at + 1);
-        around
-            .scripts
-            .insert((Location::Personal, at.to_string()), Arc::new(compiled(&text)));
+        around.scripts.insert((Location::Personal, at.to_string()), Arc::new(compiled(&text)));
     }
-    around
-        .scripts
-        .insert((Location::Personal, "empty".to_owned()), Arc::new(compiled("")));
+    around.scripts.insert((Location::Personal, "empty".to_owned()), Arc::new(compiled("")));
     let mut check = |script: &str, part: &str| {
         let outcome = evaluate(&[&compiled(script)], b"", &mut around, &RunOptions::default()).unwrap();
         let error = outcome.error.map(|error| error.to_string()).unwrap_or_default();
-        assert!(
-            error.contains(part) && error.is_empty() == part.is_empty(),
-            "{error}"
-        );
+        assert!(error.contains(part) && error.is_empty() == part.is_empty(), "{error}");
     };
     check("require \"include\"; include \"15\";", "");
     check("require \"include\"; include \"0\";", "too deep");
@@ -164,23 +118,15 @@ fn scripts_themselves_are_bounded() {
         ..Options::default()
     };
     let check = |script: &str, part: &str| {
-        let errors = Script::compile(script.as_bytes(), &options)
-            .unwrap_err()
-            .to_string();
+        let errors = Script::compile(script.as_bytes(), &options).unwrap_err().to_string();
         assert!(errors.contains(part), "{errors}");
     };
     check(&"#".repeat(1001), "maximum size of 1000 bytes");
     check(&"keep;".repeat(11), "too many commands");
-    check(
-        "if true { if true { if true { if true { if true {}}}}}",
-        "too deep",
-    );
+    check("if true { if true { if true { if true { if true {}}}}}", "too deep");
     check("if not not not not not true {}", "too deep");
     check("require \"regex\";", "\"regex\" is not supported");
-    check(
-        "if header :regex \"a\" \"b\" {}",
-        "\"regex\", which is not supported",
-    );
+    check("if header :regex \"a\" \"b\" {}", "\"regex\", which is not supported");
 }
 
 #[test]
@@ -195,10 +141,7 @@ fn diagnostics_are_capped() {
 fn regular_expressions_share_their_memory() {
     let keys = |key: &str, count: usize| vec![format!("\"{key}\""); count].join(", ");
     let test = |keys: &str| format!("if header :regex \"subject\" [{keys}] {{ discard; }}");
-    let options = Options {
-        regex_bytes_max: 1 << 20,
-        ..Options::default()
-    };
+    let options = Options { regex_bytes_max: 1 << 20, ..Options::default() };
     let check = |count: usize| {
         let script = format!("require \"regex\"; {}", test(&keys("\\\\d+x", count)));
         Script::compile(script.as_bytes(), &options).map_err(|errors| errors.to_string())
@@ -206,10 +149,7 @@ fn regular_expressions_share_their_memory() {
     assert!(check(2).is_ok());
     let errors = check(1000).unwrap_err();
     assert!(errors.contains("too large"), "{errors}");
-    let options = RunOptions {
-        regex_bytes_max: 1 << 20,
-        ..RunOptions::default()
-    };
+    let options = RunOptions { regex_bytes_max: 1 << 20, ..RunOptions::default() };
     let script = |count: usize| {
         let test = test(&keys("${x}\\\\d+", count));
         format!("require [\"regex\", \"variables\"]; set \"x\" \"a\"; {test}")
@@ -230,23 +170,12 @@ fn ordinary_depth_is_allowed() {
 
 #[test]
 fn trace_records_tests_and_commands() {
-    let options = RunOptions {
-        trace: true,
-        ..RunOptions::default()
-    };
+    let options = RunOptions { trace: true, ..RunOptions::default() };
     let script = "require \"fileinto\";\nif allof(size :under 1K,\n  header :contains \"subject\" \"cat\") {\n  fileinto \"Cats\";\n}";
     let trace = run(script, "Subject: my cat\r\n\r\n", &options).trace;
     let rendered: Vec<String> = trace
         .iter()
-        .map(|step| {
-            format!(
-                "{} {} {:?} {:?}",
-                step.line,
-                step.text,
-                step.result,
-                step.value.as_deref()
-            )
-        })
+        .map(|step| format!("{} {} {:?} {:?}", step.line, step.text, step.result, step.value.as_deref()))
         .collect();
     let expected = [
         "2 allof(size :under 1K, header :contains \"subject\" \"cat\") Some(true) None",
@@ -293,15 +222,9 @@ fn script() -> impl Strategy<Value = String> {
     let rule = (test, prop::collection::vec(command, 0..4))
         .prop_map(|(test, commands)| format!("if {test} {{ {} }} ", commands.concat()));
     prop::collection::vec(rule, 0..6).prop_map(|rules| {
-        let required: Vec<String> = Extensions::all()
-            .iter()
-            .map(|known| format!("\"{}\"", known.name()))
-            .collect();
-        format!(
-            "require [{}]; foreverypart {{ {} }}",
-            required.join(","),
-            rules.concat()
-        )
+        let required: Vec<String> =
+            Extensions::all().iter().map(|known| format!("\"{}\"", known.name())).collect();
+        format!("require [{}]; foreverypart {{ {} }}", required.join(","), rules.concat())
     })
 }
 

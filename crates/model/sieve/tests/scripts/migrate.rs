@@ -8,19 +8,12 @@ use crate::render::{Rendered, rendered};
 const MESSAGE: &[u8] = b"From: Ann <ann@example.net>\r\nSubject: 50% & more\r\n\r\nText\r\n";
 
 fn with_slashes(source: &str) -> Migrated {
-    migrate(source.as_bytes(), &Options::default(), |mailbox| {
-        Some(mailbox.name.replace('.', "/"))
-    })
+    migrate(source.as_bytes(), &Options::default(), |mailbox| Some(mailbox.name.replace('.', "/")))
 }
 
 fn run(source: &[u8]) -> Vec<Rendered> {
     let script = Script::compile(source, &Options::default()).unwrap();
-    let outcome = evaluate(
-        &[&script],
-        MESSAGE,
-        &mut TestContext::usual(),
-        &RunOptions::default(),
-    );
+    let outcome = evaluate(&[&script], MESSAGE, &mut TestContext::usual(), &RunOptions::default());
     rendered(&outcome.unwrap(), MESSAGE)
 }
 
@@ -35,10 +28,7 @@ fn mailbox_names_are_rewritten_and_nothing_else() {
             vacation :fcc \"a|b\" :subject \"a.b\" \"a.b\"; redirect \"a.b@example.org\";
         }";
     let migrated = with_slashes(&script.replace('|', "."));
-    assert_eq!(
-        String::from_utf8(migrated.source).unwrap(),
-        script.replace('|', "/")
-    );
+    assert_eq!(String::from_utf8(migrated.source).unwrap(), script.replace('|', "/"));
     assert_eq!(migrated.conversions, []);
 }
 
@@ -69,12 +59,7 @@ fn legacy_notify_sends_the_same_text_to_the_same_recipients() {
             "a&b@x.example c@x.example",
             "\r\n\r\nOn 50% & more\r\nOK\r\n",
         ),
-        (
-            "\"notify\"",
-            ":options \"a@x.example\" :high",
-            "a@x.example",
-            "Importance: High",
-        ),
+        ("\"notify\"", ":options \"a@x.example\" :high", "a@x.example", "Importance: High"),
         (
             "\"notify\"",
             ":options \"a@x.example\" :message \"<$env-from$>\"",
@@ -84,18 +69,12 @@ fn legacy_notify_sends_the_same_text_to_the_same_recipients() {
     ];
     for (required, arguments, recipients, text) in cases {
         let migrated = with_slashes(&format!("require {required};\nif true {{ notify {arguments}; }}"));
-        let conversions: Vec<_> = migrated
-            .conversions
-            .iter()
-            .map(|conversion| (conversion.line, conversion.is_lossy))
-            .collect();
+        let conversions: Vec<_> =
+            migrated.conversions.iter().map(|conversion| (conversion.line, conversion.is_lossy)).collect();
         assert_eq!(conversions, [(2, false)], "{arguments}");
         let actions = run(&migrated.source);
         let lines: Vec<&str> = actions.iter().map(|action| action.line.as_str()).collect();
-        assert_eq!(
-            lines,
-            [&format!("notify <user@example.org> to {recipients}"), "keep"]
-        );
+        assert_eq!(lines, [&format!("notify <user@example.org> to {recipients}"), "keep"]);
         assert!(actions[0].message.contains(text), "{}", actions[0].message);
         assert!(actions[0].message.contains("Subject: New mail notification"));
     }
@@ -108,10 +87,7 @@ fn lossy_conversion_is_reported() {
         "require [\"notify\", \"variables\"]; notify :options \"a@x\"; set \"a\" \"${1}\";",
     ] {
         let migrated = with_slashes(script);
-        assert!(
-            migrated.conversions.iter().any(|conversion| conversion.is_lossy),
-            "{script}"
-        );
+        assert!(migrated.conversions.iter().any(|conversion| conversion.is_lossy), "{script}");
         assert_eq!(run(&migrated.source).len(), 2);
     }
 }

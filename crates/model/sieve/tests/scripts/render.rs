@@ -9,11 +9,8 @@ pub struct Rendered {
 }
 
 pub fn rendered(outcome: &Outcome, original: &[u8]) -> Vec<Rendered> {
-    let mut lines: Vec<Rendered> = outcome
-        .actions
-        .iter()
-        .map(|action| render_action(action, original))
-        .collect();
+    let mut lines: Vec<Rendered> =
+        outcome.actions.iter().map(|action| render_action(action, original)).collect();
     if outcome.is_discarded() {
         lines.push(plain("discard".to_owned()));
     }
@@ -40,34 +37,22 @@ fn render_action(action: &Action, original: &[u8]) -> Rendered {
                 Target::Mailbox(choice) => format!("fileinto {}", render_choice(choice)),
             };
             line += &render_flags(&store.flags);
-            Rendered {
-                line,
-                message: edited(&store.message),
-            }
+            Rendered { line, message: edited(&store.message) }
         }
         Action::Redirect(redirect) => {
             let mut line = format!("redirect {}", redirect.to);
             for (name, value) in [("notify", &redirect.notify), ("ret", &redirect.ret)] {
-                line += &value
-                    .as_ref()
-                    .map(|value| format!(" {name}={value}"))
-                    .unwrap_or_default();
+                line += &value.as_ref().map(|value| format!(" {name}={value}")).unwrap_or_default();
             }
             if let Some(by) = redirect.by {
                 let mode = if by.returns { "return" } else { "notify" };
                 let time = jiff::Timestamp::from_second(by.time).unwrap();
                 line += &format!(" by={time} {mode}{}", if by.traces { " trace" } else { "" });
             }
-            Rendered {
-                line,
-                message: edited(&redirect.message),
-            }
+            Rendered { line, message: edited(&redirect.message) }
         }
         Action::Reject(reject) => match &reject.report {
-            None => Rendered {
-                line: "reject".to_owned(),
-                message: reject.reason.clone(),
-            },
+            None => Rendered { line: "reject".to_owned(), message: reject.reason.clone() },
             Some(report) => Rendered {
                 line: format!("reject, told to {}", report.to.join(" ")),
                 message: String::from_utf8(report.message.clone()).unwrap(),
@@ -83,10 +68,7 @@ fn render_action(action: &Action, original: &[u8]) -> Rendered {
             if let Some((choice, flags)) = &outgoing.copy {
                 line += &format!(" fcc {}{}", render_choice(choice), render_flags(flags));
             }
-            Rendered {
-                line,
-                message: String::from_utf8(outgoing.message.clone()).unwrap(),
-            }
+            Rendered { line, message: String::from_utf8(outgoing.message.clone()).unwrap() }
         }
     }
 }
@@ -94,10 +76,7 @@ fn render_action(action: &Action, original: &[u8]) -> Rendered {
 fn render_choice(choice: &MailboxChoice) -> String {
     let mut line = format!("\"{}\"", choice.name);
     for (name, value) in [("id", &choice.id), ("use", &choice.special_use)] {
-        line += &value
-            .as_ref()
-            .map(|value| format!(" {name}={value}"))
-            .unwrap_or_default();
+        line += &value.as_ref().map(|value| format!(" {name}={value}")).unwrap_or_default();
     }
     if choice.create {
         line += " create";

@@ -33,10 +33,7 @@ fn lasting_token_is_overdue_from_its_last_quarter_until_a_week_after_its_end() {
         ("portal", 29, 0..0),
         ("portal:customer", 90, 0..0),
     ] {
-        let token = ApiToken {
-            expires: day(days),
-            ..token(name, 1, 0)
-        };
+        let token = ApiToken { expires: day(days), ..token(name, 1, 0) };
         let overdue: Vec<_> = (0..400).filter(|now| token.is_overdue(day(*now))).collect();
         assert_eq!(overdue, expected.collect::<Vec<_>>(), "{name} {days}");
     }
@@ -61,17 +58,9 @@ fn scope_must_fit_the_role_and_the_limit() {
         (AdminRole::DomainAdmin, 0, Err(Rejection::Invalid)),
         (AdminRole::SiteAdmin, 1, Err(Rejection::Invalid)),
         (AdminRole::ReadOnly, API_TOKENS_MAX, Ok(())),
-        (
-            AdminRole::ReadOnly,
-            API_TOKENS_MAX + 1,
-            Err(Rejection::TooManyTokens),
-        ),
+        (AdminRole::ReadOnly, API_TOKENS_MAX + 1, Err(Rejection::TooManyTokens)),
     ] {
-        let token = ApiToken {
-            role,
-            domains: domains(count),
-            ..token("portal", 1, 0)
-        };
+        let token = ApiToken { role, domains: domains(count), ..token("portal", 1, 0) };
         assert_eq!(add(&mut Some(one_node(1)), token), expected, "{role:?}");
     }
 }
@@ -80,10 +69,7 @@ fn scope_must_fit_the_role_and_the_limit() {
 fn tokens_round_trip() {
     let mut topology = Some(one_node(1));
     let token = token("portal", 1, 5);
-    for command in [
-        Command::AddApiToken(token.clone()),
-        Command::RevokeApiToken("portal".to_owned()),
-    ] {
+    for command in [Command::AddApiToken(token.clone()), Command::RevokeApiToken("portal".to_owned())] {
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
     assert_eq!(add(&mut topology, token), Ok(()));
@@ -94,15 +80,7 @@ fn tokens_round_trip() {
 /// Returns a topology with the token `portal`, whose hash is 1.
 fn with_portal(role: AdminRole, count: usize) -> Option<Topology> {
     let mut topology = Some(one_node(1));
-    add(
-        &mut topology,
-        ApiToken {
-            role,
-            domains: domains(count),
-            ..token("portal", 1, 0)
-        },
-    )
-    .expect("added");
+    add(&mut topology, ApiToken { role, domains: domains(count), ..token("portal", 1, 0) }).expect("added");
     topology
 }
 
@@ -113,10 +91,7 @@ fn issue(topology: &mut Option<Topology>, issuer: u8, token: ApiToken) -> Result
 }
 
 fn admin(name: &str, hash: u8) -> ApiToken {
-    ApiToken {
-        role: AdminRole::DomainAdmin,
-        ..token(name, hash, 0)
-    }
+    ApiToken { role: AdminRole::DomainAdmin, ..token(name, hash, 0) }
 }
 
 #[test]
@@ -124,26 +99,10 @@ fn issued_token_never_exceeds_its_issuer() {
     let plain = || token("portal:desk", 2, 0);
     for (issued, expected) in [
         (plain(), Ok(())),
+        (ApiToken { domains: domains(2), ..plain() }, Err(Rejection::BeyondIssuer)),
+        (ApiToken { domains: domains(0), ..plain() }, Err(Rejection::BeyondIssuer)),
         (
-            ApiToken {
-                domains: domains(2),
-                ..plain()
-            },
-            Err(Rejection::BeyondIssuer),
-        ),
-        (
-            ApiToken {
-                domains: domains(0),
-                ..plain()
-            },
-            Err(Rejection::BeyondIssuer),
-        ),
-        (
-            ApiToken {
-                role: AdminRole::SiteAdmin,
-                domains: domains(0),
-                ..plain()
-            },
+            ApiToken { role: AdminRole::SiteAdmin, domains: domains(0), ..plain() },
             Err(Rejection::BeyondIssuer),
         ),
         (token("portal:desk", 2, 1), Err(Rejection::BeyondIssuer)),
@@ -156,41 +115,23 @@ fn issued_token_never_exceeds_its_issuer() {
             "{issued:?}"
         );
     }
-    assert_eq!(
-        issue(&mut with_portal(AdminRole::HelpDesk, 1), 1, plain()),
-        Err(Rejection::BeyondIssuer)
-    );
-    assert_eq!(
-        add(&mut with_portal(AdminRole::SiteAdmin, 0), plain()),
-        Err(Rejection::Invalid)
-    );
+    assert_eq!(issue(&mut with_portal(AdminRole::HelpDesk, 1), 1, plain()), Err(Rejection::BeyondIssuer));
+    assert_eq!(add(&mut with_portal(AdminRole::SiteAdmin, 0), plain()), Err(Rejection::Invalid));
 }
 
 #[test]
 fn revocation_takes_all_descendants_and_nothing_else() {
     let topology = &mut with_portal(AdminRole::SiteAdmin, 0);
-    for (issuer, name, hash) in [
-        (1, "portal:a", 2),
-        (1, "portal:ab", 3),
-        (2, "portal:a:b", 4),
-        (4, "portal:a:b:c", 5),
-    ] {
+    for (issuer, name, hash) in
+        [(1, "portal:a", 2), (1, "portal:ab", 3), (2, "portal:a:b", 4), (4, "portal:a:b:c", 5)]
+    {
         assert_eq!(issue(topology, issuer, admin(name, hash)), Ok(()), "{name}");
     }
-    assert_eq!(
-        issue(topology, 5, admin("portal:a:b:c:d", 6)),
-        Err(Rejection::TooManyIssued)
-    );
+    assert_eq!(issue(topology, 5, admin("portal:a:b:c:d", 6)), Err(Rejection::TooManyIssued));
     apply(topology, Command::RevokeApiToken("portal:a".to_owned())).expect("revoked");
-    let names = topology
-        .iter()
-        .flat_map(|known| known.api_tokens.values())
-        .map(|token| &token.name);
+    let names = topology.iter().flat_map(|known| known.api_tokens.values()).map(|token| &token.name);
     assert!(names.eq(["portal", "portal:ab"]));
-    assert_eq!(
-        issue(topology, 4, admin("portal:a:b:late", 7)),
-        Err(Rejection::NoSuchToken)
-    );
+    assert_eq!(issue(topology, 4, admin("portal:a:b:late", 7)), Err(Rejection::NoSuchToken));
 }
 
 #[test]

@@ -33,11 +33,7 @@ fn invalid_initial_topology_is_rejected() {
     let check = |break_it: fn(&mut Topology)| {
         let mut broken = one_node(4);
         break_it(&mut broken);
-        refused(
-            &mut None,
-            Command::Bootstrap(Box::new(broken)),
-            Rejection::Invalid,
-        );
+        refused(&mut None, Command::Bootstrap(Box::new(broken)), Rejection::Invalid);
     };
     check(|topology| topology.next_node = NodeId(1));
     check(|topology| topology.next_replica = ReplicaId(2));
@@ -53,10 +49,7 @@ fn epoch_increases_only_on_change() {
     assert_eq!((joined.epoch, joined.node), (Epoch(2), Some(NodeId(2))));
     let again = apply_ok(&mut topology, Command::Announce(announcement(2, "")));
     assert_eq!(again, joined, "idempotent");
-    assert_eq!(
-        apply_ok(&mut topology, Command::SetBalancing(true)).epoch,
-        Epoch(3)
-    );
+    assert_eq!(apply_ok(&mut topology, Command::SetBalancing(true)).epoch, Epoch(3));
 }
 
 #[test]
@@ -65,32 +58,16 @@ fn node_with_new_disk_is_rejected_until_declared_lost() {
     apply_ok(&mut topology, Command::Announce(announcement(2, "")));
     let mut wiped = announcement(2, "");
     wiped.disk = crate::DiskId([99; 16]);
-    refused(
-        &mut topology,
-        Command::Announce(wiped.clone()),
-        Rejection::OtherDisk,
-    );
+    refused(&mut topology, Command::Announce(wiped.clone()), Rejection::OtherDisk);
     apply_ok(&mut topology, Command::SetNodeState(NodeId(2), NodeState::Lost));
     apply_ok(&mut topology, Command::AdmitNode("node-2".into()));
     let joined = apply_ok(&mut topology, Command::Announce(wiped));
     assert_eq!(joined.node, Some(NodeId(3)));
     // The first disk reappears, but its replicas have been reassigned.
-    refused(
-        &mut topology,
-        Command::Announce(announcement(2, "")),
-        Rejection::OtherDisk,
-    );
+    refused(&mut topology, Command::Announce(announcement(2, "")), Rejection::OtherDisk);
     apply_ok(&mut topology, Command::SetNodeState(NodeId(3), NodeState::Lost));
-    refused(
-        &mut topology,
-        Command::Announce(announcement(2, "")),
-        Rejection::NodeState,
-    );
-    refused(
-        &mut topology,
-        Command::SetNodeState(NodeId(2), NodeState::Active),
-        Rejection::NodeState,
-    );
+    refused(&mut topology, Command::Announce(announcement(2, "")), Rejection::NodeState);
+    refused(&mut topology, Command::SetNodeState(NodeId(2), NodeState::Active), Rejection::NodeState);
 }
 
 #[test]
@@ -101,18 +78,11 @@ fn replica_change_adds_first_and_removes_on_finish() {
     refused(&mut topology, begin(Some(2), None), Rejection::Busy);
     let group = |topology: &Option<Topology>| topology.as_ref().expect("founded").groups[&GroupId(1)].clone();
     let changing = group(&topology);
-    assert_eq!(
-        changing.replicas,
-        [(ReplicaId(2), NodeId(1)), (ReplicaId(6), NodeId(2))].into()
-    );
+    assert_eq!(changing.replicas, [(ReplicaId(2), NodeId(1)), (ReplicaId(6), NodeId(2))].into());
     assert_eq!(changing.voters(), [(ReplicaId(6), NodeId(2))].into());
     apply_ok(&mut topology, Command::FinishChange(GroupId(1)));
     assert_eq!(group(&topology).replicas, [(ReplicaId(6), NodeId(2))].into());
-    refused(
-        &mut topology,
-        Command::FinishChange(GroupId(1)),
-        Rejection::NoChange,
-    );
+    refused(&mut topology, Command::FinishChange(GroupId(1)), Rejection::NoChange);
 }
 
 #[test]
@@ -123,10 +93,7 @@ fn abandoned_change_restores_replicas() {
     apply_ok(&mut topology, Command::AbandonChange(GroupId(1)));
     apply_ok(&mut topology, Command::FinishChange(GroupId(1)));
     let known = topology.as_ref().expect("founded");
-    assert_eq!(
-        known.groups[&GroupId(1)].replicas,
-        [(ReplicaId(2), NodeId(1))].into()
-    );
+    assert_eq!(known.groups[&GroupId(1)].replicas, [(ReplicaId(2), NodeId(1))].into());
     assert_eq!(known.next_replica, ReplicaId(7), "the replica id is not reused");
 }
 
@@ -135,27 +102,15 @@ fn forcing_single_node_requires_replica_of_every_group() {
     let mut topology = bootstrapped(4);
     apply_ok(&mut topology, Command::Announce(announcement(2, "")));
     apply_ok(&mut topology, begin(Some(2), None));
-    refused(
-        &mut topology,
-        Command::ForceSingleNode(NodeId(2)),
-        Rejection::LastReplica,
-    );
-    refused(
-        &mut topology,
-        Command::ForceSingleNode(NodeId(3)),
-        Rejection::NoSuchNode,
-    );
+    refused(&mut topology, Command::ForceSingleNode(NodeId(2)), Rejection::LastReplica);
+    refused(&mut topology, Command::ForceSingleNode(NodeId(3)), Rejection::NoSuchNode);
     apply_ok(&mut topology, Command::ForceSingleNode(NodeId(1)));
     let known = topology.as_ref().expect("founded");
     let alone = |group: &crate::Group| group.change.is_none() && group.replicas.values().eq([&NodeId(1)]);
     assert!(known.groups.values().all(alone));
     assert_eq!(known.nodes[&NodeId(2)].state, NodeState::Lost);
     // Its state may contradict what was committed without it.
-    refused(
-        &mut topology,
-        Command::Announce(announcement(2, "")),
-        Rejection::NodeState,
-    );
+    refused(&mut topology, Command::Announce(announcement(2, "")), Rejection::NodeState);
 }
 
 #[test]
@@ -167,16 +122,9 @@ fn invalid_changes_are_rejected() {
     refused(&mut topology, begin(None, Some(3)), Rejection::NoSuchReplica);
     refused(&mut topology, begin(Some(1), None), Rejection::Occupied);
     refused(&mut topology, begin(Some(9), None), Rejection::NoSuchNode);
-    apply_ok(
-        &mut topology,
-        Command::SetNodeState(NodeId(2), NodeState::Cordoned),
-    );
+    apply_ok(&mut topology, Command::SetNodeState(NodeId(2), NodeState::Cordoned));
     refused(&mut topology, begin(Some(2), None), Rejection::Occupied);
-    refused(
-        &mut topology,
-        Command::ForgetNode(NodeId(1)),
-        Rejection::NodeInUse,
-    );
+    refused(&mut topology, Command::ForgetNode(NodeId(1)), Rejection::NodeInUse);
     refused(&mut topology, Command::SetVoters(4), Rejection::Invalid);
 }
 
@@ -191,23 +139,12 @@ fn removed_node_is_not_treated_as_new() {
         let topology = topology.as_ref().expect("founded");
         topology.membership_status(NodeId(2), "node-2", announcement(2, "").disk)
     };
-    assert_eq!(
-        apply_ok(&mut topology, Command::Announce(back.clone())).node,
-        Some(NodeId(2))
-    );
+    assert_eq!(apply_ok(&mut topology, Command::Announce(back.clone())).node, Some(NodeId(2)));
     assert_eq!(membership_status(&topology), MembershipStatus::Member);
     apply_ok(&mut topology, Command::SetNodeState(NodeId(2), NodeState::Lost));
-    refused(
-        &mut topology,
-        Command::Announce(back.clone()),
-        Rejection::NoSuchNode,
-    );
+    refused(&mut topology, Command::Announce(back.clone()), Rejection::NoSuchNode);
     apply_ok(&mut topology, Command::ForgetNode(NodeId(2)));
-    refused(
-        &mut topology,
-        Command::Announce(back.clone()),
-        Rejection::NoSuchNode,
-    );
+    refused(&mut topology, Command::Announce(back.clone()), Rejection::NoSuchNode);
     assert_eq!(membership_status(&topology), MembershipStatus::Removed);
     apply_ok(&mut topology, Command::AdmitNode("node-2".into()));
     let mut other = announcement(2, "");
@@ -222,10 +159,7 @@ fn removed_node_is_not_treated_as_new() {
 fn removed_node_is_blocked_until_admitted() {
     let removals = [
         vec![Command::ForgetNode(NodeId(2))],
-        vec![
-            Command::SetNodeState(NodeId(2), NodeState::Lost),
-            Command::ForgetNode(NodeId(2)),
-        ],
+        vec![Command::SetNodeState(NodeId(2), NodeState::Lost), Command::ForgetNode(NodeId(2))],
     ];
     for removal in removals {
         let mut topology = bootstrapped(4);
@@ -272,20 +206,13 @@ fn feature_level_is_monotonic_and_supported_by_all() {
     apply_ok(&mut topology, raise(newest + 1));
     refused(&mut topology, raise(newest), Rejection::FeatureLevel);
     // A version that does not support the active level is rejected.
-    refused(
-        &mut topology,
-        Command::Announce(announcement(3, "")),
-        Rejection::FeatureLevel,
-    );
+    refused(&mut topology, Command::Announce(announcement(3, "")), Rejection::FeatureLevel);
 }
 
 #[test]
 fn new_group_is_initialized_once_then_grows() {
     let mut topology = bootstrapped(2);
-    let found = |group| Command::CreateGroup {
-        group: GroupId(group),
-        on: NodeId(1),
-    };
+    let found = |group| Command::CreateGroup { group: GroupId(group), on: NodeId(1) };
     refused(&mut topology, found(4), Rejection::Invalid);
     let bootstrapped = apply_ok(&mut topology, found(3));
     assert_eq!(apply_ok(&mut topology, found(3)), bootstrapped, "idempotent");
@@ -302,14 +229,9 @@ fn new_group_is_initialized_once_then_grows() {
             changes_per_node_max: 9,
             balances: false,
         };
-        let planned = crate::plan(
-            topology.as_ref().expect("founded"),
-            &crate::NodeLiveness::default(),
-            &limits,
-        );
-        planned
-            .iter()
-            .any(|change| change.group == GroupId(3) && change.reason == ChangeReason::Grow)
+        let planned =
+            crate::plan(topology.as_ref().expect("founded"), &crate::NodeLiveness::default(), &limits);
+        planned.iter().any(|change| change.group == GroupId(3) && change.reason == ChangeReason::Grow)
     };
     assert!(!planned(&topology));
     apply_ok(&mut topology, Command::MarkGroupInitialized(GroupId(3)));

@@ -16,11 +16,7 @@ const INVALID: DecodeError = DecodeError::Field("backup state");
 /// Returns `None` for the default, so that the topology is then encoded as by earlier versions.
 pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
     (*state != BackupState::default()).then(|| proto::BackupState {
-        forks: state
-            .forks
-            .iter()
-            .map(|(takeover, forks)| write_forks(*takeover, forks))
-            .collect(),
+        forks: state.forks.iter().map(|(takeover, forks)| write_forks(*takeover, forks)).collect(),
         restores: state.restores.iter().map(write_cluster).collect(),
         claim: state.claim.0,
         settled: state.settled.0,
@@ -38,11 +34,7 @@ pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
 
 pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError> {
     Ok(BackupState {
-        forks: wire
-            .forks
-            .iter()
-            .map(|forks| (Takeover(forks.takeover), read_forks(forks)))
-            .collect(),
+        forks: wire.forks.iter().map(|forks| (Takeover(forks.takeover), read_forks(forks))).collect(),
         restores: wire.restores.iter().map(read_cluster).collect::<Result<_, _>>()?,
         claim: Timestamp(wire.claim),
         settled: Takeover(wire.settled),
@@ -62,9 +54,7 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
         BackupStep::Abandon(takeover, forks) => Step::Abandon(write_forks(*takeover, forks)),
         BackupStep::Advance(takeover, forks) => Step::Advance(write_forks(*takeover, forks)),
         BackupStep::Close(takeover, groups) => {
-            let forks = groups
-                .iter()
-                .map(|group| (*group, Fork::Behind(ForkPoint::default())));
+            let forks = groups.iter().map(|group| (*group, Fork::Behind(ForkPoint::default())));
             Step::Close(write_forks(*takeover, &forks.collect()))
         }
         BackupStep::BeginRestore(cluster) => Step::BeginRestore(write_cluster(cluster)),
@@ -82,16 +72,9 @@ pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
             CatchUpStep::Enable => Step::EnableJob(true),
             CatchUpStep::Request(pass) => Step::RequestPass(pass),
             CatchUpStep::Begin(pass) => Step::BeginPass(pass),
-            CatchUpStep::End {
-                pass,
-                has_failed,
-                conflicts,
-            } => Step::EndPass(proto::CatchUpJob {
-                ended: pass,
-                has_failed,
-                conflicts,
-                ..Default::default()
-            }),
+            CatchUpStep::End { pass, has_failed, conflicts } => {
+                Step::EndPass(proto::CatchUpJob { ended: pass, has_failed, conflicts, ..Default::default() })
+            }
             CatchUpStep::See(pass) => Step::SeePass(pass),
             CatchUpStep::Await(more) => Step::AwaitDomains(write_awaited(&more)),
             CatchUpStep::Narrow(awaited) => Step::Narrow(write_awaited(&awaited)),
@@ -157,17 +140,8 @@ fn read_job(wire: proto::CatchUpJob) -> CatchUpJob {
 fn write_awaited(awaited: &Awaited) -> proto::Awaited {
     proto::Awaited {
         lists_addresses: awaited.addresses.is_some(),
-        addresses: awaited
-            .addresses
-            .iter()
-            .flatten()
-            .map(|address| address.as_str().to_owned())
-            .collect(),
-        domains: awaited
-            .domains
-            .iter()
-            .map(|name| name.as_str().to_owned())
-            .collect(),
+        addresses: awaited.addresses.iter().flatten().map(|address| address.as_str().to_owned()).collect(),
+        domains: awaited.domains.iter().map(|name| name.as_str().to_owned()).collect(),
         released: awaited.released.iter().map(ToString::to_string).collect(),
         lists_accounts: awaited.accounts.is_some(),
         accounts: awaited
@@ -182,23 +156,12 @@ fn write_awaited(awaited: &Awaited) -> proto::Awaited {
 /// A name that cannot be parsed is one that no lookup asks for, and must not make the topology unreadable.
 fn read_awaited(wire: &proto::Awaited) -> Awaited {
     let addresses = wire.addresses.iter().filter_map(|text| Address::parse(text));
-    let accounts = wire
-        .accounts
-        .iter()
-        .map(|id| id[..].try_into().ok().map(AccountId));
+    let accounts = wire.accounts.iter().map(|id| id[..].try_into().ok().map(AccountId));
     Awaited {
         addresses: wire.lists_addresses.then(|| addresses.collect()),
         accounts: wire.lists_accounts.then(|| accounts.collect()).flatten(),
-        domains: wire
-            .domains
-            .iter()
-            .filter_map(|text| DomainName::parse(text))
-            .collect(),
-        released: wire
-            .released
-            .iter()
-            .filter_map(|text| Address::parse(text))
-            .collect(),
+        domains: wire.domains.iter().filter_map(|text| DomainName::parse(text)).collect(),
+        released: wire.released.iter().filter_map(|text| Address::parse(text)).collect(),
     }
 }
 
@@ -216,18 +179,12 @@ fn write_forks(takeover: Takeover, forks: &Forks) -> proto::Forks {
             has_accounts: matches!(fork, Fork::HasAccounts(_)),
         }
     });
-    proto::Forks {
-        takeover: takeover.0,
-        groups: groups.collect(),
-    }
+    proto::Forks { takeover: takeover.0, groups: groups.collect() }
 }
 
 fn read_forks(wire: &proto::Forks) -> Forks {
     let groups = wire.groups.iter().map(|wire| {
-        let point = ForkPoint {
-            term: wire.term,
-            index: wire.index,
-        };
+        let point = ForkPoint { term: wire.term, index: wire.index };
         let fork = match wire.uncompared_on {
             Some(node) => Fork::Uncompared(NodeId(node)),
             None if wire.has_accounts => Fork::HasAccounts(point),

@@ -14,10 +14,7 @@ pub(super) fn write(state: &LayoutState) -> Option<proto::LayoutState> {
     let leaders = state
         .leaders
         .iter()
-        .map(|(group, replica)| proto::RecordedLeader {
-            group: group.0,
-            replica: replica.0,
-        });
+        .map(|(group, replica)| proto::RecordedLeader { group: group.0, replica: replica.0 });
     let setbacks = state.setbacks.iter().map(|(to, setback)| proto::Setback {
         to: to.0,
         suspects: numbers(&setback.suspects),
@@ -30,19 +27,12 @@ pub(super) fn write(state: &LayoutState) -> Option<proto::LayoutState> {
         setbacks: setbacks.collect(),
         stuck_slots: numbers(&state.stuck),
         retired_groups: state.retired.iter().map(|group| group.0).collect(),
-        splits: state
-            .splits
-            .iter()
-            .map(|(to, split)| write_split(*to, split))
-            .collect(),
+        splits: state.splits.iter().map(|(to, split)| write_split(*to, split)).collect(),
     })
 }
 
 pub(super) fn read(wire: &proto::LayoutState) -> Result<LayoutState, DecodeError> {
-    let leaders = wire
-        .leaders
-        .iter()
-        .map(|leader| (GroupId(leader.group), ReplicaId(leader.replica)));
+    let leaders = wire.leaders.iter().map(|leader| (GroupId(leader.group), ReplicaId(leader.replica)));
     Ok(LayoutState {
         leaders: leaders.collect(),
         pinned: wire.pinned.iter().copied().map(GroupId).collect(),
@@ -55,10 +45,7 @@ pub(super) fn read(wire: &proto::LayoutState) -> Result<LayoutState, DecodeError
 }
 
 pub(super) fn write_step(step: &LayoutStep) -> proto::LayoutStep {
-    let choice = |group: &GroupId, node: &NodeId| proto::LeaderChoice {
-        group: group.0,
-        node: node.0,
-    };
+    let choice = |group: &GroupId, node: &NodeId| proto::LeaderChoice { group: group.0, node: node.0 };
     let kind = match step {
         LayoutStep::PreferLeader(group, node) => Kind::PreferLeader(choice(group, node)),
         LayoutStep::PinLeader(group, node) => Kind::PinLeader(choice(group, node)),
@@ -91,25 +78,15 @@ pub(super) fn read_step(wire: proto::LayoutStep) -> Result<LayoutStep, DecodeErr
 }
 
 fn write_split(to: GroupId, split: &Split) -> proto::Split {
-    proto::Split {
-        from: split.from.0,
-        to: to.0,
-        slots: numbers(&split.slots),
-    }
+    proto::Split { from: split.from.0, to: to.0, slots: numbers(&split.slots) }
 }
 
 fn read_split(wire: &proto::Split) -> Result<(GroupId, Split), DecodeError> {
-    let split = Split {
-        from: GroupId(wire.from),
-        slots: slots(&wire.slots)?,
-    };
+    let split = Split { from: GroupId(wire.from), slots: slots(&wire.slots)? };
     Ok((GroupId(wire.to), split))
 }
 
 fn read_setback(wire: &proto::Setback) -> Result<(GroupId, Setback), DecodeError> {
-    let setback = Setback {
-        suspects: slots(&wire.suspects)?,
-        tries: wire.tries,
-    };
+    let setback = Setback { suspects: slots(&wire.suspects)?, tries: wire.tries };
     Ok((GroupId(wire.to), setback))
 }

@@ -31,9 +31,11 @@ pub(super) fn write(sites: &Sites) -> Option<proto::Sites> {
         lost_groups: numbers(&sites.reconciliation.lost),
         incomplete_groups: numbers(&sites.reconciliation.incomplete),
         unchecked_groups: numbers(&sites.reconciliation.unchecked),
-        kept: sites.reconciliation.kept.as_ref().map(|slots| proto::KeptSlots {
-            slots: super::numbers(slots),
-        }),
+        kept: sites
+            .reconciliation
+            .kept
+            .as_ref()
+            .map(|slots| proto::KeptSlots { slots: super::numbers(slots) }),
         standbys: (sites.standbys != 1).then_some(sites.standbys),
         is_preparing: sites.is_preparing,
         given_up_groups: numbers(&sites.reconciliation.given_up),
@@ -54,28 +56,20 @@ fn write_domains(names: &BTreeSet<DomainName>) -> Vec<String> {
 }
 
 fn read_domains(names: &[String]) -> Result<BTreeSet<DomainName>, DecodeError> {
-    names
-        .iter()
-        .map(|name| DomainName::parse(name).ok_or(DecodeError::Field("domain")))
-        .collect()
+    names.iter().map(|name| DomainName::parse(name).ok_or(DecodeError::Field("domain"))).collect()
 }
 
 fn write_duplicate(account: AccountId, duplicate: Option<&Duplicate>) -> proto::Duplicate {
     proto::Duplicate {
         account: account.0.to_vec().into(),
         holder: duplicate.map(|duplicate| duplicate.holder.0.to_vec().into()),
-        address: duplicate
-            .map(|duplicate| duplicate.address.clone())
-            .unwrap_or_default(),
+        address: duplicate.map(|duplicate| duplicate.address.clone()).unwrap_or_default(),
     }
 }
 
 fn read_duplicate(wire: proto::Duplicate) -> Result<(AccountId, Option<Duplicate>), DecodeError> {
     let holder = wire.holder.map(|holder| fixed(&holder, "holder")).transpose()?;
-    let duplicate = holder.map(|holder| Duplicate {
-        address: wire.address,
-        holder: AccountId(holder),
-    });
+    let duplicate = holder.map(|holder| Duplicate { address: wire.address, holder: AccountId(holder) });
     Ok((AccountId(fixed(&wire.account, "account")?), duplicate))
 }
 
@@ -119,15 +113,8 @@ impl From<&SiteChange> for proto::SiteChange {
             SiteChange::SwitchOver(site) => Kind::SwitchOver(site),
             SiteChange::Finish(site) => Kind::Finish(site),
         };
-        let standbys = if let SiteChange::AddWith(_, count) = change {
-            Some(*count)
-        } else {
-            None
-        };
-        Self {
-            kind: Some(kind),
-            standbys,
-        }
+        let standbys = if let SiteChange::AddWith(_, count) = change { Some(*count) } else { None };
+        Self { kind: Some(kind), standbys }
     }
 }
 
@@ -136,17 +123,15 @@ impl TryFrom<proto::SiteChange> for Command {
 
     fn try_from(wire: proto::SiteChange) -> Result<Self, DecodeError> {
         use proto::site_change::Kind;
-        Ok(Self::ChangeSites(
-            match wire.kind.ok_or(DecodeError::Field("site change"))? {
-                Kind::Add(site) => match wire.standbys {
-                    Some(count) => SiteChange::AddWith(site, count),
-                    None => SiteChange::Add(site),
-                },
-                Kind::Remove(site) => SiteChange::Remove(site),
-                Kind::SwitchOver(site) => SiteChange::SwitchOver(site),
-                Kind::Finish(site) => SiteChange::Finish(site),
+        Ok(Self::ChangeSites(match wire.kind.ok_or(DecodeError::Field("site change"))? {
+            Kind::Add(site) => match wire.standbys {
+                Some(count) => SiteChange::AddWith(site, count),
+                None => SiteChange::Add(site),
             },
-        ))
+            Kind::Remove(site) => SiteChange::Remove(site),
+            Kind::SwitchOver(site) => SiteChange::SwitchOver(site),
+            Kind::Finish(site) => SiteChange::Finish(site),
+        }))
     }
 }
 
@@ -158,10 +143,7 @@ pub(super) fn standby_change(group: GroupId, change: StandbyChange) -> proto::St
         StandbyChange::MarkFilled(replica) => Kind::MarkFilled(replica.0),
         StandbyChange::Promote => Kind::Promote(true),
     };
-    proto::StandbyChange {
-        group: group.0,
-        kind: Some(kind),
-    }
+    proto::StandbyChange { group: group.0, kind: Some(kind) }
 }
 
 impl TryFrom<proto::StandbyChange> for Command {
@@ -184,17 +166,14 @@ pub(super) fn reconciliation_step(group: GroupId, step: &ReconciliationStep) -> 
     let kind = match step {
         ReconciliationStep::Restored(as_of) => Kind::RestoredAsOf(as_of.0),
         ReconciliationStep::Checked(lost) => Kind::CheckedWithout(*lost),
-        ReconciliationStep::LostDomains(names) => Kind::LostDomains(proto::LostDomains {
-            names: write_domains(names),
-        }),
+        ReconciliationStep::LostDomains(names) => {
+            Kind::LostDomains(proto::LostDomains { names: write_domains(names) })
+        }
         ReconciliationStep::Duplicate(account, duplicate) => {
             Kind::Duplicate(write_duplicate(*account, duplicate.as_ref()))
         }
     };
-    proto::ReconciliationStep {
-        group: group.0,
-        kind: Some(kind),
-    }
+    proto::ReconciliationStep { group: group.0, kind: Some(kind) }
 }
 
 impl TryFrom<proto::ReconciliationStep> for Command {

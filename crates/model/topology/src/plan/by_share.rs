@@ -26,10 +26,8 @@ impl Planner<'_> {
             return;
         }
         let topology = self.topology;
-        let mut sources: Vec<_> = topology
-            .primary_nodes()
-            .filter(|node| !self.is_lost_or_unreachable(*node))
-            .collect();
+        let mut sources: Vec<_> =
+            topology.primary_nodes().filter(|node| !self.is_lost_or_unreachable(*node)).collect();
         let mut targets = sources.clone();
         targets.retain(|node| self.state(*node) == NodeState::Active);
         sources.retain(|node| purpose == Purpose::Balance || shares.is_filling(*node));
@@ -47,10 +45,7 @@ impl Planner<'_> {
     }
 
     fn is_held(&self) -> bool {
-        let has_repairs = self
-            .planned
-            .iter()
-            .any(|change| change.reason.restores_redundancy());
+        let has_repairs = self.planned.iter().any(|change| change.reason.restores_redundancy());
         has_repairs
             || (self.horizon == Horizon::Now && self.topology.hold_on_balancing(self.observed).is_some())
     }
@@ -72,12 +67,7 @@ impl Planner<'_> {
             Some((rank, *id, group, replica, useful))
         });
         let (_, id, group, replica, useful) = moves.min_by_key(|(rank, ..)| *rank)?;
-        let staying: Vec<_> = group
-            .replicas
-            .values()
-            .copied()
-            .filter(|node| *node != from)
-            .collect();
+        let staying: Vec<_> = group.replicas.values().copied().filter(|node| *node != from).collect();
         Some(PlannedChange {
             group: id,
             add_on: Some(self.topology.emptiest(&useful, &staying)?),

@@ -9,11 +9,8 @@ use super::*;
 use crate::testing::{announcement, apply_ok, bootstrapped};
 use crate::{Command, FeatureLevel};
 
-const LIMITS: PlanLimits = PlanLimits {
-    gone_after: Duration::from_secs(600),
-    changes_per_node_max: 2,
-    balances: false,
-};
+const LIMITS: PlanLimits =
+    PlanLimits { gone_after: Duration::from_secs(600), changes_per_node_max: 2, balances: false };
 
 /// Executes plans until none is left, and returns the number of changes.
 fn converge(topology: &mut Option<Topology>, observed: &NodeLiveness) -> usize {
@@ -28,12 +25,8 @@ fn converge(topology: &mut Option<Topology>, observed: &NodeLiveness) -> usize {
             changes += 1;
         }
         let known = topology.as_ref().expect("founded");
-        let changing: Vec<_> = known
-            .groups
-            .iter()
-            .filter(|(_, group)| group.change.is_some())
-            .map(|(id, _)| *id)
-            .collect();
+        let changing: Vec<_> =
+            known.groups.iter().filter(|(_, group)| group.change.is_some()).map(|(id, _)| *id).collect();
         for group in changing {
             apply_ok(topology, Command::FinishChange(group));
         }
@@ -51,11 +44,7 @@ fn cluster(nodes: u8, groups: u32) -> Option<Topology> {
 
 fn loads(topology: &Option<Topology>) -> Vec<usize> {
     let known = topology.as_ref().expect("founded");
-    known
-        .nodes
-        .keys()
-        .map(|node| known.replicas_on(*node).count())
-        .collect()
+    known.nodes.keys().map(|node| known.replicas_on(*node).count()).collect()
 }
 
 #[test]
@@ -75,21 +64,9 @@ fn groups_grow_to_three_voters() {
 fn group_does_not_shrink_to_voters_without_a_quorum() {
     let mut topology = cluster(3, 2);
     converge(&mut topology, &NodeLiveness::default());
-    apply_ok(
-        &mut topology,
-        Command::SetNodeState(NodeId(3), NodeState::Leaving),
-    );
+    apply_ok(&mut topology, Command::SetNodeState(NodeId(3), NodeState::Leaving));
     let unreachable = [(NodeId(2), Duration::from_secs(5))].into();
-    assert_eq!(
-        converge(
-            &mut topology,
-            &NodeLiveness {
-                unreachable,
-                ..NodeLiveness::default()
-            }
-        ),
-        0
-    );
+    assert_eq!(converge(&mut topology, &NodeLiveness { unreachable, ..NodeLiveness::default() }), 0);
     converge(&mut topology, &NodeLiveness::default());
     assert_eq!(loads(&topology), [3, 3, 0]);
 }
@@ -112,27 +89,17 @@ fn new_node_gets_replicas_with_automatic_rebalancing() {
     converge(&mut topology, &NodeLiveness::default());
     apply_ok(&mut topology, Command::Announce(announcement(4, "")));
     let known = topology.as_ref().expect("founded");
-    let limits = PlanLimits {
-        balances: true,
-        ..LIMITS
-    };
+    let limits = PlanLimits { balances: true, ..LIMITS };
     let planned = plan(known, &NodeLiveness::default(), &limits);
     assert!(!planned.is_empty());
-    assert!(
-        planned.iter().all(|change| change.add_on == Some(NodeId(4))),
-        "{planned:?}"
-    );
+    assert!(planned.iter().all(|change| change.add_on == Some(NodeId(4))), "{planned:?}");
     assert_eq!(plan(known, &NodeLiveness::default(), &LIMITS), []);
 }
 
 #[test]
 fn concurrent_changes_per_node_are_limited() {
     let topology = cluster(3, 16);
-    let planned = plan(
-        topology.as_ref().expect("founded"),
-        &NodeLiveness::default(),
-        &LIMITS,
-    );
+    let planned = plan(topology.as_ref().expect("founded"), &NodeLiveness::default(), &LIMITS);
     assert_eq!(planned.len(), 4, "two for each of the new nodes: {planned:?}");
 }
 
@@ -171,17 +138,11 @@ fn group_without_quorum_is_skipped() {
 fn leaving_node_is_replaced_or_groups_shrink() {
     let mut topology = cluster(4, 8);
     converge(&mut topology, &NodeLiveness::default());
-    apply_ok(
-        &mut topology,
-        Command::SetNodeState(NodeId(1), NodeState::Leaving),
-    );
+    apply_ok(&mut topology, Command::SetNodeState(NodeId(1), NodeState::Leaving));
     converge(&mut topology, &NodeLiveness::default());
     assert_eq!(loads(&topology)[0], 0);
     apply_ok(&mut topology, Command::ForgetNode(NodeId(1)));
-    apply_ok(
-        &mut topology,
-        Command::SetNodeState(NodeId(2), NodeState::Leaving),
-    );
+    apply_ok(&mut topology, Command::SetNodeState(NodeId(2), NodeState::Leaving));
     converge(&mut topology, &NodeLiveness::default());
     let known = topology.as_ref().expect("founded");
     assert_eq!(known.replicas_on(NodeId(2)).count(), 0);
@@ -197,11 +158,7 @@ fn replicas_are_spread_across_zones() {
     converge(&mut topology, &NodeLiveness::default());
     let known = topology.as_ref().expect("founded");
     for group in known.groups.values() {
-        let zones: BTreeSet<_> = group
-            .replicas
-            .values()
-            .map(|node| &known.nodes[node].zone)
-            .collect();
+        let zones: BTreeSet<_> = group.replicas.values().map(|node| &known.nodes[node].zone).collect();
         assert_eq!(zones.len(), 3, "{group:?}");
     }
 }
@@ -214,10 +171,7 @@ fn leaders_without_records_are_balanced_and_avoid_drained_nodes() {
     let led = |topology: &Option<Topology>| {
         let known = topology.as_ref().expect("founded");
         let mut led = BTreeMap::<NodeId, usize>::new();
-        let of_mail = known
-            .preferred_leaders()
-            .into_iter()
-            .filter(|(group, _)| group.0 != 0);
+        let of_mail = known.preferred_leaders().into_iter().filter(|(group, _)| group.0 != 0);
         for (group, replica) in of_mail {
             *led.entry(known.groups[&group].replicas[&replica]).or_default() += 1;
         }
@@ -225,10 +179,7 @@ fn leaders_without_records_are_balanced_and_avoid_drained_nodes() {
     };
     let shares = led(&topology);
     assert_eq!(shares, [5, 5, 5]);
-    apply_ok(
-        &mut topology,
-        Command::SetNodeState(NodeId(3), NodeState::Drained),
-    );
+    apply_ok(&mut topology, Command::SetNodeState(NodeId(3), NodeState::Drained));
     assert_eq!(led(&topology), [8, 7]);
 }
 

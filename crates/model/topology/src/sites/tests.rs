@@ -6,18 +6,12 @@ use crate::{
     Announcement, Command, DiskSpace, NodeLiveness, PlanLimits, StandbyChange, apply, plan, plan_standbys,
 };
 
-const LIMITS: PlanLimits = PlanLimits {
-    gone_after: Duration::from_secs(600),
-    changes_per_node_max: 2,
-    balances: false,
-};
+const LIMITS: PlanLimits =
+    PlanLimits { gone_after: Duration::from_secs(600), changes_per_node_max: 2, balances: false };
 const SECOND: &str = "second";
 
 fn announce(number: u8, site: &str) -> Command {
-    Command::Announce(Announcement {
-        site: Some(site.to_owned()),
-        ..announcement(number, "")
-    })
+    Command::Announce(Announcement { site: Some(site.to_owned()), ..announcement(number, "") })
 }
 
 fn change(change: fn(String) -> SiteChange, site: &str) -> Command {
@@ -30,14 +24,9 @@ fn known(topology: &Option<Topology>) -> &Topology {
 
 /// Executes one round of both planners, with all standbys current. Returns whether anything changed.
 fn step(topology: &mut Option<Topology>, observed: &NodeLiveness) -> bool {
-    let standbys = known(topology)
-        .groups
-        .values()
-        .flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
-    let observed = NodeLiveness {
-        current_standbys: standbys.copied().collect(),
-        ..observed.clone()
-    };
+    let standbys =
+        known(topology).groups.values().flat_map(|group| group.standbys.keys().chain(group.replicas.keys()));
+    let observed = NodeLiveness { current_standbys: standbys.copied().collect(), ..observed.clone() };
     let before = known(topology).epoch;
     for change in plan(known(topology), &observed, &LIMITS) {
         let group = change.group;
@@ -54,10 +43,7 @@ fn step(topology: &mut Option<Topology>, observed: &NodeLiveness) -> bool {
 }
 
 fn converge(topology: &mut Option<Topology>, observed: &NodeLiveness) {
-    assert!(
-        (0..1000).any(|_| !step(topology, observed)),
-        "planning does not converge"
-    );
+    assert!((0..1000).any(|_| !step(topology, observed)), "planning does not converge");
 }
 
 /// Returns twelve groups on nodes 1 to 3. Nodes 4 to 6 are in a site that has not been added. The feature level is 12.
@@ -65,10 +51,7 @@ fn six_nodes() -> Option<Topology> {
     let mut topology = bootstrapped(11);
     topology.as_mut().expect("founded").feature_level = FeatureLevel::VERSION_0_2;
     for number in 2..=6 {
-        apply_ok(
-            &mut topology,
-            announce(number, if number > 3 { SECOND } else { DEFAULT_SITE }),
-        );
+        apply_ok(&mut topology, announce(number, if number > 3 { SECOND } else { DEFAULT_SITE }));
     }
     apply_ok(&mut topology, Command::SetBalancing(true));
     converge(&mut topology, &NodeLiveness::default());
@@ -88,10 +71,7 @@ fn loads(topology: &Option<Topology>) -> Vec<(usize, usize)> {
     let groups = || known(topology).groups.values();
     let load = |node: &NodeId| {
         let voters = groups().filter_map(|group| group.on(*node));
-        (
-            voters.count(),
-            groups().filter_map(|group| group.standby_on(*node)).count(),
-        )
+        (voters.count(), groups().filter_map(|group| group.standby_on(*node)).count())
     };
     known(topology).nodes.keys().map(load).collect()
 }
@@ -133,11 +113,7 @@ fn a_switchover_can_be_reversed_after_any_step() {
         converge(&mut topology, &NodeLiveness::default());
         let (voters, standbys): (Vec<_>, Vec<_>) = loads(&topology).into_iter().unzip();
         assert_eq!(voters, [12, 12, 12, 0, 0, 0], "after {steps} steps");
-        assert_eq!(
-            (&standbys[..3], standbys.iter().sum()),
-            (&[0; 3][..], 12),
-            "after {steps} steps"
-        );
+        assert_eq!((&standbys[..3], standbys.iter().sum()), (&[0; 3][..], 12), "after {steps} steps");
     }
 }
 
@@ -146,31 +122,16 @@ fn a_switchover_promotes_the_standby_and_keeps_a_voter_as_the_new_one() {
     let mut topology = two_sites();
     let before = known(&topology).clone();
     apply_ok(&mut topology, change(SiteChange::SwitchOver, SECOND));
-    assert_eq!(
-        apply(&mut topology, change(SiteChange::Remove, DEFAULT_SITE)),
-        Err(Rejection::Busy)
-    );
+    assert_eq!(apply(&mut topology, change(SiteChange::Remove, DEFAULT_SITE)), Err(Rejection::Busy));
     converge(&mut topology, &NodeLiveness::default());
     assert!(
-        loads(&topology)[..3]
-            .iter()
-            .all(|(_, standbys)| (3..=5).contains(standbys)),
+        loads(&topology)[..3].iter().all(|(_, standbys)| (3..=5).contains(standbys)),
         "{:?}",
         loads(&topology)
     );
     for (old, new) in before.groups.values().zip(known(&topology).groups.values()) {
-        assert!(
-            old.standbys
-                .keys()
-                .all(|standby| new.replicas.contains_key(standby)),
-            "{old:?} {new:?}"
-        );
-        assert!(
-            new.standbys
-                .keys()
-                .all(|standby| old.replicas.contains_key(standby)),
-            "{old:?} {new:?}"
-        );
+        assert!(old.standbys.keys().all(|standby| new.replicas.contains_key(standby)), "{old:?} {new:?}");
+        assert!(new.standbys.keys().all(|standby| old.replicas.contains_key(standby)), "{old:?} {new:?}");
         assert_eq!((new.replicas.len(), new.standbys.len()), (3, 1));
         assert!(!known(&topology).is_switching(new));
     }
@@ -180,10 +141,7 @@ fn a_switchover_promotes_the_standby_and_keeps_a_voter_as_the_new_one() {
 fn a_silent_standby_is_dropped_only_once_its_successor_is_current() {
     let mut topology = two_sites();
     let gone = |nodes: &[u64]| NodeLiveness {
-        unreachable: nodes
-            .iter()
-            .map(|node| (NodeId(*node), LIMITS.gone_after))
-            .collect(),
+        unreachable: nodes.iter().map(|node| (NodeId(*node), LIMITS.gone_after)).collect(),
         ..NodeLiveness::default()
     };
     assert_eq!(plan_standbys(known(&topology), &gone(&[4, 5, 6]), &LIMITS), []);
@@ -203,70 +161,27 @@ fn standbys_go_only_where_they_fit() {
     let mut topology = six_nodes();
     apply_ok(&mut topology, change(SiteChange::Add, SECOND));
     let groups = (0..12).map(|group| (GroupId(group), 800)).collect();
-    let disks = [
-        (1, 0, groups),
-        (4, 0, Vec::new()),
-        (5, 1000, Vec::new()),
-        (6, 2800, Vec::new()),
-    ];
-    let disks = disks.map(|(node, spare_bytes, groups)| {
-        (
-            NodeId(node),
-            DiskSpace {
-                spare_bytes,
-                groups,
-                usage: None,
-            },
-        )
-    });
-    converge(
-        &mut topology,
-        &NodeLiveness {
-            disks: disks.into(),
-            ..NodeLiveness::default()
-        },
-    );
+    let disks = [(1, 0, groups), (4, 0, Vec::new()), (5, 1000, Vec::new()), (6, 2800, Vec::new())];
+    let disks = disks
+        .map(|(node, spare_bytes, groups)| (NodeId(node), DiskSpace { spare_bytes, groups, usage: None }));
+    converge(&mut topology, &NodeLiveness { disks: disks.into(), ..NodeLiveness::default() });
     assert_eq!(loads(&topology)[3..], [(0, 0), (0, 1), (0, 3)]);
 }
 
 #[test]
 fn changes_that_name_the_wrong_site_are_rejected() {
     for (mut topology, command, rejection) in [
-        (
-            six_nodes(),
-            change(SiteChange::Add, "secnod"),
-            Rejection::NoSuchSite,
-        ),
-        (
-            six_nodes(),
-            change(SiteChange::Add, DEFAULT_SITE),
-            Rejection::SiteExists,
-        ),
-        (
-            six_nodes(),
-            change(SiteChange::SwitchOver, SECOND),
-            Rejection::NoSuchSite,
-        ),
-        (
-            two_sites(),
-            change(SiteChange::Remove, DEFAULT_SITE),
-            Rejection::NoSuchSite,
-        ),
-        (
-            two_sites(),
-            change(SiteChange::Add, "third"),
-            Rejection::SiteExists,
-        ),
+        (six_nodes(), change(SiteChange::Add, "secnod"), Rejection::NoSuchSite),
+        (six_nodes(), change(SiteChange::Add, DEFAULT_SITE), Rejection::SiteExists),
+        (six_nodes(), change(SiteChange::SwitchOver, SECOND), Rejection::NoSuchSite),
+        (two_sites(), change(SiteChange::Remove, DEFAULT_SITE), Rejection::NoSuchSite),
+        (two_sites(), change(SiteChange::Add, "third"), Rejection::SiteExists),
         (two_sites(), announce(7, "third"), Rejection::OtherSite),
         (two_sites(), announce(2, SECOND), Rejection::OtherSite),
         (six_nodes(), announce(2, SECOND), Rejection::OtherSite),
     ] {
         let before = topology.clone();
-        assert_eq!(
-            apply(&mut topology, command.clone()),
-            Err(rejection),
-            "{command:?}"
-        );
+        assert_eq!(apply(&mut topology, command.clone()), Err(rejection), "{command:?}");
         assert_eq!(topology, before);
     }
 }
@@ -276,15 +191,9 @@ fn the_only_site_is_named_once_by_any_of_its_nodes() {
     let mut topology = six_nodes();
     apply_ok(&mut topology, announce(2, "paris"));
     apply_ok(&mut topology, Command::Announce(announcement(3, "")));
-    assert_eq!(
-        Vec::from_iter(known(&topology).nodes_in("paris")),
-        [1, 2, 3].map(NodeId)
-    );
+    assert_eq!(Vec::from_iter(known(&topology).nodes_in("paris")), [1, 2, 3].map(NodeId));
     assert_eq!(known(&topology).sites.primary, "paris");
-    assert_eq!(
-        apply(&mut topology, announce(3, "lyon")),
-        Err(Rejection::OtherSite)
-    );
+    assert_eq!(apply(&mut topology, announce(3, "lyon")), Err(Rejection::OtherSite));
 }
 
 fn finalize(topology: &mut Option<Topology>) {
@@ -294,20 +203,13 @@ fn finalize(topology: &mut Option<Topology>) {
 fn with_standbys(count: u32) -> Option<Topology> {
     let mut topology = two_sites();
     finalize(&mut topology);
-    apply_ok(
-        &mut topology,
-        Command::ChangeSites(SiteChange::AddWith(SECOND.to_owned(), count)),
-    );
+    apply_ok(&mut topology, Command::ChangeSites(SiteChange::AddWith(SECOND.to_owned(), count)));
     converge(&mut topology, &NodeLiveness::default());
     topology
 }
 
 fn standby_counts(topology: &Option<Topology>) -> Vec<usize> {
-    known(topology)
-        .groups
-        .values()
-        .map(|group| group.filled_standbys().len())
-        .collect()
+    known(topology).groups.values().map(|group| group.filled_standbys().len()).collect()
 }
 
 #[test]
@@ -360,18 +262,9 @@ fn a_second_takeover_remembers_the_unfinished_salvage() {
     let mut topology = known(&bootstrapped(3)).clone();
     topology.feature_level = FeatureLevel::STANDBY_SETS;
     topology.sites.salvage_since = Some(Timestamp(7));
-    let plan = crate::TakeoverPlan {
-        site: SECOND.to_owned(),
-        ..Default::default()
-    };
+    let plan = crate::TakeoverPlan { site: SECOND.to_owned(), ..Default::default() };
     let mut after = topology.taken_over(&plan, mailstore::Takeover(1 << 31));
-    assert_eq!(
-        after.sites.reconciliation.earlier_salvage_since,
-        Some(Timestamp(7))
-    );
-    assert_eq!(
-        after.change_sites(SiteChange::Finish(DEFAULT_SITE.to_owned())),
-        Ok(())
-    );
+    assert_eq!(after.sites.reconciliation.earlier_salvage_since, Some(Timestamp(7)));
+    assert_eq!(after.change_sites(SiteChange::Finish(DEFAULT_SITE.to_owned())), Ok(()));
     assert_eq!(after.sites.reconciliation.earlier_salvage_since, None);
 }

@@ -15,11 +15,7 @@ use topology::{
 };
 
 fn moves() -> BTreeMap<MoveId, SlotMove> {
-    let outcomes = [
-        MoveOutcome::Open,
-        MoveOutcome::Done(Epoch(40)),
-        MoveOutcome::Aborted,
-    ];
+    let outcomes = [MoveOutcome::Open, MoveOutcome::Done(Epoch(40)), MoveOutcome::Aborted];
     let moves = outcomes.into_iter().zip(1..).map(|(outcome, number)| {
         let moved = SlotMove {
             slots: [Slot(3), Slot(300)].into_iter().collect(),
@@ -43,9 +39,7 @@ fn sites() -> topology::Sites {
         reconciliation: topology::Reconciliation {
             lost: [GroupId(1)].into(),
             given_up: [GroupId(4)].into(),
-            lost_domains: mailstore::domain::DomainName::parse("example.org")
-                .into_iter()
-                .collect(),
+            lost_domains: mailstore::domain::DomainName::parse("example.org").into_iter().collect(),
             earlier_salvage_since: Some(mailstore::time::Timestamp(5)),
             keeps_caches: true,
             incomplete: [GroupId(2)].into(),
@@ -64,10 +58,7 @@ fn sites() -> topology::Sites {
 }
 
 fn split() -> topology::Split {
-    topology::Split {
-        from: GroupId(1),
-        slots: [Slot(4), Slot(9)].into_iter().collect(),
-    }
+    topology::Split { from: GroupId(1), slots: [Slot(4), Slot(9)].into_iter().collect() }
 }
 
 fn layout() -> topology::LayoutState {
@@ -76,14 +67,7 @@ fn layout() -> topology::LayoutState {
         pinned: [GroupId(3)].into(),
         is_paused: true,
         splits: [(GroupId(3), split())].into(),
-        setbacks: [(
-            GroupId(3),
-            topology::Setback {
-                suspects: split().slots,
-                tries: 2,
-            },
-        )]
-        .into(),
+        setbacks: [(GroupId(3), topology::Setback { suspects: split().slots, tries: 2 })].into(),
         stuck: [Slot(5)].into_iter().collect(),
         retired: [GroupId(2)].into(),
     }
@@ -181,10 +165,7 @@ fn commands_round_trip() {
         },
         Command::FinishChange(GroupId(1)),
         Command::AbandonChange(GroupId(1)),
-        Command::CreateGroup {
-            group: GroupId(5),
-            on: NodeId(2),
-        },
+        Command::CreateGroup { group: GroupId(5), on: NodeId(2) },
         Command::MarkGroupInitialized(GroupId(1)),
         Command::SetBalancing(true),
         Command::SetVoters(3),
@@ -193,10 +174,7 @@ fn commands_round_trip() {
         Command::SetLacksScram(true),
         Command::AdmitNode("node-4".into()),
         Command::Begin,
-        Command::BeginSlotMove {
-            slots: [Slot(3), Slot(300)].into_iter().collect(),
-            to: GroupId(2),
-        },
+        Command::BeginSlotMove { slots: [Slot(3), Slot(300)].into_iter().collect(), to: GroupId(2) },
         Command::FinishSlotMove(MoveId(7)),
         Command::AbandonSlotMove(MoveId(7)),
         Command::CloseSlotMove(MoveId(7)),
@@ -204,10 +182,7 @@ fn commands_round_trip() {
         Command::Recall(topology::RecallStep::Finish(Epoch(0))),
         Command::Recall(topology::RecallStep::Cancel),
         Command::ReplaceDisk(NodeId(2)),
-        Command::RenewBucketClaim {
-            found: None,
-            new: topology::ClaimToken([3; 24]),
-        },
+        Command::RenewBucketClaim { found: None, new: topology::ClaimToken([3; 24]) },
     ];
     for command in commands {
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
@@ -216,13 +191,8 @@ fn commands_round_trip() {
 
 #[test]
 fn changes_of_sites_round_trip() {
-    let sites = [
-        SiteChange::Add,
-        SiteChange::Remove,
-        SiteChange::SwitchOver,
-        SiteChange::Finish,
-    ]
-    .map(|change| Command::ChangeSites(change("lyon".into())));
+    let sites = [SiteChange::Add, SiteChange::Remove, SiteChange::SwitchOver, SiteChange::Finish]
+        .map(|change| Command::ChangeSites(change("lyon".into())));
     let standbys = [StandbyChange::Add(NodeId(4)), StandbyChange::Drop(ReplicaId(9))]
         .map(|change| Command::ChangeStandbys(GroupId(0), change));
     let steps = [
@@ -238,15 +208,8 @@ fn changes_of_sites_round_trip() {
 
 #[test]
 fn replies_round_trip() {
-    let done = |node| CommandApplied {
-        epoch: Epoch(3),
-        node,
-    };
-    for reply in [
-        Ok(done(None)),
-        Ok(done(Some(NodeId(7)))),
-        Err(Rejection::OtherDisk),
-    ] {
+    let done = |node| CommandApplied { epoch: Epoch(3), node };
+    for reply in [Ok(done(None)), Ok(done(Some(NodeId(7)))), Err(Rejection::OtherDisk)] {
         assert_eq!(decode_reply(encode_reply(&reply)), Ok(reply));
     }
 }
@@ -266,11 +229,7 @@ fn backup_steps_round_trip() {
     use topology::{BackupStep, Fork, ForkPoint, Forks};
 
     let point = ForkPoint { term: 3, index: 9 };
-    let forks = [
-        Fork::Uncompared(NodeId(2)),
-        Fork::Behind(point),
-        Fork::HasAccounts(point),
-    ];
+    let forks = [Fork::Uncompared(NodeId(2)), Fork::Behind(point), Fork::HasAccounts(point)];
     let forks = Forks::from_iter((1..).map(GroupId).zip(forks));
     let takeover = mailstore::Takeover(7);
     let steps = [

@@ -85,9 +85,7 @@ fn settle(model: &mut Model) -> Result<(), String> {
 
 fn check_unreversed(model: &Model) -> Result<(), String> {
     for (nth, moved) in model.moves.iter().enumerate() {
-        let mut later = model.moves[nth..]
-            .iter()
-            .filter(|later| later.group == moved.group);
+        let mut later = model.moves[nth..].iter().filter(|later| later.group == moved.group);
         if later.any(|later| later.from == moved.to && later.to == moved.from) {
             return Err(format!("{moved:?} was reversed"));
         }
@@ -103,11 +101,7 @@ fn rest_despite_noise(model: &mut Model) -> Result<(), String> {
         model.settle();
     }
     model.noise_percent = 0;
-    assert!(
-        model.moves.len() < model.topology().groups.len() / 4,
-        "{} moves",
-        model.moves.len()
-    );
+    assert!(model.moves.len() < model.topology().groups.len() / 4, "{} moves", model.moves.len());
     check_unreversed(model)
 }
 
@@ -123,11 +117,7 @@ fn replace_a_node(model: &mut Model) {
 
 fn any_node(model: &mut Model) -> NodeId {
     let nth = model.below(model.disks.len() as u64);
-    *model
-        .disks
-        .keys()
-        .nth(nth.try_into().expect("small"))
-        .expect("a node")
+    *model.disks.keys().nth(nth.try_into().expect("small")).expect("a node")
 }
 
 #[test]

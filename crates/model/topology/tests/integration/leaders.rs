@@ -16,10 +16,7 @@ fn cluster(level: FeatureLevel, nodes: usize, groups: u32) -> Model {
 
 fn led_by(model: &Model, node: u64) -> Vec<GroupId> {
     let leaders = model.leaders().into_iter();
-    leaders
-        .filter(|(id, leader)| id.0 != 0 && leader.0 == node)
-        .map(|(id, _)| id)
-        .collect()
+    leaders.filter(|(id, leader)| id.0 != 0 && leader.0 == node).map(|(id, _)| id).collect()
 }
 
 #[test]
@@ -27,9 +24,7 @@ fn drain_moves_only_the_leaders_of_its_node() {
     for (nodes, groups) in [(24, 128), (6, 24)] {
         let bystanders = |level| {
             let mut model = cluster(level, nodes, groups);
-            (1..=nodes as u64)
-                .map(|node| model.bystanders_of_drain(NodeId(node)))
-                .sum::<usize>()
+            (1..=nodes as u64).map(|node| model.bystanders_of_drain(NodeId(node))).sum::<usize>()
         };
         assert_eq!(bystanders(FeatureLevel::NEWEST), 0);
         assert!(
@@ -53,10 +48,7 @@ fn finalizing_records_the_leaders_where_they_are() {
     let mut model = cluster(FeatureLevel::EMAIL_EDITS, 6, 24);
     let before = model.leaders();
     assert_eq!(model.topology().layout, Default::default());
-    assert_eq!(
-        model.try_apply(Command::Layout(LayoutStep::SetPaused(true))),
-        Err(Rejection::FeatureLevel)
-    );
+    assert_eq!(model.try_apply(Command::Layout(LayoutStep::SetPaused(true))), Err(Rejection::FeatureLevel));
     model.apply(Command::RaiseFeatureLevel(FeatureLevel::PLACEMENT));
     model.settle();
     assert_eq!(model.topology().layout.leaders.len(), 25);
@@ -88,10 +80,7 @@ fn pinned_leaders_yield_to_a_drain_but_not_to_balancing() {
 #[test]
 fn successor_of_a_decommissioned_node_gets_its_share_of_leaders() {
     let mut model = cluster(FeatureLevel::NEWEST, 3, 12);
-    model.apply(Command::Layout(LayoutStep::PinLeader(
-        led_by(&model, 1)[0],
-        NodeId(1),
-    )));
+    model.apply(Command::Layout(LayoutStep::PinLeader(led_by(&model, 1)[0], NodeId(1))));
     model.add_node("", GB);
     model.apply(Command::SetNodeState(NodeId(1), NodeState::Leaving));
     model.settle();

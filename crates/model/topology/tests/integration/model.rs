@@ -8,11 +8,8 @@ use mailstore::{GroupId, Slot};
 use topology::*;
 
 pub const GB: u64 = 1 << 30;
-pub const LIMITS: PlanLimits = PlanLimits {
-    gone_after: Duration::from_secs(600),
-    changes_per_node_max: 2,
-    balances: true,
-};
+pub const LIMITS: PlanLimits =
+    PlanLimits { gone_after: Duration::from_secs(600), changes_per_node_max: 2, balances: true };
 
 /// The move of a replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -48,9 +45,7 @@ impl Model {
     pub fn new(seed: u64, level: FeatureLevel, groups: u32, nodes: &[(&str, u64)]) -> Self {
         let count = nodes.len() as u64;
         let ring = |id: u64| Group {
-            replicas: (0..3)
-                .map(|nth| (ReplicaId(id * 3 + nth), NodeId((id + nth) % count + 1)))
-                .collect(),
+            replicas: (0..3).map(|nth| (ReplicaId(id * 3 + nth), NodeId((id + nth) % count + 1))).collect(),
             ..Group::default()
         };
         let initial = Topology {
@@ -60,10 +55,7 @@ impl Model {
             voters: 3,
             next_node: NodeId(count + 1),
             next_replica: ReplicaId(u64::from(groups) * 3 + 3),
-            nodes: (1..)
-                .zip(nodes)
-                .map(|(number, (zone, _))| (NodeId(number), node(number, zone)))
-                .collect(),
+            nodes: (1..).zip(nodes).map(|(number, (zone, _))| (NodeId(number), node(number, zone))).collect(),
             groups: (0..=groups).map(|id| (GroupId(id), ring(id.into()))).collect(),
             slots: SlotMap::even(groups),
             balancing: false,
@@ -82,22 +74,11 @@ impl Model {
             backup: Default::default(),
             layout: Default::default(),
         };
-        let empty = |(id, slot_count)| {
-            (
-                id,
-                GroupUsage {
-                    slot_count,
-                    ..GroupUsage::default()
-                },
-            )
-        };
+        let empty = |(id, slot_count)| (id, GroupUsage { slot_count, ..GroupUsage::default() });
         let mut model = Self {
             state: None,
             random: seed,
-            disks: (1..)
-                .map(NodeId)
-                .zip(nodes.iter().map(|(_, bytes)| *bytes))
-                .collect(),
+            disks: (1..).map(NodeId).zip(nodes.iter().map(|(_, bytes)| *bytes)).collect(),
             garbage: BTreeMap::new(),
             usage: initial.slots.counts().into_iter().map(empty).collect(),
             bytes: BTreeMap::new(),
@@ -126,10 +107,8 @@ impl Model {
     }
 
     pub fn below(&mut self, bound: u64) -> u64 {
-        self.random = self
-            .random
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
+        self.random =
+            self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (self.random >> 33) % bound
     }
 
@@ -165,13 +144,7 @@ impl Model {
 
     pub fn deliver_to(&mut self, slot: Slot, bytes: u64) {
         let group = self.topology().slots.group_of(slot);
-        *self
-            .usage
-            .entry(group)
-            .or_default()
-            .slot_bytes
-            .entry(slot)
-            .or_default() += bytes;
+        *self.usage.entry(group).or_default().slot_bytes.entry(slot).or_default() += bytes;
         *self.bytes.entry(group).or_default() += bytes;
     }
 
@@ -195,10 +168,7 @@ impl Model {
     }
 
     pub fn used_percents(&self) -> Vec<u64> {
-        self.used()
-            .iter()
-            .map(|(node, used)| used * 100 / self.disks[node])
-            .collect()
+        self.used().iter().map(|(node, used)| used * 100 / self.disks[node]).collect()
     }
 
     pub fn mean_percent(&self) -> u64 {
@@ -212,9 +182,7 @@ impl Model {
     pub fn leaders(&self) -> BTreeMap<GroupId, NodeId> {
         let topology = self.topology();
         let preferred = topology.preferred_leaders().into_iter();
-        preferred
-            .map(|(id, replica)| (id, topology.groups[&id].replicas[&replica]))
-            .collect()
+        preferred.map(|(id, replica)| (id, topology.groups[&id].replicas[&replica])).collect()
     }
 
     /// Returns the reports of the nodes.
@@ -232,21 +200,14 @@ impl Model {
             let disk = DiskSpace {
                 spare_bytes: size.saturating_sub(used + self.garbage.get(&node).unwrap_or(&0)),
                 groups: Vec::new(),
-                usage: Some(DiskUsage {
-                    body_bytes: used,
-                    live_bytes: used / 9 * 8,
-                    capacity_bytes,
-                }),
+                usage: Some(DiskUsage { body_bytes: used, live_bytes: used / 9 * 8, capacity_bytes }),
             };
             observed.disks.insert(node, disk);
         }
         for (id, group) in &self.topology().groups {
             observed.current_standbys.extend(group.standbys.keys());
             for (_, node) in group.members() {
-                observed
-                    .disks
-                    .entry(node)
-                    .and_modify(|disk| disk.groups.push((*id, self.local_bytes(*id))));
+                observed.disks.entry(node).and_modify(|disk| disk.groups.push((*id, self.local_bytes(*id))));
             }
         }
         observed
@@ -286,11 +247,7 @@ impl Model {
             self.apply(Command::ChangeStandbys(id, change));
             assert!(self.redundancy(id)[2] >= before, "{change:?} of {id:?}");
         }
-        let has_repairs = self
-            .topology()
-            .groups
-            .values()
-            .any(|group| group.change.is_some());
+        let has_repairs = self.topology().groups.values().any(|group| group.change.is_some());
         self.finish_changes();
         self.finish_slot_moves(has_repairs);
         self.topology().epoch != epoch || self.topology().changes_in_progress() > 0
@@ -332,12 +289,8 @@ impl Model {
         for (id, moved) in self.topology().moves.clone() {
             self.assert_redundancy(moved.to, self.redundancy(moved.from));
             let source = &self.usage[&moved.from].slot_bytes;
-            let mail = Vec::from_iter(
-                moved
-                    .slots
-                    .iter()
-                    .filter_map(|slot| Some((slot, *source.get(&slot)?))),
-            );
+            let mail =
+                Vec::from_iter(moved.slots.iter().filter_map(|slot| Some((slot, *source.get(&slot)?))));
             let bytes: u64 = mail.iter().map(|(_, bytes)| bytes).sum();
             self.split_bytes += bytes;
             if self.below(20) == 0 || self.immovable.is_some_and(|slot| moved.slots.contains(slot)) {
@@ -393,10 +346,7 @@ impl Model {
         assert!(during.values().all(|leader| *leader != node));
         self.apply(Command::SetNodeState(node, NodeState::Active));
         assert_eq!(self.leaders(), before);
-        before
-            .iter()
-            .filter(|(id, leader)| **leader != node && during[id] != **leader)
-            .count()
+        before.iter().filter(|(id, leader)| **leader != node && during[id] != **leader).count()
     }
 }
 

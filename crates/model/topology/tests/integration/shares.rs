@@ -8,13 +8,8 @@ use topology::*;
 
 use crate::model::{GB, LIMITS, Model};
 
-const UNEQUAL: [(&str, u64); 5] = [
-    ("", 40 * GB),
-    ("", 40 * GB),
-    ("", 296 * GB),
-    ("", 296 * GB),
-    ("", 296 * GB),
-];
+const UNEQUAL: [(&str, u64); 5] =
+    [("", 40 * GB), ("", 40 * GB), ("", 296 * GB), ("", 296 * GB), ("", 296 * GB)];
 
 /// Returns the mean used share when the first disk is full.
 fn fill(model: &mut Model) -> u64 {
@@ -57,12 +52,7 @@ fn filling_node_is_relieved_even_of_pinned_groups() {
 
 #[test]
 fn full_node_is_not_relieved_at_the_cost_of_a_zone() {
-    let mut model = Model::new(
-        1,
-        FeatureLevel::NEWEST,
-        8,
-        &[("a", 40 * GB), ("b", 99 * GB), ("c", 99 * GB)],
-    );
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 8, &[("a", 40 * GB), ("b", 99 * GB), ("c", 99 * GB)]);
     model.add_node("b", 99 * GB);
     fill(&mut model);
     assert_eq!(model.topology().replicas_on(NodeId(1)).count(), 9);
@@ -73,17 +63,7 @@ fn nothing_moves_unasked_or_during_a_pause_except_repairs() {
     let mut model = unbalanced();
     model.deliver(45 * GB);
     let observed = model.observe();
-    assert_eq!(
-        plan(
-            model.topology(),
-            &observed,
-            &PlanLimits {
-                balances: false,
-                ..LIMITS
-            }
-        ),
-        []
-    );
+    assert_eq!(plan(model.topology(), &observed, &PlanLimits { balances: false, ..LIMITS }), []);
     model.apply(Command::Layout(LayoutStep::SetPaused(true)));
     assert_eq!(plan(model.topology(), &observed, &LIMITS), []);
     assert_eq!(plan_ahead(model.topology(), &observed, &LIMITS).len(), 1);
@@ -99,10 +79,7 @@ fn balancing_needs_all_voters_up_to_date() {
     let mut observed = model.observe();
     observed.behind = (1..32).map(|id| (GroupId(id), NodeId(2))).collect();
     let planned = plan(model.topology(), &observed, &LIMITS);
-    assert_eq!(
-        Vec::from_iter(planned.iter().map(|change| change.group)),
-        [GroupId(32)]
-    );
+    assert_eq!(Vec::from_iter(planned.iter().map(|change| change.group)), [GroupId(32)]);
     observed.unreachable.insert(NodeId(2), Duration::from_secs(5));
     assert_eq!(plan(model.topology(), &observed, &LIMITS), []);
 }
@@ -112,12 +89,7 @@ fn operator_move_pins_its_group() {
     let mut model = unbalanced();
     let group = GroupId(5);
     let remove = model.topology().groups[&group].on(NodeId(1));
-    model.apply(Command::BeginChange {
-        group,
-        add_on: Some(NodeId(4)),
-        remove,
-        reason: ChangeReason::Order,
-    });
+    model.apply(Command::BeginChange { group, add_on: Some(NodeId(4)), remove, reason: ChangeReason::Order });
     assert_eq!(model.topology().layout.pinned, [group].into());
 }
 
@@ -128,18 +100,10 @@ fn planning_ends_as_predicted_despite_noise() {
     let mut real = predicted.clone();
     predicted.settle();
     let unlimited = predicted.observe().ignoring_faults();
-    assert_eq!(
-        plan_ahead(predicted.topology(), &unlimited, &LIMITS),
-        [],
-        "no move is invented"
-    );
+    assert_eq!(plan_ahead(predicted.topology(), &unlimited, &LIMITS), [], "no move is invented");
     real.noise_percent = 3;
     (0..50).for_each(|_| real.settle());
-    assert!(
-        real.moves.len().abs_diff(predicted.moves.len()) <= 3,
-        "{:?}",
-        real.moves
-    );
+    assert!(real.moves.len().abs_diff(predicted.moves.len()) <= 3, "{:?}", real.moves);
     for (real, predicted) in real.used_percents().into_iter().zip(predicted.used_percents()) {
         assert!(real.abs_diff(predicted) <= 3, "{real} % instead of {predicted} %");
     }

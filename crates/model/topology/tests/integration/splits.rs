@@ -14,12 +14,7 @@ const NEW: GroupId = GroupId(2);
 
 /// One group of 3 TB, with a limit of a ninth of that.
 fn oversized() -> Model {
-    let mut model = Model::new(
-        1,
-        FeatureLevel::NEWEST,
-        1,
-        &["a", "b", "c"].map(|zone| (zone, 9_000 * GB)),
-    );
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 1, &["a", "b", "c"].map(|zone| (zone, 9_000 * GB)));
     model.group_bytes_max = 500 * GB;
     model.deliver(3_000 * GB);
     model
@@ -33,11 +28,7 @@ fn next_step(topology: &Topology, observed: &NodeLiveness) -> Result<Command, Ho
 fn very_large_group_yields_several_and_each_byte_moves_once() {
     let mut model = oversized();
     model.settle();
-    let sizes = model
-        .observe()
-        .usage
-        .into_values()
-        .map(|usage| usage.slot_bytes.values().sum::<u64>() / GB);
+    let sizes = model.observe().usage.into_values().map(|usage| usage.slot_bytes.values().sum::<u64>() / GB);
     let sizes = Vec::from_iter(sizes);
     assert!(sizes.iter().all(|size| (160..=340).contains(size)), "{sizes:?}");
     assert!(model.split_bytes < model.mail() * 11 / 10);
@@ -88,49 +79,22 @@ fn batch_waits_for_whatever_would_put_its_mail_at_risk() {
     let mut model = oversized();
     model.round();
     let observed = model.observe();
-    assert!(matches!(
-        next_step(model.topology(), &observed),
-        Ok(Command::BeginSlotMove { to: NEW, .. })
-    ));
+    assert!(matches!(next_step(model.topology(), &observed), Ok(Command::BeginSlotMove { to: NEW, .. })));
     let cases: [(Change, Hold); 11] = [
         (|topology, _| topology.layout.is_paused = true, Hold::Paused),
-        (
-            |topology, _| topology.bucket_claim.phase = OffloadPhase::Recalling(Epoch(1)),
-            Hold::Recall,
-        ),
-        (
-            |topology, _| topology.backup.restores = [topology.cluster].into(),
-            Hold::Recovery,
-        ),
-        (
-            |topology, _| topology.sites.reconciliation.lost = [NEW].into(),
-            Hold::Recovery,
-        ),
+        (|topology, _| topology.bucket_claim.phase = OffloadPhase::Recalling(Epoch(1)), Hold::Recall),
+        (|topology, _| topology.backup.restores = [topology.cluster].into(), Hold::Recovery),
+        (|topology, _| topology.sites.reconciliation.lost = [NEW].into(), Hold::Recovery),
         (|topology, _| topology.sites.is_preparing = true, Hold::Switchover),
         (
             |topology, _| _ = topology.groups.entry(NEW).or_default().replicas.pop_last(),
             Hold::Redundancy(NEW),
         ),
-        (
-            |_, observed| observed.failing_backups = [NodeId(2)].into(),
-            Hold::BackupFailure(NodeId(2)),
-        ),
-        (
-            |_, observed| observed.usage.entry(NEW).or_default().awaits_backup = true,
-            Hold::BackupRun(NEW),
-        ),
-        (
-            |_, observed| observed.usage.entry(NEW).or_default().slot_count = 9,
-            Hold::Unmeasured(NEW),
-        ),
-        (
-            |_, observed| observed.behind = [(NEW, NodeId(3))].into(),
-            Hold::Behind(NodeId(3)),
-        ),
-        (
-            |_, observed| observed.unreachable = [(NodeId(1), Duration::ZERO)].into(),
-            Hold::Silent(NodeId(1)),
-        ),
+        (|_, observed| observed.failing_backups = [NodeId(2)].into(), Hold::BackupFailure(NodeId(2))),
+        (|_, observed| observed.usage.entry(NEW).or_default().awaits_backup = true, Hold::BackupRun(NEW)),
+        (|_, observed| observed.usage.entry(NEW).or_default().slot_count = 9, Hold::Unmeasured(NEW)),
+        (|_, observed| observed.behind = [(NEW, NodeId(3))].into(), Hold::Behind(NodeId(3))),
+        (|_, observed| observed.unreachable = [(NodeId(1), Duration::ZERO)].into(), Hold::Silent(NodeId(1))),
     ];
     for (change, hold) in cases {
         let mut topology = model.topology().clone();
@@ -138,19 +102,12 @@ fn batch_waits_for_whatever_would_put_its_mail_at_risk() {
         change(&mut topology, &mut observed);
         assert_eq!(next_step(&topology, &observed), Err(hold));
         let holds_balancing = topology.hold_on_balancing(&observed).is_some();
-        assert_eq!(
-            holds_balancing,
-            hold == Hold::Paused || !hold.is_lasting(),
-            "{hold:?}"
-        );
+        assert_eq!(holds_balancing, hold == Hold::Paused || !hold.is_lasting(), "{hold:?}");
         observed.stalled_splits.insert(NEW);
         let holds_for_long = topology.hold_on_balancing(&observed).is_some();
         assert_eq!(holds_for_long, hold == Hold::Paused, "{hold:?}");
     }
-    assert_eq!(
-        model.try_apply(Command::Layout(LayoutStep::EndSplit(NEW))),
-        Err(Rejection::Busy)
-    );
+    assert_eq!(model.try_apply(Command::Layout(LayoutStep::EndSplit(NEW))), Err(Rejection::Busy));
 }
 
 #[test]
@@ -193,11 +150,7 @@ fn wave_of_splits_leaves_room_for_mail_and_goes_on_after_compaction() {
     while model.round() {}
     let nodes = BTreeSet::from([1, 2, 3].map(NodeId));
     for node in &nodes {
-        assert!(
-            (14..20).contains(&model.free_percent(*node)),
-            "{}",
-            model.free_percent(*node)
-        );
+        assert!((14..20).contains(&model.free_percent(*node)), "{}", model.free_percent(*node));
     }
     let observed = model.observe();
     let to_compact = |observed| nodes_to_compact(model.topology(), observed, &LIMITS, model.group_bytes_max);

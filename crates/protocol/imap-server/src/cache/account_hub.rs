@@ -127,20 +127,10 @@ impl Shared {
         let (requested, requests) = watch::channel(0);
         let stores = Stores::new(store);
         let stop = CancellationToken::new();
-        let pump = Pump {
-            refreshes: refreshes.clone(),
-            requests,
-            stores: stores.clone(),
-            scope,
-        };
+        let pump = Pump { refreshes: refreshes.clone(), requests, stores: stores.clone(), scope };
         let stopped = stop.clone();
         tasks.spawn(async move { stopped.run_until_cancelled_owned(pump.run()).await });
-        Arc::new(Self {
-            refreshes,
-            requested,
-            stores,
-            _pump: stop.drop_guard(),
-        })
+        Arc::new(Self { refreshes, requested, stores, _pump: stop.drop_guard() })
     }
 }
 
@@ -162,10 +152,7 @@ impl AccountSubscription {
     pub(crate) async fn refresh(&mut self) -> Result<Arc<AccountView>, StoreError> {
         const OVER: StoreError = StoreError::unavailable("account watch has ended");
         let number = self.request_refresh();
-        let refresh = self
-            .refreshes
-            .wait_for(|refresh| refresh.completed >= number)
-            .await;
+        let refresh = self.refreshes.wait_for(|refresh| refresh.completed >= number).await;
         let view = refresh.ok().and_then(|refresh| refresh.view.clone());
         view.unwrap_or(Err(OVER))
     }
@@ -191,10 +178,7 @@ impl Drop for AccountSubscription {
     fn drop(&mut self) {
         self.shared = None;
         let mut watches = self.watches.lock();
-        if watches
-            .get(&self.key)
-            .is_some_and(|watch| watch.strong_count() == 0)
-        {
+        if watches.get(&self.key).is_some_and(|watch| watch.strong_count() == 0) {
             watches.remove(&self.key);
         }
     }
@@ -301,20 +285,14 @@ impl Pump {
         let completed = *self.requests.borrow_and_update();
         let view = self.view(store).await.map(Arc::new);
         let succeeded = view.is_ok();
-        self.refreshes.send_replace(Refresh {
-            completed,
-            view: Some(view),
-        });
+        self.refreshes.send_replace(Refresh { completed, view: Some(view) });
         succeeded
     }
 
     async fn view(&self, store: &Arc<AccountHandle>) -> Result<AccountView, StoreError> {
         // Read before the tree, so that no annotation counts as known while its mailbox is missing from the tree.
-        let annotations = if self.scope.annotations {
-            Annotations::load(store).await?
-        } else {
-            Annotations::default()
-        };
+        let annotations =
+            if self.scope.annotations { Annotations::load(store).await? } else { Annotations::default() };
         if !self.scope.others {
             let names = Names::own(store.account(), store.mailbox_tree().await?);
             return Ok(AccountView::new(names, annotations));
@@ -370,8 +348,7 @@ impl Pump {
             }
             view.put_named_by(account, mailbox);
         }
-        self.refreshes
-            .send_modify(|refresh| refresh.view = Some(Ok(Arc::new(view))));
+        self.refreshes.send_modify(|refresh| refresh.view = Some(Ok(Arc::new(view))));
         Ok(true)
     }
 }

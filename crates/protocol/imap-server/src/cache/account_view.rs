@@ -86,14 +86,7 @@ impl AccountView {
         let numbered = names.all.entries.iter().enumerate();
         let indexes = numbered.filter_map(|(index, entry)| Some((names.key(entry.mailbox.as_ref()?), index)));
         let indexes = indexes.collect();
-        Self {
-            tree: Arc::new(Tree {
-                names,
-                indexes,
-                annotations,
-            }),
-            newer: HashMap::new(),
-        }
+        Self { tree: Arc::new(Tree { names, indexes, annotations }), newer: HashMap::new() }
     }
 
     /// Returns all entries, sorted by name. Their mailboxes may be older than those that [`mailbox`](Self::mailbox)
@@ -201,9 +194,7 @@ impl AccountView {
     pub(crate) fn mailboxes_differing_from(&self, other: &Self) -> Vec<(&TreeEntry, &Mailbox)> {
         let indexes: BTreeSet<usize> = if self.has_same_tree(other) {
             let put = self.newer.keys().chain(other.newer.keys());
-            put.filter_map(|key| self.tree.indexes.get(key))
-                .copied()
-                .collect()
+            put.filter_map(|key| self.tree.indexes.get(key)).copied().collect()
         } else {
             (0..self.entries().len()).collect()
         };

@@ -40,18 +40,11 @@ impl Annotations {
         for scope in [AnnotationScope::Server, AnnotationScope::Mailboxes] {
             let query = AnnotationQuery {
                 scope,
-                entries: ["/private", "/shared"]
-                    .into_iter()
-                    .filter_map(EntryName::parse)
-                    .collect(),
+                entries: ["/private", "/shared"].into_iter().filter_map(EntryName::parse).collect(),
                 depth: EntryDepth::All,
             };
             for annotation in store.annotations(&query).await? {
-                all.put(
-                    annotation.mailbox,
-                    annotation.entry,
-                    Fingerprint::of(&annotation.value),
-                );
+                all.put(annotation.mailbox, annotation.entry, Fingerprint::of(&annotation.value));
             }
         }
         Ok(all)

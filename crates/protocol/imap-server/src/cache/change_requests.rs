@@ -38,10 +38,7 @@ impl ChangeRequests {
     ) -> ChangesResult {
         let fetch = self.join(store, mailbox, since, hints);
         let response = fetch.response.clone().await;
-        if !response
-            .as_ref()
-            .is_ok_and(|changes| changes.changed.len() <= KEPT_MESSAGES_MAX)
-        {
+        if !response.as_ref().is_ok_and(|changes| changes.changed.len() <= KEPT_MESSAGES_MAX) {
             self.forget(&fetch);
         }
         response
@@ -55,10 +52,7 @@ impl ChangeRequests {
         hints: u64,
     ) -> ChangeRequest {
         let mut newest = self.0.lock();
-        if let Some(fetch) = newest
-            .as_ref()
-            .filter(|fetch| fetch.since == since && fetch.hints >= hints)
-        {
+        if let Some(fetch) = newest.as_ref().filter(|fetch| fetch.since == since && fetch.hints >= hints) {
             return fetch.clone();
         }
         let store = Arc::clone(store);
@@ -66,21 +60,14 @@ impl ChangeRequests {
             let changes = store.changes(&MailboxRef::Id(mailbox), since).await;
             changes.map(Arc::new)
         };
-        let fetch = ChangeRequest {
-            since,
-            hints,
-            response: fetching.boxed().shared(),
-        };
+        let fetch = ChangeRequest { since, hints, response: fetching.boxed().shared() };
         *newest = Some(fetch.clone());
         fetch
     }
 
     fn forget(&self, fetch: &ChangeRequest) {
         let mut newest = self.0.lock();
-        if newest
-            .as_ref()
-            .is_some_and(|newest| newest.response.ptr_eq(&fetch.response))
-        {
+        if newest.as_ref().is_some_and(|newest| newest.response.ptr_eq(&fetch.response)) {
             *newest = None;
         }
     }

@@ -69,10 +69,7 @@ impl Snapshot {
     pub(crate) fn is_at_keyword_limit(&self) -> bool {
         let flags = self.view.messages().iter().map(|message| message.flags);
         self.mailbox.keywords.len() >= KEYWORDS_MAX
-            && flags
-                .fold(FlagBits::EMPTY, FlagBits::with)
-                .first_unset_keyword()
-                .is_none()
+            && flags.fold(FlagBits::EMPTY, FlagBits::with).first_unset_keyword().is_none()
     }
 
     /// Returns whether `changes` can be applied to this snapshot. After a recovery, it may show changes that were lost; the
@@ -136,15 +133,7 @@ impl Snapshot {
         let changed: Vec<MessageState> = changed.copied().collect();
         if let Some(mailbox) = shared.mailbox_after(&changed, stored.modseq) {
             let vanished = Vanished::Exactly(UidSet::new());
-            Self::update(
-                shared,
-                &MailboxChanges {
-                    since,
-                    mailbox,
-                    changed,
-                    vanished,
-                },
-            );
+            Self::update(shared, &MailboxChanges { since, mailbox, changed, vanished });
         }
     }
 
@@ -171,10 +160,7 @@ fn first_unseen(mailbox: &Mailbox, view: &MailboxView) -> Option<Uid> {
     if mailbox.unseen == 0 {
         return None;
     }
-    let unseen = view
-        .messages()
-        .iter()
-        .find(|message| !message.flags.has(SystemFlag::Seen));
+    let unseen = view.messages().iter().find(|message| !message.flags.has(SystemFlag::Seen));
     unseen.map(|message| message.uid)
 }
 
@@ -233,10 +219,7 @@ mod tests {
                 blob: BlobId([1; 32]),
                 size: 1,
                 flags: NamedFlags::default(),
-                internal_date: InternalDate {
-                    seconds: 0,
-                    zone_minutes: 0,
-                },
+                internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
                 email_id: EmailId([1; 12]),
             };
             self.apply(Command::Message(MessageCommand::Append {
@@ -278,10 +261,7 @@ mod tests {
     }
 
     fn seen() -> NamedFlags {
-        NamedFlags {
-            system: FlagBits::system(SystemFlag::Seen),
-            keywords: Vec::new(),
-        }
+        NamedFlags { system: FlagBits::system(SystemFlag::Seen), keywords: Vec::new() }
     }
 
     #[tokio::test(start_paused = true)]
@@ -297,10 +277,7 @@ mod tests {
             changes.expect("rows are intact").expect("there is an INBOX")
         };
         assert!(snapshot.fits(&changes_of(&lost)) && snapshot.matches_counts());
-        assert!(
-            !snapshot.fits(&changes_of(&recovered)),
-            "its MODSEQ has gone back"
-        );
+        assert!(!snapshot.fits(&changes_of(&recovered)), "its MODSEQ has gone back");
 
         recovered.append();
         recovered.append();

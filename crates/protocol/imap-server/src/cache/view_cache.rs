@@ -78,12 +78,7 @@ impl ViewCache {
         name: &MailboxName,
         read: Option<MailboxChanges>,
     ) -> Result<Arc<Snapshot>, StoreError> {
-        let known = self
-            .state
-            .lock()
-            .names
-            .get(&(store.account(), name.clone()))
-            .copied();
+        let known = self.state.lock().names.get(&(store.account(), name.clone())).copied();
         let snapshot = match read.and_then(|changes| self.merge(store.account(), &changes)) {
             Some(snapshot) => snapshot,
             None => {

@@ -92,12 +92,7 @@ impl Shared {
         let pump = pump(hints.clone(), stores.clone(), mailbox);
         let stopped = stop.clone();
         tasks.spawn(async move { stopped.run_until_cancelled_owned(pump).await });
-        Arc::new(Self {
-            hints,
-            change_requests: ChangeRequests::default(),
-            stores,
-            _pump: stop.drop_guard(),
-        })
+        Arc::new(Self { hints, change_requests: ChangeRequests::default(), stores, _pump: stop.drop_guard() })
     }
 }
 
@@ -122,12 +117,7 @@ impl MailboxSubscription {
     ) -> Result<Arc<MailboxChanges>, StoreError> {
         let (_, (_, mailbox)) = self.key;
         match &self.shared {
-            Some(shared) => {
-                shared
-                    .change_requests
-                    .fetch(store, mailbox, since, self.hints_seen)
-                    .await
-            }
+            Some(shared) => shared.change_requests.fetch(store, mailbox, since, self.hints_seen).await,
             None => store.changes(&MailboxRef::Id(mailbox), since).await.map(Arc::new),
         }
     }
@@ -146,10 +136,7 @@ impl Drop for MailboxSubscription {
     fn drop(&mut self) {
         self.shared = None;
         let mut watches = self.watches.lock();
-        if watches
-            .get(&self.key)
-            .is_some_and(|watch| watch.strong_count() == 0)
-        {
+        if watches.get(&self.key).is_some_and(|watch| watch.strong_count() == 0) {
             watches.remove(&self.key);
         }
     }

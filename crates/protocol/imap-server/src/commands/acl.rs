@@ -49,10 +49,7 @@ pub(super) async fn delete_acl(
 ) -> CommandResult {
     let name = convert::mailbox_name(mailbox, connection.name_style())?;
     let user = connection.own_store()?.account();
-    if let Some(owner) = connection
-        .account_below(name.as_str())
-        .await?
-        .filter(|owner| !owner.is_own())
+    if let Some(owner) = connection.account_below(name.as_str()).await?.filter(|owner| !owner.is_own())
         && is_user(connection, identifier, user).await?
         && connection.own_store()?.access(Some(&name)).await.is_err()
     {
@@ -70,13 +67,7 @@ async fn is_user(connection: &Connection, identifier: &str, account: AccountId) 
     let Some(address) = Address::prepared(identifier).filter(|_| !identifier.starts_with(DENIED)) else {
         return Ok(false);
     };
-    Ok(connection
-        .services
-        .logins
-        .authentication
-        .account_at(&address)
-        .await?
-        == Some(account))
+    Ok(connection.services.logins.authentication.account_at(&address).await? == Some(account))
 }
 
 async fn change(
@@ -91,11 +82,7 @@ async fn change(
     // Users need no right to give up their own.
     let is_waiver =
         added == Rights::NONE && !location.store.is_own() && is_user(connection, identifier, user).await?;
-    let grants = if is_waiver {
-        Vec::new()
-    } else {
-        administered(&location).await?.1
-    };
+    let grants = if is_waiver { Vec::new() } else { administered(&location).await?.1 };
     let refusal_at = Instant::now() + REFUSAL_TIME;
     let (name, denied) = split_identifier(identifier);
     let Some(to) = grantee(connection, name, &grants).await? else {
@@ -109,18 +96,8 @@ async fn change(
             Completion::no(ResponseCode::Cannot, "The owner of a mailbox keeps all rights")
         });
     }
-    let change = GrantChange {
-        mailbox: location.name,
-        to,
-        denied,
-        removed,
-        added,
-    };
-    match location
-        .store
-        .change_mailboxes(MailboxCommand::Grant(change))
-        .await
-    {
+    let change = GrantChange { mailbox: location.name, to, denied, removed, added };
+    match location.store.change_mailboxes(MailboxCommand::Grant(change)).await {
         Err(StoreError::Rejected(Rejection::NoSuchAddress)) => refuse_grantee(refusal_at).await,
         changed => Ok(changed.map(|_| Completion::ok("Changed"))?),
     }
@@ -128,10 +105,7 @@ async fn change(
 
 async fn refuse_grantee(at: Instant) -> CommandResult {
     tokio::time::sleep_until(at).await;
-    Ok(Completion::no(
-        ResponseCode::NonExistent,
-        "No such user, or sharing with them is not allowed",
-    ))
+    Ok(Completion::no(ResponseCode::NonExistent, "No such user, or sharing with them is not allowed"))
 }
 
 /// Returns the name in an identifier, and whether it denotes negative rights.
@@ -156,12 +130,8 @@ async fn grantee(connection: &Connection, name: &str, grants: &[Grant]) -> Resul
         return Ok(Some(Grantee::Account { account, address }));
     }
     // The user's address may have changed, while GETACL still lists the old one.
-    let known = grants
-        .iter()
-        .find(|grant| grant.to.address().as_ref() == Some(&address));
-    Ok(known
-        .map(|grant| grant.to.clone())
-        .or_else(|| Grantee::for_wildcard(&address)))
+    let known = grants.iter().find(|grant| grant.to.address().as_ref() == Some(&address));
+    Ok(known.map(|grant| grant.to.clone()).or_else(|| Grantee::for_wildcard(&address)))
 }
 
 /// Returns a mailbox's access information and grants, if the user has the administer right.
@@ -187,10 +157,7 @@ pub(super) async fn get_acl(connection: &mut Connection, mailbox: &MailboxName) 
             (grant.denied != Rights::NONE).then(|| (format!("{DENIED}{name}"), grant.denied.to_string()));
         entries.extend(allowed.into_iter().chain(denied));
     }
-    let entries: Vec<_> = entries
-        .iter()
-        .map(|(name, rights)| (name.as_str(), rights.as_str()))
-        .collect();
+    let entries: Vec<_> = entries.iter().map(|(name, rights)| (name.as_str(), rights.as_str())).collect();
     let names = connection.session.enabled.names();
     response::acl(connection.out(), mailbox.as_str(), &entries, names);
     Ok(Completion::ok("Listed"))
@@ -215,14 +182,7 @@ pub(super) async fn list_rights(
         (false, _) => ("", all.split("").filter(|letter| !letter.is_empty()).collect()),
     };
     let names = connection.session.enabled.names();
-    response::list_rights(
-        connection.out(),
-        mailbox.as_str(),
-        identifier,
-        required,
-        &optional,
-        names,
-    );
+    response::list_rights(connection.out(), mailbox.as_str(), identifier, required, &optional, names);
     Ok(Completion::ok("Listed"))
 }
 

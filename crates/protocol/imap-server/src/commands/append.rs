@@ -49,10 +49,7 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
     while let Some(message) = announced.take() {
         if destination.replaced.is_some() && batch.count() > 0 {
             // RFC 8508 §4.7.
-            return Err(refuse(
-                connection,
-                Completion::bad("REPLACE takes one message").into(),
-            ));
+            return Err(refuse(connection, Completion::bad("REPLACE takes one message").into()));
         }
         receive_message(connection, &destination, &message, &mut batch).await?;
         announced = match next(connection).await? {
@@ -64,9 +61,7 @@ pub(super) async fn append(connection: &mut Connection, append: Append) -> Comma
             _ => return Err(Disconnect::Silent.into()),
         };
     }
-    let added = connection
-        .commit_in_progress(finish_and_commit(&destination, batch))
-        .await?;
+    let added = connection.commit_in_progress(finish_and_commit(&destination, batch)).await?;
     let Reply::Appended(appended) = added? else {
         return Err(super::unexpected_reply());
     };
@@ -147,19 +142,12 @@ impl Destination {
     fn command(&self, mut messages: Vec<NewMessage>) -> MessageCommand {
         let target = self.location.name.clone();
         match (&self.replaced, messages.pop()) {
-            (Some(old), Some(message)) => MessageCommand::Replace {
-                mailbox: old.mailbox,
-                uid: old.uid,
-                target,
-                message,
-            },
+            (Some(old), Some(message)) => {
+                MessageCommand::Replace { mailbox: old.mailbox, uid: old.uid, target, message }
+            }
             (_, last) => {
                 messages.extend(last);
-                MessageCommand::Append {
-                    mailbox: target,
-                    messages,
-                    create: false,
-                }
+                MessageCommand::Append { mailbox: target, messages, create: false }
             }
         }
     }
@@ -181,9 +169,7 @@ async fn commit_messages(
 ) -> Result<Reply, StoreError> {
     let store = &destination.location.store;
     if messages.iter().all(|message| message.flags.keywords.is_empty()) {
-        return store
-            .add_messages(destination.command(messages), inline_contents)
-            .await;
+        return store.add_messages(destination.command(messages), inline_contents).await;
     }
     let command = destination.command(messages.clone());
     match store.add_messages(command, inline_contents.clone()).await {
@@ -194,9 +180,7 @@ async fn commit_messages(
     for message in &mut messages {
         message.flags.keywords.retain(|keyword| known.contains(keyword));
     }
-    store
-        .add_messages(destination.command(messages), inline_contents)
-        .await
+    store.add_messages(destination.command(messages), inline_contents).await
 }
 
 /// Returns the keywords defined in a mailbox.
@@ -321,11 +305,8 @@ fn refuse(connection: &mut Connection, failure: Failure) -> Failure {
         Err(disconnect) => return disconnect.into(),
     };
     if unread_bytes > discard_bytes_max(&connection.services.options) {
-        return Disconnect::Bye(
-            Some(ResponseCode::TooBig),
-            "Message was rejected and is too large to skip",
-        )
-        .into();
+        return Disconnect::Bye(Some(ResponseCode::TooBig), "Message was rejected and is too large to skip")
+            .into();
     }
     completion.into()
 }
@@ -343,11 +324,7 @@ async fn receive_literal(
     while missing > 0 {
         let before = chunk.len();
         let room = UPLOAD_CHUNK_BYTES_MAX - before % UPLOAD_CHUNK_BYTES_MAX;
-        with_pause_limit(
-            pause,
-            connection.client.read_message(&mut chunk, room.min(missing)),
-        )
-        .await?;
+        with_pause_limit(pause, connection.client.read_message(&mut chunk, room.min(missing))).await?;
         missing -= chunk.len() - before;
         if chunk.len() < UPLOAD_CHUNK_BYTES_MAX {
             continue;
@@ -367,11 +344,7 @@ async fn receive_literal(
     let received = match upload {
         Ok(None) if nul => encoded(literal, &chunk).ok_or_else(|| holds_nul(literal).into()),
         Ok(_) if nul => Err(holds_nul(literal).into()),
-        Ok(upload) => Ok(Received {
-            upload,
-            rest: chunk.into(),
-            bytes: literal.bytes,
-        }),
+        Ok(upload) => Ok(Received { upload, rest: chunk.into(), bytes: literal.bytes }),
         Err(error) => Err(status::for_upload(error)),
     };
     if received.is_err() {
@@ -383,25 +356,14 @@ async fn receive_literal(
 /// Base64-encodes a message containing NUL if it arrived as a literal8 (RFC 3516 §4.4). This needs the whole message,
 /// so streamed ones are rejected.
 fn encoded(literal: Literal, message: &[u8]) -> Option<Received> {
-    let encoded = literal
-        .binary
-        .then(|| mail_message::encode_binary(message))
-        .flatten()?;
-    Some(Received {
-        upload: None,
-        bytes: encoded.len() as u64,
-        rest: encoded.into(),
-    })
+    let encoded = literal.binary.then(|| mail_message::encode_binary(message)).flatten()?;
+    Some(Received { upload: None, bytes: encoded.len() as u64, rest: encoded.into() })
 }
 
 /// Rejects NUL: messages are stored in a form that every client can read (RFC 3501 §9, CHAR8).
 fn holds_nul(literal: Literal) -> Completion {
     // RFC 3516 §4.4 defines a code for mailboxes that do not store binary content.
-    let code = if literal.binary {
-        ResponseCode::UnknownCte
-    } else {
-        ResponseCode::Cannot
-    };
+    let code = if literal.binary { ResponseCode::UnknownCte } else { ResponseCode::Cannot };
     Completion::no(code, "A message cannot hold NUL, encode it in base64")
 }
 
@@ -431,11 +393,7 @@ async fn discard_rest(connection: &mut Connection) -> Result<(), Failure> {
 }
 
 async fn next(connection: &mut Connection) -> Result<Input, Failure> {
-    with_pause_limit(
-        connection.services.options.times.literal_pause_max,
-        connection.client.next(),
-    )
-    .await
+    with_pause_limit(connection.services.options.times.literal_pause_max, connection.client.next()).await
 }
 
 /// Waits, with a timeout, for input that the client has announced.

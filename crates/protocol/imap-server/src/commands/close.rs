@@ -12,10 +12,7 @@ pub(super) async fn close(connection: &mut Connection) -> CommandResult {
     connection.client.transport.deliver().await?;
     let selected = connection.selected()?;
     if selected.may(Rights::EXPUNGE) {
-        let command = MessageCommand::Expunge {
-            mailbox: selected.mailbox,
-            uids: None,
-        };
+        let command = MessageCommand::Expunge { mailbox: selected.mailbox, uids: None };
         // RFC 7162 §3.2.8: the response has no HIGHESTMODSEQ, which could cover other sessions' expunges that this
         // client has not seen.
         match connection.store()?.change_messages(command).await {

@@ -32,13 +32,8 @@ pub(super) fn comparator(connection: &mut Connection, orders: &[CollationOrder])
 
 /// Returns the collation that a client requests, if it is supported.
 fn chosen(order: &CollationOrder) -> Option<Collation> {
-    let meant = COMPARATORS
-        .into_iter()
-        .find(|comparator| order_matches(order, *comparator));
-    meant.map(|comparator| Collation {
-        comparator,
-        is_descending: order.is_descending(),
-    })
+    let meant = COMPARATORS.into_iter().find(|comparator| order_matches(order, *comparator));
+    meant.map(|comparator| Collation { comparator, is_descending: order.is_descending() })
 }
 
 fn order_matches(order: &CollationOrder, comparator: Comparator) -> bool {

@@ -11,10 +11,7 @@ pub(super) fn compress(connection: &mut Connection, algorithm: &Atom) -> Command
         return Ok(Completion::bad("Only DEFLATE is supported"));
     }
     if connection.session.compressed {
-        return Ok(Completion::no(
-            ResponseCode::CompressionActive,
-            "Compressed already",
-        ));
+        return Ok(Completion::no(ResponseCode::CompressionActive, "Compressed already"));
     }
     connection.upgrade = Some(Upgrade::Deflate);
     Ok(Completion::ok("Compression begins"))

@@ -22,14 +22,7 @@ pub(super) async fn copy(connection: &mut Connection, copy: CopyOrMove) -> Comma
     let (uids, target) = arguments(connection, &copy).await?;
     limit::check_copy(connection, &uids)?;
     let requires_all = copy.addressing == Addressing::Sequence;
-    let (copied, _) = execute(
-        connection,
-        TransferKind::Copy,
-        uids.clone(),
-        &target,
-        requires_all,
-    )
-    .await?;
+    let (copied, _) = execute(connection, TransferKind::Copy, uids.clone(), &target, requires_all).await?;
     if requires_all && copied.source != uids {
         return expunge_issued(connection, !copied.uids.is_empty()).await;
     }
@@ -85,11 +78,7 @@ fn report_moved(connection: &mut Connection, moved: &Copied) {
     let status = Status {
         tag: None,
         condition: Condition::Ok,
-        code: Some(ResponseCode::CopyUid(
-            convert::wire_uid_validity(moved.uid_validity),
-            &from,
-            &to,
-        )),
+        code: Some(ResponseCode::CopyUid(convert::wire_uid_validity(moved.uid_validity), &from, &to)),
         text: "Moved",
     };
     connection.write_status(status);
@@ -141,16 +130,9 @@ async fn execute(
                 trash_allowance: QuotaUsage::default(),
                 requires_all,
             },
-            TransferKind::Move => MessageCommand::Move {
-                mailbox,
-                uids,
-                target,
-            },
+            TransferKind::Move => MessageCommand::Move { mailbox, uids, target },
         };
-        match connection
-            .commit_in_progress(store.change_messages(command))
-            .await?
-        {
+        match connection.commit_in_progress(store.change_messages(command)).await? {
             Ok(Reply::Copied(copied)) => Ok((copied, false)),
             Ok(_) => return Err(super::unexpected_reply()),
             Err(error) => Err(error),

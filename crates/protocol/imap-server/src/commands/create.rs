@@ -22,10 +22,7 @@ pub(super) async fn create(
     };
     let completion = Completion::ok("Created");
     let reply = location.store.change_mailboxes(command).await?;
-    connection.record_own_names([OwnName::Created(convert::mailbox_name(
-        mailbox,
-        connection.name_style(),
-    )?)]);
+    connection.record_own_names([OwnName::Created(convert::mailbox_name(mailbox, connection.name_style())?)]);
     names::report_changed(connection, mailbox, &location, &[]);
     match reply {
         // RFC 8474 §4.2.

@@ -15,15 +15,10 @@ use crate::session::notify::own::OwnName;
 pub(super) async fn delete(connection: &mut Connection, mailbox: &MailboxName) -> CommandResult {
     let location = connection.location(mailbox).await?;
     let selected = connection.has_selected(&location);
-    let command = MailboxCommand::Delete {
-        name: location.name.clone(),
-    };
+    let command = MailboxCommand::Delete { name: location.name.clone() };
     connection.client.transport.deliver().await?;
     location.store.change_mailboxes(command).await?;
-    connection.record_own_names([OwnName::Deleted(convert::mailbox_name(
-        mailbox,
-        connection.name_style(),
-    )?)]);
+    connection.record_own_names([OwnName::Deleted(convert::mailbox_name(mailbox, connection.name_style())?)]);
     if selected && connection.session.enabled.rev2 {
         // RFC 9051 §3: lets the client know that no mailbox is selected. IMAP4rev1 can signal this only during SELECT.
         select::deselect(connection)?;

@@ -37,28 +37,19 @@ const TIME_MAX: Duration = Duration::from_secs(120);
 
 pub(super) async fn esearch(connection: &mut Connection, tag: &Tag, command: MultiSearch) -> CommandResult {
     let MultiSearch { sources, mut search } = command;
-    let returns = search.returns.unwrap_or(SearchReturn {
-        all: true,
-        ..SearchReturn::default()
-    });
+    let returns = search.returns.unwrap_or(SearchReturn { all: true, ..SearchReturn::default() });
     search.returns = Some(returns);
     let of_selected = sources.iter().filter(|source| source.is_selected()).count();
     let is_selected_alone = of_selected == sources.len();
     // RFC 7377 §2.2.
     if connection.session.selected().is_none() && (is_selected_alone || of_selected > 0 || returns.update) {
-        return Ok(Completion::bad(
-            "Select a mailbox first, or specify a source such as IN (personal)",
-        ));
+        return Ok(Completion::bad("Select a mailbox first, or specify a source such as IN (personal)"));
     }
     if is_selected_alone {
         let names = connection.session.enabled.names();
         let level = connection.login()?.selected_level.as_deref();
         let source = Source::of_selected(connection.selected()?, level, names, connection.name_style());
-        let searching = SearchRequest {
-            search,
-            order: Vec::new(),
-            source: Some(source),
-        };
+        let searching = SearchRequest { search, order: Vec::new(), source: Some(source) };
         return search::execute(connection, tag, searching).await;
     }
     if returns.save {
@@ -114,38 +105,22 @@ async fn search_mailboxes(
         }
         let names = connection.session.enabled.names();
         let source = Source::new(&target.mailbox, names, connection.name_style());
-        let extended = ExtendedResponse {
-            tag,
-            source: Some(&source),
-            addressing: Addressing::Uid,
-            returns,
-        };
+        let extended = ExtendedResponse { tag, source: Some(&source), addressing: Addressing::Uid, returns };
         extended.write(&matched, &SequenceMap::default(), connection.out());
         connection.client.transport.checkpoint().await?;
         if returns.update && target.is_selected {
-            let searching = SearchRequest {
-                search: search.clone(),
-                order: Vec::new(),
-                source: Some(source),
-            };
+            let searching = SearchRequest { search: search.clone(), order: Vec::new(), source: Some(source) };
             search::keep(connection, tag, searching, matched.results)?;
             is_enabled = true;
         }
     }
     if returns.update && !is_enabled {
-        search::report_noupdate(
-            connection,
-            tag,
-            "The selected mailbox is not among those searched",
-        );
+        search::report_noupdate(connection, tag, "The selected mailbox is not among those searched");
     }
     Ok(if is_complete {
         completion
     } else {
-        Completion::no(
-            ResponseCode::Unavailable,
-            "Not all mailboxes of others could be searched",
-        )
+        Completion::no(ResponseCode::Unavailable, "Not all mailboxes of others could be searched")
     })
 }
 
@@ -178,9 +153,7 @@ impl SearchScope<'_> {
             .filter_map(|source| Mailboxes::new(source, connection.name_style()))
             .collect();
         // Explicitly named mailboxes are looked up individually.
-        let mut listed = filters
-            .iter()
-            .filter(|filter| !matches!(filter, Mailboxes::Named(_)));
+        let mut listed = filters.iter().filter(|filter| !matches!(filter, Mailboxes::Named(_)));
         let needs_others = listed.any(|filter| filter.include_others(self.others));
         let load = async {
             if needs_others {
@@ -267,11 +240,7 @@ impl SearchScope<'_> {
         // updated on access.
         let has_messages =
             is_selected || mailbox.is_virtual || (mailbox.messages > 0 && rights.contains(Rights::READ));
-        has_messages.then_some(Target {
-            mailbox,
-            store: location.store,
-            is_selected,
-        })
+        has_messages.then_some(Target { mailbox, store: location.store, is_selected })
     }
 }
 
@@ -286,11 +255,7 @@ struct UnselectedMessages {
 
 impl UnselectedMessages {
     fn messages(&self) -> Messages<'_> {
-        Messages {
-            sequence: &self.sequence,
-            saved: &self.saved,
-            recent: &self.recent,
-        }
+        Messages { sequence: &self.sequence, saved: &self.saved, recent: &self.recent }
     }
 }
 
@@ -338,16 +303,11 @@ async fn find(
     }
     program.relevancy = search.returns.is_some_and(|returns| returns.relevancy);
     let asked = search::query(store, id, &program, search);
-    Ok(unless_gone(
-        connection.still_in_progress(last_progress, asked).await?,
-    )?)
+    Ok(unless_gone(connection.still_in_progress(last_progress, asked).await?)?)
 }
 
 fn names_messages(key: &SearchKey) -> bool {
-    matches!(
-        key,
-        SearchKey::Sequence(MessageSet::Numbers(_)) | SearchKey::Uid(MessageSet::Numbers(_))
-    )
+    matches!(key, SearchKey::Sequence(MessageSet::Numbers(_)) | SearchKey::Uid(MessageSet::Numbers(_)))
 }
 
 fn unless_gone<T>(result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {

@@ -27,9 +27,7 @@ pub(super) async fn expunge(connection: &mut Connection, set: Option<&MessageSet
     connection.client.transport.deliver().await?;
     let command = MessageCommand::Expunge { mailbox, uids };
     let store = connection.store()?;
-    let expunged = connection
-        .commit_in_progress(store.change_messages(command))
-        .await?;
+    let expunged = connection.commit_in_progress(store.change_messages(command)).await?;
     let Reply::Expunged(_) = expunged? else {
         return Err(super::unexpected_reply());
     };

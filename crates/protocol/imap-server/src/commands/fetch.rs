@@ -71,9 +71,7 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
     }
     let wanted = prefetch::wanted(connection, &fetch, &plan);
     let offset = wanted.offset;
-    let (view, found) = connection
-        .sync_and_read(expunges, plan.needs_view(), wanted)
-        .await?;
+    let (view, found) = connection.sync_and_read(expunges, plan.needs_view(), wanted).await?;
     let mut named = message_set::resolve(connection.login()?, &fetch.set, fetch.addressing.into())?;
     if let Some(range) = fetch.partial {
         // RFC 9394 §3.4: applied before the CHANGEDSINCE filter.
@@ -165,11 +163,7 @@ impl FetchJob {
         if let Some(view) = view.as_ref().filter(|_| plan.modseq) {
             connection.selected_mut()?.resume_point.record_sent(view.modseq());
         }
-        Ok(Self {
-            plan,
-            view,
-            marking: Marking::default(),
-        })
+        Ok(Self { plan, view, marking: Marking::default() })
     }
 
     /// Returns which of the requested messages get a response.

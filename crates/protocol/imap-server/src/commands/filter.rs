@@ -46,12 +46,7 @@ pub(super) async fn filter(connection: &mut Connection, tag: &Tag, filtering: Fi
     let found = connection.in_progress(store.search(mailbox, &program)).await??;
     let uids = found.uids.intersection(&program.within);
     let completion = search::build_completion(connection, &program.within, uids.len(), "Filtered").await?;
-    let mut program = FilterProgram {
-        filter: scripts,
-        mailbox,
-        uids,
-        spent: Duration::ZERO,
-    };
+    let mut program = FilterProgram { filter: scripts, mailbox, uids, spent: Duration::ZERO };
     loop {
         let result = connection.commit_in_progress(store.filter(&program)).await??;
         if let Some(diagnostics) = &result.diagnostics {
@@ -94,11 +89,7 @@ async fn report(
     connection.sync(Expunges::Held).await?;
     let sequence = Arc::clone(connection.selected()?.sequence());
     // RFC 9586 §3: responses must not use sequence numbers.
-    let numbering = if connection.session.enabled.uid_only {
-        Addressing::Uid
-    } else {
-        Addressing::Sequence
-    };
+    let numbering = if connection.session.enabled.uid_only { Addressing::Uid } else { Addressing::Sequence };
     for message in &result.filtered {
         let Some(number) = results::number(message.uid, &sequence, numbering) else {
             continue;

@@ -33,10 +33,7 @@ pub(super) fn id(connection: &mut Connection, fields: &[(String, Option<String>)
         let program = format!("{} {}", field("name"), field("version"));
         connection.session.program = Some(Arc::new(program.trim_end().to_owned()));
         if let Some(login) = &connection.session.login {
-            login
-                .store
-                .session()
-                .set_program(connection.session.program.clone());
+            login.store.session().set_program(connection.session.program.clone());
         }
     }
     apply_originating_ip(connection, fields);
@@ -48,9 +45,7 @@ pub(super) fn id(connection: &mut Connection, fields: &[(String, Option<String>)
 }
 
 fn value_of<'a>(fields: &'a [(String, Option<String>)], name: &str) -> Option<&'a str> {
-    let (_, value) = fields
-        .iter()
-        .find(|(field, _)| field.eq_ignore_ascii_case(name))?;
+    let (_, value) = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name))?;
     value.as_deref()
 }
 

@@ -135,11 +135,7 @@ fn watch(connection: &Connection) -> Option<MailboxSubscription> {
     }
     let selected = login.selected.as_ref()?;
     let services = &connection.services;
-    Some(services.watches.watch(
-        &services.connections.tasks,
-        &login.selected_store,
-        selected.mailbox,
-    ))
+    Some(services.watches.watch(&services.connections.tasks, &login.selected_store, selected.mailbox))
 }
 
 async fn hint(watching: &mut Option<MailboxSubscription>) {
@@ -151,11 +147,6 @@ async fn hint(watching: &mut Option<MailboxSubscription>) {
 
 /// Sends a keepalive for NAT gateways and the client's own timers (docs/internals/client-expectations.md, 8).
 fn write_keepalive(out: &mut Vec<u8>) {
-    let status = Status {
-        tag: None,
-        condition: Condition::Ok,
-        code: None,
-        text: "Still here",
-    };
+    let status = Status { tag: None, condition: Condition::Ok, code: None, text: "Still here" };
     status.encode(out);
 }

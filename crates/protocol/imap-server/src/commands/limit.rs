@@ -61,11 +61,7 @@ fn cut_to(limit: Option<NonZeroU32>, uids: &mut UidSet) -> Option<Cut> {
     let mut rest = limit;
     for (first, last) in uids.ranges().rev() {
         let length = last.get() - first.get() + 1;
-        let begin = if length > rest {
-            Uid::new(last.get() - rest + 1)?
-        } else {
-            first
-        };
+        let begin = if length > rest { Uid::new(last.get() - rest + 1)? } else { first };
         kept.insert_range(begin, last);
         rest = rest.saturating_sub(length);
         if rest == 0 {
@@ -115,10 +111,7 @@ mod tests {
         let check = |limit: u32, expected: Option<&[u32]>| {
             let mut uids = all.clone();
             let cut = cut_to(NonZeroU32::new(limit), &mut uids);
-            assert_eq!(
-                cut.map(|cut| cut.lowest),
-                expected.map(|expected| uid(expected[0]))
-            );
+            assert_eq!(cut.map(|cut| cut.lowest), expected.map(|expected| uid(expected[0])));
             let left: Vec<u32> = uids.iter().map(Uid::get).collect();
             assert_eq!(left, expected.unwrap_or(&[1, 2, 3, 4, 5, 11, 12, 13]));
         };

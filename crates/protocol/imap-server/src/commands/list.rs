@@ -32,12 +32,7 @@ pub(super) async fn list(connection: &mut Connection, list: List) -> CommandResu
         selection: list.selection,
     };
     let returns = Returns::new(&list);
-    let ListReturn {
-        status,
-        metadata,
-        my_rights,
-        ..
-    } = list.returns.unwrap_or_default();
+    let ListReturn { status, metadata, my_rights, .. } = list.returns.unwrap_or_default();
     let offer = connection.offer();
     if !metadata.is_empty() && !offer.has(Capability::ListMetadata) {
         return Ok(Completion::bad("METADATA is not offered on this connection"));
@@ -53,13 +48,9 @@ pub(super) async fn list(connection: &mut Connection, list: List) -> CommandResu
     for listed in wanted.select(&tree) {
         let mut attributes = returns.attributes(&listed);
         // RFC 5819 §2 allows to leave out a status that cannot be looked up.
-        let existing = listed
-            .mailbox
-            .filter(|mailbox| listed.selected && !presumed.contains(&mailbox.name));
+        let existing = listed.mailbox.filter(|mailbox| listed.selected && !presumed.contains(&mailbox.name));
         let existing = existing.map(|mailbox| (mailbox, visible.location(&mailbox.name)));
-        let is_unreadable = existing
-            .as_ref()
-            .is_some_and(|(_, (_, rights))| !rights.contains(Rights::READ));
+        let is_unreadable = existing.as_ref().is_some_and(|(_, (_, rights))| !rights.contains(Rights::READ));
         if is_unreadable && !statuses.is_empty() {
             // RFC 9051 §6.3.9.2: explains why no STATUS response follows.
             attributes.push(ListAttribute::NoSelect);
@@ -85,11 +76,7 @@ pub(super) async fn lsub(connection: &mut Connection, list: BasicList) -> Comman
     if list.pattern.is_empty() {
         return Ok(root(connection, ListForm::Lsub));
     }
-    let pattern = patterns(
-        connection.name_style(),
-        &list.reference,
-        std::slice::from_ref(&list.pattern),
-    );
+    let pattern = patterns(connection.name_style(), &list.reference, std::slice::from_ref(&list.pattern));
     let wanted = ListQuery {
         patterns: pattern,
         selection: ListSelection {
@@ -102,15 +89,8 @@ pub(super) async fn lsub(connection: &mut Connection, list: BasicList) -> Comman
     let tree = ShownTree::new(&visible.tree, connection.name_style());
     for listed in wanted.select(&tree) {
         let no_select = listed.mailbox.is_none() || !listed.subscribed;
-        let attributes: &[ListAttribute] = if no_select {
-            &[ListAttribute::NoSelect]
-        } else {
-            &[]
-        };
-        let listed = Listed {
-            child_info: false,
-            ..listed
-        };
+        let attributes: &[ListAttribute] = if no_select { &[ListAttribute::NoSelect] } else { &[] };
+        let listed = Listed { child_info: false, ..listed };
         write(connection, ListForm::Lsub, &listed, attributes);
         connection.client.transport.checkpoint().await?;
     }
@@ -123,11 +103,7 @@ pub(super) async fn xlist(connection: &mut Connection, list: BasicList) -> Comma
         return Ok(root(connection, ListForm::Xlist));
     }
     let wanted = ListQuery {
-        patterns: patterns(
-            connection.name_style(),
-            &list.reference,
-            std::slice::from_ref(&list.pattern),
-        ),
+        patterns: patterns(connection.name_style(), &list.reference, std::slice::from_ref(&list.pattern)),
         selection: ListSelection::default(),
     };
     let (visible, _) = load(connection, &wanted).await?;
@@ -209,22 +185,12 @@ struct Returns {
 
 impl Returns {
     /// The attributes of a basic LIST. RFC 3348 §3 and RFC 6154 §2 allow both, and old clients rely on them.
-    const BASIC: Self = Self {
-        extended: false,
-        subscribed: false,
-        children: true,
-        special_use: true,
-    };
+    const BASIC: Self = Self { extended: false, subscribed: false, children: true, special_use: true };
 
     fn new(list: &List) -> Self {
         let asked = match &list.returns {
             None => Self::BASIC,
-            Some(ListReturn {
-                subscribed,
-                children,
-                special_use,
-                ..
-            }) => Self {
+            Some(ListReturn { subscribed, children, special_use, .. }) => Self {
                 extended: true,
                 subscribed: *subscribed,
                 children: *children,
@@ -245,11 +211,7 @@ impl Returns {
         if listed.mailbox.is_none() {
             // RFC 3501 §9, `mbx-list-sflag`: at most one of these. `\NonExistent` is more precise, for clients that
             // know it (RFC 5258 §3).
-            attributes.push(if self.extended {
-                ListAttribute::NonExistent
-            } else {
-                ListAttribute::NoSelect
-            });
+            attributes.push(if self.extended { ListAttribute::NonExistent } else { ListAttribute::NoSelect });
         }
         if self.subscribed && listed.subscribed {
             attributes.push(ListAttribute::Subscribed);
@@ -262,9 +224,7 @@ impl Returns {
             });
         }
         if self.special_use {
-            let uses = listed
-                .mailbox
-                .map_or(SpecialUse::NONE, |mailbox| mailbox.special_use);
+            let uses = listed.mailbox.map_or(SpecialUse::NONE, |mailbox| mailbox.special_use);
             attributes.extend(convert::wire_special_uses(uses).map(ListAttribute::SpecialUse));
         }
         attributes
@@ -277,11 +237,7 @@ fn write(connection: &mut Connection, form: ListForm, listed: &Listed<'_>, attri
         form,
         attributes,
         name: listed.name,
-        child_info: if listed.child_info {
-            &[ChildInfo::Subscribed]
-        } else {
-            &[]
-        },
+        child_info: if listed.child_info { &[ChildInfo::Subscribed] } else { &[] },
         old_name: None,
         delimiter: connection.name_style().separator(),
     };

@@ -39,13 +39,7 @@ pub(super) fn begin<'a>(
     let logins = &services.logins;
     let connections = &services.connections;
     logins
-        .begin(
-            connections,
-            connection.protocol,
-            connection.peer,
-            &connection.security,
-            mechanism,
-        )
+        .begin(connections, connection.protocol, connection.peer, &connection.security, mechanism)
         .with_program(connection.session.program.clone())
 }
 
@@ -67,12 +61,7 @@ pub(super) fn conclude(connection: &mut Connection, verdict: Result<Verdict, Fai
         return Err(Disconnect::Silent.into());
     }
     match verdict? {
-        Ok(Admitted {
-            login,
-            permit,
-            passthrough: backend,
-            subscription,
-        }) => {
+        Ok(Admitted { login, permit, passthrough: backend, subscription }) => {
             let session = storage_session(connection, &login).with_subscription(subscription);
             match backend {
                 None => Ok(accept(connection, session, permit)),

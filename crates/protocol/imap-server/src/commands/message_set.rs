@@ -41,9 +41,7 @@ pub(super) struct Messages<'a> {
 pub(super) fn resolve(login: &LoggedIn, set: &MessageSet, numbering: Numbering) -> Result<UidSet, Failure> {
     let messages = Messages::of(login)?;
     if let (MessageSet::Numbers(set), Numbering::Sequence) = (set, numbering)
-        && set
-            .largest_named()
-            .is_some_and(|number| number > messages.sequence.count())
+        && set.largest_named().is_some_and(|number| number > messages.sequence.count())
     {
         return Err(Completion::bad("There is no message of that number").into());
     }
@@ -56,11 +54,7 @@ impl<'a> Messages<'a> {
         let Some(selected) = &login.selected else {
             return Err(Completion::bad("No mailbox is selected").into());
         };
-        Ok(Self {
-            sequence: selected.sequence(),
-            saved: &login.saved,
-            recent: selected.recent(),
-        })
+        Ok(Self { sequence: selected.sequence(), saved: &login.saved, recent: selected.recent() })
     }
 
     /// Like [`resolve`], for a search key: a number past the last message matches nothing. The BAD of RFC 3501 §9

@@ -83,13 +83,8 @@ pub(super) async fn set_metadata(connection: &mut Connection, set: SetMetadata) 
         }
         None => (connection.own_store()?, None),
     };
-    let mut annotate = Annotate {
-        mailbox,
-        user: store.user(),
-        changes: Vec::new(),
-        special_use: None,
-        search: None,
-    };
+    let mut annotate =
+        Annotate { mailbox, user: store.user(), changes: Vec::new(), special_use: None, search: None };
     for (entry, value) in set.values {
         let entry = entry_name(&entry)?;
         let names_script = entry.as_str() == IMAPSIEVE_SCRIPT_ENTRY;
@@ -173,11 +168,7 @@ impl ListedAnnotations {
                 }
             }
         }
-        Ok(Self {
-            query,
-            spellings,
-            found,
-        })
+        Ok(Self { query, spellings, found })
     }
 
     /// Appends a mailbox's METADATA response if any entries were requested, with `NIL` for those without a value
@@ -255,9 +246,7 @@ fn asked_for(query: &AnnotationQuery, entry: &str) -> Option<EntryName> {
 
 /// Returns a mailbox's special use as an annotation, if it is requested and set.
 fn special_use(query: &AnnotationQuery, uses: SpecialUse) -> Option<(EntryName, Option<Bytes>)> {
-    let names: Vec<_> = convert::wire_special_uses(uses)
-        .map(wire::SpecialUse::name)
-        .collect();
+    let names: Vec<_> = convert::wire_special_uses(uses).map(wire::SpecialUse::name).collect();
     let entry = asked_for(query, SPECIAL_USE).filter(|_| !names.is_empty())?;
     Some((entry, Some(Bytes::from(names.join(" ")))))
 }
@@ -265,10 +254,7 @@ fn special_use(query: &AnnotationQuery, uses: SpecialUse) -> Option<(EntryName, 
 /// Parses space-separated attributes (RFC 6154 §4).
 fn parse_special_use(value: Option<&[u8]>) -> Result<SpecialUse, Failure> {
     let words = value.unwrap_or_default().split(|byte| *byte == b' ');
-    let uses: Option<Vec<_>> = words
-        .filter(|word| !word.is_empty())
-        .map(wire::SpecialUse::named)
-        .collect();
+    let uses: Option<Vec<_>> = words.filter(|word| !word.is_empty()).map(wire::SpecialUse::named).collect();
     match uses {
         Some(uses) => Ok(convert::special_use(&uses)),
         None => Err(Completion::no(ResponseCode::UseAttr, "Unsupported special-use attribute").into()),
@@ -295,9 +281,7 @@ async fn write(
     let mut bytes = 0;
     let mut rest = values.iter().peekable();
     while let Some((entry, value)) = rest.next() {
-        let entry = spellings
-            .get(entry)
-            .map_or(entry.as_str(), wire::EntryName::as_str);
+        let entry = spellings.get(entry).map_or(entry.as_str(), wire::EntryName::as_str);
         bytes += entry.len() + value.as_ref().map_or(0, Bytes::len);
         line.push((entry, value.as_deref()));
         if bytes >= RESPONSE_BYTES || rest.peek().is_none() {
@@ -354,10 +338,7 @@ mod tests {
     #[test]
     fn special_uses_are_space_separated() {
         let uses = |text: &'static str| parse_special_use(Some(text.as_bytes())).ok();
-        assert_eq!(
-            uses("\\Sent  \\archive"),
-            Some(SpecialUse(SpecialUse::SENT.0 | SpecialUse::ARCHIVE.0))
-        );
+        assert_eq!(uses("\\Sent  \\archive"), Some(SpecialUse(SpecialUse::SENT.0 | SpecialUse::ARCHIVE.0)));
         assert_eq!(uses(""), Some(SpecialUse::NONE));
         assert_eq!(uses("\\Sent \\Unknown"), None);
     }

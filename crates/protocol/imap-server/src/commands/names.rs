@@ -22,11 +22,7 @@ pub(super) fn report_selected(
         return;
     }
     // A client looking for its user's Sent mailbox must not find another user's.
-    let uses = if location.store.is_own() {
-        mailbox.special_use
-    } else {
-        SpecialUse::NONE
-    };
+    let uses = if location.store.is_own() { mailbox.special_use } else { SpecialUse::NONE };
     let uses = convert::wire_special_uses(uses).map(ListAttribute::SpecialUse);
     let attributes: Vec<_> = uses.collect();
     let old_name = is_corrected(connection, given, location).then(|| given.as_given());

@@ -26,9 +26,7 @@ pub(super) fn report(connection: &mut Connection) {
     let others = prefix(shares, OTHERS);
     let public = prefix(is_public, PUBLIC);
     let response = NamespaceResponse {
-        personal: &[NamespaceRoot {
-            prefix: style.prefix(),
-        }],
+        personal: &[NamespaceRoot { prefix: style.prefix() }],
         other_users: &roots(others.as_deref()),
         shared: &roots(public.as_deref()),
         delimiter: separator,
@@ -43,8 +41,5 @@ pub(super) fn report(connection: &mut Connection) {
 }
 
 fn roots(prefix: Option<&str>) -> Vec<NamespaceRoot<'_>> {
-    prefix
-        .map(|prefix| NamespaceRoot { prefix })
-        .into_iter()
-        .collect()
+    prefix.map(|prefix| NamespaceRoot { prefix }).into_iter().collect()
 }

@@ -58,10 +58,7 @@ pub(super) async fn notify(connection: &mut Connection, notify: Notify) -> Comma
             let services = Arc::clone(&connection.services);
             let store = connection.own_store()?;
             let interest = interest.with_shared_namespaces(shared_namespaces(&services));
-            let scope = Scope {
-                annotations: interest.needs_annotations(),
-                others: interest.needs_others(),
-            };
+            let scope = Scope { annotations: interest.needs_annotations(), others: interest.needs_others() };
             let tasks = &services.connections.tasks;
             let watching = services.accounts.watch(tasks, &store, scope);
             Some(OtherMailboxes::new(interest, watching).await?)
@@ -173,11 +170,7 @@ async fn send_events(connection: &mut Connection, expunges: Expunges) -> Result<
     let Some(notifying) = connection.session.notifying_mut() else {
         return Ok(());
     };
-    let expunges = if notifying.selected.immediate {
-        Expunges::Sent
-    } else {
-        expunges
-    };
+    let expunges = if notifying.selected.immediate { Expunges::Sent } else { expunges };
     if let Some(fetched) = notifying.take_changes() {
         connection.report_changes(fetched, expunges).await?;
     }
@@ -294,11 +287,7 @@ fn report_name(connection: &mut Connection, view: &AccountView, name: &str, old_
     let mailbox = entry.and_then(|entry| entry.mailbox.as_ref());
     if mailbox.is_none() {
         let is_unreadable = entry.is_some_and(|entry| view.unreadable().contains(&entry.name));
-        attributes.push(if is_unreadable {
-            ListAttribute::NoAccess
-        } else {
-            ListAttribute::NonExistent
-        });
+        attributes.push(if is_unreadable { ListAttribute::NoAccess } else { ListAttribute::NonExistent });
     }
     if entry.is_some_and(|entry| entry.subscribed) {
         attributes.push(ListAttribute::Subscribed);

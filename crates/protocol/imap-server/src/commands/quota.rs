@@ -112,10 +112,7 @@ pub(super) async fn set_quota(
     match store.set_limits(limits).await {
         // If the session has ended, the next command reports that.
         Err(StoreError::Unauthorized) => {
-            return Ok(Completion::no(
-                ResponseCode::NoPerm,
-                "The administrator sets the quota",
-            ));
+            return Ok(Completion::no(ResponseCode::NoPerm, "The administrator sets the quota"));
         }
         changed => changed?,
     }
@@ -200,42 +197,20 @@ mod tests {
     use super::*;
 
     fn quota(limits: QuotaLimits) -> Quota {
-        Quota {
-            limits,
-            usage: Usage {
-                storage_bytes: 1025,
-                messages: 3,
-            },
-            mailboxes: 6,
-        }
+        Quota { limits, usage: Usage { storage_bytes: 1025, messages: 3 }, mailboxes: 6 }
     }
 
     #[test]
     fn storage_is_counted_in_kibibytes() {
-        let quota = quota(QuotaLimits {
-            storage_bytes: Some(10_240),
-            ..QuotaLimits::default()
-        });
-        let expected = QuotaUsage {
-            resource: QuotaResource::Storage,
-            used: 2,
-            limit: 10,
-        };
+        let quota = quota(QuotaLimits { storage_bytes: Some(10_240), ..QuotaLimits::default() });
+        let expected = QuotaUsage { resource: QuotaResource::Storage, used: 2, limit: 10 };
         assert_eq!(of_messages(&quota), [expected]);
     }
 
     #[test]
     fn mailboxes_are_limited_with_and_without_a_setting() {
-        for (set, reported) in [
-            (None, 10_000),
-            (Some(0), 0),
-            (Some(9_999), 9_999),
-            (Some(10_001), 10_000),
-        ] {
-            let quota = quota(QuotaLimits {
-                mailboxes: set,
-                ..QuotaLimits::default()
-            });
+        for (set, reported) in [(None, 10_000), (Some(0), 0), (Some(9_999), 9_999), (Some(10_001), 10_000)] {
+            let quota = quota(QuotaLimits { mailboxes: set, ..QuotaLimits::default() });
             let usage = of_mailboxes(&quota);
             assert_eq!((usage.used, usage.limit), (6, reported), "{set:?}");
         }
@@ -248,22 +223,11 @@ mod tests {
             let list: Vec<_> = list.iter().map(|(name, limit)| (atom(name), *limit)).collect();
             requested(&list).ok()
         };
-        let limits = |storage_bytes, messages, mailboxes| {
-            Some(QuotaLimits {
-                storage_bytes,
-                messages,
-                mailboxes,
-            })
-        };
+        let limits =
+            |storage_bytes, messages, mailboxes| Some(QuotaLimits { storage_bytes, messages, mailboxes });
         assert_eq!(check(&[]), limits(None, None, None));
-        assert_eq!(
-            check(&[("storage", 0), ("MAILBOX", 7)]),
-            limits(Some(0), None, Some(7))
-        );
-        assert_eq!(
-            check(&[("STORAGE", u64::MAX)]),
-            limits(Some(u64::MAX), None, None)
-        );
+        assert_eq!(check(&[("storage", 0), ("MAILBOX", 7)]), limits(Some(0), None, Some(7)));
+        assert_eq!(check(&[("STORAGE", u64::MAX)]), limits(Some(u64::MAX), None, None));
         assert_eq!(check(&[("MESSAGE", 1), ("Message", 2)]), None);
         assert_eq!(check(&[("ANNOTATION-STORAGE", 1)]), None);
     }

@@ -21,10 +21,7 @@ pub(super) async fn rename(
         let text = "A mailbox stays with its owner; its messages can be moved";
         return Ok(Completion::no(ResponseCode::Cannot, text));
     }
-    let command = MailboxCommand::Rename {
-        from: source.name.clone(),
-        to: target.name.clone(),
-    };
+    let command = MailboxCommand::Rename { from: source.name.clone(), to: target.name.clone() };
     source.store.change_mailboxes(command).await?;
     connection.record_own_names([
         OwnName::Deleted(convert::mailbox_name(old, connection.name_style())?),

@@ -28,12 +28,7 @@ impl RunningCommand {
         let name = command_name(kind, addressing);
         let span =
             command_span!("imap.command", command = name.as_str(), client.address = %connection.peer.address);
-        Self {
-            name,
-            span,
-            begun: Instant::now(),
-            waited: connection.client.transport.waited(),
-        }
+        Self { name, span, begun: Instant::now(), waited: connection.client.transport.waited() }
     }
 
     pub(super) async fn finish(
@@ -46,9 +41,8 @@ impl RunningCommand {
         if let Some(login) = &connection.session.login {
             login.store.session().record_account(&self.span);
         }
-        let concluded = super::finish(connection, Some(tag), result, sync)
-            .instrument(self.span.clone())
-            .await;
+        let concluded =
+            super::finish(connection, Some(tag), result, sync).instrument(self.span.clone()).await;
         connection.session.tag = None;
         let condition = match &concluded {
             Ok(condition) => *condition,
@@ -83,13 +77,7 @@ pub(super) fn write_completion(connection: &mut Connection, tag: Option<&Tag>, c
         _ => return connection.write_status(status),
     };
     let translated = connection.session.language.translated(status.text);
-    let text = [
-        translated.as_deref().unwrap_or(status.text),
-        &mark_failed(&Span::current(), error_type),
-    ]
-    .concat();
-    connection.write_status(Status {
-        text: &text,
-        ..status
-    });
+    let text =
+        [translated.as_deref().unwrap_or(status.text), &mark_failed(&Span::current(), error_type)].concat();
+    connection.write_status(Status { text: &text, ..status });
 }

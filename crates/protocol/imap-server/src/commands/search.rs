@@ -42,16 +42,9 @@ pub(super) struct SearchRequest {
 pub(super) async fn search(connection: &mut Connection, tag: &Tag, mut search: Search) -> CommandResult {
     if connection.session.enabled.rev2 {
         // RFC 9051 §6.4.4: the SEARCH response no longer exists, and ALL is the default.
-        search.returns.get_or_insert(SearchReturn {
-            all: true,
-            ..SearchReturn::default()
-        });
+        search.returns.get_or_insert(SearchReturn { all: true, ..SearchReturn::default() });
     }
-    let searching = SearchRequest {
-        search,
-        order: Vec::new(),
-        source: None,
-    };
+    let searching = SearchRequest { search, order: Vec::new(), source: None };
     execute(connection, tag, searching).await
 }
 
@@ -63,11 +56,7 @@ pub(super) async fn execute(
 ) -> CommandResult {
     let returns = searching.search.returns.unwrap_or_default();
     check_tag(connection, tag, returns)?;
-    let SearchOutcome {
-        matched,
-        cut,
-        completion,
-    } = match find(connection, &mut searching).await {
+    let SearchOutcome { matched, cut, completion } = match find(connection, &mut searching).await {
         Ok(found) => found,
         Err(failure) => {
             if returns.save && !is_bad(&failure) {
@@ -210,11 +199,7 @@ async fn find(connection: &mut Connection, searching: &mut SearchRequest) -> Res
     let matched = connection.in_progress(asked).await??;
     let matches = matched.results.uids().len();
     let completion = build_completion(connection, &program.within, matches, "Searched").await?;
-    Ok(SearchOutcome {
-        matched,
-        cut,
-        completion,
-    })
+    Ok(SearchOutcome { matched, cut, completion })
 }
 
 /// Queries the storage for the matches and the MODSEQ to report: that of the messages which MIN, MAX and PARTIAL select
@@ -228,11 +213,8 @@ pub(super) async fn query(
     let found = store.search(mailbox, program).await?;
     let uids = found.uids.intersection(&program.within);
     let order = (!program.order.is_empty()).then_some(found.order);
-    let mut matched = SearchMatches {
-        results: Results::new(uids, order),
-        modseq: None,
-        relevancy: found.relevancy,
-    };
+    let mut matched =
+        SearchMatches { results: Results::new(uids, order), modseq: None, relevancy: found.relevancy };
     if !asks_for_modseq(search) || matched.results.uids().is_empty() {
         return Ok(matched);
     }

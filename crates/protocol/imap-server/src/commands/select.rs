@@ -87,10 +87,9 @@ async fn first_read(store: &AccountHandle, location: &MailboxLocation) -> Result
     };
     Ok(match store.small_read(&read).await? {
         Some(response) => response,
-        None => SmallResponse {
-            summary: store.mailbox_summary(&read.mailbox).await?,
-            ..SmallResponse::default()
-        },
+        None => {
+            SmallResponse { summary: store.mailbox_summary(&read.mailbox).await?, ..SmallResponse::default() }
+        }
     })
 }
 
@@ -103,11 +102,7 @@ async fn granted(location: &MailboxLocation, wanted: Access) -> Result<Access, F
     let rights = location.access().await?.rights;
     let changing = Rights::INSERT.with(Rights::EXPUNGE);
     let changes = rights.intersects(changing) || rights.changeable_flags() != FlagBits::EMPTY;
-    Ok(if changes {
-        Access::Granted(rights)
-    } else {
-        Access::ReadOnly
-    })
+    Ok(if changes { Access::Granted(rights) } else { Access::ReadOnly })
 }
 
 /// Selects a mailbox from its summary; its messages are loaded afterwards.
@@ -118,25 +113,13 @@ fn select_by_summary(
     access: Access,
     summary: MailboxSummary,
 ) -> CommandResult {
-    let MailboxSummary {
-        mailbox,
-        first_unseen,
-    } = summary;
+    let MailboxSummary { mailbox, first_unseen } = summary;
     let views = &connection.services.views;
     views.remember(location.store.account(), &location.name, mailbox.id);
-    let opened = Opened {
-        access,
-        recent: 0,
-        is_at_keyword_limit: false,
-        first_unseen,
-    };
+    let opened = Opened { access, recent: 0, is_at_keyword_limit: false, first_unseen };
     opened.describe(connection, &location.store, &mailbox);
     names::report_selected(connection, given, &location, &mailbox);
-    connection.login_mut()?.opening = Some(Opening {
-        name: location.name,
-        access,
-        mailbox,
-    });
+    connection.login_mut()?.opening = Some(Opening { name: location.name, access, mailbox });
     Ok(done(access))
 }
 
@@ -201,11 +184,7 @@ impl Opened {
         let next = convert::wire_uid(mailbox.uid_next.unwrap_or(Uid::MAX));
         untagged_ok(ResponseCode::UidNext(next), "Next UID").encode(out);
         let highest = convert::wire_modseq(mailbox.highest_modseq);
-        untagged_ok(
-            ResponseCode::HighestModSeq(highest),
-            "Highest modification sequence",
-        )
-        .encode(out);
+        untagged_ok(ResponseCode::HighestModSeq(highest), "Highest modification sequence").encode(out);
         let id = convert::mailbox_id(store, mailbox.id);
         untagged_ok(ResponseCode::MailboxId(&id), "Mailbox id").encode(out);
         if !mailbox.is_virtual {
@@ -232,12 +211,7 @@ fn report_url_mechanism(connection: &mut Connection, store: &AccountHandle) {
 }
 
 fn untagged_ok<'a>(code: ResponseCode<'a>, text: &'a str) -> Status<'a> {
-    Status {
-        tag: None,
-        condition: Condition::Ok,
-        code: Some(code),
-        text,
-    }
+    Status { tag: None, condition: Condition::Ok, code: Some(code), text }
 }
 
 /// The QRESYNC changes for a returning client (RFC 7162 §3.2.5).
@@ -251,11 +225,7 @@ async fn resync(store: &AccountHandle, snapshot: &Snapshot, known: &QResync) -> 
     let mailbox = snapshot.mailbox();
     let since = convert::modseq(known.mod_seq);
     let last = mailbox.uid_next.and_then(|next| Uid::new(next.get() - 1));
-    let last = if mailbox.uid_next.is_none() {
-        Some(Uid::MAX)
-    } else {
-        last
-    };
+    let last = if mailbox.uid_next.is_none() { Some(Uid::MAX) } else { last };
     let all = last.map_or_else(UidSet::new, |last| UidSet::range(Uid::MIN, last));
     let mut resync = Resync {
         vanished: UidSet::new(),
@@ -316,11 +286,7 @@ async fn report_resync(
     resync: &Resync,
 ) -> Result<(), Failure> {
     let enabled = connection.session.enabled;
-    response::vanished(
-        connection.out(),
-        Expunged::Earlier,
-        convert::wire_ranges(&resync.vanished),
-    );
+    response::vanished(connection.out(), Expunged::Earlier, convert::wire_ranges(&resync.vanished));
     let names = report::flag_names(snapshot.mailbox(), selected.recent(), enabled);
     let mut walk = snapshot.sequence().walk();
     let changed = |state: &&mailstore::message::MessageState| {

@@ -72,11 +72,8 @@ pub(super) async fn write(
     store: &AccountHandle,
     mailbox: &Mailbox,
 ) -> Result<(), Failure> {
-    let deleted_bytes = if items.contains(&StatusItem::DeletedStorage) {
-        deleted_bytes(store, mailbox).await?
-    } else {
-        0
-    };
+    let deleted_bytes =
+        if items.contains(&StatusItem::DeletedStorage) { deleted_bytes(store, mailbox).await? } else { 0 };
     let names = connection.session.enabled.names();
     let limit = connection.services.options.command.append_bytes_max;
     let id = convert::mailbox_id(store, mailbox.id);
@@ -92,10 +89,7 @@ pub(super) async fn write(
         other => count(*other, mailbox),
     };
     let values: Vec<StatusValue<'_>> = items.iter().filter_map(value).collect();
-    let response = StatusResponse {
-        mailbox: name,
-        values: &values,
-    };
+    let response = StatusResponse { mailbox: name, values: &values };
     response.encode(connection.out(), names);
     Ok(())
 }
@@ -131,9 +125,9 @@ async fn deleted_bytes(store: &AccountHandle, mailbox: &Mailbox) -> Result<u64, 
 /// For the selected mailbox, never exceeds the MODSEQ reported to the session (docs/internals/invariants.md, 22).
 fn highest_modseq(mailbox: &Mailbox, selected: Option<&Selected>) -> imap_wire::types::ModSeq {
     let reported = selected.map(|selected| selected.resume_point.complete());
-    convert::wire_modseq(reported.map_or(mailbox.highest_modseq, |reported| {
-        reported.min(mailbox.highest_modseq)
-    }))
+    convert::wire_modseq(
+        reported.map_or(mailbox.highest_modseq, |reported| reported.min(mailbox.highest_modseq)),
+    )
 }
 
 fn count(item: StatusItem, mailbox: &Mailbox) -> Option<StatusValue<'static>> {

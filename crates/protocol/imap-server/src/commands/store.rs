@@ -23,9 +23,7 @@ use crate::session::selected::Expunges;
 pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandResult {
     connection.writable()?;
     if store.unchanged_since.is_some() {
-        connection
-            .enable_condstore(expunges_for(store.addressing))
-            .await?;
+        connection.enable_condstore(expunges_for(store.addressing)).await?;
     }
     // Report other sessions' changes first: afterwards they would be indistinguishable from this one.
     let before = connection.sync_view(expunges_for(store.addressing)).await?;
@@ -36,11 +34,7 @@ pub(super) async fn store(connection: &mut Connection, store: Store) -> CommandR
     let stored = submit(connection, &uids, operation, &flags, store.unchanged_since).await?;
     connection.selected_mut()?.resume_point.record_commit(&stored);
     let mailbox = current_keywords(connection, &before, &flags, &stored).await?;
-    let change = Change {
-        operation,
-        named: named_bits(&flags, &mailbox),
-        before: &before,
-    };
+    let change = Change { operation, named: named_bits(&flags, &mailbox), before: &before };
     report(connection, &store, &mailbox, &stored, &change).await?;
     connection.selected_mut()?.record_own_change(&stored);
     // Updating a view that is still referenced would copy it.
@@ -75,10 +69,7 @@ async fn submit(
         unchanged_since: unchanged_since.map(convert::modseq),
     };
     let store = connection.store()?;
-    match connection
-        .commit_in_progress(store.change_messages(command))
-        .await??
-    {
+    match connection.commit_in_progress(store.change_messages(command)).await?? {
         Reply::Stored(stored) => Ok(stored),
         _ => Err(super::unexpected_reply()),
     }

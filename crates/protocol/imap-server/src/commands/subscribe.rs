@@ -15,19 +15,12 @@ pub(super) async fn subscribe(
     subscribed: bool,
 ) -> CommandResult {
     let name = connection.stored_name(mailbox).await?;
-    let command = MailboxCommand::Subscribe {
-        name: name.clone(),
-        subscribed,
-    };
+    let command = MailboxCommand::Subscribe { name: name.clone(), subscribed };
     connection.own_store()?.change_mailboxes(command).await?;
     connection.record_own_names([if subscribed {
         OwnName::Subscribed(name)
     } else {
         OwnName::Unsubscribed(name)
     }]);
-    Ok(Completion::ok(if subscribed {
-        "Subscribed"
-    } else {
-        "Unsubscribed"
-    }))
+    Ok(Completion::ok(if subscribed { "Subscribed" } else { "Unsubscribed" }))
 }

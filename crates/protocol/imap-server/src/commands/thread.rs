@@ -34,10 +34,9 @@ pub(super) async fn thread(connection: &mut Connection, mut thread: Thread) -> C
     let completion = search::build_completion(connection, &program.within, matches, "Threaded").await?;
     let sequence = Arc::clone(connection.selected()?.sequence());
     let number = |uid| -> Option<NonZeroU32> { results::number(uid, &sequence, thread.search.addressing) };
-    let members = threads.iter().map(|member| ThreadMember {
-        number: member.uid.and_then(number),
-        depth: member.depth,
-    });
+    let members = threads
+        .iter()
+        .map(|member| ThreadMember { number: member.uid.and_then(number), depth: member.depth });
     let members: Vec<ThreadMember> = members.collect();
     response::thread(connection.out(), &members);
     Ok(completion)

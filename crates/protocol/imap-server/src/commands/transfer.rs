@@ -57,10 +57,7 @@ async fn arrived(
     loop {
         // The transfer has begun, and goes on whether or not its state can be read.
         let state = store.transferred(mailbox, begun.number).await;
-        match state
-            .inspect_err(crate::status::log)
-            .map_err(|_| StoreError::OutcomeUnknown)?
-        {
+        match state.inspect_err(crate::status::log).map_err(|_| StoreError::OutcomeUnknown)? {
             Some(TransferState::Settled(outcome)) => return Ok(outcome?),
             Some(TransferState::Waiting) if Instant::now() < end => {}
             Some(TransferState::Waiting) | None => return Err(StoreError::OutcomeUnknown),

@@ -40,12 +40,7 @@ pub(super) async fn uid_batches(
         return Ok(Completion::no(ResponseCode::TooMany, text));
     }
     // No command could process a larger batch (RFC 9738).
-    let size = connection
-        .services
-        .options
-        .command
-        .messages_max
-        .map_or(size, |limit| limit.min(size));
+    let size = connection.services.options.command.messages_max.map_or(size, |limit| limit.min(size));
     connection.sync(Expunges::Sent).await?;
     let ranges = ranges(connection.selected()?.sequence(), size, first.get()..=last.get());
     response::uid_batches(connection.out(), tag, &ranges);
@@ -81,10 +76,7 @@ mod tests {
         }
         let size = NonZeroU32::new(500).expect("not zero");
         let ranges = ranges(&SequenceMap::new(&set), size, batches);
-        let pairs: Vec<_> = ranges
-            .iter()
-            .map(|range| (range.start().get(), range.end().get()))
-            .collect();
+        let pairs: Vec<_> = ranges.iter().map(|range| (range.start().get(), range.end().get())).collect();
         assert_eq!(pairs, expected);
     }
 
@@ -94,11 +86,7 @@ mod tests {
         check(&[], 1..=u32::MAX, &[]);
         check(&[(7, 9)], 1..=u32::MAX, &[(1, 9)]);
         check(&[(11, 1010)], 1..=u32::MAX, &[(511, 1010), (1, 510)]);
-        check(
-            &[(1, 600), (2000, 2499)],
-            1..=u32::MAX,
-            &[(601, 2499), (101, 600), (1, 100)],
-        );
+        check(&[(1, 600), (2000, 2499)], 1..=u32::MAX, &[(601, 2499), (101, 600), (1, 100)]);
         check(&[(1, 600), (2000, 2499)], 2..=2, &[(101, 600)]);
         check(&[(1, 600), (2000, 2499)], 4..=9, &[]);
     }

@@ -23,18 +23,11 @@ pub(super) fn unauthenticate(connection: &mut Connection) -> Completion {
     connection.upgrade = former.compressed.then_some(Upgrade::Uncompressed);
     // The next user may have a different address.
     connection.forget_originating_ip();
-    match connection
-        .services
-        .connections
-        .admission
-        .before_login(&connection.peer)
-    {
+    match connection.services.connections.admission.before_login(&connection.peer) {
         Ok(permit) => connection.before_login = Some(permit),
         Err(limit) => {
             connection.record_rejection(limit);
-            connection
-                .control
-                .end(Some(ResponseCode::Unavailable), logins::explain_limit(limit));
+            connection.control.end(Some(ResponseCode::Unavailable), logins::explain_limit(limit));
         }
     }
     connection.adjust_client();

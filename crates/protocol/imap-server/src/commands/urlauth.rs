@@ -52,11 +52,7 @@ pub(super) async fn open(
     let owner_store = store.for_account(owner);
     let token = Bytes::copy_from_slice(token);
     let linked = owner_store.open_link(&link, &token).await?;
-    Ok(linked.map(|linked| AuthorizedMessage {
-        store: owner_store,
-        linked,
-        url: SignedUrl { link, token },
-    }))
+    Ok(linked.map(|linked| AuthorizedMessage { store: owner_store, linked, url: SignedUrl { link, token } }))
 }
 
 /// Returns a URL's owner and its storage form; `None` if the mailbox name is invalid. Unknown users are
@@ -75,19 +71,14 @@ pub(super) async fn link_of(
     };
     let message = &url.message;
     let style = &store.services().options.name_style;
-    let mailbox = message
-        .mailbox
-        .as_ref()
-        .map(|name| convert::mailbox_name(name, style));
+    let mailbox = message.mailbox.as_ref().map(|name| convert::mailbox_name(name, style));
     let (Some(Ok(mailbox)), Some(uid)) = (mailbox, Uid::new(message.uid.0.get())) else {
         return Ok(None);
     };
     let link = UrlAuth {
         text: url.rump.clone(),
         mailbox,
-        uid_validity: message
-            .uid_validity
-            .and_then(|validity| UidValidity::new(validity.0.get())),
+        uid_validity: message.uid_validity.and_then(|validity| UidValidity::new(validity.0.get())),
         uid,
         expires: url.expires.map(timestamp),
         audience,

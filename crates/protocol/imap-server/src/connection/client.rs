@@ -33,11 +33,7 @@ pub(crate) enum Input {
 
 impl Client {
     pub(crate) fn new(transport: Transport, framer: Framer) -> Self {
-        Self {
-            transport,
-            framer,
-            put_back: None,
-        }
+        Self { transport, framer, put_back: None }
     }
 
     /// Makes [`next`](Self::next) return this again.
@@ -86,9 +82,7 @@ impl Client {
                 self.transport.read_into(chunk, bytes_max).await?;
             }
         } else {
-            let buffered = self
-                .transport
-                .consume(|rest| rest.split_off(..bytes_max.min(rest.len())));
+            let buffered = self.transport.consume(|rest| rest.split_off(..bytes_max.min(rest.len())));
             chunk.extend_from_slice(buffered.unwrap_or_default());
         }
         let (_, mut received) = chunk.split_at(start);
@@ -186,20 +180,12 @@ mod tests {
         let framer = Framer::new(Limits::before_login(), ParseOptions::default());
         let mut client = Client::new(transport, framer);
         // Each wait for the rest of a command acknowledges again.
-        let steps = [
-            ("a NOOP\r\n", 0),
-            ("b LOGIN {3+}\r\nann", 1),
-            (" x", 2),
-            ("\r\n", 2),
-            ("c NOOP\r\n", 2),
-        ];
+        let steps =
+            [("a NOOP\r\n", 0), ("b LOGIN {3+}\r\nann", 1), (" x", 2), ("\r\n", 2), ("c NOOP\r\n", 2)];
         for (sent, acknowledged) in steps {
             peer.write_all(sent.as_bytes()).await.unwrap();
             // The paused clock advances when the client waits for more input.
-            while tokio::time::timeout(Duration::from_secs(1), client.next())
-                .await
-                .is_ok()
-            {}
+            while tokio::time::timeout(Duration::from_secs(1), client.next()).await.is_ok() {}
             assert_eq!(acknowledgements.load(Ordering::Relaxed), acknowledged, "{sent:?}");
         }
     }

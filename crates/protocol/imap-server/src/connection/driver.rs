@@ -130,12 +130,7 @@ impl Driver {
 
     async fn wait(&mut self) -> Result<Turn, Disconnect> {
         self.connection.sync_notify_watch();
-        let Self {
-            connection,
-            session_end,
-            drain_position,
-            deadline,
-        } = self;
+        let Self { connection, session_end, drain_position, deadline } = self;
         let control = Arc::clone(&connection.control);
         let services = Arc::clone(&connection.services);
         let is_logged_in = connection.session.login.is_some();
@@ -163,20 +158,11 @@ impl Driver {
     /// Runs a command to completion. Before login the deadline aborts it; once termination is requested it gets a grace
     /// period.
     async fn execute(&mut self, turn: Turn) -> Result<(), Disconnect> {
-        let Self {
-            connection,
-            session_end,
-            drain_position,
-            deadline,
-        } = self;
+        let Self { connection, session_end, drain_position, deadline } = self;
         let control = Arc::clone(&connection.control);
         let services = Arc::clone(&connection.services);
         let drain_max = services.options.times.drain_max;
-        let mut limit = if connection.session.login.is_some() {
-            Instant::now() + FOREVER
-        } else {
-            *deadline
-        };
+        let mut limit = if connection.session.login.is_some() { Instant::now() + FOREVER } else { *deadline };
         let mut ending = false;
         let mut command = Box::pin(async move {
             match turn {
@@ -208,12 +194,7 @@ impl Driver {
         }
         match &over {
             Disconnect::Bye(code, text) => {
-                let bye = Status {
-                    tag: None,
-                    condition: Condition::Bye,
-                    code: *code,
-                    text,
-                };
+                let bye = Status { tag: None, condition: Condition::Bye, code: *code, text };
                 self.connection.write_status(bye);
             }
             Disconnect::Lost(error) => tracing::debug!(%error, "client disconnected"),
@@ -229,11 +210,7 @@ impl Driver {
         stages.stage(protocol, Some(stage), None);
         self.session_end = None;
         let login = connection.session.login.take();
-        for store in login
-            .map(|login| login.store)
-            .iter()
-            .chain(&connection.ended_session)
-        {
+        for store in login.map(|login| login.store).iter().chain(&connection.ended_session) {
             release_session(&connection.services, store);
         }
         if !matches!(over, Disconnect::Lost(_)) {
@@ -243,16 +220,11 @@ impl Driver {
 }
 
 fn release_session(services: &Services, store: &AccountHandle) {
-    services
-        .logins
-        .end_session(&services.connections, store.session());
+    services.logins.end_session(&services.connections, store.session());
 }
 
 fn end_for_shutdown(control: &Control) {
-    control.end(
-        Some(ResponseCode::Unavailable),
-        "Server is stopping, connect again",
-    );
+    control.end(Some(ResponseCode::Unavailable), "Server is stopping, connect again");
 }
 
 /// Returns the disconnect reason for a failed stream. An untrusted peer that sent a PROXY header gets an explanation.
@@ -265,10 +237,7 @@ fn lost(connection: &Connection, error: io::Error) -> Disconnect {
 }
 
 fn stopping() -> Disconnect {
-    Disconnect::Bye(
-        Some(ResponseCode::Unavailable),
-        "Server is stopping, connect again",
-    )
+    Disconnect::Bye(Some(ResponseCode::Unavailable), "Server is stopping, connect again")
 }
 
 fn timed_out(logged_in: bool) -> Disconnect {

@@ -41,11 +41,7 @@ pub(crate) struct MailboxLocation {
 
 impl MailboxLocation {
     pub(super) fn own(store: Arc<AccountHandle>, name: MailboxName) -> Self {
-        Self {
-            store,
-            name,
-            level: None,
-        }
+        Self { store, name, level: None }
     }
 
     /// Returns the mailbox and the user's rights on it.
@@ -103,11 +99,8 @@ impl Connection {
             return Ok(name);
         }
         let entries = &self.own_store()?.mailbox_tree().await?.entries;
-        let exists = |name: &MailboxName| {
-            entries
-                .iter()
-                .any(|entry| entry.name == *name && entry.mailbox.is_some())
-        };
+        let exists =
+            |name: &MailboxName| entries.iter().any(|entry| entry.name == *name && entry.mailbox.is_some());
         Ok(self.name_style().resolve(name, exists))
     }
 
@@ -131,11 +124,7 @@ impl Connection {
         }
         let store = own.for_account(account?.unwrap_or_else(|| decoy_account(owner.as_str())));
         let level = owners_level(&name, &self.services.options).filter(|_| !store.is_own());
-        Ok(MailboxLocation {
-            store,
-            name: rest,
-            level: level.map(Arc::from),
-        })
+        Ok(MailboxLocation { store, name: rest, level: level.map(Arc::from) })
     }
 
     /// Returns the account for a prefix in the form of [`MailboxLocation::level`]; `None` for any other string.
@@ -195,11 +184,7 @@ pub(super) fn owners_level(name: &MailboxName, options: &ProxyOptions) -> Option
 }
 
 pub(super) fn level_of(owner: &Address, is_public: bool) -> String {
-    if is_public {
-        PUBLIC.to_owned()
-    } else {
-        format!("{OTHERS}{SEPARATOR}{owner}")
-    }
+    if is_public { PUBLIC.to_owned() } else { format!("{OTHERS}{SEPARATOR}{owner}") }
 }
 
 /// Resolves a user name at a host to an account. An unknown name yields a nonexistent account.
@@ -211,16 +196,9 @@ pub(crate) async fn account_named(
     user: &str,
     host: &str,
 ) -> Result<AccountId, StoreError> {
-    let address = if user.contains('@') {
-        None
-    } else {
-        Address::prepared(&format!("{user}@{host}"))
-    };
-    let (named, addressed) = try_join(
-        known_account(services, Address::prepared(user)),
-        known_account(services, address),
-    )
-    .await?;
+    let address = if user.contains('@') { None } else { Address::prepared(&format!("{user}@{host}")) };
+    let (named, addressed) =
+        try_join(known_account(services, Address::prepared(user)), known_account(services, address)).await?;
     Ok(named.or(addressed).unwrap_or_else(|| decoy_account(user)))
 }
 
@@ -247,10 +225,8 @@ mod tests {
 
     #[test]
     fn shared_names_resolve_to_owners() {
-        let public = ProxyOptions {
-            public_account: Address::parse("public@example.org"),
-            ..ProxyOptions::default()
-        };
+        let public =
+            ProxyOptions { public_account: Address::parse("public@example.org"), ..ProxyOptions::default() };
         let check = |options: &ProxyOptions, name: &str, expected: Option<(&str, &str)>| {
             let name = MailboxName::parse(name).expect("a name");
             let found = split_owner(&name, options);
@@ -262,25 +238,16 @@ mod tests {
         check(&public, "Other Users/ada@example.org", None);
         check(&public, "Other Users", None);
         check(&public, "Other Users Too/ada@example.org/Work", None);
-        check(
-            &public,
-            "Public Folders/News",
-            Some(("public@example.org", "News")),
-        );
+        check(&public, "Public Folders/News", Some(("public@example.org", "News")));
         check(&ProxyOptions::default(), "Public Folders/News", None);
     }
 
     #[test]
     fn one_owners_mailboxes_share_a_prefix() {
-        let options = ProxyOptions {
-            public_account: Address::parse("public@example.org"),
-            ..ProxyOptions::default()
-        };
+        let options =
+            ProxyOptions { public_account: Address::parse("public@example.org"), ..ProxyOptions::default() };
         for (name, expected) in [
-            (
-                "Other Users/Ada@Example.org/Work/2024",
-                Some("Other Users/ada@example.org"),
-            ),
+            ("Other Users/Ada@Example.org/Work/2024", Some("Other Users/ada@example.org")),
             ("Public Folders/News/Old", Some("Public Folders")),
             ("Work", None),
         ] {

@@ -67,11 +67,7 @@ pub(crate) struct OtherMailboxes {
 
 impl NotifyState {
     pub(crate) fn new(selected: SelectedEvents, others: Option<OtherMailboxes>) -> Self {
-        Self {
-            selected,
-            current: None,
-            others,
-        }
+        Self { selected, current: None, others }
     }
 
     /// Records the updates about to be sent for the selected mailbox.
@@ -103,9 +99,7 @@ impl NotifyState {
     /// Takes the other mailboxes whose counts were reported since the last call.
     pub(crate) fn take_reported_outside_idle(&mut self) -> BTreeSet<MailboxKey> {
         let others = self.others.as_mut();
-        others.map_or_else(BTreeSet::new, |others| {
-            std::mem::take(&mut others.reported_outside_idle)
-        })
+        others.map_or_else(BTreeSet::new, |others| std::mem::take(&mut others.reported_outside_idle))
     }
 
     /// Takes the selected mailbox's changes fetched since the last call.
@@ -241,8 +235,7 @@ impl OtherMailboxes {
 
     /// Records that everything up to this view was reported.
     pub(crate) fn reported(&mut self, mut view: Arc<AccountView>, answered: u64) {
-        self.own
-            .forget_messages(|mailbox| Some(view.mailbox(mailbox)?.highest_modseq));
+        self.own.forget_messages(|mailbox| Some(view.mailbox(mailbox)?.highest_modseq));
         if answered >= self.own_until {
             self.own.forget_names();
         }
@@ -258,12 +251,8 @@ impl Connection {
     /// Points NOTIFY at the currently selected mailbox. Call this before each wait for client input.
     pub(crate) fn sync_notify_watch(&mut self) {
         let services = &self.services;
-        if let Some(LoggedIn {
-            selected_store: store,
-            selected,
-            notify: Some(notifying),
-            ..
-        }) = &mut self.session.login
+        if let Some(LoggedIn { selected_store: store, selected, notify: Some(notifying), .. }) =
+            &mut self.session.login
         {
             let tasks = &services.connections.tasks;
             notifying.follow(selected.as_ref(), store.account(), |mailbox| {
@@ -304,12 +293,9 @@ impl Connection {
 /// Waits until NOTIFY events may be pending. Cancel-safe; never completes for a session that has not used NOTIFY.
 pub(crate) async fn notified(login: &mut Option<LoggedIn>) {
     match login {
-        Some(LoggedIn {
-            selected_store: store,
-            selected,
-            notify: Some(notifying),
-            ..
-        }) => Box::pin(notifying.wait(store, selected.as_ref())).await,
+        Some(LoggedIn { selected_store: store, selected, notify: Some(notifying), .. }) => {
+            Box::pin(notifying.wait(store, selected.as_ref())).await
+        }
         _ => std::future::pending().await,
     }
 }

@@ -16,11 +16,7 @@ pub(crate) struct PassthroughSession {
 
 impl PassthroughSession {
     pub(crate) fn new(session: StorageSession, backend: BackendConnection, permit: AdmissionPermit) -> Self {
-        Self {
-            stream: backend.stream,
-            session: Arc::new(session),
-            _permit: permit,
-        }
+        Self { stream: backend.stream, session: Arc::new(session), _permit: permit }
     }
 }
 

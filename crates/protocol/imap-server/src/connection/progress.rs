@@ -43,8 +43,7 @@ impl Connection {
         &mut self,
         work: impl Future<Output = T>,
     ) -> Result<T, Failure> {
-        self.report_progress(&mut Instant::now(), OnReset::Finish, work)
-            .await
+        self.report_progress(&mut Instant::now(), OnReset::Finish, work).await
     }
 
     async fn report_progress<T>(

@@ -44,9 +44,7 @@ impl Connection {
         let store = self.store()?;
         let selected = self.selected()?;
         let cached = self.services.views.peek(store.account(), selected.mailbox);
-        let view_modseq = cached
-            .map(|view| view.modseq())
-            .or(needs_view.then_some(ModSeq::ZERO));
+        let view_modseq = cached.map(|view| view.modseq()).or(needs_view.then_some(ModSeq::ZERO));
         let read = SmallRead {
             mailbox: MailboxRef::Id(selected.mailbox),
             since: view_modseq.unwrap_or(selected.modseq()),
@@ -55,14 +53,10 @@ impl Connection {
         let response = if read.messages.uids.is_empty() {
             None
         } else {
-            self.in_progress(store.small_read(&read))
-                .await?
-                .map_err(lost_mailbox)?
+            self.in_progress(store.small_read(&read)).await?.map_err(lost_mailbox)?
         };
         let response = response.unwrap_or_default();
-        let changes = response
-            .changes
-            .filter(|_| needs_view || self.wants_updates(expunges));
+        let changes = response.changes.filter(|_| needs_view || self.wants_updates(expunges));
         let merge = |changes: &MailboxChanges| self.services.views.merge(store.account(), changes);
         let snapshot = changes.as_ref().filter(|_| view_modseq.is_some()).and_then(merge);
         let view = match (snapshot, changes) {
@@ -167,19 +161,13 @@ impl Connection {
     pub(crate) async fn sync_selected(&mut self, expunges: Expunges) -> Result<Arc<Mailbox>, Failure> {
         let selected = self.selected()?;
         let store = self.store()?;
-        if self
-            .services
-            .views
-            .peek(store.account(), selected.mailbox)
-            .is_some()
-        {
+        if self.services.views.peek(store.account(), selected.mailbox).is_some() {
             return Ok(Arc::clone(self.sync_view(expunges).await?.mailbox()));
         }
         let mailbox = MailboxRef::Id(selected.mailbox);
         let since = selected.modseq();
         let changes = self.in_progress(store.changes(&mailbox, since)).await?;
-        self.report_current(&changes.map_err(lost_mailbox)?, expunges)
-            .await
+        self.report_current(&changes.map_err(lost_mailbox)?, expunges).await
     }
 
     /// Sends the updates from changes that this session has just fetched.
@@ -226,8 +214,7 @@ impl Connection {
         let mailbox = self.selected()?.mailbox;
         let services = Arc::clone(&self.services);
         let refreshed = self.in_progress(services.views.refresh(&store, mailbox)).await?;
-        self.report_snapshot(refreshed.map_err(lost_mailbox)?, expunges)
-            .await
+        self.report_snapshot(refreshed.map_err(lost_mailbox)?, expunges).await
     }
 
     async fn report_snapshot(
@@ -343,10 +330,7 @@ async fn try_claim(
     mailbox: mailstore::MailboxId,
     last: Uid,
 ) -> Result<UidSet, StoreError> {
-    let claim = MessageCommand::ClaimRecent {
-        mailbox,
-        below: last.next(),
-    };
+    let claim = MessageCommand::ClaimRecent { mailbox, below: last.next() };
     Ok(match store.change_messages(claim).await? {
         Reply::RecentClaimed { first: Some(first) } if first <= last => UidSet::range(first, last),
         _ => UidSet::new(),
@@ -371,11 +355,9 @@ fn lost_mailbox(error: StoreError) -> Failure {
             Disconnect::Bye(Some(ResponseCode::NonExistent), "Selected mailbox was deleted").into()
         }
         // RFC 4314 §5.1.1 allows the same when the read right is revoked.
-        StoreError::Rejected(Rejection::NotPermitted) => Disconnect::Bye(
-            Some(ResponseCode::NoPerm),
-            "Selected mailbox may not be read any more",
-        )
-        .into(),
+        StoreError::Rejected(Rejection::NotPermitted) => {
+            Disconnect::Bye(Some(ResponseCode::NoPerm), "Selected mailbox may not be read any more").into()
+        }
         other => other.into(),
     }
 }

@@ -67,8 +67,6 @@ pub(crate) fn output_bytes_max(options: &ProxyOptions, logged_in: bool) -> usize
     if logged_in {
         options.output_bytes_max
     } else {
-        options
-            .output_bytes_max
-            .min(options.before_login.command_bytes_max)
+        options.output_bytes_max.min(options.before_login.command_bytes_max)
     }
 }

@@ -110,9 +110,7 @@ impl VisibleMailboxes {
     /// `public` is the public account.
     async fn add_shared_from(&mut self, accounts: &BTreeSet<AccountId>, public: Option<AccountId>) {
         let others = accounts.iter().filter(|account| **account != self.own.account());
-        let asked: Vec<_> = others
-            .map(|account| query_access(self.own.for_account(*account)))
-            .collect();
+        let asked: Vec<_> = others.map(|account| query_access(self.own.for_account(*account))).collect();
         let results: Vec<_> = stream::iter(asked).buffered(ACCOUNTS_AT_ONCE).collect().await;
         let mut found = Vec::new();
         for (access, store) in results {
@@ -157,10 +155,7 @@ impl VisibleMailboxes {
         let asked: Vec<_> = owners.map(|owner| account_at(services, owner)).collect();
         let found: Vec<_> = stream::iter(asked).buffered(ACCOUNTS_AT_ONCE).collect().await;
         self.has_unknown_owner |= found.iter().any(Result::is_err);
-        found
-            .into_iter()
-            .filter_map(|account| account.ok().flatten())
-            .collect()
+        found.into_iter().filter_map(|account| account.ok().flatten()).collect()
     }
 
     /// Merges other users' mailboxes into the tree, under the names that this user sees.
@@ -190,10 +185,7 @@ impl VisibleMailboxes {
     pub(crate) fn location(&self, name: &MailboxName) -> (MailboxLocation, Rights) {
         match self.others.get(name) {
             Some(other) => other.clone(),
-            None => (
-                MailboxLocation::own(Arc::clone(&self.own), name.clone()),
-                Rights::ALL,
-            ),
+            None => (MailboxLocation::own(Arc::clone(&self.own), name.clone()), Rights::ALL),
         }
     }
 }

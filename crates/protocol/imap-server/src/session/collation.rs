@@ -22,10 +22,7 @@ impl Collation {
             | SortKey::DisplayFrom
             | SortKey::DisplayTo => true,
         };
-        SortCriterion {
-            reverse: criterion.reverse != (self.is_descending && compares_texts),
-            ..criterion
-        }
+        SortCriterion { reverse: criterion.reverse != (self.is_descending && compares_texts), ..criterion }
     }
 }
 
@@ -36,10 +33,7 @@ mod tests {
     #[test]
     fn descending_collation_reverses_only_string_keys() {
         let check = |is_descending, key, reverse, expected| {
-            let collation = Collation {
-                is_descending,
-                ..Collation::default()
-            };
+            let collation = Collation { is_descending, ..Collation::default() };
             let criterion = collation.criterion(SortCriterion { key, reverse });
             assert_eq!((criterion.key, criterion.reverse), (key, expected));
         };

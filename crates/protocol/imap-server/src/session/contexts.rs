@@ -276,14 +276,7 @@ mod tests {
 
     fn responses(contexts: &mut Contexts, removed: &[u32], added: &[u32], order: &[u32]) -> String {
         let mut out = Vec::new();
-        contexts.change(
-            0,
-            &set(removed),
-            &set(added),
-            uids(order),
-            &SequenceMap::default(),
-            &mut out,
-        );
+        contexts.change(0, &set(removed), &set(added), uids(order), &SequenceMap::default(), &mut out);
         String::from_utf8(out).unwrap()
     }
 
@@ -321,10 +314,7 @@ mod tests {
             for sorted in [false, true] {
                 let order = sorted.then(|| all.iter().collect());
                 let results = Results::new(all.clone(), order);
-                let context = Context {
-                    results,
-                    ..context("a", None)
-                };
+                let context = Context { results, ..context("a", None) };
                 assert_eq!(Contexts::default().keep(context), kept || !sorted);
             }
         };

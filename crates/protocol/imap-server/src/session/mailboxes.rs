@@ -29,9 +29,7 @@ impl Mailboxes {
     pub(crate) fn new(filter: &MailboxFilter, style: &NameStyle) -> Option<Self> {
         // Invalid names are ignored, like nonexistent ones (RFC 5465 §3.1).
         let named = |names: &[wire::MailboxName]| {
-            let known = names
-                .iter()
-                .filter_map(|name| convert::mailbox_name(name, style).ok());
+            let known = names.iter().filter_map(|name| convert::mailbox_name(name, style).ok());
             known.collect()
         };
         let below = |names: &[wire::MailboxName], set| {
@@ -115,16 +113,10 @@ mod tests {
         let shared = MailboxName::parse("Other Users/ada/Work").expect("a name");
         let above = wire::MailboxName::new("Other Users").expect("a name");
         let check = |filter: &MailboxFilter, expected: (bool, bool)| {
-            let (mailboxes, others) = (
-                Mailboxes::new(filter, &NameStyle::default()).expect("others"),
-                ["Other Users"],
-            );
+            let (mailboxes, others) =
+                (Mailboxes::new(filter, &NameStyle::default()).expect("others"), ["Other Users"]);
             let contained = mailboxes.contain(&shared, false, &others);
-            assert_eq!(
-                (mailboxes.include_others(&others), contained),
-                expected,
-                "{mailboxes:?}"
-            );
+            assert_eq!((mailboxes.include_others(&others), contained), expected, "{mailboxes:?}");
         };
         check(&MailboxFilter::Personal, (false, false));
         check(&MailboxFilter::Subscribed, (true, false));

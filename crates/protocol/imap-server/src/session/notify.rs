@@ -62,11 +62,8 @@ struct Group {
 
 impl SelectedEvents {
     /// The result of NOTIFY NONE, or of a NOTIFY SET that omits the selected mailbox (RFC 5465 §3.1).
-    pub(crate) const NOTHING: Self = Self {
-        messages: MessageEvents::Nothing,
-        immediate: false,
-        items: Vec::new(),
-    };
+    pub(crate) const NOTHING: Self =
+        Self { messages: MessageEvents::Nothing, immediate: false, items: Vec::new() };
 
     pub(crate) fn new(groups: &[EventGroup]) -> Self {
         let Some(group) = groups.iter().find(|group| group.mailboxes.is_selected()) else {
@@ -182,11 +179,7 @@ impl Interest {
 
     /// Returns what SET STATUS initially reports for a mailbox. With NONE, this is a one-time query (RFC 5465 §5).
     pub(crate) fn initial_status(&self, entry: &TreeEntry) -> MessageEvents {
-        let of_group = |group: &Group| {
-            group
-                .events
-                .map_or(MessageEvents::Counts, |events| events.messages)
-        };
+        let of_group = |group: &Group| group.events.map_or(MessageEvents::Counts, |events| events.messages);
         let matching = self.matching(&entry.name, entry.subscribed);
         matching.map(of_group).max().unwrap_or(MessageEvents::Nothing)
     }
@@ -204,10 +197,7 @@ mod tests {
     use super::*;
 
     fn group(mailboxes: MailboxFilter, events: &[NotifyEvent]) -> EventGroup {
-        EventGroup {
-            mailboxes,
-            events: events.to_vec(),
-        }
+        EventGroup { mailboxes, events: events.to_vec() }
     }
 
     fn names(names: &[&str]) -> Vec<wire::MailboxName> {
@@ -249,14 +239,8 @@ mod tests {
         let all = [NEW, NotifyEvent::MessageExpunge, NotifyEvent::FlagChange];
         let personal = group(MailboxFilter::Personal, &all);
         let selected = group(MailboxFilter::Selected, &all);
-        assert_eq!(
-            SelectedEvents::new(std::slice::from_ref(&personal)),
-            SelectedEvents::NOTHING
-        );
-        assert_eq!(
-            Interest::new(std::slice::from_ref(&selected), &NameStyle::default()),
-            None
-        );
+        assert_eq!(SelectedEvents::new(std::slice::from_ref(&personal)), SelectedEvents::NOTHING);
+        assert_eq!(Interest::new(std::slice::from_ref(&selected), &NameStyle::default()), None);
         let events = SelectedEvents::new(&[personal, selected]);
         assert_eq!((events.messages, events.immediate), (MessageEvents::All, true));
     }

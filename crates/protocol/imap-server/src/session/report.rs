@@ -66,9 +66,7 @@ pub(crate) fn encode(
 /// (RFC 7162 §3.2.10, RFC 9586 §3).
 fn encode_gone(gone: &[ExpungedRun], enabled: Enabled, out: &mut Vec<u8>) {
     if enabled.qresync || enabled.uid_only {
-        let uids = gone
-            .iter()
-            .map(|run| convert::number(run.first)..=convert::number(run.last));
+        let uids = gone.iter().map(|run| convert::number(run.first)..=convert::number(run.last));
         response::vanished(out, Expunged::Now, uids);
         return;
     }
@@ -148,8 +146,5 @@ pub(crate) fn begin_fetch(number: SeqNum, uid: Uid, enabled: Enabled, out: &mut 
 
 /// Returns the names for a mailbox's flags. IMAP4rev2 has no `\Recent` (RFC 9051 appendix E).
 pub(crate) fn flag_names<'a>(mailbox: &'a Mailbox, recent: &'a UidSet, enabled: Enabled) -> FlagNames<'a> {
-    FlagNames {
-        keywords: &mailbox.keywords,
-        recent: (!enabled.rev2).then_some(recent),
-    }
+    FlagNames { keywords: &mailbox.keywords, recent: (!enabled.rev2).then_some(recent) }
 }

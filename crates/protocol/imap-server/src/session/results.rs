@@ -98,9 +98,7 @@ impl Results {
         };
         let positions = range.among(self.count());
         let positions = positions.map(|positions| *positions.start() as usize - 1..*positions.end() as usize);
-        let page = positions
-            .and_then(|positions| order.get(positions))
-            .unwrap_or_default();
+        let page = positions.and_then(|positions| order.get(positions)).unwrap_or_default();
         let mut uids = page.to_vec();
         uids.sort_unstable();
         Self::new(uids.into_iter().collect(), Some(page.to_vec()))
@@ -123,10 +121,7 @@ impl Results {
     /// Returns the numbers of the messages, in order.
     pub(crate) fn numbers(&self, sequence: &SequenceMap, addressing: Addressing) -> Vec<NonZeroU32> {
         match &self.order {
-            Some(order) => order
-                .iter()
-                .filter_map(|uid| number(*uid, sequence, addressing))
-                .collect(),
+            Some(order) => order.iter().filter_map(|uid| number(*uid, sequence, addressing)).collect(),
             None => numbers(&self.uids, sequence, addressing),
         }
     }
@@ -191,38 +186,20 @@ mod tests {
         let sorted = Results::new(found, Some(uids(&[5, 8, 2, 3])));
         let page = sorted.page(last(3));
         assert_eq!((page.uids, page.order), (set(&[2, 3, 8]), Some(uids(&[8, 2, 3]))));
-        assert_eq!(
-            sorted
-                .first()
-                .into_iter()
-                .chain(sorted.last())
-                .collect::<Vec<_>>(),
-            uids(&[5, 3])
-        );
+        assert_eq!(sorted.first().into_iter().chain(sorted.last()).collect::<Vec<_>>(), uids(&[5, 3]));
     }
 
     /// RFC 9394 §3.2, table 1.
     #[test]
     fn returned_results_are_saved() {
         let results = Results::new(set(&[1, 2, 3, 4, 5, 6]), None);
-        let partial = SearchReturn {
-            save: true,
-            partial: Some(last(2)),
-            ..SearchReturn::default()
-        };
+        let partial = SearchReturn { save: true, partial: Some(last(2)), ..SearchReturn::default() };
         let check = |returns: SearchReturn, expected: &[u32]| {
             assert_eq!(results.selected_by(returns), set(expected), "{returns:?}");
         };
         check(partial, &[5, 6]);
         check(SearchReturn { min: true, ..partial }, &[1, 5, 6]);
         check(SearchReturn { max: true, ..partial }, &[5, 6]);
-        check(
-            SearchReturn {
-                min: true,
-                count: true,
-                ..partial
-            },
-            &[1, 2, 3, 4, 5, 6],
-        );
+        check(SearchReturn { min: true, count: true, ..partial }, &[1, 2, 3, 4, 5, 6]);
     }
 }

@@ -21,12 +21,7 @@ pub(crate) struct ResumePoint {
 
 impl ResumePoint {
     pub(super) fn at(modseq: ModSeq) -> Self {
-        Self {
-            complete: modseq,
-            known: modseq,
-            sent: modseq,
-            is_overtaken: false,
-        }
+        Self { complete: modseq, known: modseq, sent: modseq, is_overtaken: false }
     }
 
     /// Returns the HIGHESTMODSEQ that may be reported.

@@ -270,10 +270,7 @@ impl Selected {
             report.exists.is_some() || (expunges == Expunges::Sent && !report.gone.is_empty());
         report.keywords = self.record_keywords(&update.mailbox.keywords);
         report.flags = self.changed_flags(&update);
-        let others = update
-            .changed
-            .iter()
-            .filter(|state| !self.own.contains(&state.modseq));
+        let others = update.changed.iter().filter(|state| !self.own.contains(&state.modseq));
         self.contexts.touch(others.map(|state| state.uid));
         self.contexts.record_new(&update);
         if events < MessageEvents::All {
@@ -332,13 +329,7 @@ impl MailboxUpdate {
         };
         if snapshot.modseq() > selected.modseq {
             let changed = |state: &&MessageState| state.modseq > selected.modseq;
-            update.changed = snapshot
-                .view()
-                .messages()
-                .iter()
-                .filter(changed)
-                .copied()
-                .collect();
+            update.changed = snapshot.view().messages().iter().filter(changed).copied().collect();
         }
         if !Arc::ptr_eq(snapshot.sequence(), &selected.reported) {
             let reported = selected.reported.uids();
@@ -390,9 +381,7 @@ impl MailboxUpdate {
 fn fingerprint(keywords: &[Keyword]) -> (usize, u64) {
     let mut hasher = DefaultHasher::new();
     if keywords.len() >= KEYWORDS_MAX {
-        keywords
-            .iter()
-            .for_each(|keyword| keyword.as_str().hash(&mut hasher));
+        keywords.iter().for_each(|keyword| keyword.as_str().hash(&mut hasher));
     }
     (keywords.len(), hasher.finish())
 }
@@ -407,10 +396,7 @@ pub(crate) fn collect_new(
     let mut changed = new.map_or_else(Vec::new, |new| new.changed);
     changed.append(&mut added);
     MailboxChanges {
-        mailbox: Mailbox {
-            highest_modseq,
-            ..mailbox.clone()
-        },
+        mailbox: Mailbox { highest_modseq, ..mailbox.clone() },
         since: ModSeq::ZERO,
         changed,
         vanished: Vanished::Exactly(UidSet::new()),

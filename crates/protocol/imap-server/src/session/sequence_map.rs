@@ -40,11 +40,7 @@ impl SequenceMap {
         let mut runs = Vec::with_capacity(uids.ranges().len());
         let mut count = 0_u32;
         for (first, last) in uids.ranges() {
-            let run = Run {
-                first,
-                last,
-                start: count.saturating_add(1),
-            };
+            let run = Run { first, last, start: count.saturating_add(1) };
             count = count.saturating_add(run.length());
             runs.push(run);
         }

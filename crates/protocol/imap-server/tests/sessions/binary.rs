@@ -41,13 +41,7 @@ async fn slices_are_cut_from_the_decoded_part() {
     let mut peer = server.selected().await;
     let text = text(800_000);
     append(&mut peer, &encoded(&text)).await;
-    let lengths = [
-        (0, 300_000),
-        (300_000, 300_000),
-        (600_000, 300_000),
-        (100_001, 10),
-        (799_999, 5),
-    ];
+    let lengths = [(0, 300_000), (300_000, 300_000), (600_000, 300_000), (100_001, 10), (799_999, 5)];
     for (origin, length) in lengths {
         let slice = &text[origin..text.len().min(origin + length)];
         assert_eq!(

@@ -18,9 +18,7 @@ async fn messages_round_trip_byte_for_byte() {
     let odd = "no header at all\rbare CR\nbare LF\r\n\r\n.\r\n{5}\r\n\u{e9}\u{0}end".replace('\0', "\t");
     for (number, text) in (1..).zip(["x", "\r\n", odd.as_str(), &"long line ".repeat(20_000)]) {
         assert!(is_ok(&append(&mut peer, text).await));
-        let fetched = peer
-            .command("f", &format!("FETCH {number} (RFC822.SIZE BODY.PEEK[])"))
-            .await;
+        let fetched = peer.command("f", &format!("FETCH {number} (RFC822.SIZE BODY.PEEK[])")).await;
         let expected = format!(
             "* {number} FETCH (RFC822.SIZE {length} BODY[] {{{length}}}\r\n{text})",
             length = text.len()
@@ -30,9 +28,7 @@ async fn messages_round_trip_byte_for_byte() {
 }
 
 fn shown(text: &str) -> String {
-    text.replace('\r', "\\r")
-        .replace('\n', "\\n")
-        .replace('\t', "\\t")
+    text.replace('\r', "\\r").replace('\n', "\\n").replace('\t', "\\t")
 }
 
 /// docs/internals/client-expectations.md, 4 and 5: responses do not depend on how the input is split into packets.
@@ -47,19 +43,8 @@ async fn input_may_arrive_byte_by_byte() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let responses = peer.until("d ").await;
-    for expected in [
-        "* 1 EXISTS",
-        "a OK ",
-        "* STATUS INBOX (MESSAGES 1)",
-        "b OK ",
-        "+ ",
-        "c OK ",
-        "d OK ",
-    ] {
-        assert!(
-            responses.iter().any(|line| line.starts_with(expected)),
-            "{expected}: {responses:?}"
-        );
+    for expected in ["* 1 EXISTS", "a OK ", "* STATUS INBOX (MESSAGES 1)", "b OK ", "+ ", "c OK ", "d OK "] {
+        assert!(responses.iter().any(|line| line.starts_with(expected)), "{expected}: {responses:?}");
     }
 }
 
@@ -73,10 +58,7 @@ async fn long_lines_are_accepted() {
     let fetched = peer.command("a", &format!("FETCH {set} UID")).await;
     assert_eq!(fetched.first().map(String::as_str), Some("* 1 FETCH (UID 1)"));
     let longer = format!("FETCH {} UID", vec!["1"; 400_000].join(","));
-    assert_eq!(
-        tagged(&peer.command("b", &longer).await),
-        "b BAD The command line is too long"
-    );
+    assert_eq!(tagged(&peer.command("b", &longer).await), "b BAD The command line is too long");
     assert!(is_ok(&peer.command("c", "NOOP").await));
 }
 
@@ -126,14 +108,9 @@ async fn login_deadline_allows_typing_a_password() {
     let thinking = Duration::from_secs(170);
     tokio::time::sleep(thinking).await;
     let wrong = peer.command("a", &format!("LOGIN {USER} mistyped")).await;
-    assert!(
-        tagged(&wrong).starts_with("a NO [AUTHENTICATIONFAILED]"),
-        "{wrong:?}"
-    );
+    assert!(tagged(&wrong).starts_with("a NO [AUTHENTICATIONFAILED]"), "{wrong:?}");
     tokio::time::sleep(thinking).await;
-    assert!(is_ok(
-        &peer.command("b", &format!("LOGIN {USER} {PASSWORD}")).await
-    ));
+    assert!(is_ok(&peer.command("b", &format!("LOGIN {USER} {PASSWORD}")).await));
 }
 
 /// RFC 2971 §3.3: 30 fields with values of 1024 bytes.
@@ -153,18 +130,13 @@ async fn append_drops_keywords_over_the_limit() {
     let server = Server::local();
     let mut peer = server.selected().await;
     for number in 0..120 {
-        let appended = peer
-            .command("a", &format!("APPEND INBOX (k{number}) {{1+}}\r\nx"))
-            .await;
+        let appended = peer.command("a", &format!("APPEND INBOX (k{number}) {{1+}}\r\nx")).await;
         assert!(is_ok(&appended), "{appended:?}");
     }
     let appended = peer.command("b", "APPEND INBOX (\\Seen k7 more) {1+}\r\nx").await;
     assert!(is_ok(&appended), "{appended:?}");
     let fetched = peer.command("c", "FETCH 121 FLAGS").await;
-    assert_eq!(
-        fetched.first().unwrap(),
-        "* 121 FETCH (FLAGS (\\Seen k7 \\Recent))"
-    );
+    assert_eq!(fetched.first().unwrap(), "* 121 FETCH (FLAGS (\\Seen k7 \\Recent))");
     let stored = peer.command("d", "STORE 1 +FLAGS (more)").await;
     assert!(tagged(&stored).starts_with("d NO [LIMIT]"), "{stored:?}");
 }
@@ -192,10 +164,7 @@ async fn idle_sends_keepalives() {
     assert!(matches!(peer.receive().await, ServerEvent::Response(line) if line.starts_with('+')));
     for _ in 0..40 {
         let waited = tokio::time::Instant::now();
-        assert_eq!(
-            peer.receive().await,
-            ServerEvent::Response("* OK Still here".to_owned())
-        );
+        assert_eq!(peer.receive().await, ServerEvent::Response("* OK Still here".to_owned()));
         assert!(waited.elapsed() <= Duration::from_secs(120));
     }
     peer.send(b"DONE\r\n").await;
@@ -238,14 +207,8 @@ async fn session_can_be_kicked() {
     assert!(matches!(idling.receive().await, ServerEvent::Response(line) if line.starts_with('+')));
     settle().await;
     server.store.notify_sessions(&SessionNotice::Ended("Kicked"));
-    assert_eq!(
-        waiting.receive().await,
-        ServerEvent::Response("* BYE Kicked".to_owned())
-    );
-    assert_eq!(
-        idling.until("* BYE").await.last().map(String::as_str),
-        Some("* BYE Kicked")
-    );
+    assert_eq!(waiting.receive().await, ServerEvent::Response("* BYE Kicked".to_owned()));
+    assert_eq!(idling.until("* BYE").await.last().map(String::as_str), Some("* BYE Kicked"));
 }
 
 /// Every session gets a BYE with the reason, and the process does not wait for clients that do not read.
@@ -298,10 +261,7 @@ async fn full_session_registry_is_not_a_failed_login() {
     let begun = tokio::time::Instant::now();
     for _ in 0..5 {
         let login = peer.command("a", "LOGIN demo@example.org secret").await;
-        assert!(
-            tagged(&login).starts_with("a NO [LIMIT] Too many sessions"),
-            "{login:?}"
-        );
+        assert!(tagged(&login).starts_with("a NO [LIMIT] Too many sessions"), "{login:?}");
     }
     assert!(begun.elapsed() < Duration::from_secs(1), "no delay is applied");
     server.store.limit_sessions(1);
@@ -335,10 +295,7 @@ async fn client_that_does_not_read_is_disconnected() {
     let calls = server.store.calls();
     peer.send("a FETCH 1 BODY.PEEK[]\r\n".repeat(50).as_bytes()).await;
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert!(
-        server.store.calls() < calls + 10,
-        "commands keep running although the client does not read"
-    );
+    assert!(server.store.calls() < calls + 10, "commands keep running although the client does not read");
     tokio::time::sleep(Duration::from_secs(6 * 60)).await;
     settle().await;
     assert_eq!(server.store.sessions(), 0);
@@ -358,16 +315,10 @@ async fn interrupted_append_leaves_nothing() {
     slow.send(b"12345").await;
     tokio::time::sleep(Duration::from_secs(70)).await;
     let end = slow.until("* BYE").await;
-    assert!(
-        end.first().is_some_and(|line| line.starts_with("a NO")),
-        "{end:?}"
-    );
+    assert!(end.first().is_some_and(|line| line.starts_with("a NO")), "{end:?}");
     let mut peer = server.logged_in().await;
     let status = peer.command("s", "STATUS INBOX (MESSAGES UIDNEXT)").await;
-    assert_eq!(
-        status.first().map(String::as_str),
-        Some("* STATUS INBOX (MESSAGES 0 UIDNEXT 1)")
-    );
+    assert_eq!(status.first().map(String::as_str), Some("* STATUS INBOX (MESSAGES 0 UIDNEXT 1)"));
     assert_eq!(server.store.blobs(), 0);
 }
 
@@ -404,14 +355,8 @@ async fn capabilities_and_id_are_configurable() {
         assert!(!capabilities.contains(hidden), "{capabilities}");
     }
     let reply = peer.command("b", "ID NIL").await;
-    assert_eq!(
-        reply.first().map(String::as_str),
-        Some("* ID (\"name\" \"mail\")")
-    );
-    assert!(
-        is_ok(&peer.command("c", "ENABLE QRESYNC").await),
-        "a hidden capability is still usable"
-    );
+    assert_eq!(reply.first().map(String::as_str), Some("* ID (\"name\" \"mail\")"));
+    assert!(is_ok(&peer.command("c", "ENABLE QRESYNC").await), "a hidden capability is still usable");
     let compress = peer.command("d", "COMPRESS DEFLATE").await;
     assert!(!is_ok(&compress), "{compress:?}");
     assert!(is_ok(&peer.command("e", "NOOP").await), "still uncompressed");

@@ -75,15 +75,8 @@ async fn play(scenario: &Scenario, lost: Option<(u64, Loss)>) -> (Vec<String>, u
     let mut other = server.selected().await;
     // A small message is fetched in one call, and a large one from a stream.
     let large = "x".repeat(mailstore::small_read::BYTES_MAX as usize);
-    for (subject, body) in [
-        ("first", "1"),
-        ("second", "2"),
-        ("third", &large),
-        ("fourth", "4"),
-    ] {
-        assert!(is_ok(
-            &append(&mut other, &format!("Subject: {subject}\r\n\r\n{body}\r\n")).await
-        ));
+    for (subject, body) in [("first", "1"), ("second", "2"), ("third", &large), ("fourth", "4")] {
+        assert!(is_ok(&append(&mut other, &format!("Subject: {subject}\r\n\r\n{body}\r\n")).await));
     }
     let mut peer = server.logged_in().await;
     for command in scenario.before {
@@ -94,16 +87,10 @@ async fn play(scenario: &Scenario, lost: Option<(u64, Loss)>) -> (Vec<String>, u
         server.replicas.lose_leader_at(point, loss);
     }
     let numbered = scenario.pipelined.iter().enumerate();
-    let sent: String = numbered
-        .map(|(number, command)| format!("t{number} {command}\r\n"))
-        .collect();
+    let sent: String = numbered.map(|(number, command)| format!("t{number} {command}\r\n")).collect();
     peer.send(sent.as_bytes()).await;
     let received = peer.until(&format!("t{} ", scenario.pipelined.len() - 1)).await;
-    (
-        received,
-        server.replicas.fault_points() - begun,
-        server.replicas.has_lost(),
-    )
+    (received, server.replicas.fault_points() - begun, server.replicas.has_lost())
 }
 
 #[tokio::test(start_paused = true)]
@@ -158,11 +145,7 @@ async fn idle_reports_new_mail_after_failover() {
         let changed = tokio::time::Instant::now();
         let received = idling.until("* 1 EXISTS").await;
         assert_eq!(tagged(&received), "* 1 EXISTS");
-        assert!(
-            changed.elapsed() <= Duration::from_secs(65),
-            "{loss:?}: {:?}",
-            changed.elapsed()
-        );
+        assert!(changed.elapsed() <= Duration::from_secs(65), "{loss:?}: {:?}", changed.elapsed());
     }
 }
 
@@ -179,21 +162,11 @@ async fn session_survives_exhausted_retries() {
     let stored = peer.command("s", "STORE 2 +FLAGS (\\Deleted)").await;
     assert!(tagged(&stored).starts_with("s NO [UNAVAILABLE]"), "{stored:?}");
     let expunged = peer.command("e", "EXPUNGE").await;
-    assert!(
-        tagged(&expunged).starts_with("e NO [UNAVAILABLE]"),
-        "{expunged:?}"
-    );
+    assert!(tagged(&expunged).starts_with("e NO [UNAVAILABLE]"), "{expunged:?}");
     server.store.lose_replies(0);
     // By sequence number, so that no expunge may be sent and message 3 keeps its number.
     let fetched = peer.command("f", "FETCH 3 BODY.PEEK[]").await;
-    assert!(
-        fetched.first().is_some_and(|line| line.ends_with("c)")),
-        "{fetched:?}"
-    );
+    assert!(fetched.first().is_some_and(|line| line.ends_with("c)")), "{fetched:?}");
     let received = peer.command("n", "NOOP").await;
-    assert_eq!(
-        received.iter().filter(|line| line.ends_with("EXPUNGE")).count(),
-        1,
-        "{received:?}"
-    );
+    assert_eq!(received.iter().filter(|line| line.ends_with("EXPUNGE")).count(), 1, "{received:?}");
 }

@@ -14,19 +14,10 @@ use crate::support::{Server, append, is_ok, local_options};
 enum Step {
     Append,
     Noop,
-    Store {
-        number: usize,
-        flag: &'static str,
-        silent: bool,
-        by_uid: bool,
-    },
+    Store { number: usize, flag: &'static str, silent: bool, by_uid: bool },
     Expunge,
-    Move {
-        number: usize,
-    },
-    Fetch {
-        by_uid: bool,
-    },
+    Move { number: usize },
+    Fetch { by_uid: bool },
     Search,
     IdleBriefly,
 }
@@ -67,12 +58,7 @@ impl Client {
         if qresync {
             peer.command("e", "ENABLE QRESYNC").await;
         }
-        let mut client = Self {
-            peer,
-            messages: Vec::new(),
-            recent: BTreeSet::new(),
-            qresync,
-        };
+        let mut client = Self { peer, messages: Vec::new(), recent: BTreeSet::new(), qresync };
         client.run("SELECT INBOX", true).await;
         client.fetch_all().await;
         client
@@ -86,10 +72,7 @@ impl Client {
     /// Runs a command and replays its responses.
     async fn run(&mut self, command: &str, may_expunge: bool) {
         let responses = self.peer.command("t", command).await;
-        assert!(
-            !responses.last().unwrap().starts_with("t BAD"),
-            "{command}: {responses:?}"
-        );
+        assert!(!responses.last().unwrap().starts_with("t BAD"), "{command}: {responses:?}");
         for response in &responses {
             self.replay(response, command, may_expunge);
         }
@@ -127,14 +110,8 @@ impl Client {
     fn unknown_position(&self, uid: u32) -> Option<usize> {
         let fits = |index: &usize| {
             let (before, after) = self.messages.split_at(*index);
-            let below = before
-                .iter()
-                .filter_map(|message| message.uid)
-                .all(|known| known < uid);
-            let above = after
-                .iter()
-                .filter_map(|message| message.uid)
-                .all(|known| known > uid);
+            let below = before.iter().filter_map(|message| message.uid).all(|known| known < uid);
+            let above = after.iter().filter_map(|message| message.uid).all(|known| known > uid);
             after.first().is_some_and(|message| message.uid.is_none()) && below && above
         };
         (0..self.messages.len()).find(fits)
@@ -143,18 +120,12 @@ impl Client {
     fn replay_fetch(&mut self, number: usize, response: &str) {
         let message = &mut self.messages[number - 1];
         if let Some(uid) = between(response, "UID ", " )").map(|uid| uid.parse().unwrap()) {
-            assert!(
-                message.uid.is_none_or(|known| known == uid),
-                "{response}: another message"
-            );
+            assert!(message.uid.is_none_or(|known| known == uid), "{response}: another message");
             message.uid = Some(uid);
         }
         if let Some(flags) = between(response, "FLAGS (", ")") {
-            let flags: BTreeSet<String> = flags
-                .split(' ')
-                .filter(|flag| !flag.is_empty())
-                .map(str::to_owned)
-                .collect();
+            let flags: BTreeSet<String> =
+                flags.split(' ').filter(|flag| !flag.is_empty()).map(str::to_owned).collect();
             if let (true, Some(uid)) = (flags.contains("\\Recent"), message.uid) {
                 self.recent.insert(uid);
             }
@@ -185,12 +156,7 @@ impl Client {
                     self.run(&format!("UID MOVE {uid} Archive"), true).await;
                 }
             }
-            Step::Store {
-                number,
-                flag,
-                silent,
-                by_uid,
-            } => self.store(*number, flag, *silent, *by_uid).await,
+            Step::Store { number, flag, silent, by_uid } => self.store(*number, flag, *silent, *by_uid).await,
             Step::IdleBriefly => {
                 self.peer.send(b"t IDLE\r\n").await;
                 let began = self.peer.until("+").await;
@@ -242,10 +208,7 @@ impl Client {
 
 fn between<'a>(text: &'a str, start: &str, ends: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(start)?;
-    rest.split(|c| ends.contains(c))
-        .next()
-        .filter(|_| ends.len() > 1)
-        .or_else(|| rest.split(ends).next())
+    rest.split(|c| ends.contains(c)).next().filter(|_| ends.len() > 1).or_else(|| rest.split(ends).next())
 }
 
 fn uid_set(text: &str) -> BTreeSet<u32> {
@@ -267,10 +230,7 @@ async fn play(steps: &[(bool, Step)], qresync: bool, views: bool) {
     for _ in 0..4 {
         append(&mut setup, "x").await;
     }
-    let mut clients = [
-        Client::new(&server, false).await,
-        Client::new(&server, qresync).await,
-    ];
+    let mut clients = [Client::new(&server, false).await, Client::new(&server, qresync).await];
     for (second, step) in steps {
         clients[usize::from(*second)].step(step).await;
     }

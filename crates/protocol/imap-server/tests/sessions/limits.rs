@@ -40,10 +40,7 @@ async fn assert_continues(peer: &mut Peer) {
     peer.send(b" b LOGOUT\r\nn NOOP\r\n").await;
     let received = peer.until("n ").await;
     assert!(is_ok(&received), "{received:?}");
-    assert!(
-        received.iter().all(|line| !line.starts_with("* BYE")),
-        "{received:?}"
-    );
+    assert!(received.iter().all(|line| !line.starts_with("* BYE")), "{received:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -54,10 +51,7 @@ async fn overlong_line_ends_only_idle() {
     peer.until("+").await;
     peer.send(&[b'x'; 300_000]).await;
     assert!(is_ok(&peer.until("i ").await));
-    assert_eq!(
-        tagged(&peer.until("* BAD").await),
-        "* BAD The command line is too long"
-    );
+    assert_eq!(tagged(&peer.until("* BAD").await), "* BAD The command line is too long");
     assert_continues(&mut peer).await;
 }
 
@@ -77,10 +71,7 @@ async fn overlong_line_after_rejected_message_is_discarded() {
 /// RFC 7888 §4: a non-synchronizing literal arrives regardless. Exceeding the quota must not end the session.
 #[tokio::test(start_paused = true)]
 async fn rejected_message_is_discarded() {
-    let limits = QuotaLimits {
-        storage_bytes: Some(1024),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { storage_bytes: Some(1024), ..QuotaLimits::default() };
     let server = Server::new(local_options(), limits);
     let mut peer = server.selected().await;
     let refused = append(&mut peer, &"b LOGOUT\r\n".repeat(100_000)).await;
@@ -114,10 +105,6 @@ async fn unread_responses_are_bounded_after_login() {
     let commands = "a CAPABILITY\r\n".repeat(999) + "b STATUS INBOX (MESSAGES)\r\n";
     peer.send(commands.as_bytes()).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(
-        server.store.calls(),
-        calls,
-        "responses pile up although the client does not read"
-    );
+    assert_eq!(server.store.calls(), calls, "responses pile up although the client does not read");
     assert!(tagged(&peer.until("b ").await).starts_with("b OK"));
 }

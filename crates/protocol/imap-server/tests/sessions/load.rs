@@ -45,10 +45,7 @@ async fn shutdown_drains_sessions_and_completes_commands() {
         tokio::time::sleep(Duration::from_secs(20)).await;
         appending.send(b"hello\r\n").await;
         let received = appending.until("* BYE").await;
-        assert!(
-            received.iter().any(|line| line.starts_with("a OK [APPENDUID")),
-            "{received:?}"
-        );
+        assert!(received.iter().any(|line| line.starts_with("a OK [APPENDUID")), "{received:?}");
     };
     tokio::join!(ends, clients);
     assert!(begun.elapsed() < Duration::from_secs(30), "{:?}", begun.elapsed());
@@ -63,11 +60,7 @@ async fn shutdown_has_a_deadline() {
     appending.until("+").await;
     let begun = tokio::time::Instant::now();
     server.proxy.shut_down().await;
-    assert!(
-        begun.elapsed() <= Duration::from_secs(36),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!(begun.elapsed() <= Duration::from_secs(36), "{:?}", begun.elapsed());
     assert_eq!(appending.receive().await, ServerEvent::Closed);
 }
 
@@ -116,10 +109,7 @@ async fn overload_rejects_only_new_clients() {
 /// Buffered memory is bounded across all clients.
 #[tokio::test(start_paused = true)]
 async fn full_buffers_reject_new_clients() {
-    let options = ProxyOptions {
-        buffered_bytes_max: 16 * 1024,
-        ..local_options()
-    };
+    let options = ProxyOptions { buffered_bytes_max: 16 * 1024, ..local_options() };
     let server = Server::new(options, QuotaLimits::default());
     let mut peer = server.selected().await;
     append(&mut peer, &"x".repeat(200_000)).await;

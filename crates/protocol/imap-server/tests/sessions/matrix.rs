@@ -28,10 +28,5 @@ fn every_command_has_a_line() {
 
 /// Fails with all mismatches, so that one run shows every broken combination.
 fn report(failures: &[String]) {
-    assert!(
-        failures.is_empty(),
-        "{} mismatches:\n{}",
-        failures.len(),
-        failures.join("\n")
-    );
+    assert!(failures.is_empty(), "{} mismatches:\n{}", failures.len(), failures.join("\n"));
 }

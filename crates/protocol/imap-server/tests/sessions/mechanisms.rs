@@ -49,9 +49,7 @@ async fn login_fails_temporarily_during_settings_rollout() {
     let mut peer = server.greeted().await;
     // `user=u`, `auth=Bearer x`
     for _ in 0..5 {
-        let reply = peer
-            .command("a", "AUTHENTICATE XOAUTH2 dXNlcj11AWF1dGg9QmVhcmVyIHgBAQ==")
-            .await;
+        let reply = peer.command("a", "AUTHENTICATE XOAUTH2 dXNlcj11AWF1dGg9QmVhcmVyIHgBAQ==").await;
         assert!(tagged(&reply).starts_with("a NO [UNAVAILABLE]"), "{reply:?}");
     }
 }

@@ -10,9 +10,7 @@ const KIB: usize = 1024;
 
 /// Appends messages of these sizes as non-synchronizing literals.
 async fn append_all(peer: &mut Peer, sizes: &[usize]) -> Vec<String> {
-    let messages = sizes
-        .iter()
-        .map(|size| format!(" {{{size}+}}\r\n{}", "x".repeat(*size)));
+    let messages = sizes.iter().map(|size| format!(" {{{size}+}}\r\n{}", "x".repeat(*size)));
     let command = format!("APPEND INBOX{}", messages.collect::<String>());
     peer.command("a", &command).await
 }
@@ -27,15 +25,8 @@ async fn announce(peer: &mut Peer, size: usize) -> String {
 }
 
 async fn assert_empty(server: &Server) {
-    let status = server
-        .logged_in()
-        .await
-        .command("s", "STATUS INBOX (MESSAGES)")
-        .await;
-    assert_eq!(
-        status.first().map(String::as_str),
-        Some("* STATUS INBOX (MESSAGES 0)")
-    );
+    let status = server.logged_in().await.command("s", "STATUS INBOX (MESSAGES)").await;
+    assert_eq!(status.first().map(String::as_str), Some("* STATUS INBOX (MESSAGES 0)"));
     assert_eq!(server.store.blobs(), 0);
 }
 
@@ -48,10 +39,7 @@ async fn messages_keep_their_order_regardless_of_upload_order() {
     server.store.break_uploads(1);
     let sizes = [200 * KIB, 10, 100 * KIB, 20, 2000 * KIB, 30, 70 * KIB];
     let appended = append_all(&mut peer, &sizes).await;
-    assert!(
-        is_ok(&appended) && tagged(&appended).contains(" 1:7] "),
-        "{appended:?}"
-    );
+    assert!(is_ok(&appended) && tagged(&appended).contains(" 1:7] "), "{appended:?}");
     let fetched = peer.command("f", "FETCH 1:* RFC822.SIZE").await;
     for (size, (number, line)) in sizes.iter().zip((1..).zip(&fetched)) {
         assert_eq!(*line, format!("* {number} FETCH (RFC822.SIZE {size})"));

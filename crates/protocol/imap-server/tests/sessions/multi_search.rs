@@ -18,9 +18,7 @@ async fn mailbox_deleted_during_search_is_omitted() {
         let all = peer.command("s", &search).await;
         assert_eq!(all.len(), 3, "{all:?}");
         let name = MailboxName::parse(gone).expect("a name");
-        server
-            .store
-            .race_next_search(Command::Mailbox(MailboxCommand::Delete { name }));
+        server.store.race_next_search(Command::Mailbox(MailboxCommand::Delete { name }));
         let left = peer.command("s", &search).await;
         assert!(is_ok(&left) && left.len() == 2, "{gone}: {left:?}");
         assert!(!left[0].contains(gone), "{left:?}");

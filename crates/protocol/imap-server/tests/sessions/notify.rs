@@ -31,10 +31,7 @@ fn deliver(server: &Server, mailbox: &str) {
         blob: BlobId::of(b"x"),
         size: 1,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         email_id: EmailId([1; 12]),
     };
     let command = MessageCommand::Append {
@@ -42,20 +39,14 @@ fn deliver(server: &Server, mailbox: &str) {
         messages: vec![message],
         create: false,
     };
-    let delivered = server
-        .store
-        .apply(account(server), None, Command::Message(command));
+    let delivered = server.store.apply(account(server), None, Command::Message(command));
     delivered.unwrap();
 }
 
 fn create(server: &Server, mailbox: &str) {
-    let command = MailboxCommand::Create {
-        name: MailboxName::parse(mailbox).unwrap(),
-        special_use: SpecialUse::NONE,
-    };
-    let made = server
-        .store
-        .apply(account(server), None, Command::Mailbox(command));
+    let command =
+        MailboxCommand::Create { name: MailboxName::parse(mailbox).unwrap(), special_use: SpecialUse::NONE };
+    let made = server.store.apply(account(server), None, Command::Mailbox(command));
     made.unwrap();
 }
 
@@ -75,16 +66,10 @@ async fn events_are_sent_promptly_between_commands_and_in_idle() {
             append(&mut other, "Subject: new\r\n\r\n").await;
             let received = peer.until("* 1 FETCH").await;
             assert_eq!(received.first().map(String::as_str), Some("* 1 EXISTS"));
-            assert!(
-                tagged(&received).starts_with("* 1 FETCH (UID 1 FLAGS ("),
-                "{received:?}"
-            );
+            assert!(tagged(&received).starts_with("* 1 FETCH (UID 1 FLAGS ("), "{received:?}");
             assert!(tagged(&received).contains("Subject: new"), "{received:?}");
             let steps = [
-                (
-                    "STORE 1 +FLAGS.SILENT (\\Deleted)",
-                    "* 1 FETCH (UID 1 FLAGS (\\Deleted",
-                ),
+                ("STORE 1 +FLAGS.SILENT (\\Deleted)", "* 1 FETCH (UID 1 FLAGS (\\Deleted"),
                 ("EXPUNGE", "* 1 EXPUNGE"),
                 ("APPEND Sent {1+}\r\nx", "* STATUS Sent (UIDNEXT 2 MESSAGES 1)"),
                 ("CREATE Work", "* LIST (\\HasNoChildren) \"/\" Work"),
@@ -117,15 +102,8 @@ async fn results_are_kept_up_to_date_between_commands_and_in_idle() {
         }
         append(&mut other, "x").await;
         let received = peer.until("* ESEARCH ").await;
-        assert_eq!(
-            received.first().map(String::as_str),
-            Some("* 1 EXISTS"),
-            "{received:?}"
-        );
-        let expected = [
-            "* 1 FETCH (UID 1 BODY[] {1}\\r\\nx)",
-            "* ESEARCH (TAG \"s\") UID ADDTO (0 1)",
-        ];
+        assert_eq!(received.first().map(String::as_str), Some("* 1 EXISTS"), "{received:?}");
+        let expected = ["* 1 FETCH (UID 1 BODY[] {1}\\r\\nx)", "* ESEARCH (TAG \"s\") UID ADDTO (0 1)"];
         assert!(received.ends_with(&expected.map(str::to_owned)), "{received:?}");
         for (change, reported) in [("+FLAGS", "REMOVEFROM (0 1)"), ("-FLAGS", "ADDTO (0 1)")] {
             let store = format!("STORE 1 {change}.SILENT (\\Flagged)");
@@ -175,15 +153,9 @@ async fn deselected_mailbox_is_reported_like_others() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(peer.command("a", "NOOP").await.len(), 1);
     assert!(is_ok(&peer.command("u", "UNSELECT").await));
-    assert_eq!(
-        tagged(&peer.until("* ").await),
-        "* STATUS INBOX (UIDNEXT 2 MESSAGES 1)"
-    );
+    assert_eq!(tagged(&peer.until("* ").await), "* STATUS INBOX (UIDNEXT 2 MESSAGES 1)");
     deliver(&server, "INBOX");
-    assert_eq!(
-        tagged(&peer.until("* ").await),
-        "* STATUS INBOX (UIDNEXT 3 MESSAGES 2)"
-    );
+    assert_eq!(tagged(&peer.until("* ").await), "* STATUS INBOX (UIDNEXT 3 MESSAGES 2)");
 }
 
 /// A burst costs one refresh, however many sessions watch, and an idle account costs none.
@@ -218,23 +190,15 @@ async fn burst_costs_one_refresh() {
 async fn overflow_turns_notifications_off() {
     let server = Server::local();
     let mut peer = server.logged_in().await;
-    assert!(is_ok(
-        &peer.command("n", "NOTIFY SET (personal (MailboxName))").await
-    ));
+    assert!(is_ok(&peer.command("n", "NOTIFY SET (personal (MailboxName))").await));
     (0..=1000).for_each(|number| create(&server, &format!("m{number}")));
     let received = peer.until("* ").await;
-    assert!(
-        tagged(&received).starts_with("* OK [NOTIFICATIONOVERFLOW] "),
-        "{received:?}"
-    );
+    assert!(tagged(&received).starts_with("* OK [NOTIFICATIONOVERFLOW] "), "{received:?}");
     create(&server, "one more");
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(peer.command("a", "NOOP").await.len(), 1);
     let names: Vec<String> = (0..=10_000).map(|number| format!("m{number}")).collect();
     let notify = format!("NOTIFY SET (mailboxes ({}) (MailboxName))", names.join(" "));
     let refused = peer.command("b", &notify).await;
-    assert!(
-        tagged(&refused).starts_with("b NO [NOTIFICATIONOVERFLOW] "),
-        "{refused:?}"
-    );
+    assert!(tagged(&refused).starts_with("b NO [NOTIFICATIONOVERFLOW] "), "{refused:?}");
 }

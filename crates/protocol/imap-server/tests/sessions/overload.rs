@@ -41,11 +41,8 @@ fn login_of(number: u32) -> String {
 async fn populated() -> Arc<Server> {
     let server = Server::local();
     for number in 0..USERS {
-        let _ = server.store.add_account(
-            &format!("user{number}@example.org"),
-            PASSWORD,
-            QuotaLimits::default(),
-        );
+        let _ =
+            server.store.add_account(&format!("user{number}@example.org"), PASSWORD, QuotaLimits::default());
         let mut peer = connect(&server, number, &Arc::default()).await;
         assert!(is_ok(&peer.command("a", &login_of(number)).await));
         append(&mut peer, "Subject: x\r\n\r\n").await;
@@ -55,21 +52,13 @@ async fn populated() -> Arc<Server> {
 
 /// Checks for mail, and returns whether the login was admitted.
 async fn check_mail(server: Arc<Server>, number: u32) -> bool {
-    let (mut peer, began) = (
-        connect(&server, number, &Arc::default()).await,
-        tokio::time::Instant::now(),
-    );
+    let (mut peer, began) = (connect(&server, number, &Arc::default()).await, tokio::time::Instant::now());
     let login = peer.command("a", &login_of(number)).await;
     if !is_ok(&login) {
         assert!(tagged(&login).starts_with("* BYE [UNAVAILABLE]"), "{login:?}");
         return false;
     }
-    for command in [
-        "LIST \"\" *",
-        "SELECT INBOX",
-        "FETCH 1 BODY.PEEK[HEADER]",
-        "LOGOUT",
-    ] {
+    for command in ["LIST \"\" *", "SELECT INBOX", "FETCH 1 BODY.PEEK[HEADER]", "LOGOUT"] {
         assert!(is_ok(&peer.command("b", command).await), "{command}");
     }
     assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
@@ -83,12 +72,7 @@ async fn offer(server: &Arc<Server>, checks: u32, interval: Duration) -> usize {
         running.spawn(check_mail(Arc::clone(server), number));
         sleep(interval).await;
     }
-    running
-        .join_all()
-        .await
-        .into_iter()
-        .filter(|is_served| *is_served)
-        .count()
+    running.join_all().await.into_iter().filter(|is_served| *is_served).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,10 +95,7 @@ async fn threefold_load_is_shed_and_established_sessions_go_on() {
         served = offer(&server, 1200, check_time / 3) => served,
         () = working => unreachable!(),
     };
-    assert!(
-        (320..600).contains(&served),
-        "{served} served, of a capacity of 400"
-    );
+    assert!((320..600).contains(&served), "{served} served, of a capacity of 400");
     assert_eq!(offer(&server, 50, check_time * 2).await, 50);
 }
 
@@ -123,11 +104,7 @@ async fn failover_sheds_nobody() {
     for loss in Loss::ALL {
         let server = populated().await;
         server.replicas.lose_leader(loss);
-        assert_eq!(
-            offer(&server, 200, Duration::from_millis(5)).await,
-            200,
-            "{loss:?}"
-        );
+        assert_eq!(offer(&server, 200, Duration::from_millis(5)).await, 200, "{loss:?}");
     }
 }
 

@@ -31,10 +31,7 @@ impl BackendConnector for OldServer {
         }
         let (stream, server) = tokio::io::duplex(1024);
         self.0.lock().push(server);
-        Ok(BackendConnection {
-            stream: Box::new(stream),
-            capabilities: "IMAP4rev1 CHILDREN".to_owned(),
-        })
+        Ok(BackendConnection { stream: Box::new(stream), capabilities: "IMAP4rev1 CHILDREN".to_owned() })
     }
 }
 
@@ -47,15 +44,9 @@ async fn session_is_passed_through_to_backend() {
     server.store.set_backend(USER, "imap.old.example.org");
     let mut peer = server.greeted().await;
     let refused = peer.command("a", &format!("LOGIN {USER} {PASSWORD}")).await;
-    assert!(
-        tagged(&refused).starts_with("a NO [AUTHENTICATIONFAILED]"),
-        "{refused:?}"
-    );
+    assert!(tagged(&refused).starts_with("a NO [AUTHENTICATIONFAILED]"), "{refused:?}");
     let login = peer.command("b", &format!("LOGIN {USER} another")).await;
-    assert!(
-        tagged(&login).starts_with("b OK [CAPABILITY IMAP4rev1 CHILDREN]"),
-        "{login:?}"
-    );
+    assert!(tagged(&login).starts_with("b OK [CAPABILITY IMAP4rev1 CHILDREN]"), "{login:?}");
     assert_eq!(server.store.sessions(), 1);
     let mut stream = old.0.lock().pop().expect("a connection");
     let serving = async {

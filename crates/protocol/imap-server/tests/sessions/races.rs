@@ -54,10 +54,7 @@ async fn own_change_hides_neither_a_held_expunge_nor_an_overtaken_change() {
     other.command("c", "COPY 1 Archive").await;
     let calls = server.store.calls();
     assert_eq!(
-        peer.command("s", "UID STORE 1 +FLAGS ($A)")
-            .await
-            .last()
-            .map(String::as_str),
+        peer.command("s", "UID STORE 1 +FLAGS ($A)").await.last().map(String::as_str),
         Some("s OK Stored")
     );
     let with_keyword = server.store.calls() - calls;
@@ -66,25 +63,13 @@ async fn own_change_hides_neither_a_held_expunge_nor_an_overtaken_change() {
 
     server.store.race_next_store(SystemFlag::Seen);
     let stored = peer.command("s", "UID STORE 1 +FLAGS (\\Flagged)").await;
-    assert!(
-        stored
-            .iter()
-            .any(|line| line.starts_with("* 3 FETCH (UID 3 FLAGS (\\Seen)")),
-        "{stored:?}"
-    );
+    assert!(stored.iter().any(|line| line.starts_with("* 3 FETCH (UID 3 FLAGS (\\Seen)")), "{stored:?}");
     let before = peer.command("t", "STATUS INBOX (HIGHESTMODSEQ)").await;
-    let before = before[0]
-        .trim_end_matches(')')
-        .rsplit(' ')
-        .next()
-        .expect("a number");
+    let before = before[0].trim_end_matches(')').rsplit(' ').next().expect("a number");
 
     other.command("m", "UID MOVE 2 Archive").await;
     let stored = peer.command("s", "STORE 1 -FLAGS (\\Flagged)").await;
-    assert!(
-        stored[stored.len() - 2].starts_with(&format!("* OK [HIGHESTMODSEQ {before}]")),
-        "{stored:?}"
-    );
+    assert!(stored[stored.len() - 2].starts_with(&format!("* OK [HIGHESTMODSEQ {before}]")), "{stored:?}");
 }
 
 /// RFC 7162 §3.2.6, §3.1.3.
@@ -99,13 +84,9 @@ async fn earlier_expunges_precede_updates_and_conditional_store_always_responds(
     peer.command("e", "ENABLE QRESYNC").await;
     peer.command("e", "SELECT INBOX").await;
     other.command("s", "STORE 1 +FLAGS (\\Seen)").await;
-    let fetched = peer
-        .command("f", "UID FETCH 1:* (FLAGS) (CHANGEDSINCE 1 VANISHED)")
-        .await;
+    let fetched = peer.command("f", "UID FETCH 1:* (FLAGS) (CHANGEDSINCE 1 VANISHED)").await;
     assert_eq!(fetched[0], "* VANISHED (EARLIER) 2");
-    let stored = peer
-        .command("s", "STORE 1 (UNCHANGEDSINCE 99) +FLAGS.SILENT (\\Seen)")
-        .await;
+    let stored = peer.command("s", "STORE 1 (UNCHANGEDSINCE 99) +FLAGS.SILENT (\\Seen)").await;
     assert!(stored[0].starts_with("* 1 FETCH (UID 1 MODSEQ ("), "{stored:?}");
 }
 
@@ -165,10 +146,7 @@ async fn session_ends_when_lower_uids_are_imported() {
         blob: BlobId([1; 32]),
         size: 1,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         email_id: EmailId([1; 12]),
     };
     import(ImportCommand::Messages {
@@ -203,20 +181,15 @@ async fn search_reports_concurrent_expunge() {
             append(&mut peer, text).await;
         }
         assert!(is_ok(&peer.command("d", "STORE 2 +FLAGS (\\Deleted)").await));
-        server
-            .store
-            .race_next_search(Command::Message(MessageCommand::Expunge {
-                mailbox: MailboxId(1),
-                uids: None,
-            }));
+        server.store.race_next_search(Command::Message(MessageCommand::Expunge {
+            mailbox: MailboxId(1),
+            uids: None,
+        }));
         let done = peer.command("s", command).await;
         let has_code = tagged(&done).starts_with("s OK [EXPUNGEISSUED]");
         assert!(is_ok(&done) && has_code == is_reported, "{command}: {done:?}");
         let updates = peer.command("n", "NOOP").await;
-        assert!(
-            updates.iter().any(|line| line == "* 2 EXPUNGE"),
-            "{command}: {updates:?}"
-        );
+        assert!(updates.iter().any(|line| line == "* 2 EXPUNGE"), "{command}: {updates:?}");
     }
 }
 
@@ -237,25 +210,16 @@ async fn copy_and_move_by_sequence_number_fail_on_concurrent_expunge() {
             append(&mut peer, text).await;
         }
         assert!(is_ok(&peer.command("d", "STORE 2 +FLAGS (\\Deleted)").await));
-        server
-            .store
-            .race_next_change(Command::Message(MessageCommand::Expunge {
-                mailbox: MailboxId(1),
-                uids: None,
-            }));
+        server.store.race_next_change(Command::Message(MessageCommand::Expunge {
+            mailbox: MailboxId(1),
+            uids: None,
+        }));
         let done = peer.command("s", command).await;
         assert!(tagged(&done).starts_with(expected), "{command}: {done:?}");
-        assert!(
-            done.iter().any(|line| line == "* 2 EXPUNGE"),
-            "{command}: {done:?}"
-        );
+        assert!(done.iter().any(|line| line == "* 2 EXPUNGE"), "{command}: {done:?}");
         let is_partial = expected.contains("NO") && arrived > 0;
         assert_eq!(tagged(&done).contains("the others"), is_partial, "{command}");
         let status = peer.command("t", "STATUS Archive (MESSAGES)").await;
-        assert_eq!(
-            status[0],
-            format!("* STATUS Archive (MESSAGES {arrived})"),
-            "{command}"
-        );
+        assert_eq!(status[0], format!("* STATUS Archive (MESSAGES {arrived})"), "{command}");
     }
 }

@@ -42,12 +42,7 @@ pub enum Loss {
 }
 
 impl Loss {
-    pub const ALL: [Self; 4] = [
-        Self::KilledBefore,
-        Self::KilledAfter,
-        Self::Transferred,
-        Self::Partitioned,
-    ];
+    pub const ALL: [Self; 4] = [Self::KilledBefore, Self::KilledAfter, Self::Transferred, Self::Partitioned];
 }
 
 /// The storage nodes of one group.
@@ -128,12 +123,7 @@ impl Replicas {
             spool,
             clock: Arc::new(|| Timestamp(1_767_225_600_000)),
         };
-        Router::with_random(
-            layout,
-            nodes,
-            options,
-            Arc::new(|buffer: &mut [u8]| buffer.fill(7)),
-        )
+        Router::with_random(layout, nodes, options, Arc::new(|buffer: &mut [u8]| buffer.fill(7)))
     }
 
     /// Schedules the loss of the leader at this fault point, counted from now; 0 is the next.
@@ -227,18 +217,16 @@ impl Replica {
     fn check(&self) -> StoreResult<CancellationToken> {
         let state = self.replicas.state.lock();
         let node = &state.nodes[self.index];
-        let led = state
-            .led_from
-            .is_none_or(|from| from <= tokio::time::Instant::now());
+        let led = state.led_from.is_none_or(|from| from <= tokio::time::Instant::now());
         match node.lost {
             Some(Loss::KilledBefore | Loss::KilledAfter) => {
                 Err(StoreError::unavailable("connection refused"))
             }
             Some(Loss::Partitioned) => Err(StoreError::unavailable("no quorum")),
             Some(Loss::Transferred) | None if state.leader == self.index && led => Ok(node.broken.clone()),
-            Some(Loss::Transferred) | None => Err(StoreError::NotLeader {
-                hint: led.then(|| name(state.leader)),
-            }),
+            Some(Loss::Transferred) | None => {
+                Err(StoreError::NotLeader { hint: led.then(|| name(state.leader)) })
+            }
         }
     }
 
@@ -334,8 +322,7 @@ mailstore::mail_calls!(
             parts: MessageParts,
         ) -> StoreResult<BoxStream<StoreResult<Vec<FetchedMessage>>>> {
             self.replicas.state.lock().signed = tokio::time::Instant::now();
-            self.stream(self.store().messages(caller, mailbox, uids, parts))
-                .await
+            self.stream(self.store().messages(caller, mailbox, uids, parts)).await
         }
 
         async fn content(
@@ -360,10 +347,7 @@ mailstore::mail_calls!(
                 return Err(StoreError::Unauthorized);
             }
             let node = self.clone();
-            let chunks = self
-                .store()
-                .content_by_permit(caller, mailbox, permit, ranges)
-                .await?;
+            let chunks = self.store().content_by_permit(caller, mailbox, permit, ranges).await?;
             let chunks = chunks.map(move |chunk| {
                 if let Some(loss) = node.replicas.pass() {
                     node.replicas.lose(node.index, loss);
@@ -450,11 +434,8 @@ mailstore::node_login_calls!(
     #[others(not_here)]
     impl NodeLogin for Replica {
         async fn address_record(&self, address: &Address) -> StoreResult<Option<AddressRecord>> {
-            let record = |account| AddressRecord {
-                address: address.clone(),
-                account,
-                state: AddressState::Active,
-            };
+            let record =
+                |account| AddressRecord { address: address.clone(), account, state: AddressState::Active };
             let account = self.store().account_of(address);
             self.call(async { Ok(account.map(record)) }).await
         }

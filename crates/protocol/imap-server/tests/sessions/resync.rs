@@ -42,9 +42,7 @@ impl Copy {
     fn take_fetch(&mut self, line: &str) {
         let uid = between(line, "UID ", ' ').and_then(|uid| uid.trim_end_matches(')').parse().ok());
         if let (Some(uid), Some(flags)) = (uid, between(line, "FLAGS (", ')')) {
-            let flags = flags
-                .split(' ')
-                .filter(|flag| !flag.is_empty() && *flag != "\\Recent");
+            let flags = flags.split(' ').filter(|flag| !flag.is_empty() && *flag != "\\Recent");
             self.messages.insert(uid, flags.map(str::to_owned).collect());
         }
     }
@@ -108,10 +106,7 @@ async fn play() -> (Server, Vec<u8>) {
     receive_until(&mut stream, &mut received, "in OK").await;
     for (number, (meanwhile, command)) in DIALOGUE.iter().enumerate() {
         assert!(is_ok(&other.command("o", meanwhile).await), "{meanwhile}");
-        stream
-            .write_all(format!("t{number} {command}\r\n").as_bytes())
-            .await
-            .unwrap();
+        stream.write_all(format!("t{number} {command}\r\n").as_bytes()).await.unwrap();
         receive_until(&mut stream, &mut received, &format!("t{number} OK")).await;
     }
     (server, received)
@@ -143,10 +138,8 @@ async fn cache_is_consistent_after_disconnect_at_any_point() {
     let mut cut_before = None;
     for end in 0..=received.len() {
         let text = String::from_utf8_lossy(&received[..end]);
-        let lines: Vec<&str> = text
-            .split_inclusive("\r\n")
-            .filter_map(|line| line.strip_suffix("\r\n"))
-            .collect();
+        let lines: Vec<&str> =
+            text.split_inclusive("\r\n").filter_map(|line| line.strip_suffix("\r\n")).collect();
         if cut_before == Some(lines.len()) {
             continue;
         }
@@ -155,11 +148,6 @@ async fn cache_is_consistent_after_disconnect_at_any_point() {
         copy.take(&lines);
         let known = copy.clone();
         copy.resync(&server).await;
-        assert_eq!(
-            copy.messages,
-            truth,
-            "disconnected after {:?} with {known:?}",
-            lines.last()
-        );
+        assert_eq!(copy.messages, truth, "disconnected after {:?} with {known:?}", lines.last());
     }
 }

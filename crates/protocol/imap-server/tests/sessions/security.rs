@@ -35,27 +35,17 @@ pub async fn line(stream: &mut DuplexStream) -> String {
 /// RFC 3501 §6.2.1: no login before TLS, and all earlier state is discarded afterwards.
 #[tokio::test(start_paused = true)]
 async fn starttls_protects_the_password() {
-    let (server, tls) = (
-        Server::new(ProxyOptions::default(), Default::default()),
-        TlsPair::default(),
-    );
+    let (server, tls) = (Server::new(ProxyOptions::default(), Default::default()), TlsPair::default());
     let mut stream = server.open_with(Security::StartTls(Arc::clone(&tls.server)));
     let greeting = line(&mut stream).await;
     assert!(greeting.contains("STARTTLS LOGINDISABLED"), "{greeting}");
     stream.write_all(b"a STARTTLS\r\n").await.unwrap();
     assert!(line(&mut stream).await.starts_with("a OK"));
-    let stream = tls
-        .client
-        .connect(stream, "localhost", Duration::from_secs(10))
-        .await
-        .unwrap();
+    let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
     let mut peer = Peer::new(Box::new(stream));
     let capabilities = peer.command("b", "CAPABILITY").await;
     let list = capabilities.first().unwrap();
-    assert!(
-        list.contains("AUTH=SCRAM-SHA-256-PLUS") && !list.contains("STARTTLS"),
-        "{list}"
-    );
+    assert!(list.contains("AUTH=SCRAM-SHA-256-PLUS") && !list.contains("STARTTLS"), "{list}");
     assert!(!list.contains("LOGINDISABLED"), "{list}");
     assert!(tagged(&peer.command("c", "STARTTLS").await).starts_with("c BAD"));
     assert!(is_ok(&peer.command("d", &format!("LOGIN {USER} secret")).await));
@@ -67,10 +57,7 @@ async fn plaintext_after_starttls_closes_connection() {
     let (server, tls) = (Server::local(), TlsPair::default());
     let mut stream = server.open_with(Security::StartTls(tls.server));
     line(&mut stream).await;
-    stream
-        .write_all(b"a STARTTLS\r\nb LOGIN demo@example.org secret\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"a STARTTLS\r\nb LOGIN demo@example.org secret\r\n").await.unwrap();
     let mut rest = String::new();
     stream.read_to_string(&mut rest).await.unwrap();
     assert!(rest.starts_with("a OK") && !rest.contains("b OK"), "{rest}");
@@ -86,10 +73,7 @@ async fn injected_command_breaks_handshake() {
         let packet = format!("a STARTTLS\r\n{injected}");
         stream.write_all(packet.as_bytes()).await.unwrap();
         assert!(line(&mut stream).await.starts_with("a OK"));
-        let handshake = tls
-            .client
-            .connect(stream, "localhost", Duration::from_secs(10))
-            .await;
+        let handshake = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await;
         assert!(handshake.is_err(), "{injected:?}");
     }
 }
@@ -97,10 +81,7 @@ async fn injected_command_breaks_handshake() {
 /// RFC 9051 §6.2.1: a client need not wait for the STARTTLS response before it starts the handshake.
 #[tokio::test(start_paused = true)]
 async fn handshake_may_be_pipelined_with_starttls() {
-    let (server, tls) = (
-        Server::new(ProxyOptions::default(), Default::default()),
-        TlsPair::default(),
-    );
+    let (server, tls) = (Server::new(ProxyOptions::default(), Default::default()), TlsPair::default());
     let mut stream = server.open_with(Security::StartTls(Arc::clone(&tls.server)));
     line(&mut stream).await;
     let (near, mut far) = tokio::io::duplex(64 * 1024);
@@ -126,37 +107,22 @@ async fn handshake_may_be_pipelined_with_starttls() {
 
 #[tokio::test(start_paused = true)]
 async fn implicit_tls_comes_before_the_greeting() {
-    let (server, tls) = (
-        Server::new(ProxyOptions::default(), Default::default()),
-        TlsPair::default(),
-    );
+    let (server, tls) = (Server::new(ProxyOptions::default(), Default::default()), TlsPair::default());
     let stream = server.open_with(Security::Implicit(Arc::clone(&tls.server)));
-    let stream = tls
-        .client
-        .connect(stream, "localhost", Duration::from_secs(10))
-        .await
-        .unwrap();
+    let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
     let mut peer = Peer::new(Box::new(stream));
     assert!(matches!(peer.receive().await, ServerEvent::Response(line) if line.contains("AUTH=PLAIN")));
-    let login = peer
-        .command("a", "AUTHENTICATE PLAIN AGRlbW9AZXhhbXBsZS5vcmcAc2VjcmV0")
-        .await;
+    let login = peer.command("a", "AUTHENTICATE PLAIN AGRlbW9AZXhhbXBsZS5vcmcAc2VjcmV0").await;
     assert!(is_ok(&login), "{login:?}");
 }
 
 /// RFC 8437 §4.2: TLS and the client certificate remain in effect.
 #[tokio::test(start_paused = true)]
 async fn tls_survives_unauthenticate() {
-    let (server, tls) = (
-        Server::new(ProxyOptions::default(), Default::default()),
-        TlsPair::with_certificate_of(USER),
-    );
+    let (server, tls) =
+        (Server::new(ProxyOptions::default(), Default::default()), TlsPair::with_certificate_of(USER));
     let stream = server.open_with(Security::Implicit(Arc::clone(&tls.server)));
-    let stream = tls
-        .client
-        .connect(stream, "localhost", Duration::from_secs(10))
-        .await
-        .unwrap();
+    let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
     let mut peer = Peer::new(Box::new(stream));
     peer.receive().await;
     for _ in 0..2 {
@@ -175,10 +141,7 @@ async fn tls_survives_unauthenticate() {
 #[tokio::test(start_paused = true)]
 async fn handshake_counts_toward_login_deadline() {
     for starttls in [false, true] {
-        let (server, tls) = (
-            Server::new(ProxyOptions::default(), Default::default()),
-            TlsPair::default(),
-        );
+        let (server, tls) = (Server::new(ProxyOptions::default(), Default::default()), TlsPair::default());
         let begun = tokio::time::Instant::now();
         let mut stream = if starttls {
             let mut stream = server.open_with(Security::StartTls(Arc::clone(&tls.server)));
@@ -190,19 +153,11 @@ async fn handshake_counts_toward_login_deadline() {
             server.open_with(Security::Implicit(Arc::clone(&tls.server)))
         };
         tokio::time::sleep(Duration::from_secs(25)).await;
-        let mut stream = tls
-            .client
-            .connect(&mut stream, "localhost", Duration::from_secs(10))
-            .await
-            .unwrap();
+        let mut stream = tls.client.connect(&mut stream, "localhost", Duration::from_secs(10)).await.unwrap();
         let mut received = String::new();
         stream.read_to_string(&mut received).await.unwrap();
         assert!(received.contains("* BYE No login in time"), "{received}");
-        assert!(
-            begun.elapsed() < Duration::from_secs(181),
-            "{:?}",
-            begun.elapsed()
-        );
+        assert!(begun.elapsed() < Duration::from_secs(181), "{:?}", begun.elapsed());
     }
 }
 
@@ -212,10 +167,7 @@ async fn session_works_over_compression() {
     let server = Server::local();
     let mut stream = server.open();
     line(&mut stream).await;
-    stream
-        .write_all(b"a LOGIN demo@example.org secret\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"a LOGIN demo@example.org secret\r\n").await.unwrap();
     line(&mut stream).await;
     let mut deflate = Compress::new(Compression::default(), false);
     let mut packet = b"b COMPRESS DEFLATE\r\n".to_vec();
@@ -254,10 +206,7 @@ async fn unauthenticate_ends_compression() {
     let mut stream = server.open();
     line(&mut stream).await;
     for _ in 0..2 {
-        stream
-            .write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n")
-            .await
-            .unwrap();
+        stream.write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n").await.unwrap();
         line(&mut stream).await;
         assert!(line(&mut stream).await.starts_with("b OK"));
         let mut packet = Vec::new();
@@ -279,9 +228,7 @@ async fn inflated_to_flush(stream: &mut DuplexStream, start: &str) -> String {
     loop {
         read.push(stream.read_u8().await.unwrap());
         let last = &read[read.len() - 1..];
-        inflate
-            .decompress_vec(last, &mut text, FlushDecompress::None)
-            .unwrap();
+        inflate.decompress_vec(last, &mut text, FlushDecompress::None).unwrap();
         let received = String::from_utf8_lossy(&text);
         if received.contains(start) && received.ends_with("\r\n") && read.ends_with(&[0, 0, 0xff, 0xff]) {
             return received.into_owned();
@@ -295,10 +242,7 @@ async fn compression_bomb_hits_line_limit() {
     let server = Server::local();
     let mut stream = server.open();
     line(&mut stream).await;
-    stream
-        .write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n").await.unwrap();
     line(&mut stream).await;
     line(&mut stream).await;
     let mut deflate = Compress::new(Compression::best(), false);
@@ -316,10 +260,7 @@ async fn garbage_is_not_inflated() {
     let server = Server::local();
     let mut stream = server.open();
     line(&mut stream).await;
-    stream
-        .write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"a LOGIN demo@example.org secret\r\nb COMPRESS DEFLATE\r\n").await.unwrap();
     line(&mut stream).await;
     line(&mut stream).await;
     stream.write_all(&[0xff; 64]).await.unwrap();
@@ -333,9 +274,7 @@ fn compress(deflate: &mut Compress, input: &[u8], out: &mut Vec<u8>) {
     loop {
         let done = usize::try_from(deflate.total_in() - start).unwrap();
         out.reserve(64 * 1024);
-        deflate
-            .compress_vec(&input[done..], out, FlushCompress::Sync)
-            .unwrap();
+        deflate.compress_vec(&input[done..], out, FlushCompress::Sync).unwrap();
         let done = usize::try_from(deflate.total_in() - start).unwrap();
         if done == input.len() && out.len() < out.capacity() {
             return;
@@ -352,9 +291,7 @@ async fn inflate_until(stream: &mut DuplexStream, inflate: &mut Decompress, text
         while !input.is_empty() {
             text.reserve(64 * 1024);
             let before = inflate.total_in();
-            inflate
-                .decompress_vec(input, text, FlushDecompress::None)
-                .unwrap();
+            inflate.decompress_vec(input, text, FlushDecompress::None).unwrap();
             input = &input[usize::try_from(inflate.total_in() - before).unwrap()..];
         }
     }
@@ -369,11 +306,7 @@ struct Scram {
 
 impl Scram {
     fn new(header: &'static str, binding: &[u8]) -> Self {
-        Self {
-            bare: format!("n={USER},r=clientnonce"),
-            header,
-            binding: binding.to_vec(),
-        }
+        Self { bare: format!("n={USER},r=clientnonce"), header, binding: binding.to_vec() }
     }
 
     fn first(&self) -> String {
@@ -385,11 +318,7 @@ impl Scram {
         let server_first = String::from_utf8(STANDARD.decode(challenge).unwrap()).unwrap();
         let field = |name: &str| {
             let fields = server_first.split(',');
-            fields
-                .filter_map(|field| field.strip_prefix(name))
-                .next()
-                .unwrap()
-                .to_owned()
+            fields.filter_map(|field| field.strip_prefix(name)).next().unwrap().to_owned()
         };
         let salt = STANDARD.decode(field("s=")).unwrap();
         let mut salted = [0; 32];
@@ -401,22 +330,14 @@ impl Scram {
         let message = format!("{},{server_first},{without_proof}", self.bare);
         let stored_key = digest::digest(&digest::SHA256, &client_key);
         let signature = sign(stored_key.as_ref(), message.as_bytes());
-        let proof: Vec<u8> = client_key
-            .iter()
-            .zip(signature)
-            .map(|(key, sign)| key ^ sign)
-            .collect();
+        let proof: Vec<u8> = client_key.iter().zip(signature).map(|(key, sign)| key ^ sign).collect();
         let verifier = sign(&sign(&salted, b"Server Key"), message.as_bytes());
         let reply = format!("{without_proof},p={}", STANDARD.encode(proof));
-        (
-            STANDARD.encode(reply),
-            STANDARD.encode(format!("v={}", STANDARD.encode(verifier))),
-        )
+        (STANDARD.encode(reply), STANDARD.encode(format!("v={}", STANDARD.encode(verifier))))
     }
 
     async fn log_in(&self, peer: &mut Peer, mechanism: &str) -> Vec<String> {
-        peer.send(format!("s AUTHENTICATE {mechanism} {}\r\n", self.first()).as_bytes())
-            .await;
+        peer.send(format!("s AUTHENTICATE {mechanism} {}\r\n", self.first()).as_bytes()).await;
         let challenge = peer.until("+ ").await;
         let (reply, verifier) = self.last(challenge[0].strip_prefix("+ ").unwrap());
         peer.send(format!("{reply}\r\n").as_bytes()).await;
@@ -450,17 +371,10 @@ async fn scram_authenticates_both_sides() {
 /// RFC 5802 §6, RFC 9266: bound to the TLS connection; another connection's binding is refused.
 #[tokio::test(start_paused = true)]
 async fn scram_plus_is_bound_to_the_connection() {
-    let (server, tls) = (
-        Server::new(ProxyOptions::default(), Default::default()),
-        TlsPair::default(),
-    );
+    let (server, tls) = (Server::new(ProxyOptions::default(), Default::default()), TlsPair::default());
     for (flip, expected) in [(0, true), (1, false)] {
         let stream = server.open_with(Security::Implicit(Arc::clone(&tls.server)));
-        let stream = tls
-            .client
-            .connect(stream, "localhost", Duration::from_secs(10))
-            .await
-            .unwrap();
+        let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
         let mut binding = stream.channel_binding().exporter.unwrap();
         binding[0] ^= flip;
         let mut peer = Peer::new(Box::new(stream));

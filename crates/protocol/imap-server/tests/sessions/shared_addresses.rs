@@ -88,29 +88,17 @@ async fn shared_network_has_its_own_limits() {
             greeted.push(peer);
         }
         let (_, refusal) = first_line(server.open_from(address, Security::Plain)).await;
-        assert!(
-            refusal.starts_with("* BYE [UNAVAILABLE] Too many connections"),
-            "{refusal}"
-        );
+        assert!(refusal.starts_with("* BYE [UNAVAILABLE] Too many connections"), "{refusal}");
     }
 }
 
 /// The rejection follows the client's handshake. Without one, neither the client nor its user would see the reason.
 #[tokio::test(start_paused = true)]
 async fn rejection_is_sent_over_tls() {
-    let (server, tls) = (
-        server(ConnectionLimits {
-            total_max: 0,
-            ..ConnectionLimits::default()
-        }),
-        TlsPair::default(),
-    );
+    let (server, tls) =
+        (server(ConnectionLimits { total_max: 0, ..ConnectionLimits::default() }), TlsPair::default());
     let stream = server.open_from("198.51.100.1", Security::Implicit(Arc::clone(&tls.server)));
-    let mut stream = tls
-        .client
-        .connect(stream, "localhost", Duration::from_secs(10))
-        .await
-        .unwrap();
+    let mut stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
     let mut received = String::new();
     stream.read_to_string(&mut received).await.unwrap();
     assert_eq!(received, "* BYE [UNAVAILABLE] Too busy, come back later\r\n");
@@ -118,20 +106,14 @@ async fn rejection_is_sent_over_tls() {
 
 #[tokio::test(start_paused = true)]
 async fn limits_use_the_proxy_header_address() {
-    let server = server(ConnectionLimits {
-        before_login_per_peer_max: 1,
-        ..ConnectionLimits::default()
-    });
+    let server = server(ConnectionLimits { before_login_per_peer_max: 1, ..ConnectionLimits::default() });
     let header = |client: &str| format!("PROXY TCP4 {client} 10.0.0.9 50000 143\r\n");
     let (_one, greeting) = server.connect_via_balancer(&header("198.51.100.1")).await;
     assert!(greeting.starts_with("* OK "), "{greeting}");
     let (mut other, greeting) = server.connect_via_balancer(&header("198.51.100.2")).await;
     assert!(greeting.starts_with("* OK "), "{greeting}");
     let (_, refusal) = server.connect_via_balancer(&header("198.51.100.1")).await;
-    assert!(
-        refusal.starts_with("* BYE [UNAVAILABLE] Too many connections"),
-        "{refusal}"
-    );
+    assert!(refusal.starts_with("* BYE [UNAVAILABLE] Too many connections"), "{refusal}");
     // The load balancer's own health check.
     let (_, greeting) = server.connect_via_balancer("PROXY UNKNOWN\r\n").await;
     assert!(greeting.starts_with("* OK "), "{greeting}");
@@ -148,58 +130,36 @@ async fn balancer_without_proxy_header_gets_an_explanation() {
     let (server, tls) = (server(ConnectionLimits::default()), TlsPair::default());
     for first in ["", "PROXY TCP4 198.51.100.1", "a CAPABILITY\r\n"] {
         let (_, refusal) = server.connect_via_balancer(first).await;
-        assert!(
-            refusal.starts_with("* BYE [UNAVAILABLE] No valid PROXY header"),
-            "{first:?}: {refusal}"
-        );
+        assert!(refusal.starts_with("* BYE [UNAVAILABLE] No valid PROXY header"), "{first:?}: {refusal}");
     }
     // It passes a TLS handshake through, which is completed first.
     let stream = server.open_from(BALANCER, Security::Implicit(Arc::clone(&tls.server)));
-    let mut stream = tls
-        .client
-        .connect(stream, "localhost", Duration::from_secs(10))
-        .await
-        .unwrap();
+    let mut stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await.unwrap();
     let mut received = String::new();
     stream.read_to_string(&mut received).await.unwrap();
-    assert!(
-        received.starts_with("* BYE [UNAVAILABLE] No valid PROXY header"),
-        "{received}"
-    );
+    assert!(received.starts_with("* BYE [UNAVAILABLE] No valid PROXY header"), "{received}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn proxy_header_from_untrusted_peer_is_rejected() {
     let server = server(ConnectionLimits::default());
     let mut stream = server.open_from("198.51.100.1", Security::Plain);
-    stream
-        .write_all(b"PROXY TCP4 192.0.2.7 10.0.0.9 50000 143\r\na CAPABILITY\r\n")
-        .await
-        .unwrap();
+    stream.write_all(b"PROXY TCP4 192.0.2.7 10.0.0.9 50000 143\r\na CAPABILITY\r\n").await.unwrap();
     let mut received = String::new();
     stream.read_to_string(&mut received).await.unwrap();
     let lines: Vec<&str> = received.lines().collect();
     assert!(lines[0].starts_with("* OK "), "{received}");
-    assert_eq!(
-        lines[1..],
-        ["* BYE The PROXY protocol is not expected from your address"]
-    );
+    assert_eq!(lines[1..], ["* BYE The PROXY protocol is not expected from your address"]);
 }
 
 /// As Roundcube and others do with Dovecot.
 #[tokio::test(start_paused = true)]
 async fn webmail_supplies_originating_ip_in_id() {
-    let server = server(ConnectionLimits {
-        per_account_and_peer_max: 1,
-        ..ConnectionLimits::default()
-    });
+    let server = server(ConnectionLimits { per_account_and_peer_max: 1, ..ConnectionLimits::default() });
     let tls = TlsPair::default();
     let log_in = async |from: &str, client: &str| {
         let stream = server.open_from(from, Security::Implicit(Arc::clone(&tls.server)));
-        let stream = tls
-            .client
-            .connect(stream, "localhost", Duration::from_secs(10))
-            .await;
+        let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await;
         let mut peer = Peer::new(Box::new(stream.unwrap()));
         peer.receive().await;
         let id = format!("ID (\"name\" \"Roundcube\" \"x-originating-ip\" \"{client}\")");
@@ -230,10 +190,7 @@ async fn webmail_supplies_originating_ip_in_id() {
 /// RFC 3501 §6.2.1: anything sent in cleartext may be injected, including a webmail's originating address.
 #[tokio::test(start_paused = true)]
 async fn originating_ip_before_starttls_is_discarded() {
-    let server = server(ConnectionLimits {
-        per_account_and_peer_max: 1,
-        ..ConnectionLimits::default()
-    });
+    let server = server(ConnectionLimits { per_account_and_peer_max: 1, ..ConnectionLimits::default() });
     let tls = TlsPair::default();
     let mut sessions = Vec::new();
     for _ in 0..2 {
@@ -242,10 +199,7 @@ async fn originating_ip_before_starttls_is_discarded() {
         let commands = b"a ID (\"x-originating-ip\" \"198.51.100.1\")\r\nb STARTTLS\r\n";
         stream.write_all(commands).await.unwrap();
         while !line(&mut stream).await.starts_with("b OK") {}
-        let stream = tls
-            .client
-            .connect(stream, "localhost", Duration::from_secs(10))
-            .await;
+        let stream = tls.client.connect(stream, "localhost", Duration::from_secs(10)).await;
         let mut peer = Peer::new(Box::new(stream.unwrap()));
         let login = peer.command("c", &format!("LOGIN {USER} {PASSWORD}")).await;
         assert!(is_ok(&login), "{login:?}");
@@ -264,13 +218,8 @@ async fn scram_is_accepted_even_if_not_advertised() {
         let listed = peer.command("a", "CAPABILITY").await;
         let capabilities = listed.first().expect("a list");
         assert!(capabilities.contains(" AUTH=PLAIN"), "{capabilities}");
-        assert_eq!(
-            capabilities.contains("AUTH=SCRAM"),
-            announce_scram,
-            "{capabilities}"
-        );
-        peer.send(b"b AUTHENTICATE SCRAM-SHA-256 biwsbj1kZW1vQGV4YW1wbGUub3JnLHI9bm9uY2U=\r\n")
-            .await;
+        assert_eq!(capabilities.contains("AUTH=SCRAM"), announce_scram, "{capabilities}");
+        peer.send(b"b AUTHENTICATE SCRAM-SHA-256 biwsbj1kZW1vQGV4YW1wbGUub3JnLHI9bm9uY2U=\r\n").await;
         assert!(matches!(peer.receive().await, ServerEvent::Response(line) if line.starts_with("+ ")));
     }
 }
@@ -281,8 +230,7 @@ async fn cancelled_exchanges_count_as_failures() {
     let server = Server::local();
     let mut peer = server.greeted().await;
     for number in 1..=3 {
-        peer.send(b"a AUTHENTICATE SCRAM-SHA-256 biwsbj1kZW1vQGV4YW1wbGUub3JnLHI9bm9uY2U=\r\n")
-            .await;
+        peer.send(b"a AUTHENTICATE SCRAM-SHA-256 biwsbj1kZW1vQGV4YW1wbGUub3JnLHI9bm9uY2U=\r\n").await;
         peer.until("+ ").await;
         peer.send(b"*\r\n").await;
         let received = peer.until("a ").await;

@@ -27,10 +27,7 @@ const PAUSE: Duration = Duration::from_secs(100);
 /// Returns a message in which every line is different.
 fn message(bytes: usize) -> String {
     let lines = (0..bytes / 16 - 1).map(|number| format!("{number:014}\r\n"));
-    ["Subject: abc\r\n\r\n".to_owned()]
-        .into_iter()
-        .chain(lines)
-        .collect()
+    ["Subject: abc\r\n\r\n".to_owned()].into_iter().chain(lines).collect()
 }
 
 /// Logs in, selects INBOX and sends a command.
@@ -77,9 +74,7 @@ async fn slow_download_of_a_url_renews_its_permit() {
     let mut owner = server.logged_in().await;
     append(&mut owner, &text).await;
     let rump = "imap://demo%40example.org@example.com/INBOX/;uid=1;urlauth=authuser";
-    let signed = owner
-        .command("a", &format!("GENURLAUTH \"{rump}\" INTERNAL"))
-        .await;
+    let signed = owner.command("a", &format!("GENURLAUTH \"{rump}\" INTERNAL")).await;
     let url = signed[0].strip_prefix("* GENURLAUTH ").expect("a URL");
     let mut client = begin(&server, OTHER, &format!("URLFETCH {url}")).await;
     download(&server, &mut client, &text).await;
@@ -93,13 +88,8 @@ async fn section_of_a_mailbox_that_is_deleted_meanwhile_is_never_sent_empty() {
         let server = Server::local();
         let mut owner = server.logged_in().await;
         owner.command("a", "CREATE Box").await;
-        owner
-            .command("a", &format!("APPEND Box {{{}+}}\r\n{text}", text.len()))
-            .await;
-        let sections = format!(
-            "BODY.PEEK[]<0.{}> BODY.PEEK[HEADER.FIELDS (Subject)]",
-            length * KIB
-        );
+        owner.command("a", &format!("APPEND Box {{{}+}}\r\n{text}", text.len())).await;
+        let sections = format!("BODY.PEEK[]<0.{}> BODY.PEEK[HEADER.FIELDS (Subject)]", length * KIB);
         let command = format!("SELECT Box\r\nd FETCH 1 ({sections})\r\ne LOGOUT");
         let mut client = begin(&server, USER, &command).await;
         sleep(Duration::from_secs(1)).await;
@@ -119,11 +109,7 @@ async fn stalled_listing_holds_no_stream_and_ends_complete() {
     let mut owner = server.logged_in().await;
     let one = format!(" {{212+}}\r\nSubject: {}\r\n\r\n", "x".repeat(199));
     for _ in 0..MESSAGES / 100 {
-        assert!(is_ok(
-            &owner
-                .command("a", &format!("APPEND INBOX{}", one.repeat(100)))
-                .await
-        ));
+        assert!(is_ok(&owner.command("a", &format!("APPEND INBOX{}", one.repeat(100))).await));
     }
     let mut client = begin(&server, USER, "FETCH 1:* ENVELOPE").await;
     for number in 1..=MESSAGES {
@@ -144,16 +130,10 @@ async fn slow_upload_leaves_the_nodes_and_is_stored_with_the_newest_token() {
     let (first, rest) = text.as_bytes().split_at(600 * KIB);
     client.write_all(first).await.unwrap();
     sleep(Duration::from_millis(100)).await;
-    assert_eq!(
-        server.replicas.open_transfers(),
-        1,
-        "a fast client's upload is passed on"
-    );
+    assert_eq!(server.replicas.open_transfers(), 1, "a fast client's upload is passed on");
     sleep(Duration::from_secs(5)).await;
     assert_eq!(server.replicas.open_transfers(), 0);
-    server
-        .store
-        .notify_sessions(&SessionNotice::TokenRenewed("new".into()));
+    server.store.notify_sessions(&SessionNotice::TokenRenewed("new".into()));
     sleep(Duration::from_secs(5)).await;
     client.write_all(&[rest, b"\r\n"].concat()).await.unwrap();
     while !line(&mut client).await.starts_with("c OK") {}
@@ -181,9 +161,7 @@ async fn inbox(server: &Server) -> (Caller, MailboxId) {
     };
     let mut exchange = server.store.begin_login(request).await.unwrap();
     let outcome = exchange.respond(format!("\0{USER}\0{PASSWORD}").into()).await;
-    let Ok(SaslOutcome::Success { login, .. }) = outcome else {
-        panic!("the login failed")
-    };
+    let Ok(SaslOutcome::Success { login, .. }) = outcome else { panic!("the login failed") };
     let (caller, name) = (login.caller(), MailboxRef::Name(MailboxName::inbox()));
     let changes = server.store.changes(&caller, &name, ModSeq::ZERO).await.unwrap();
     (caller, changes.mailbox.id)
@@ -229,25 +207,16 @@ async fn pieces_add_up_to_the_response_of_one_call() {
     for memory in [0, 1024 * 1024] {
         let router = server.replicas.router().with_read_ahead(memory);
         for request in requests {
-            let range = |&(number, offset, length)| ContentRange {
-                uid: uid(number),
-                offset,
-                length,
-            };
+            let range = |&(number, offset, length)| ContentRange { uid: uid(number), offset, length };
             let request = Vec::from_iter(request.iter().map(range));
             let whole = server.store.content(&caller, mailbox, request.clone()).await;
             let in_pieces = router.content(&caller, mailbox, request.clone()).await;
-            assert!(
-                ranges(in_pieces.unwrap()).await == ranges(whole.unwrap()).await,
-                "{request:?}"
-            );
+            assert!(ranges(in_pieces.unwrap()).await == ranges(whole.unwrap()).await, "{request:?}");
         }
         let sparse = [(1, ALL, 3), (2, 100_000, 2), (4, ALL, 0)];
         for (first, last, expected) in sparse {
             let (uids, calls) = (UidSet::range(uid(first), uid(last)), server.store.calls());
-            let batches = router
-                .messages(&caller, mailbox, uids, MessageParts::default())
-                .await;
+            let batches = router.messages(&caller, mailbox, uids, MessageParts::default()).await;
             assert_eq!(batches.unwrap().try_concat().await.unwrap().len(), expected);
             assert!(server.store.calls() - calls <= 5);
         }

@@ -20,10 +20,7 @@ async fn change_with_lost_reply_is_applied_once() {
     let appended = append(&mut peer, "x").await;
     assert!(tagged(&appended).contains("OK [APPENDUID "), "{appended:?}");
     let status = peer.command("s", "STATUS INBOX (MESSAGES UIDNEXT)").await;
-    assert_eq!(
-        status.first().map(String::as_str),
-        Some("* STATUS INBOX (MESSAGES 1 UIDNEXT 2)")
-    );
+    assert_eq!(status.first().map(String::as_str), Some("* STATUS INBOX (MESSAGES 1 UIDNEXT 2)"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -31,13 +28,8 @@ async fn transient_failures_are_retried() {
     let server = Server::local();
     let mut peer = server.selected().await;
     append(&mut peer, "x").await;
-    for command in [
-        "FETCH 1 (FLAGS BODY[])",
-        "STORE 1 +FLAGS (\\Seen)",
-        "LIST \"\" *",
-        "SEARCH ALL",
-        "NOOP",
-    ] {
+    for command in ["FETCH 1 (FLAGS BODY[])", "STORE 1 +FLAGS (\\Seen)", "LIST \"\" *", "SEARCH ALL", "NOOP"]
+    {
         server.store.fail_next(vec![LOST; 5]);
         let responses = peer.command("a", command).await;
         assert!(is_ok(&responses), "{command}: {responses:?}");
@@ -53,33 +45,15 @@ async fn retries_have_a_deadline() {
     server.store.fail_next(vec![LOST; 10_000]);
     let begun = tokio::time::Instant::now();
     let responses = peer.command("a", "LIST \"\" *").await;
-    assert!(
-        tagged(&responses).starts_with("a NO [UNAVAILABLE]"),
-        "{responses:?}"
-    );
+    assert!(tagged(&responses).starts_with("a NO [UNAVAILABLE]"), "{responses:?}");
     assert!(begun.elapsed() <= Duration::from_secs(31));
     // Post-command updates do not wait a second time, and an APPEND waits once for all its calls.
-    for command in [
-        "STATUS INBOX (MESSAGES)",
-        "APPEND INBOX {1+}\r\nx",
-        "FETCH 1 BODY[]",
-    ] {
+    for command in ["STATUS INBOX (MESSAGES)", "APPEND INBOX {1+}\r\nx", "FETCH 1 BODY[]"] {
         let begun = tokio::time::Instant::now();
         let responses = peer.command("b", command).await;
-        let failure = if command.starts_with("FETCH") {
-            "* BYE"
-        } else {
-            "b NO"
-        };
-        assert!(
-            tagged(&responses).starts_with(&format!("{failure} [UNAVAILABLE]")),
-            "{responses:?}"
-        );
-        assert!(
-            begun.elapsed() <= Duration::from_secs(31),
-            "{command}: {:?}",
-            begun.elapsed()
-        );
+        let failure = if command.starts_with("FETCH") { "* BYE" } else { "b NO" };
+        assert!(tagged(&responses).starts_with(&format!("{failure} [UNAVAILABLE]")), "{responses:?}");
+        assert!(begun.elapsed() <= Duration::from_secs(31), "{command}: {:?}", begun.elapsed());
     }
     server.store.fail_next([]);
     assert!(is_ok(&server.logged_in().await.command("c", "LIST \"\" *").await));
@@ -104,24 +78,16 @@ async fn slow_commands_report_progress() {
         server.store.fail_next(vec![LOST; 10_000]);
         let responses = peer.command("a", command).await;
         server.store.fail_next([]);
-        let reported = responses
-            .iter()
-            .filter(|line| line.starts_with("* OK [INPROGRESS (\"a\" NIL NIL)] "));
+        let reported = responses.iter().filter(|line| line.starts_with("* OK [INPROGRESS (\"a\" NIL NIL)] "));
         assert!(reported.count() >= 2, "{command}: {responses:?}");
-        assert!(
-            tagged(&responses).starts_with("a NO [UNAVAILABLE]"),
-            "{responses:?}"
-        );
+        assert!(tagged(&responses).starts_with("a NO [UNAVAILABLE]"), "{responses:?}");
     }
 }
 
 /// A site hides INPROGRESS because its clients do not understand it.
 #[tokio::test(start_paused = true)]
 async fn hidden_inprogress_is_not_sent() {
-    let options = ProxyOptions {
-        hidden_capabilities: vec!["INPROGRESS".into()],
-        ..local_options()
-    };
+    let options = ProxyOptions { hidden_capabilities: vec!["INPROGRESS".into()], ..local_options() };
     let server = Server::new(options, QuotaLimits::default());
     let mut peer = server.selected().await;
     server.store.fail_next(vec![LOST; 10_000]);
@@ -133,25 +99,16 @@ async fn hidden_inprogress_is_not_sent() {
 #[tokio::test(start_paused = true)]
 async fn responses_are_flushed_before_slow_command() {
     let server = Server::local();
-    for command in [
-        "SEARCH TEXT x",
-        "UID FETCH 1 BODY[]",
-        "COPY 1 Archive",
-        "MOVE 1 Archive",
-        "APPEND INBOX {1+}\r\nx",
-    ] {
+    for command in
+        ["SEARCH TEXT x", "UID FETCH 1 BODY[]", "COPY 1 Archive", "MOVE 1 Archive", "APPEND INBOX {1+}\r\nx"]
+    {
         let mut peer = server.selected().await;
         append(&mut peer, "x").await;
         server.store.fail_next(vec![LOST; 10_000]);
         let begun = tokio::time::Instant::now();
-        peer.send(format!("a NAMESPACE\r\nb {command}\r\n").as_bytes())
-            .await;
+        peer.send(format!("a NAMESPACE\r\nb {command}\r\n").as_bytes()).await;
         assert!(is_ok(&peer.until("a ").await));
-        assert!(
-            begun.elapsed() < Duration::from_secs(1),
-            "{command}: {:?}",
-            begun.elapsed()
-        );
+        assert!(begun.elapsed() < Duration::from_secs(1), "{command}: {:?}", begun.elapsed());
         peer.until("b ").await;
         server.store.fail_next([]);
     }
@@ -165,10 +122,7 @@ async fn login_distinguishes_outage_from_rejection() {
     server.store.fail_next(vec![LOST; 1000]);
     let begun = tokio::time::Instant::now();
     let responses = peer.command("a", "LOGIN demo@example.org secret").await;
-    assert!(
-        tagged(&responses).starts_with("a NO [UNAVAILABLE]"),
-        "{responses:?}"
-    );
+    assert!(tagged(&responses).starts_with("a NO [UNAVAILABLE]"), "{responses:?}");
     assert!(begun.elapsed() <= Duration::from_secs(31));
     server.store.fail_next([LOST, LOST]);
     assert!(is_ok(&peer.command("b", "LOGIN demo@example.org secret").await));
@@ -180,10 +134,7 @@ async fn full_disk_rejects_before_the_literal() {
     let mut peer = server.logged_in().await;
     server.store.fail_next([StoreError::NoSpace]);
     let responses = peer.command("a", "APPEND INBOX {5}").await;
-    assert!(
-        tagged(&responses).starts_with("a NO [UNAVAILABLE]"),
-        "{responses:?}"
-    );
+    assert!(tagged(&responses).starts_with("a NO [UNAVAILABLE]"), "{responses:?}");
     assert!(is_ok(&append(&mut peer, "12345").await));
 }
 
@@ -191,10 +142,7 @@ async fn full_disk_rejects_before_the_literal() {
 /// still reported, and the next command is framed correctly.
 #[tokio::test(start_paused = true)]
 async fn small_non_synchronizing_literal_skips_precheck() {
-    let limits = QuotaLimits {
-        messages: Some(2),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { messages: Some(2), ..QuotaLimits::default() };
     let server = Server::new(local_options(), limits);
     let mut peer = server.logged_in().await;
     let before = server.store.calls();
@@ -263,11 +211,7 @@ async fn idle_survives_lost_watch() {
     for flag in ["\\Seen", "\\Flagged"] {
         server.store.break_watches();
         tokio::task::yield_now().await;
-        assert!(is_ok(
-            &other
-                .command("s", &format!("STORE 1 +FLAGS.SILENT ({flag})"))
-                .await
-        ));
+        assert!(is_ok(&other.command("s", &format!("STORE 1 +FLAGS.SILENT ({flag})")).await));
         let changed = tokio::time::Instant::now();
         let received = idling.until("* 1 FETCH").await;
         assert!(tagged(&received).contains(flag), "{received:?}");
@@ -314,9 +258,7 @@ async fn renewed_tokens_are_used() {
     let mut peer = server.logged_in().await;
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert_eq!(server.store.last_token(), "");
-    server
-        .store
-        .notify_sessions(&SessionNotice::TokenRenewed("new".into()));
+    server.store.notify_sessions(&SessionNotice::TokenRenewed("new".into()));
     tokio::time::sleep(Duration::from_millis(10)).await;
     peer.command("a", "LIST \"\" *").await;
     assert_eq!(server.store.last_token(), "new");
@@ -342,10 +284,7 @@ async fn idle_survives_storage_outage() {
     idling.send(b"DONE\r\nn NOOP\r\n").await;
     let received = idling.until("n ").await;
     assert!(is_ok(&received), "{received:?}");
-    assert!(
-        received.iter().any(|line| line.starts_with("i OK")),
-        "{received:?}"
-    );
+    assert!(received.iter().any(|line| line.starts_with("i OK")), "{received:?}");
 }
 
 /// docs/internals/client-expectations.md, 8: keepalives do not wait for an unavailable storage.
@@ -359,11 +298,7 @@ async fn idle_sends_keepalives_during_storage_outage() {
     for _ in 0..3 {
         let waited = tokio::time::Instant::now();
         assert_eq!(tagged(&idling.until("* OK").await), "* OK Still here");
-        assert!(
-            waited.elapsed() <= Duration::from_secs(120),
-            "{:?}",
-            waited.elapsed()
-        );
+        assert!(waited.elapsed() <= Duration::from_secs(120), "{:?}", waited.elapsed());
     }
 }
 
@@ -389,15 +324,9 @@ async fn one_unreadable_message_does_not_hide_the_others() {
         }
         server.store.damage_summary(texts[4].as_bytes());
         let fetched = peer.command("f", &format!("FETCH 1:5 {items}")).await;
-        let numbers: Vec<_> = fetched
-            .iter()
-            .filter_map(|line| line.strip_suffix(')')?.get(2..3))
-            .collect();
+        let numbers: Vec<_> = fetched.iter().filter_map(|line| line.strip_suffix(')')?.get(2..3)).collect();
         assert_eq!(numbers, expected, "{items}: {fetched:?}");
-        assert!(
-            tagged(&fetched).starts_with("* BYE [UNAVAILABLE] "),
-            "{fetched:?}"
-        );
+        assert!(tagged(&fetched).starts_with("* BYE [UNAVAILABLE] "), "{fetched:?}");
         let mut peer = server.selected().await;
         assert!(is_ok(&peer.command("g", &format!("FETCH 1,3:4 {items}")).await));
     }
@@ -430,11 +359,7 @@ async fn only_sent_messages_become_seen() {
     server.store.damage_content(unreadable.as_bytes());
     let fetched = peer.command("f", "FETCH 1:2,4:6 BODY[]").await;
     assert!(tagged(&fetched).starts_with("* BYE [UNAVAILABLE]"));
-    assert!(
-        fetched
-            .iter()
-            .any(|line| line.starts_with("* 4 FETCH (FLAGS (\\Seen"))
-    );
+    assert!(fetched.iter().any(|line| line.starts_with("* 4 FETCH (FLAGS (\\Seen")));
     let mut peer = server.selected().await;
     assert_eq!(peer.command("s", "SEARCH UNSEEN").await[0], "* SEARCH 2 3 5");
     // Flags sent with the message are not reported again.
@@ -467,10 +392,7 @@ async fn a_hundred_idle_sessions_cost_as_much_as_one() {
         for peer in &mut idling {
             peer.until("* 1 EXISTS").await;
             let received = peer.until("* ").await;
-            recent += received
-                .iter()
-                .filter(|line| line.as_str() == "* 1 RECENT")
-                .count();
+            recent += received.iter().filter(|line| line.as_str() == "* 1 RECENT").count();
         }
         costs.push(server.replicas.fault_points() - before);
         assert_eq!(recent, 1);

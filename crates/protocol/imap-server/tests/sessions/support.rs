@@ -56,11 +56,7 @@ impl Server {
         let ((store, replicas), ports) = (behind, Arc::new(router));
         let environment = Arc::new(FixedEnvironment::default());
         let proxy = Proxy::new(options, ports.clone(), ports, environment);
-        Self {
-            proxy,
-            store,
-            replicas,
-        }
+        Self { proxy, store, replicas }
     }
 
     /// Creates a server that accepts plaintext passwords on loopback.
@@ -94,19 +90,13 @@ impl Server {
 
 pub fn local_options() -> ProxyOptions {
     ProxyOptions {
-        logins: LoginOptions {
-            plaintext_on_loopback: true,
-            ..LoginOptions::default()
-        },
+        logins: LoginOptions { plaintext_on_loopback: true, ..LoginOptions::default() },
         ..ProxyOptions::default()
     }
 }
 
 pub fn credentials() -> Credentials {
-    Credentials {
-        user: USER.to_owned(),
-        password: PASSWORD.to_owned(),
-    }
+    Credentials { user: USER.to_owned(), password: PASSWORD.to_owned() }
 }
 
 #[async_trait]
@@ -156,6 +146,5 @@ pub fn tagged(responses: &[String]) -> &str {
 
 /// Appends a message with that text.
 pub async fn append(peer: &mut Peer, text: &str) -> Vec<String> {
-    peer.command("ap", &format!("APPEND INBOX {{{}+}}\r\n{text}", text.len()))
-        .await
+    peer.command("ap", &format!("APPEND INBOX {{{}+}}\r\n{text}", text.len())).await
 }

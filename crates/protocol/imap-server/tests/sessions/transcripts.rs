@@ -12,9 +12,7 @@ fn files() -> Vec<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/transcripts");
     let entries = std::fs::read_dir(folder).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
-    let mut files: Vec<_> = paths
-        .filter(|path| path.extension().is_some_and(|end| end == "imap"))
-        .collect();
+    let mut files: Vec<_> = paths.filter(|path| path.extension().is_some_and(|end| end == "imap")).collect();
     files.sort();
     files
 }
@@ -42,10 +40,7 @@ fn server(transcript: &Transcript) -> Server {
     }
     let server = Server::new(options, limits);
     // The defaults, which the same transcripts get on a real server.
-    server.store.set_trash_allowance(QuotaUsage {
-        storage_bytes: 1 << 30,
-        messages: 10_000,
-    });
+    server.store.set_trash_allowance(QuotaUsage { storage_bytes: 1 << 30, messages: 10_000 });
     if sets_quota {
         server.store.let_sessions_set_limits();
     }

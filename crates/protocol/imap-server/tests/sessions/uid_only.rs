@@ -12,9 +12,7 @@ async fn select_rejects_sequence_match_data() {
         let known = format!("{command} INBOX (QRESYNC (1 1 1:2 (1:2 1:2)))");
         let reply = peer.command("a", &known).await;
         assert!(tagged(&reply).starts_with("a BAD [UIDREQUIRED] "), "{reply:?}");
-        let without = peer
-            .command("b", &format!("{command} INBOX (QRESYNC (1 1 1:2))"))
-            .await;
+        let without = peer.command("b", &format!("{command} INBOX (QRESYNC (1 1 1:2))")).await;
         assert!(is_ok(&without), "{without:?}");
     }
 }
@@ -47,16 +45,9 @@ async fn unsolicited_responses_use_uids() {
         append(&mut other, text).await;
     }
     assert_eq!(peer.command("n", "NOOP").await[0], "* 2 EXISTS");
-    assert!(is_ok(
-        &other
-            .command("o", "STORE 2 +FLAGS.SILENT (\\Flagged \\Deleted)")
-            .await
-    ));
+    assert!(is_ok(&other.command("o", "STORE 2 +FLAGS.SILENT (\\Flagged \\Deleted)").await));
     let received = peer.command("n", "NOOP").await;
-    assert!(
-        received[0].starts_with("* 2 UIDFETCH (FLAGS (\\Flagged \\Deleted"),
-        "{received:?}"
-    );
+    assert!(received[0].starts_with("* 2 UIDFETCH (FLAGS (\\Flagged \\Deleted"), "{received:?}");
     assert!(is_ok(&other.command("o", "EXPUNGE").await));
     assert_eq!(peer.command("n", "NOOP").await[0], "* VANISHED 2");
 }

@@ -48,10 +48,7 @@ async fn next_user_sees_nothing_of_previous_one() {
     peer.send(b"h IDLE\r\n").await;
     peer.until("+ ").await;
     assert!(is_ok(&append(&mut first, "Subject: three\r\n\r\n").await));
-    assert_eq!(
-        peer.receive().await,
-        ServerEvent::Response("* OK Still here".to_owned())
-    );
+    assert_eq!(peer.receive().await, ServerEvent::Response("* OK Still here".to_owned()));
 }
 
 /// The registry has ended the session, so its notices no longer affect the connection.
@@ -67,10 +64,7 @@ async fn connection_outlives_session() {
     assert!(is_ok(&login), "{login:?}");
     tokio::time::sleep(Duration::from_secs(1)).await;
     server.store.notify_sessions(&SessionNotice::Ended("Kicked"));
-    assert_eq!(
-        peer.receive().await,
-        ServerEvent::Response("* BYE Kicked".to_owned())
-    );
+    assert_eq!(peer.receive().await, ServerEvent::Response("* BYE Kicked".to_owned()));
 }
 
 /// The same deadline and line limit apply as after the greeting.
@@ -106,10 +100,7 @@ async fn connection_counts_as_pre_auth_again() {
     assert!(is_ok(&one.command("a", "UNAUTHENTICATE").await));
     assert!(is_ok(&other.command("a", "UNAUTHENTICATE").await));
     let end = other.until("* BYE").await;
-    assert!(
-        tagged(&end).starts_with("* BYE [UNAVAILABLE] Too many connections"),
-        "{end:?}"
-    );
+    assert!(tagged(&end).starts_with("* BYE [UNAVAILABLE] Too many connections"), "{end:?}");
     let login = one.command("b", &format!("LOGIN {USER} {PASSWORD}")).await;
     assert!(is_ok(&login), "{login:?}");
     server.logged_in().await;
@@ -124,32 +115,21 @@ async fn successful_login_does_not_reset_failures() {
     let mut peer = server.greeted().await;
     let wrong = peer.command("a", &format!("LOGIN {USER} wrong")).await;
     assert!(tagged(&wrong).starts_with("a NO"), "{wrong:?}");
-    assert!(is_ok(
-        &peer.command("b", &format!("LOGIN {USER} {PASSWORD}")).await
-    ));
+    assert!(is_ok(&peer.command("b", &format!("LOGIN {USER} {PASSWORD}")).await));
     assert!(is_ok(&peer.command("c", "UNAUTHENTICATE").await));
     peer.send(format!("d LOGIN {USER} wrong\r\n").as_bytes()).await;
     let end = peer.until("* BYE").await;
-    assert!(
-        tagged(&end).starts_with("* BYE [AUTHENTICATIONFAILED]"),
-        "{end:?}"
-    );
+    assert!(tagged(&end).starts_with("* BYE [AUTHENTICATIONFAILED]"), "{end:?}");
 }
 
 /// §8: it must be possible to disable the command.
 #[tokio::test(start_paused = true)]
 async fn unauthenticate_can_be_disabled() {
-    let options = ProxyOptions {
-        unauthenticate: false,
-        ..local_options()
-    };
+    let options = ProxyOptions { unauthenticate: false, ..local_options() };
     let server = Server::new(options, QuotaLimits::default());
     let mut peer = server.logged_in().await;
     let listed = peer.command("a", "CAPABILITY").await;
-    assert!(
-        !listed.iter().any(|line| line.contains("UNAUTHENTICATE")),
-        "{listed:?}"
-    );
+    assert!(!listed.iter().any(|line| line.contains("UNAUTHENTICATE")), "{listed:?}");
     let refused = peer.command("b", "UNAUTHENTICATE").await;
     assert!(tagged(&refused).starts_with("b BAD"), "{refused:?}");
     assert!(is_ok(&peer.command("c", "LIST \"\" *").await), "still logged in");

@@ -4,12 +4,8 @@ use logins::StorageLevel;
 
 use crate::support::{Server, is_ok, tagged};
 
-const LEVELS: [StorageLevel; 4] = [
-    StorageLevel::First,
-    StorageLevel::Queries,
-    StorageLevel::Sharing,
-    StorageLevel::Newest,
-];
+const LEVELS: [StorageLevel; 4] =
+    [StorageLevel::First, StorageLevel::Queries, StorageLevel::Sharing, StorageLevel::Newest];
 
 #[tokio::test(start_paused = true)]
 async fn commands_require_their_storage_level() {
@@ -21,10 +17,7 @@ async fn commands_require_their_storage_level() {
             (StorageLevel::Queries, "SORT (SIZE) UTF-8 ALL"),
             (StorageLevel::Sharing, "MYRIGHTS INBOX"),
             (StorageLevel::Newest, "FILTER SIEVE DELIVERY ALL"),
-            (
-                StorageLevel::Newest,
-                "SETMETADATA INBOX (/shared/imapsieve/script \"main\")",
-            ),
+            (StorageLevel::Newest, "SETMETADATA INBOX (/shared/imapsieve/script \"main\")"),
         ] {
             let reply = peer.command("a", command).await;
             assert_eq!(is_ok(&reply), storage >= needed, "{storage:?}: {reply:?}");
@@ -51,14 +44,8 @@ async fn all_names_are_personal_without_sharing_support() {
     for storage in LEVELS {
         let server = Server::local().with_storage(storage);
         let mut peer = server.logged_in().await;
-        let reply = peer
-            .command("a", "CREATE \"Other Users/ada@example.org/Work\"")
-            .await;
-        assert_eq!(
-            is_ok(&reply),
-            storage < StorageLevel::Sharing,
-            "{storage:?}: {reply:?}"
-        );
+        let reply = peer.command("a", "CREATE \"Other Users/ada@example.org/Work\"").await;
+        assert_eq!(is_ok(&reply), storage < StorageLevel::Sharing, "{storage:?}: {reply:?}");
     }
 }
 

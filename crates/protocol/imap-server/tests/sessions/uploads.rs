@@ -14,8 +14,7 @@ const KIB: usize = 1024;
 /// Starts an APPEND and sends only part of the message.
 async fn begin(server: &Server, bytes: usize, come: usize) -> Peer {
     let mut peer = server.logged_in().await;
-    peer.send(format!("ap APPEND INBOX {{{bytes}}}\r\n").as_bytes())
-        .await;
+    peer.send(format!("ap APPEND INBOX {{{bytes}}}\r\n").as_bytes()).await;
     peer.until("+").await;
     peer.send(&vec![b'x'; come]).await;
     // Wait until the server has consumed it.
@@ -41,9 +40,7 @@ async fn one_account_cannot_fill_the_spool() {
     assert!(is_ok(&append(&mut second, &"x".repeat(100 * KIB)).await));
 
     let mut other = server.greeted().await;
-    assert!(is_ok(
-        &other.command("in", &format!("LOGIN {OTHER} {PASSWORD}")).await
-    ));
+    assert!(is_ok(&other.command("in", &format!("LOGIN {OTHER} {PASSWORD}")).await));
     assert!(is_ok(&append(&mut other, &message).await));
 
     unfinished.send(&vec![b'x'; 80 * KIB]).await;
@@ -55,19 +52,14 @@ async fn one_account_cannot_fill_the_spool() {
 /// A short URL can name a large message (RFC 4469); content over the quota must not be stored.
 #[tokio::test(start_paused = true)]
 async fn catenate_checks_quota_before_storing() {
-    let limits = QuotaLimits {
-        storage_bytes: Some(1000 * KIB as u64),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { storage_bytes: Some(1000 * KIB as u64), ..QuotaLimits::default() };
     let server = Server::new(local_options(), limits);
     let mut peer = server.selected().await;
     assert!(is_ok(&append(&mut peer, &"x".repeat(300 * KIB)).await));
     let before = server.store.blobs();
     let url = "URL \"/INBOX/;UID=1\"";
     let copies = ["a", "b", "c"].map(|text| format!("CATENATE ({url} TEXT {{1+}}\r\n{text})"));
-    let refused = peer
-        .command("c", &format!("APPEND INBOX {}", copies.join(" ")))
-        .await;
+    let refused = peer.command("c", &format!("APPEND INBOX {}", copies.join(" "))).await;
     assert!(tagged(&refused).starts_with("c NO [OVERQUOTA] "), "{refused:?}");
     // The first two may have been stored by then.
     assert!(server.store.blobs() <= before + 2);

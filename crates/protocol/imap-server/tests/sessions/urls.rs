@@ -35,11 +35,7 @@ async fn submission_server_fetches_authorized_urls() {
         for (url, may_read) in urls.iter().zip(may_read) {
             let fetched = peer.command("a002", &format!("URLFETCH {url}")).await;
             assert!(is_ok(&fetched), "{fetched:?}");
-            let text = if may_read {
-                r"{28}\r\nSi vis pacem, para bellum.\r\n"
-            } else {
-                "NIL"
-            };
+            let text = if may_read { r"{28}\r\nSi vis pacem, para bellum.\r\n" } else { "NIL" };
             assert_eq!(fetched[0], format!("* URLFETCH {url} {text}"), "{user}");
         }
     }
@@ -51,26 +47,20 @@ async fn submission_server_fetches_authorized_urls() {
 #[tokio::test(start_paused = true)]
 async fn catenate_accepts_another_users_authorized_url() {
     let server = Server::local();
-    let _ = server
-        .store
-        .add_account("fred@example.org", PASSWORD, QuotaLimits::default());
+    let _ = server.store.add_account("fred@example.org", PASSWORD, QuotaLimits::default());
     let mut owner = server.logged_in().await;
     append(&mut owner, "Subject: x\r\n\r\nSi vis pacem, para bellum.\r\n").await;
     let command = format!("GENURLAUTH \"{RUMP};urlauth=authuser\" INTERNAL");
     let signed = owner.command("a777", &command).await;
     let url = signed[0].strip_prefix("* GENURLAUTH ").expect("a URL");
     let mut peer = server.greeted().await;
-    peer.command("a001", &format!("LOGIN fred@example.org {PASSWORD}"))
-        .await;
+    peer.command("a001", &format!("LOGIN fred@example.org {PASSWORD}")).await;
     let catenate = format!("APPEND INBOX CATENATE (TEXT {{4+}}\r\n\r\n>  URL {url})");
     let appended = peer.command("a002", &catenate).await;
     assert!(is_ok(&appended), "{appended:?}");
     peer.command("a003", "SELECT INBOX").await;
     let fetched = peer.command("a004", "FETCH 1 BODY.PEEK[]").await;
-    assert_eq!(
-        fetched[0],
-        r"* 1 FETCH (BODY[] {32}\r\n\r\n> Si vis pacem, para bellum.\r\n)"
-    );
+    assert_eq!(fetched[0], r"* 1 FETCH (BODY[] {32}\r\n\r\n> Si vis pacem, para bellum.\r\n)");
 }
 
 /// RFC 5092 §3: the user of `imap://demo@example.org/` is the login `demo` if it exists, otherwise that address.

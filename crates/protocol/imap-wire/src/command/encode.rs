@@ -83,11 +83,7 @@ impl Literal {
     pub fn encode(self, out: &mut Vec<u8>) {
         out.extend_from_slice(if self.binary { b"~{".as_slice() } else { b"{" });
         number(out, self.bytes);
-        out.extend_from_slice(if self.synchronising {
-            b"}\r\n".as_slice()
-        } else {
-            b"+}\r\n"
-        });
+        out.extend_from_slice(if self.synchronising { b"}\r\n".as_slice() } else { b"+}\r\n" });
     }
 }
 
@@ -154,10 +150,7 @@ impl CommandBody {
     fn encode_mailbox(&self, out: &mut Vec<u8>, names: NameEncoding) {
         match self {
             Self::Select(select) | Self::Examine(select) => select.encode(out, names),
-            Self::Create {
-                mailbox: name,
-                special_uses,
-            } => {
+            Self::Create { mailbox: name, special_uses } => {
                 mailbox(out, name, names);
                 if !special_uses.is_empty() {
                     out.extend_from_slice(b" (USE ");
@@ -180,9 +173,7 @@ impl CommandBody {
             Self::Status { mailbox: name, items } => {
                 mailbox(out, name, names);
                 out.push(b' ');
-                encode::list(out, items, |out, item| {
-                    out.extend_from_slice(item.name().as_bytes())
-                });
+                encode::list(out, items, |out, item| out.extend_from_slice(item.name().as_bytes()));
             }
             _ => self.encode_acl(out, names),
         }
@@ -190,19 +181,9 @@ impl CommandBody {
 
     /// Encodes the arguments of commands that take a mailbox and an identifier.
     fn encode_acl(&self, out: &mut Vec<u8>, names: NameEncoding) {
-        let (Self::SetAcl {
-            mailbox: name,
-            identifier,
-            ..
-        }
-        | Self::DeleteAcl {
-            mailbox: name,
-            identifier,
-        }
-        | Self::ListRights {
-            mailbox: name,
-            identifier,
-        }) = self
+        let (Self::SetAcl { mailbox: name, identifier, .. }
+        | Self::DeleteAcl { mailbox: name, identifier }
+        | Self::ListRights { mailbox: name, identifier }) = self
         else {
             return;
         };
@@ -242,10 +223,7 @@ impl CommandBody {
                     None => encode::nil(out),
                 }
             }),
-            Self::Authenticate {
-                mechanism,
-                initial_response,
-            } => {
+            Self::Authenticate { mechanism, initial_response } => {
                 out.extend_from_slice(mechanism.as_str().as_bytes());
                 if let Some(response) = initial_response {
                     out.push(b' ');
@@ -376,7 +354,5 @@ fn flags(out: &mut Vec<u8>, flags: &[Flag]) {
 /// Appends the enabled words as a parenthesised list.
 pub(super) fn words(out: &mut Vec<u8>, words: &[(bool, &str)]) {
     let chosen = words.iter().filter(|(on, _)| *on);
-    encode::list(out, chosen, |out, (_, word)| {
-        out.extend_from_slice(word.as_bytes())
-    });
+    encode::list(out, chosen, |out, (_, word)| out.extend_from_slice(word.as_bytes()));
 }

@@ -54,11 +54,7 @@ impl Sort {
         }
         out.push(b' ');
         encode::list(out, &self.criteria, |out, criterion| {
-            out.extend_from_slice(if criterion.reverse {
-                b"REVERSE ".as_slice()
-            } else {
-                b""
-            });
+            out.extend_from_slice(if criterion.reverse { b"REVERSE ".as_slice() } else { b"" });
             out.extend_from_slice(criterion.key.name().as_bytes());
         });
         self.search.encode_criteria(out);

@@ -7,10 +7,7 @@ use crate::types::Capability;
 
 /// Identifies a command, without its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-#[expect(
-    missing_docs,
-    reason = "the variants are the command names; the table holds the rest"
-)]
+#[expect(missing_docs, reason = "the variants are the command names; the table holds the rest")]
 pub enum CommandKind {
     Capability,
     Noop,
@@ -149,11 +146,7 @@ impl CommandSpec {
         if !self.capability.is_none_or(offers) {
             return Err(WireError::NotAvailable);
         }
-        if self.states.permit(state) {
-            Ok(())
-        } else {
-            Err(WireError::WrongState)
-        }
+        if self.states.permit(state) { Ok(()) } else { Err(WireError::WrongState) }
     }
 
     /// Looks up a command by its name as sent, with or without the `UID` prefix.
@@ -179,15 +172,7 @@ impl CommandKind {
 }
 
 const fn row(kind: CommandKind, name: &'static str, states: States, parse: ArgumentParser) -> CommandSpec {
-    CommandSpec {
-        kind,
-        name,
-        states,
-        uid: UidForm::Without,
-        capability: None,
-        long: false,
-        parse,
-    }
+    CommandSpec { kind, name, states, uid: UidForm::Without, capability: None, long: false, parse }
 }
 
 impl CommandSpec {
@@ -196,10 +181,7 @@ impl CommandSpec {
     }
 
     const fn gate(self, capability: Capability) -> Self {
-        Self {
-            capability: Some(capability),
-            ..self
-        }
+        Self { capability: Some(capability), ..self }
     }
 
     const fn long(self) -> Self {
@@ -215,22 +197,12 @@ pub static COMMANDS: &[CommandSpec] = {
         row(K::Capability, "CAPABILITY", Any, parse::session::capability),
         row(K::Noop, "NOOP", Any, parse::session::noop),
         row(K::Logout, "LOGOUT", Any, parse::session::logout),
-        row(
-            K::Unauthenticate,
-            "UNAUTHENTICATE",
-            Authenticated,
-            parse::session::unauthenticate,
-        )
-        .gate(Capability::Unauthenticate),
+        row(K::Unauthenticate, "UNAUTHENTICATE", Authenticated, parse::session::unauthenticate)
+            .gate(Capability::Unauthenticate),
         row(K::Id, "ID", Any, parse::session::id).gate(Capability::Id),
         row(K::Language, "LANGUAGE", Any, parse::session::language).gate(Capability::Language),
         row(K::StartTls, "STARTTLS", NotAuthenticated, parse::auth::starttls),
-        row(
-            K::Authenticate,
-            "AUTHENTICATE",
-            NotAuthenticated,
-            parse::auth::authenticate,
-        ),
+        row(K::Authenticate, "AUTHENTICATE", NotAuthenticated, parse::auth::authenticate),
         row(K::Login, "LOGIN", NotAuthenticated, parse::auth::login).long(),
         // RFC 5161 §3.1 allows ENABLE only in the authenticated state, but clients also send it after SELECT.
         row(K::Enable, "ENABLE", Authenticated, parse::session::enable).gate(Capability::Enable),
@@ -239,56 +211,24 @@ pub static COMMANDS: &[CommandSpec] = {
         row(K::Create, "CREATE", Authenticated, parse::mailbox::create),
         row(K::Delete, "DELETE", Authenticated, parse::mailbox::delete),
         row(K::Rename, "RENAME", Authenticated, parse::mailbox::rename),
-        row(
-            K::Subscribe,
-            "SUBSCRIBE",
-            Authenticated,
-            parse::mailbox::subscribe,
-        ),
-        row(
-            K::Unsubscribe,
-            "UNSUBSCRIBE",
-            Authenticated,
-            parse::mailbox::unsubscribe,
-        ),
+        row(K::Subscribe, "SUBSCRIBE", Authenticated, parse::mailbox::subscribe),
+        row(K::Unsubscribe, "UNSUBSCRIBE", Authenticated, parse::mailbox::unsubscribe),
         row(K::List, "LIST", Authenticated, parse::list::list),
         row(K::Lsub, "LSUB", Authenticated, parse::list::lsub),
         row(K::Xlist, "XLIST", Authenticated, parse::list::xlist).gate(Capability::XList),
-        row(
-            K::Namespace,
-            "NAMESPACE",
-            Authenticated,
-            parse::session::namespace,
-        )
-        .gate(Capability::Namespace),
+        row(K::Namespace, "NAMESPACE", Authenticated, parse::session::namespace).gate(Capability::Namespace),
         row(K::Status, "STATUS", Authenticated, parse::status::status),
         row(K::ESearch, "ESEARCH", Authenticated, parse::multi_search::esearch)
             .gate(Capability::MultiSearch)
             .long(),
-        row(
-            K::GetMetadata,
-            "GETMETADATA",
-            Authenticated,
-            parse::metadata::get_metadata,
-        )
-        .gate(Capability::Metadata),
-        row(
-            K::SetMetadata,
-            "SETMETADATA",
-            Authenticated,
-            parse::metadata::set_metadata,
-        )
-        .gate(Capability::Metadata),
+        row(K::GetMetadata, "GETMETADATA", Authenticated, parse::metadata::get_metadata)
+            .gate(Capability::Metadata),
+        row(K::SetMetadata, "SETMETADATA", Authenticated, parse::metadata::set_metadata)
+            .gate(Capability::Metadata),
         row(K::SetAcl, "SETACL", Authenticated, parse::acl::set_acl).gate(Capability::Acl),
         row(K::DeleteAcl, "DELETEACL", Authenticated, parse::acl::delete_acl).gate(Capability::Acl),
         row(K::GetAcl, "GETACL", Authenticated, parse::acl::get_acl).gate(Capability::Acl),
-        row(
-            K::ListRights,
-            "LISTRIGHTS",
-            Authenticated,
-            parse::acl::list_rights,
-        )
-        .gate(Capability::Acl),
+        row(K::ListRights, "LISTRIGHTS", Authenticated, parse::acl::list_rights).gate(Capability::Acl),
         row(K::MyRights, "MYRIGHTS", Authenticated, parse::acl::my_rights).gate(Capability::Acl),
         row(K::Append, "APPEND", Authenticated, parse::append::without_literal).long(),
         row(K::Idle, "IDLE", Authenticated, parse::session::idle).gate(Capability::Idle),
@@ -301,75 +241,38 @@ pub static COMMANDS: &[CommandSpec] = {
         row(K::UidExpunge, "EXPUNGE", Selected, parse::message::uid_expunge)
             .uid(UidForm::Only)
             .gate(Capability::UidPlus),
-        row(K::Search, "SEARCH", Selected, parse::search::search)
-            .uid(UidForm::Both)
-            .long(),
-        row(K::Sort, "SORT", Selected, parse::sort::sort)
-            .uid(UidForm::Both)
-            .gate(Capability::Sort)
-            .long(),
+        row(K::Search, "SEARCH", Selected, parse::search::search).uid(UidForm::Both).long(),
+        row(K::Sort, "SORT", Selected, parse::sort::sort).uid(UidForm::Both).gate(Capability::Sort).long(),
         row(K::Thread, "THREAD", Selected, parse::sort::thread)
             .uid(UidForm::Both)
             .gate(Capability::ThreadReferences)
             .long(),
-        row(
-            K::Comparator,
-            "COMPARATOR",
-            Authenticated,
-            parse::session::comparator,
-        )
-        .gate(Capability::I18NLevel2),
-        row(
-            K::CancelUpdate,
-            "CANCELUPDATE",
-            Selected,
-            parse::sort::cancel_update,
-        )
-        .gate(Capability::ContextSearch),
+        row(K::Comparator, "COMPARATOR", Authenticated, parse::session::comparator)
+            .gate(Capability::I18NLevel2),
+        row(K::CancelUpdate, "CANCELUPDATE", Selected, parse::sort::cancel_update)
+            .gate(Capability::ContextSearch),
         row(K::Filter, "FILTER", Selected, parse::filter::filter)
             .uid(UidForm::Both)
             .gate(Capability::FilterSieve)
             .long(),
-        row(K::Fetch, "FETCH", Selected, parse::fetch::fetch)
-            .uid(UidForm::Both)
-            .long(),
+        row(K::Fetch, "FETCH", Selected, parse::fetch::fetch).uid(UidForm::Both).long(),
         row(K::Store, "STORE", Selected, parse::message::store).uid(UidForm::Both),
-        row(
-            K::Replace,
-            "REPLACE",
-            Selected,
-            parse::append::replace_without_literal,
-        )
-        .uid(UidForm::Both)
-        .gate(Capability::Replace)
-        .long(),
-        row(K::Copy, "COPY", Selected, parse::message::copy)
+        row(K::Replace, "REPLACE", Selected, parse::append::replace_without_literal)
             .uid(UidForm::Both)
+            .gate(Capability::Replace)
             .long(),
+        row(K::Copy, "COPY", Selected, parse::message::copy).uid(UidForm::Both).long(),
         row(K::Move, "MOVE", Selected, parse::message::move_messages)
             .uid(UidForm::Both)
             .gate(Capability::Move)
             .long(),
         row(K::GetQuota, "GETQUOTA", Authenticated, parse::quota::get_quota).gate(Capability::Quota),
-        row(
-            K::GetQuotaRoot,
-            "GETQUOTAROOT",
-            Authenticated,
-            parse::quota::get_quota_root,
-        )
-        .gate(Capability::Quota),
+        row(K::GetQuotaRoot, "GETQUOTAROOT", Authenticated, parse::quota::get_quota_root)
+            .gate(Capability::Quota),
         row(K::SetQuota, "SETQUOTA", Authenticated, parse::quota::set_quota).gate(Capability::QuotaSet),
-        row(
-            K::GenUrlAuth,
-            "GENURLAUTH",
-            Authenticated,
-            parse::url::gen_url_auth,
-        )
-        .gate(Capability::UrlAuth),
+        row(K::GenUrlAuth, "GENURLAUTH", Authenticated, parse::url::gen_url_auth).gate(Capability::UrlAuth),
         row(K::ResetKey, "RESETKEY", Authenticated, parse::url::reset_key).gate(Capability::UrlAuth),
-        row(K::UrlFetch, "URLFETCH", Authenticated, parse::url::url_fetch)
-            .gate(Capability::UrlAuth)
-            .long(),
+        row(K::UrlFetch, "URLFETCH", Authenticated, parse::url::url_fetch).gate(Capability::UrlAuth).long(),
         row(K::Compress, "COMPRESS", Authenticated, parse::session::compress)
             .gate(Capability::CompressDeflate),
     ]
@@ -410,19 +313,10 @@ mod tests {
             |kind: CommandKind, state, offers: fn(Capability) -> bool| kind.spec().check(state, offers);
         use SessionState::*;
         assert_eq!(check(CommandKind::Login, NotAuthenticated, none), Ok(()));
-        assert_eq!(
-            check(CommandKind::Login, Selected, all),
-            Err(WireError::WrongState)
-        );
-        assert_eq!(
-            check(CommandKind::Fetch, Authenticated, all),
-            Err(WireError::WrongState)
-        );
+        assert_eq!(check(CommandKind::Login, Selected, all), Err(WireError::WrongState));
+        assert_eq!(check(CommandKind::Fetch, Authenticated, all), Err(WireError::WrongState));
         assert_eq!(check(CommandKind::List, Selected, none), Ok(()));
-        assert_eq!(
-            check(CommandKind::Move, Selected, none),
-            Err(WireError::NotAvailable)
-        );
+        assert_eq!(check(CommandKind::Move, Selected, none), Err(WireError::NotAvailable));
         assert_eq!(check(CommandKind::Noop, Logout, all), Err(WireError::WrongState));
     }
 }

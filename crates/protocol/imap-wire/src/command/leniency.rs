@@ -87,9 +87,7 @@ impl Leniencies {
 
     /// Returns the leniencies in the set.
     pub fn iter(self) -> impl Iterator<Item = Leniency> {
-        Leniency::ALL
-            .into_iter()
-            .filter(move |leniency| self.has(*leniency))
+        Leniency::ALL.into_iter().filter(move |leniency| self.has(*leniency))
     }
 
     /// Returns whether the command conformed to the grammar.
@@ -105,14 +103,9 @@ mod tests {
     #[test]
     fn each_leniency_has_a_distinct_bit() {
         for leniency in Leniency::ALL {
-            assert_eq!(
-                Leniencies::default().with(leniency).iter().collect::<Vec<_>>(),
-                [leniency]
-            );
+            assert_eq!(Leniencies::default().with(leniency).iter().collect::<Vec<_>>(), [leniency]);
         }
-        let all = Leniency::ALL
-            .into_iter()
-            .fold(Leniencies::default(), Leniencies::with);
+        let all = Leniency::ALL.into_iter().fold(Leniencies::default(), Leniencies::with);
         assert_eq!(all.iter().count(), Leniency::ALL.len());
     }
 }

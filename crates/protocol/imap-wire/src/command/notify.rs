@@ -146,11 +146,7 @@ impl Notify {
             out.extend_from_slice(b" NONE");
             return;
         };
-        out.extend_from_slice(if *status {
-            b" SET STATUS".as_slice()
-        } else {
-            b" SET"
-        });
+        out.extend_from_slice(if *status { b" SET STATUS".as_slice() } else { b" SET" });
         for group in groups {
             out.extend_from_slice(b" (");
             group.mailboxes.encode(out, names);

@@ -42,10 +42,7 @@ impl fmt::Debug for Framer {
     /// Shows only the buffer's length, since its contents may be a password.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut shown = formatter.debug_struct("Framer");
-        shown
-            .field("state", &self.state)
-            .field("held_bytes", &self.buffer.len())
-            .finish_non_exhaustive()
+        shown.field("state", &self.state).field("held_bytes", &self.buffer.len()).finish_non_exhaustive()
     }
 }
 
@@ -58,16 +55,9 @@ enum State {
     /// In a line that is not a command.
     Line,
     /// At a message that the caller has yet to accept or refuse.
-    Undecided {
-        literal: Literal,
-        within: LiteralWrapper,
-    },
+    Undecided { literal: Literal, within: LiteralWrapper },
     /// In a message or a CATENATE text part.
-    Body {
-        left: u64,
-        within: LiteralWrapper,
-        nul: bool,
-    },
+    Body { left: u64, within: LiteralWrapper, nul: bool },
     /// In the line that follows it.
     AfterBody { within: LiteralWrapper },
     /// At the next CATENATE part, in the buffered line.
@@ -147,11 +137,7 @@ impl Framer {
     /// synchronising.
     pub fn accept_message(&mut self) {
         if let State::Undecided { literal, within } = self.state {
-            self.state = State::Body {
-                left: literal.bytes,
-                within,
-                nul: false,
-            };
+            self.state = State::Body { left: literal.bytes, within, nul: false };
         }
     }
 
@@ -264,11 +250,7 @@ impl Framer {
     /// Handles a complete line in the buffer.
     fn line_complete(&mut self) -> Option<Event<'static>> {
         let line = self.buffer.get(self.line_start..).unwrap_or_default();
-        let header = if self.state == State::Line {
-            None
-        } else {
-            trailing_literal(line)
-        };
+        let header = if self.state == State::Line { None } else { trailing_literal(line) };
         if let Err(error) = check_line(line) {
             return Some(self.reject(error, header));
         }
@@ -310,11 +292,7 @@ impl Framer {
         literal: Literal,
         within: impl FnOnce(usize) -> State,
     ) -> Option<Event<'static>> {
-        let limits = if self.is_id() {
-            self.limits.for_id()
-        } else {
-            self.limits
-        };
+        let limits = if self.is_id() { self.limits.for_id() } else { self.limits };
         let (_, remaining) = self.remaining(limits);
         let left = usize::try_from(literal.bytes).unwrap_or(usize::MAX);
         let too_large = literal.bytes > self.limits.literal_bytes_max || left > remaining;
@@ -339,11 +317,7 @@ impl Framer {
         let left = left - taken;
         let is_part = matches!(self.state, State::PartLiteral { .. });
         if left > 0 {
-            self.state = if is_part {
-                State::PartLiteral { left }
-            } else {
-                State::Literal { left }
-            };
+            self.state = if is_part { State::PartLiteral { left } } else { State::Literal { left } };
             return None;
         }
         self.line_start = self.buffer.len();
@@ -403,9 +377,5 @@ fn check_line(line: &[u8]) -> Result<(), WireError> {
     if text.contains(&0) {
         return Err(WireError::Nul);
     }
-    if text.contains(&b'\r') {
-        Err(WireError::BareCarriageReturn)
-    } else {
-        Ok(())
-    }
+    if text.contains(&b'\r') { Err(WireError::BareCarriageReturn) } else { Ok(()) }
 }

@@ -50,9 +50,9 @@ fn seen(event: Event<'_>) -> Seen {
         Event::Text(literal) => Seen::Text(literal.bytes),
         Event::PartsEnd => Seen::PartsEnd,
         Event::AppendEnd => Seen::AppendEnd,
-        Event::Rejected(Rejection {
-            tag, error, recovery, ..
-        }) => Seen::Rejected(tag.map(|tag| tag.as_str().to_owned()), error, recovery),
+        Event::Rejected(Rejection { tag, error, recovery, .. }) => {
+            Seen::Rejected(tag.map(|tag| tag.as_str().to_owned()), error, recovery)
+        }
     }
 }
 
@@ -92,17 +92,9 @@ fn run<'i>(limits: Limits, messages: Messages, reads: impl IntoIterator<Item = &
 }
 
 fn check(input: &str, expected: &[Seen]) {
+    assert_eq!(run(Limits::after_login(), Messages::Accept, [input.as_bytes()]), expected, "{input:?}");
     assert_eq!(
-        run(Limits::after_login(), Messages::Accept, [input.as_bytes()]),
-        expected,
-        "{input:?}"
-    );
-    assert_eq!(
-        run(
-            Limits::after_login(),
-            Messages::Accept,
-            input.as_bytes().chunks(1)
-        ),
+        run(Limits::after_login(), Messages::Accept, input.as_bytes().chunks(1)),
         expected,
         "{input:?}"
     );
@@ -118,10 +110,7 @@ fn rejected(tag: &str, error: WireError, recovery: Recovery) -> Seen {
 
 #[test]
 fn lines_and_argument_literals() {
-    check(
-        "a NOOP\r\nb NOOP\r\n",
-        &[command("a NOOP\r\n"), command("b NOOP\r\n")],
-    );
+    check("a NOOP\r\nb NOOP\r\n", &[command("a NOOP\r\n"), command("b NOOP\r\n")]);
     check(
         "a LOGIN {2}\r\nme {2+}\r\n\r\n\r\n",
         &[Seen::Continue, command("a LOGIN {2}\r\nme {2+}\r\n\r\n\r\n")],
@@ -134,11 +123,7 @@ fn lines_and_argument_literals() {
 fn non_command_lines() {
     check(
         "a IDLE\r\nDONE\r\nb NOOP\r\n", // Apple Mail since iOS 18 sends them in one packet.
-        &[
-            command("a IDLE\r\n"),
-            Seen::Line("DONE".into()),
-            command("b NOOP\r\n"),
-        ],
+        &[command("a IDLE\r\n"), Seen::Line("DONE".into()), command("b NOOP\r\n")],
     );
     check(
         "a AUTHENTICATE PLAIN\r\nAGEAYg==\r\n",
@@ -146,11 +131,7 @@ fn non_command_lines() {
     );
     check(
         "a AUTHENTICATE PLAIN\r\n{5+}\r\nb NOOP\r\n",
-        &[
-            command("a AUTHENTICATE PLAIN\r\n"),
-            Seen::Line("{5+}".into()),
-            command("b NOOP\r\n"),
-        ],
+        &[command("a AUTHENTICATE PLAIN\r\n"), Seen::Line("{5+}".into()), command("b NOOP\r\n")],
     );
 }
 
@@ -158,10 +139,7 @@ fn non_command_lines() {
 fn bad_sasl_line_is_never_used_as_a_tag() {
     check(
         "a AUTH X\r\nsecret\0\r\n",
-        &[
-            command("a AUTH X\r\n"),
-            rejected("", WireError::Nul, Recovery::Resume),
-        ],
+        &[command("a AUTH X\r\n"), rejected("", WireError::Nul, Recovery::Resume)],
     );
 }
 
@@ -169,28 +147,16 @@ fn bad_sasl_line_is_never_used_as_a_tag() {
 fn nul_and_bare_cr_or_lf_are_rejected() {
     check(
         "a NO\0OP\r\nb NOOP\r\n",
-        &[
-            rejected("a", WireError::Nul, Recovery::Resume),
-            command("b NOOP\r\n"),
-        ],
+        &[rejected("a", WireError::Nul, Recovery::Resume), command("b NOOP\r\n")],
     );
     check(
         "a NOOP\nb NOOP\r\n",
-        &[
-            rejected("a", WireError::BareLineFeed, Recovery::Resume),
-            command("b NOOP\r\n"),
-        ],
+        &[rejected("a", WireError::BareLineFeed, Recovery::Resume), command("b NOOP\r\n")],
     );
-    check(
-        "a \rNOOP\r\n",
-        &[rejected("a", WireError::BareCarriageReturn, Recovery::Resume)],
-    );
+    check("a \rNOOP\r\n", &[rejected("a", WireError::BareCarriageReturn, Recovery::Resume)]);
     check(
         "a X \0 {9+}\r\nb LOGOUT\n\r\nc NOOP\r\n",
-        &[
-            rejected("a", WireError::Nul, Recovery::Resume),
-            command("c NOOP\r\n"),
-        ],
+        &[rejected("a", WireError::Nul, Recovery::Resume), command("c NOOP\r\n")],
     );
 }
 

@@ -20,15 +20,7 @@ pub(crate) fn set_acl<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> 
         _ => (StoreAction::Replace, text.as_str()),
     };
     let rights = rights.to_owned();
-    Ok((
-        rest,
-        CommandBody::SetAcl {
-            mailbox,
-            identifier,
-            action,
-            rights,
-        },
-    ))
+    Ok((rest, CommandBody::SetAcl { mailbox, identifier, action, rights }))
 }
 
 /// `deleteacl = "DELETEACL" SP mailbox SP identifier` (RFC 4314 §7)

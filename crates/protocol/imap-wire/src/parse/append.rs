@@ -47,13 +47,7 @@ pub(crate) fn announced(command: &[u8], options: ParseOptions) -> Result<Announc
     }
     let (rest, mailbox) = mailbox(&context, rest).map_err(explained)?;
     let (rest, message) = next_message(&context, rest).map_err(explained)?;
-    let append = Append {
-        tag,
-        mailbox,
-        replaces,
-        message,
-        leniencies: context.leniencies(),
-    };
+    let append = Append { tag, mailbox, replaces, message, leniencies: context.leniencies() };
     Ok(Announced::Message(append, rest.len()))
 }
 
@@ -176,9 +170,8 @@ fn next_message<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, AppendMess
         (rest, ()) = sp(context, rest)?;
     }
     if rest.starts_with(b"\"") {
-        let (after, value) = expect("a date as in \"17-Jul-2024 02:44:25 -0700\"", rest, |input| {
-            date_time(context, input)
-        })?;
+        let (after, value) =
+            expect("a date as in \"17-Jul-2024 02:44:25 -0700\"", rest, |input| date_time(context, input))?;
         internal_date = Some(value);
         (rest, ()) = sp(context, after)?;
     }
@@ -186,11 +179,7 @@ fn next_message<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, AppendMess
     if data != MessageData::Parts && !rest.is_empty() {
         return Err(expected(rest, "a message as a literal"));
     }
-    let message = AppendMessage {
-        flags,
-        internal_date,
-        data,
-    };
+    let message = AppendMessage { flags, internal_date, data };
     Ok((rest, message))
 }
 
@@ -213,9 +202,5 @@ fn literal_after_utf8<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Lite
     let (rest, ()) = sp(context, input)?;
     let (rest, ()) = exact("(", rest)?;
     let (after, literal) = expect("a message as a literal8", rest, literal_header)?;
-    if literal.binary {
-        Ok((after, literal))
-    } else {
-        Err(fail(rest, WireError::LiteralForbidden))
-    }
+    if literal.binary { Ok((after, literal)) } else { Err(fail(rest, WireError::LiteralForbidden)) }
 }

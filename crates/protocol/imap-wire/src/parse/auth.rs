@@ -35,10 +35,7 @@ pub fn is_done(line: &[u8]) -> bool {
 }
 
 fn decode(base64: &[u8]) -> Result<Secret, WireError> {
-    STANDARD
-        .decode(base64)
-        .map(Secret::new)
-        .map_err(|_| WireError::Base64)
+    STANDARD.decode(base64).map(Secret::new).map_err(|_| WireError::Base64)
 }
 
 /// `"STARTTLS"` (RFC 3501 §9)
@@ -53,13 +50,7 @@ pub(crate) fn login<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> Pa
     let (rest, ()) = sp_before(context, "a password", rest)?;
     let (rest, password) = expect("a password", rest, |input| astring(context, input))?;
     let password = Secret::new(password.into_owned());
-    Ok((
-        rest,
-        CommandBody::Login {
-            user: user.into_owned(),
-            password,
-        },
-    ))
+    Ok((rest, CommandBody::Login { user: user.into_owned(), password }))
 }
 
 /// `authenticate = "AUTHENTICATE" SP auth-type [SP (base64 / "=")]` (RFC 4959 §7)
@@ -67,24 +58,12 @@ pub(crate) fn authenticate<'a>(context: &Context, _: Addressing, input: &'a [u8]
     let (rest, ()) = sp_before(context, "a mechanism", input)?;
     let (rest, mechanism) = typed_atom("a mechanism", rest)?;
     if !matches!(rest, [b' ', byte, ..] if *byte != b' ' && *byte != b'\r') {
-        return Ok((
-            rest,
-            CommandBody::Authenticate {
-                mechanism,
-                initial_response: None,
-            },
-        ));
+        return Ok((rest, CommandBody::Authenticate { mechanism, initial_response: None }));
     }
     let (rest, ()) = sp(context, rest)?;
     let base64 = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=');
     let (after, text) = expect("base64", rest, take_while1(base64))?;
     // RFC 4959 §3: "=" is the empty initial response.
     let response = decode(if text == b"=" { b"" } else { text }).map_err(|error| fail(rest, error))?;
-    Ok((
-        after,
-        CommandBody::Authenticate {
-            mechanism,
-            initial_response: Some(response),
-        },
-    ))
+    Ok((after, CommandBody::Authenticate { mechanism, initial_response: Some(response) }))
 }

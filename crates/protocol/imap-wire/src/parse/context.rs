@@ -24,10 +24,7 @@ pub(crate) struct Failure<'a> {
 
 impl<'a> ParseError<&'a [u8]> for Failure<'a> {
     fn from_error_kind(rest: &'a [u8], _: ErrorKind) -> Self {
-        Self {
-            rest,
-            error: WireError::syntax("other arguments"),
-        }
+        Self { rest, error: WireError::syntax("other arguments") }
     }
 
     /// Of two failed alternatives, the one that consumed more input has the better error.
@@ -36,11 +33,7 @@ impl<'a> ParseError<&'a [u8]> for Failure<'a> {
     }
 
     fn or(self, other: Self) -> Self {
-        if self.rest.len() < other.rest.len() {
-            self
-        } else {
-            other
-        }
+        if self.rest.len() < other.rest.len() { self } else { other }
     }
 }
 
@@ -52,10 +45,7 @@ pub(crate) struct Context {
 
 impl Context {
     pub(crate) fn new(options: ParseOptions) -> Self {
-        Self {
-            options,
-            leniencies: Cell::default(),
-        }
+        Self { options, leniencies: Cell::default() }
     }
 
     pub(crate) fn options(&self) -> ParseOptions {
@@ -87,10 +77,7 @@ pub(crate) fn fail(rest: &[u8], error: WireError) -> nom::Err<Failure<'_>> {
 
 /// Returns a recoverable error that names what was expected; an alternative may still match.
 pub(crate) fn expected<'a>(rest: &'a [u8], expected: &'static str) -> nom::Err<Failure<'a>> {
-    nom::Err::Error(Failure {
-        rest,
-        error: WireError::syntax(expected),
-    })
+    nom::Err::Error(Failure { rest, error: WireError::syntax(expected) })
 }
 
 /// Runs `parser`, and reports `what` as expected if it does not match.
@@ -100,10 +87,7 @@ pub(crate) fn expect<'a, T>(
     parser: impl FnOnce(&'a [u8]) -> Parsed<'a, T>,
 ) -> Parsed<'a, T> {
     parser(input).map_err(|error| match error {
-        nom::Err::Error(Failure {
-            error: WireError::Syntax { .. },
-            ..
-        }) => expected(input, what),
+        nom::Err::Error(Failure { error: WireError::Syntax { .. }, .. }) => expected(input, what),
         other => other,
     })
 }
@@ -117,20 +101,16 @@ pub(crate) struct Explained {
 
 impl From<WireError> for Explained {
     fn from(error: WireError) -> Self {
-        Self {
-            error,
-            found: Found::Omitted,
-        }
+        Self { error, found: Found::Omitted }
     }
 }
 
 /// Converts a nom error into its cause and the offending input.
 pub(crate) fn explained(error: nom::Err<Failure<'_>>) -> Explained {
     match error {
-        nom::Err::Error(Failure { rest, error }) | nom::Err::Failure(Failure { rest, error }) => Explained {
-            error,
-            found: Found::at(rest),
-        },
+        nom::Err::Error(Failure { rest, error }) | nom::Err::Failure(Failure { rest, error }) => {
+            Explained { error, found: Found::at(rest) }
+        }
         nom::Err::Incomplete(_) => WireError::syntax("more input").into(),
     }
 }

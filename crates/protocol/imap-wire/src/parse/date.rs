@@ -84,10 +84,7 @@ fn zone(input: &[u8]) -> Parsed<'_, i16> {
     if minutes > 59 {
         return Err(fail(input, WireError::syntax("a valid time zone")));
     }
-    Ok((
-        rest,
-        sign * (i16::from(small(hours)) * 60 + i16::from(small(minutes))),
-    ))
+    Ok((rest, sign * (i16::from(small(hours)) * 60 + i16::from(small(minutes)))))
 }
 
 fn calendar(
@@ -101,12 +98,7 @@ fn calendar(
 
 fn digits(least: usize, most: usize, input: &[u8]) -> Parsed<'_, u16> {
     let (rest, digits) = take_while_m_n(least, most, |byte: u8| byte.is_ascii_digit())(input)?;
-    Ok((
-        rest,
-        digits
-            .iter()
-            .fold(0, |value, digit| value * 10 + u16::from(digit - b'0')),
-    ))
+    Ok((rest, digits.iter().fold(0, |value, digit| value * 10 + u16::from(digit - b'0'))))
 }
 
 /// Narrows a two-digit number to `u8`.

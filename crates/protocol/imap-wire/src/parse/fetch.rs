@@ -27,14 +27,7 @@ pub(crate) fn fetch<'a>(
     let (rest, set) = message_set_after(context, input)?;
     let (rest, ()) = sp_before(context, "an item such as FLAGS", rest)?;
     let (rest, items) = items(context, rest)?;
-    let mut fetch = Fetch {
-        addressing,
-        set,
-        items,
-        changed_since: None,
-        vanished: false,
-        partial: None,
-    };
+    let mut fetch = Fetch { addressing, set, items, changed_since: None, vanished: false, partial: None };
     if !rest.starts_with(b" (") {
         return Ok((rest, CommandBody::Fetch(fetch)));
     }
@@ -49,10 +42,7 @@ pub(crate) fn fetch<'a>(
     }
     // RFC 7162 §3.2.6: VANISHED is valid only in UID FETCH with CHANGEDSINCE; otherwise the response is BAD.
     if fetch.vanished && (fetch.changed_since.is_none() || addressing == Addressing::Sequence) {
-        return Err(fail(
-            start,
-            WireError::syntax("UID FETCH with CHANGEDSINCE for VANISHED"),
-        ));
+        return Err(fail(start, WireError::syntax("UID FETCH with CHANGEDSINCE for VANISHED")));
     }
     if fetch.partial.is_some() && addressing == Addressing::Sequence {
         return Err(fail(start, WireError::syntax("UID FETCH for PARTIAL")));
@@ -115,11 +105,7 @@ enum InList {
 
 /// The grammar allows a macro only on its own; in a list it is tolerated.
 fn macro_or_att<'a>(context: &Context, input: &'a [u8], in_list: InList) -> Parsed<'a, Vec<FetchItem>> {
-    let macros = [
-        ("ALL", FetchMacro::All),
-        ("FAST", FetchMacro::Fast),
-        ("FULL", FetchMacro::Full),
-    ];
+    let macros = [("ALL", FetchMacro::All), ("FAST", FetchMacro::Fast), ("FULL", FetchMacro::Full)];
     for (name, value) in macros {
         if let Ok((rest, ())) = keyword(name)(input) {
             if in_list == InList::Yes {
@@ -170,14 +156,7 @@ fn fetch_att<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, FetchItem> {
 fn body_section<'a>(context: &Context, input: &'a [u8], peek: bool) -> Parsed<'a, FetchItem> {
     let (rest, section) = section(context, input)?;
     let (rest, partial) = optional_partial(rest)?;
-    Ok((
-        rest,
-        FetchItem::Body {
-            peek,
-            section,
-            partial,
-        },
-    ))
+    Ok((rest, FetchItem::Body { peek, section, partial }))
 }
 
 fn binary(input: &[u8], peek: bool) -> Parsed<'_, FetchItem> {
@@ -197,9 +176,7 @@ fn section_binary(input: &[u8]) -> Parsed<'_, Vec<NonZeroU32>> {
 /// `"PREVIEW" [SP "(" preview-mod *(SP preview-mod) ")"]`, `preview-mod = "LAZY"` (RFC 8970 §6)
 fn preview<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, FetchItem> {
     // A parenthesised list after the last item may instead be the command's modifiers.
-    let is_lazy = input
-        .strip_prefix(b" (")
-        .is_some_and(|rest| keyword("LAZY")(rest).is_ok());
+    let is_lazy = input.strip_prefix(b" (").is_some_and(|rest| keyword("LAZY")(rest).is_ok());
     if !is_lazy {
         return Ok((input, FetchItem::Preview { lazy: false }));
     }

@@ -36,9 +36,8 @@ fn filter_scripts<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, FilterSc
         b"GLOBAL" => script_name(context, rest).map(|(rest, name)| (rest, FilterScripts::Global(name))),
         b"SCRIPT" => {
             let (rest, ()) = sp_before(context, "a script", rest)?;
-            let (rest, script) = expect("a script in quotes or as a literal", rest, |input| {
-                string(context, input)
-            })?;
+            let (rest, script) =
+                expect("a script in quotes or as a literal", rest, |input| string(context, input))?;
             Ok((rest, FilterScripts::Script(script.into_owned())))
         }
         _ => Err(expected(input, SCRIPTS)),

@@ -41,11 +41,8 @@ fn flag<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Option<Flag>> {
         _ => Keyword::new(word).map(Flag::Keyword),
     };
     if known.is_none() {
-        let leniency = if word.eq_ignore_ascii_case(b"\\Recent") {
-            Leniency::RecentFlag
-        } else {
-            Leniency::UnknownFlag
-        };
+        let leniency =
+            if word.eq_ignore_ascii_case(b"\\Recent") { Leniency::RecentFlag } else { Leniency::UnknownFlag };
         context.tolerate(leniency, input)?;
     }
     Ok((rest, known))

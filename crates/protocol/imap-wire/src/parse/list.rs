@@ -35,15 +35,7 @@ pub(crate) fn list<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> Par
     if extended || returns.is_some() {
         patterns.retain(|pattern| !pattern.is_empty());
     }
-    Ok((
-        rest,
-        CommandBody::List(List {
-            selection,
-            reference,
-            patterns,
-            returns,
-        }),
-    ))
+    Ok((rest, CommandBody::List(List { selection, reference, patterns, returns })))
 }
 
 /// `lsub = "LSUB" SP mailbox SP list-mailbox` (RFC 3501 §9)
@@ -114,10 +106,7 @@ fn list_select_opts<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, ListSe
     })?;
     // RFC 5258 §3: RECURSIVEMATCH is not allowed alone or with only REMOTE.
     if selection.recursive_match && !selection.subscribed && !selection.special_use {
-        return Err(fail(
-            input,
-            WireError::syntax("another option beside RECURSIVEMATCH"),
-        ));
+        return Err(fail(input, WireError::syntax("another option beside RECURSIVEMATCH")));
     }
     Ok((rest, selection))
 }

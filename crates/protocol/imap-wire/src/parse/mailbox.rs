@@ -72,13 +72,7 @@ pub(crate) fn create<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> P
         }
         None => (rest, Vec::new()),
     };
-    Ok((
-        rest,
-        CommandBody::Create {
-            mailbox,
-            special_uses,
-        },
-    ))
+    Ok((rest, CommandBody::Create { mailbox, special_uses }))
 }
 
 /// `"USE" SP "(" [use-attr *(SP use-attr)] ")"` (RFC 6154 §6)
@@ -90,9 +84,7 @@ fn use_parameter<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Vec<Speci
 
 /// `use-attr = "\All" / "\Archive" / ... / use-attr-ext` (RFC 6154 §6)
 fn use_attribute(input: &[u8]) -> Parsed<'_, SpecialUse> {
-    let after = input
-        .strip_prefix(b"\\")
-        .ok_or_else(|| expected(input, "a special use such as \\Sent"))?;
+    let after = input.strip_prefix(b"\\").ok_or_else(|| expected(input, "a special use such as \\Sent"))?;
     let (rest, word) = atom(after)?;
     match SpecialUse::named(input.get(..word.len() + 1).unwrap_or_default()) {
         Some(special_use) => Ok((rest, special_use)),

@@ -31,17 +31,7 @@ pub(crate) fn store<'a>(
     let (rest, flags) = store_flags(context, rest)?;
     // If a flag was dropped, the client must learn which flags were stored (RFC 3501 §7.1, PERMANENTFLAGS).
     let silent = silent && !context.leniencies().has(Leniency::UnknownFlag);
-    Ok((
-        rest,
-        CommandBody::Store(Store {
-            addressing,
-            set,
-            unchanged_since,
-            action,
-            silent,
-            flags,
-        }),
-    ))
+    Ok((rest, CommandBody::Store(Store { addressing, set, unchanged_since, action, silent, flags })))
 }
 
 /// `store-modifier =/ "UNCHANGEDSINCE" SP mod-sequence-valzer` (RFC 7162 §7), in its parentheses.
@@ -90,14 +80,7 @@ pub(crate) fn move_messages<'a>(
 fn set_and_mailbox<'a>(context: &Context, addressing: Addressing, input: &'a [u8]) -> Parsed<'a, CopyOrMove> {
     let (rest, set) = message_set_after(context, input)?;
     let (rest, mailbox) = mailbox_after(context, rest)?;
-    Ok((
-        rest,
-        CopyOrMove {
-            addressing,
-            set,
-            mailbox,
-        },
-    ))
+    Ok((rest, CopyOrMove { addressing, set, mailbox }))
 }
 
 /// `uid-expunge = "UID" SP "EXPUNGE" SP sequence-set` (RFC 4315 §4)

@@ -56,9 +56,7 @@ pub(crate) fn set_metadata<'a>(context: &Context, _: Addressing, input: &'a [u8]
 /// Returns whether `command`, the bytes of a command so far, accepts literal8 arguments.
 pub(crate) fn takes_literal8(command: &[u8]) -> bool {
     let context = Context::new(ParseOptions::default());
-    let name = tag(command)
-        .and_then(|(rest, _)| sp(&context, rest))
-        .and_then(|(rest, ())| atom(rest));
+    let name = tag(command).and_then(|(rest, _)| sp(&context, rest)).and_then(|(rest, ())| atom(rest));
     name.is_ok_and(|(_, word)| word.eq_ignore_ascii_case(b"SETMETADATA"))
 }
 

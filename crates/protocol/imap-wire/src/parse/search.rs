@@ -39,13 +39,7 @@ pub(super) fn options_and_program<'a>(
         (rest, ()) = sp_before(context, "a search key such as UNSEEN", after)?;
     }
     let (rest, key) = search_keys(context, rest)?;
-    let search = Search {
-        addressing,
-        returns,
-        update_items,
-        charset,
-        key,
-    };
+    let search = Search { addressing, returns, update_items, charset, key };
     Ok((rest, search))
 }
 
@@ -68,10 +62,7 @@ pub(super) fn stored<T>(
     if std::str::from_utf8(value).is_err() {
         return Err((WireError::syntax("UTF-8"), Found::Omitted));
     }
-    let context = Context::new(ParseOptions {
-        names: NameEncoding::Utf8,
-        ..ParseOptions::default()
-    });
+    let context = Context::new(ParseOptions { names: NameEncoding::Utf8, ..ParseOptions::default() });
     let line = [value, b"\r\n"].concat();
     parse(&context, &line)
         .and_then(|(rest, parsed)| end_of_line(&context, rest).map(|(_, ())| parsed))
@@ -174,13 +165,7 @@ pub(super) fn undeclared_charset(keys: &[u8]) -> Charset {
 pub(super) fn charset_named(label: &[u8]) -> Charset {
     let label: String = label
         .iter()
-        .map(|byte| {
-            if byte.is_ascii_graphic() {
-                char::from(byte.to_ascii_uppercase())
-            } else {
-                '?'
-            }
-        })
+        .map(|byte| if byte.is_ascii_graphic() { char::from(byte.to_ascii_uppercase()) } else { '?' })
         .collect();
     match label.as_str() {
         "US-ASCII" | "ASCII" => Charset::UsAscii,

@@ -28,10 +28,7 @@ impl Depth {
         parenthesis: bool,
         input: &'a [u8],
     ) -> Result<Self, nom::Err<super::context::Failure<'a>>> {
-        let next = Self {
-            keys: self.keys + 1,
-            parentheses: self.parentheses + usize::from(parenthesis),
-        };
+        let next = Self { keys: self.keys + 1, parentheses: self.parentheses + usize::from(parenthesis) };
         if next.keys > SEARCH_DEPTH_MAX || next.parentheses > LIST_DEPTH_MAX {
             return Err(fail(input, WireError::TooDeep));
         }
@@ -256,13 +253,7 @@ fn header<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, SearchKey> {
     let (rest, name) = expect("a header field name", input, |input| astring(context, input))?;
     let (rest, ()) = sp(context, rest)?;
     let (rest, text) = text(context, rest)?;
-    Ok((
-        rest,
-        SearchKey::Header(SearchHeader {
-            name: name.into_owned(),
-            text,
-        }),
-    ))
+    Ok((rest, SearchKey::Header(SearchHeader { name: name.into_owned(), text })))
 }
 
 /// `"UID" SP sequence-set` (RFC 3501 §9)
@@ -277,9 +268,7 @@ fn message_uids(input: &[u8]) -> Parsed<'_, SearchKey> {
 fn object_id(input: &[u8]) -> Parsed<'_, String> {
     let (rest, word) = expect("an object id", input, atom)?;
     let valid = word.len() <= 255
-        && word
-            .iter()
-            .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'));
+        && word.iter().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'));
     if valid {
         Ok((rest, word.iter().copied().map(char::from).collect()))
     } else {

@@ -28,11 +28,7 @@ enum Parameter {
 /// `select-params = SP "(" select-param *(SP select-param) ")"` (RFC 4466 §3)
 fn arguments<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Select> {
     let (mut rest, mailbox) = mailbox_after(context, input)?;
-    let mut select = Select {
-        mailbox,
-        condstore: false,
-        qresync: None,
-    };
+    let mut select = Select { mailbox, condstore: false, qresync: None };
     if rest.starts_with(b" (") {
         let (after, ()) = sp(context, rest)?;
         let (after, parameters) = list1(context, after, |input| parameter(context, input))?;
@@ -64,12 +60,8 @@ fn qresync<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, QResync> {
     let (rest, uid_validity) = nz_number(rest)?;
     let (rest, ()) = sp(context, rest)?;
     let (mut rest, mod_seq) = mod_sequence_value(rest)?;
-    let mut qresync = QResync {
-        uid_validity: UidValidity(uid_validity),
-        mod_seq,
-        known_uids: None,
-        sequence_match: None,
-    };
+    let mut qresync =
+        QResync { uid_validity: UidValidity(uid_validity), mod_seq, known_uids: None, sequence_match: None };
     if matches!(rest, [b' ', byte, ..] if byte.is_ascii_digit() || *byte == b'*') {
         let (after, ()) = sp(context, rest)?;
         let (after, known) = known_set(after)?;
@@ -99,11 +91,7 @@ fn sequence_match<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, (Sequenc
 /// `mod-sequence-value = 1*DIGIT ; Positive unsigned 63-bit integer` (RFC 7162 §7)
 pub(crate) fn mod_sequence_value(input: &[u8]) -> Parsed<'_, ModSeq> {
     let (rest, value) = mod_sequence_valzer(input)?;
-    if value.get() == 0 {
-        Err(expected(input, "a mod-sequence above zero"))
-    } else {
-        Ok((rest, value))
-    }
+    if value.get() == 0 { Err(expected(input, "a mod-sequence above zero")) } else { Ok((rest, value)) }
 }
 
 /// `mod-sequence-valzer = "0" / mod-sequence-value` (RFC 7162 §7)

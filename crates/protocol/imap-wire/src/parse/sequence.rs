@@ -40,11 +40,7 @@ pub(crate) fn sequence_set(input: &[u8]) -> Parsed<'_, SequenceSet> {
 /// `known-uids = sequence-set ; sequence of UIDs, "*" is not allowed` (RFC 7162 §7)
 pub(crate) fn known_set(input: &[u8]) -> Parsed<'_, SequenceSet> {
     let (rest, set) = sequence_set(input)?;
-    if set.closed().is_some() {
-        Ok((rest, set))
-    } else {
-        Err(expected(input, "numbers without *"))
-    }
+    if set.closed().is_some() { Ok((rest, set)) } else { Err(expected(input, "numbers without *")) }
 }
 
 /// `seq-range = seq-number ":" seq-number` (RFC 3501 §9), or one number.

@@ -89,9 +89,7 @@ pub(crate) fn id<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> Parse
 /// Returns whether `command`, the bytes of a command so far, is ID.
 pub(crate) fn is_id(command: &[u8]) -> bool {
     let context = Context::new(ParseOptions::default());
-    let name = tag(command)
-        .and_then(|(rest, _)| sp(&context, rest))
-        .and_then(|(rest, ())| atom(rest));
+    let name = tag(command).and_then(|(rest, _)| sp(&context, rest)).and_then(|(rest, ())| atom(rest));
     name.is_ok_and(|(rest, word)| rest.starts_with(b" ") && word.eq_ignore_ascii_case(b"ID"))
 }
 

@@ -25,11 +25,7 @@ pub(crate) fn sort<'a>(
         return Err(fail(rest, WireError::TooManyElements));
     }
     let (rest, search) = search_criteria(context, addressing, after)?;
-    let search = Search {
-        returns,
-        update_items,
-        ..search
-    };
+    let search = Search { returns, update_items, ..search };
     Ok((rest, CommandBody::Sort(Sort { criteria, search })))
 }
 
@@ -81,13 +77,7 @@ fn search_criteria<'a>(context: &Context, addressing: Addressing, input: &'a [u8
             (rest, charset_named(&label), key)
         }
     };
-    let search = Search {
-        addressing,
-        returns: None,
-        update_items: Vec::new(),
-        charset,
-        key,
-    };
+    let search = Search { addressing, returns: None, update_items: Vec::new(), charset, key };
     Ok((rest, search))
 }
 

@@ -47,11 +47,7 @@ pub(crate) fn stray_spaces<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a,
 /// The final `CRLF`. Spaces before it are tolerated, because Exchange sends them.
 pub(crate) fn end_of_line<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, ()> {
     let (rest, ()) = stray_spaces(context, input)?;
-    if rest == b"\r\n" {
-        Ok((&[], ()))
-    } else {
-        Err(expected(rest, "the end of the line"))
-    }
+    if rest == b"\r\n" { Ok((&[], ())) } else { Err(expected(rest, "the end of the line")) }
 }
 
 /// Matches `word` case-insensitively, unless an atom character follows it.
@@ -73,13 +69,10 @@ pub(crate) fn atom(input: &[u8]) -> Parsed<'_, &[u8]> {
 /// `number = 1*DIGIT`, here of up to 64 bits.
 pub(crate) fn number64(input: &[u8]) -> Parsed<'_, u64> {
     let (rest, digits) = expect("a number", input, take_while1(|byte: u8| byte.is_ascii_digit()))?;
-    let value = digits.iter().try_fold(0_u64, |value, digit| {
-        value.checked_mul(10)?.checked_add(u64::from(digit - b'0'))
-    });
-    Ok((
-        rest,
-        value.ok_or_else(|| fail(input, WireError::syntax("a smaller number")))?,
-    ))
+    let value = digits
+        .iter()
+        .try_fold(0_u64, |value, digit| value.checked_mul(10)?.checked_add(u64::from(digit - b'0')));
+    Ok((rest, value.ok_or_else(|| fail(input, WireError::syntax("a smaller number")))?))
 }
 
 /// `number = 1*DIGIT ; (0 <= n < 4,294,967,296)` (RFC 3501 §9)
@@ -100,20 +93,14 @@ pub(crate) fn nz_number(input: &[u8]) -> Parsed<'_, std::num::NonZeroU32> {
 
 /// `astring = 1*ASTRING-CHAR / string` (RFC 3501 §9)
 pub(crate) fn astring<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Cow<'a, [u8]>> {
-    alt((take_while1(is_astring_char).map(Cow::Borrowed), |input| {
-        string(context, input)
-    }))
-    .parse(input)
+    alt((take_while1(is_astring_char).map(Cow::Borrowed), |input| string(context, input))).parse(input)
 }
 
 /// `list-mailbox = 1*list-char / string`, `list-char = ATOM-CHAR / list-wildcards / resp-specials`
 /// (RFC 3501 §9)
 pub(crate) fn list_mailbox<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, Cow<'a, [u8]>> {
     let list_char = |byte| is_astring_char(byte) || matches!(byte, b'%' | b'*');
-    alt((take_while1(list_char).map(Cow::Borrowed), |input| {
-        string(context, input)
-    }))
-    .parse(input)
+    alt((take_while1(list_char).map(Cow::Borrowed), |input| string(context, input))).parse(input)
 }
 
 /// `nstring = string / nil` (RFC 3501 §9)
@@ -193,11 +180,7 @@ fn literal(input: &[u8]) -> Parsed<'_, &[u8]> {
     }
     let length = usize::try_from(header.bytes).map_err(|_| fail(input, WireError::LiteralTooLarge))?;
     let (rest, value) = take(length)(rest)?;
-    if value.contains(&0) {
-        Err(fail(input, WireError::Nul))
-    } else {
-        Ok((rest, value))
-    }
+    if value.contains(&0) { Err(fail(input, WireError::Nul)) } else { Ok((rest, value)) }
 }
 
 /// The header of a literal or literal8, with its CRLF.
@@ -208,19 +191,12 @@ pub(crate) fn literal_header(input: &[u8]) -> Parsed<'_, Literal> {
     let (rest, _) = tag("{")(rest)?;
     let (rest, digits) = take_while_m_n(1, LITERAL_DIGITS_MAX, |byte: u8| byte.is_ascii_digit())(rest)?;
     // A size beyond 64 bits is only ever refused, so its exact value does not matter.
-    let bytes = digits.iter().fold(0_u64, |value, digit| {
-        value.saturating_mul(10).saturating_add(u64::from(digit - b'0'))
-    });
+    let bytes = digits
+        .iter()
+        .fold(0_u64, |value, digit| value.saturating_mul(10).saturating_add(u64::from(digit - b'0')));
     let (rest, plus) = opt(tag("+")).parse(rest)?;
     let (rest, _) = tag("}\r\n")(rest)?;
-    Ok((
-        rest,
-        Literal {
-            bytes,
-            synchronising: plus.is_none(),
-            binary: binary.is_some(),
-        },
-    ))
+    Ok((rest, Literal { bytes, synchronising: plus.is_none(), binary: binary.is_some() }))
 }
 
 /// `"(" [item *(SP item)] ")"`; stray spaces inside the parentheses are tolerated.
@@ -269,9 +245,7 @@ pub(crate) fn list1<'a, T>(
 /// Matches a punctuation byte or word exactly.
 pub(crate) fn exact<'a>(text: &'static str, input: &'a [u8]) -> Parsed<'a, ()> {
     let matched: IResult<&'a [u8], &'a [u8], ()> = tag(text)(input);
-    matched
-        .map(|(rest, _)| (rest, ()))
-        .map_err(|_| expected(input, describe(text)))
+    matched.map(|(rest, _)| (rest, ())).map_err(|_| expected(input, describe(text)))
 }
 
 /// Spells out punctuation, which is easy to overlook in an error message.

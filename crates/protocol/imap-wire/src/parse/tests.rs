@@ -19,44 +19,21 @@ fn parse(line: &str) -> Result<Command, CommandError> {
 
 fn check(arguments: &str, expected: CommandBody) {
     let parsed = parse(&format!("a1 {arguments}")).map_err(|error| (arguments.to_owned(), error));
-    assert_eq!(
-        parsed.as_ref().map(|command| &command.body),
-        Ok(&expected),
-        "{arguments}"
-    );
-    assert!(
-        parsed.is_ok_and(|command| command.leniencies.is_empty()),
-        "{arguments}"
-    );
+    assert_eq!(parsed.as_ref().map(|command| &command.body), Ok(&expected), "{arguments}");
+    assert!(parsed.is_ok_and(|command| command.leniencies.is_empty()), "{arguments}");
 }
 
 /// Checks that `arguments` parse like `strict` with exactly one leniency, and fail in strict mode.
 fn check_lenient(arguments: &str, leniency: Leniency, strict: &str) {
     let parsed = parse(&format!("a1 {arguments}")).expect(arguments);
-    assert_eq!(
-        parsed.body,
-        parse(&format!("a1 {strict}")).expect(strict).body,
-        "{arguments}"
-    );
-    assert_eq!(
-        parsed.leniencies.iter().collect::<Vec<_>>(),
-        [leniency],
-        "{arguments}"
-    );
-    let options = ParseOptions {
-        strict: true,
-        ..ParseOptions::default()
-    };
-    assert!(
-        command(format!("a1 {arguments}\r\n").as_bytes(), options).is_err(),
-        "{arguments}"
-    );
+    assert_eq!(parsed.body, parse(&format!("a1 {strict}")).expect(strict).body, "{arguments}");
+    assert_eq!(parsed.leniencies.iter().collect::<Vec<_>>(), [leniency], "{arguments}");
+    let options = ParseOptions { strict: true, ..ParseOptions::default() };
+    assert!(command(format!("a1 {arguments}\r\n").as_bytes(), options).is_err(), "{arguments}");
 }
 
 fn check_error(arguments: &str, expected: WireError) {
-    let error = parse(&format!("a1 {arguments}"))
-        .map(|command| command.body)
-        .map_err(|error| error.error);
+    let error = parse(&format!("a1 {arguments}")).map(|command| command.body).map_err(|error| error.error);
     assert_eq!(error, Err(expected), "{arguments}");
 }
 

@@ -26,10 +26,7 @@ pub(crate) fn gen_url_auth<'a>(context: &Context, _: Addressing, input: &'a [u8]
 
 /// `resetkey = "RESETKEY" [SP mailbox *(SP mechanism)]` (RFC 4467 §9)
 pub(crate) fn reset_key<'a>(context: &Context, _: Addressing, input: &'a [u8]) -> Parsed<'a, CommandBody> {
-    let mut reset = ResetKey {
-        mailbox: None,
-        mechanisms: Vec::new(),
-    };
+    let mut reset = ResetKey { mailbox: None, mechanisms: Vec::new() };
     if is_end(input) {
         return Ok((input, CommandBody::ResetKey(reset)));
     }
@@ -48,11 +45,7 @@ pub(crate) fn url_fetch<'a>(context: &Context, _: Addressing, input: &'a [u8]) -
         Some(b'(') => extended(context, input),
         _ => {
             let (rest, url) = url(context, input)?;
-            let fetched = FetchedUrl {
-                url,
-                structure: false,
-                content: None,
-            };
+            let fetched = FetchedUrl { url, structure: false, content: None };
             Ok((rest, fetched))
         }
     })?;
@@ -64,11 +57,7 @@ pub(crate) fn url_fetch<'a>(context: &Context, _: Addressing, input: &'a [u8]) -
 fn extended<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a, FetchedUrl> {
     let (rest, ()) = exact("(", input)?;
     let (mut rest, url) = url(context, rest)?;
-    let mut fetched = FetchedUrl {
-        url,
-        structure: false,
-        content: None,
-    };
+    let mut fetched = FetchedUrl { url, structure: false, content: None };
     while !rest.starts_with(b")") {
         let (item, ()) = sp_before(context, ITEM, rest)?;
         if let Ok((after, ())) = keyword("BODYPARTSTRUCTURE")(item)

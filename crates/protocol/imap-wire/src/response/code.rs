@@ -188,8 +188,7 @@ impl ResponseCode<'_> {
             Self::MailboxId(id) => {
                 out.extend_from_slice(b" (");
                 out.extend(
-                    id.bytes()
-                        .filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')),
+                    id.bytes().filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')),
                 );
                 out.push(b')');
             }

@@ -214,9 +214,6 @@ fn origin_and_space(out: &mut Vec<u8>, origin: Option<u64>) {
 /// `"(" objectid ")"` (RFC 8474 §7); invalid characters are dropped.
 fn object_id(out: &mut Vec<u8>, id: &str) {
     out.push(b'(');
-    out.extend(
-        id.bytes()
-            .filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')),
-    );
+    out.extend(id.bytes().filter(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')));
     out.push(b')');
 }

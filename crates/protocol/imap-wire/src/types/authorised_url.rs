@@ -61,9 +61,8 @@ impl AuthorisedUrl {
         let url = std::str::from_utf8(url).ok().filter(|url| url.is_ascii());
         let url = url.ok_or(AuthorisedUrlError::Malformed)?;
         let after_scheme = split(url, "imap://").filter(|(before, _)| before.is_empty());
-        let (server, path) = after_scheme
-            .and_then(|(_, rest)| rest.split_once('/'))
-            .ok_or(AuthorisedUrlError::Malformed)?;
+        let (server, path) =
+            after_scheme.and_then(|(_, rest)| rest.split_once('/')).ok_or(AuthorisedUrlError::Malformed)?;
         let (owner, host) = owner(server)?;
         let (message, authorisation) = split(path, ";urlauth=").ok_or(AuthorisedUrlError::NoAccess)?;
         let (access, token) = match authorisation.split_once(':') {
@@ -130,9 +129,7 @@ fn owner(server: &str) -> Result<(String, String), AuthorisedUrlError> {
 
 /// `enc-user`: UTF-8, percent-encoded (RFC 5092 §11).
 fn user(text: &str) -> Option<String> {
-    String::from_utf8(decoded(text)?)
-        .ok()
-        .filter(|name| !name.is_empty())
+    String::from_utf8(decoded(text)?).ok().filter(|name| !name.is_empty())
 }
 
 /// `iurlauth-verifier = ":" uauth-mechanism ":" enc-urlauth` (RFC 5092 §11), from after its first colon.
@@ -141,11 +138,7 @@ fn token_of(text: &str) -> Option<Vec<u8>> {
     if !mechanism.eq_ignore_ascii_case(INTERNAL) || digits.len() < TOKEN_DIGITS_MIN {
         return None;
     }
-    let value = |digit: u8| {
-        char::from(digit)
-            .to_digit(16)
-            .and_then(|value| u8::try_from(value).ok())
-    };
+    let value = |digit: u8| char::from(digit).to_digit(16).and_then(|value| u8::try_from(value).ok());
     let bytes = digits.as_bytes().chunks(2).map(|pair| match pair {
         [high, low] => Some((value(*high)? << 4) | value(*low)?),
         _ => None,
@@ -175,9 +168,7 @@ fn zone_minutes(text: &str) -> Option<i16> {
     }
     let (sign, offset) = text.split_at_checked(1)?;
     let [hours, minutes] = numbers(offset, ':', [2, 2])?;
-    let minutes = i16::try_from(hours * 60 + minutes)
-        .ok()
-        .filter(|_| minutes < 60)?;
+    let minutes = i16::try_from(hours * 60 + minutes).ok().filter(|_| minutes < 60)?;
     Some(if sign == "-" { -minutes } else { minutes })
 }
 
@@ -219,10 +210,7 @@ mod tests {
                 mailbox: Some(MailboxName::inbox()),
                 uid_validity: None,
                 uid: Uid(nz(20)),
-                section: Section {
-                    part: vec![nz(1), nz(2)],
-                    text: None,
-                },
+                section: Section { part: vec![nz(1), nz(2)], text: None },
                 partial: None,
             },
             expires: None,
@@ -238,21 +226,15 @@ mod tests {
             ..expected
         };
         assert_eq!(parse(&format!("{rump}:internal:{TOKEN}")), Ok(signed.clone()));
-        assert_eq!(
-            parse(&format!("{rump}:INTERNAL:{}", TOKEN.to_uppercase())),
-            Ok(signed)
-        );
+        assert_eq!(parse(&format!("{rump}:INTERNAL:{}", TOKEN.to_uppercase())), Ok(signed));
     }
 
     /// RFC 5092 §3.2, RFC 3339 §5.8
     #[test]
     fn owner_expiry_and_access() {
         let url = |user: &str, suffix: &str| parse(&format!("IMAP://{user}@h:143/a%2Fb/;UID=1{suffix}"));
-        let parsed = url(
-            "j%C3%B6%40x;AUTH=*",
-            ";EXPIRE=1996-12-19T16:39:57.5-08:00;URLAUTH=user+a%2Bb",
-        )
-        .expect("a URL with everything");
+        let parsed = url("j%C3%B6%40x;AUTH=*", ";EXPIRE=1996-12-19T16:39:57.5-08:00;URLAUTH=user+a%2Bb")
+            .expect("a URL with everything");
         assert_eq!(parsed.owner, "j\u{f6}@x");
         assert_eq!(parsed.host, "h");
         assert_eq!(parsed.access, UrlAccess::User("a+b".to_owned()));
@@ -288,54 +270,21 @@ mod tests {
             ("", AuthorisedUrlError::Malformed),
             ("/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::Malformed),
             ("imap://joe@example.com", AuthorisedUrlError::Malformed),
-            (
-                "http://joe@example.com/INBOX/;uid=1;urlauth=anonymous",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@/INBOX/;uid=1;urlauth=anonymous",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@:143/INBOX/;uid=1;urlauth=anonymous",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@example.com/INBOX;urlauth=anonymous",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@example.com/INBOX/;uid=1;urlauth=",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@example.com/INBOX/;uid=1;urlauth=user+",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@example.com/INBOX/;uid=1;urlauth=frob+x",
-                AuthorisedUrlError::Malformed,
-            ),
-            (
-                "imap://joe@example.com/INBOX/;uid=1;urlauth=anonymous:internal",
-                AuthorisedUrlError::Malformed,
-            ),
+            ("http://joe@example.com/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::Malformed),
+            ("imap://joe@/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::Malformed),
+            ("imap://joe@:143/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::Malformed),
+            ("imap://joe@example.com/INBOX;urlauth=anonymous", AuthorisedUrlError::Malformed),
+            ("imap://joe@example.com/INBOX/;uid=1;urlauth=", AuthorisedUrlError::Malformed),
+            ("imap://joe@example.com/INBOX/;uid=1;urlauth=user+", AuthorisedUrlError::Malformed),
+            ("imap://joe@example.com/INBOX/;uid=1;urlauth=frob+x", AuthorisedUrlError::Malformed),
+            ("imap://joe@example.com/INBOX/;uid=1;urlauth=anonymous:internal", AuthorisedUrlError::Malformed),
             (
                 "imap://joe@example.com/INBOX/;uid=1;urlauth=anonymous:internal:abcd",
                 AuthorisedUrlError::Malformed,
             ),
-            (
-                "imap://example.com/INBOX/;uid=1;urlauth=anonymous",
-                AuthorisedUrlError::NoOwner,
-            ),
-            (
-                "imap://;AUTH=*@example.com/INBOX/;uid=1;urlauth=anonymous",
-                AuthorisedUrlError::NoOwner,
-            ),
-            (
-                "imap://joe@example.com/INBOX/;uid=1",
-                AuthorisedUrlError::NoAccess,
-            ),
+            ("imap://example.com/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::NoOwner),
+            ("imap://;AUTH=*@example.com/INBOX/;uid=1;urlauth=anonymous", AuthorisedUrlError::NoOwner),
+            ("imap://joe@example.com/INBOX/;uid=1", AuthorisedUrlError::NoAccess),
         ] {
             assert_eq!(parse(url), Err(fault), "{url}");
         }
@@ -345,13 +294,7 @@ mod tests {
         };
         assert_eq!(signed("internal", TOKEN), Ok(()));
         assert_eq!(signed("frob", TOKEN), Err(AuthorisedUrlError::Malformed));
-        assert_eq!(
-            signed("internal", &format!("{TOKEN}0")),
-            Err(AuthorisedUrlError::Malformed)
-        );
-        assert_eq!(
-            signed("internal", &TOKEN.replace('9', "g")),
-            Err(AuthorisedUrlError::Malformed)
-        );
+        assert_eq!(signed("internal", &format!("{TOKEN}0")), Err(AuthorisedUrlError::Malformed));
+        assert_eq!(signed("internal", &TOKEN.replace('9', "g")), Err(AuthorisedUrlError::Malformed));
     }
 }

@@ -20,20 +20,15 @@ pub struct DateTime {
     zone_minutes: i16,
 }
 
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
+const MONTHS: [&str; 12] =
+    ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const SECONDS_PER_DAY: i64 = 86_400;
 const EPOCH: civil::Date = civil::date(1970, 1, 1);
 
 impl Date {
     /// Returns the date, or `None` if it does not exist or the year has more than four digits.
     pub fn new(year: u16, month: u8, day: u8) -> Option<Self> {
-        let date = civil::Date::new(
-            year.try_into().ok()?,
-            month.try_into().ok()?,
-            day.try_into().ok()?,
-        );
+        let date = civil::Date::new(year.try_into().ok()?, month.try_into().ok()?, day.try_into().ok()?);
         date.ok().map(Self)
     }
 
@@ -73,11 +68,7 @@ impl DateTime {
     pub fn new(date: Date, hour: u8, minute: u8, second: u8, zone_minutes: i16) -> Option<Self> {
         let valid = hour <= 23 && minute <= 59 && second <= 60 && zone_minutes.unsigned_abs() < 24 * 60;
         let second_of_day = u32::from(hour) * 3600 + u32::from(minute) * 60 + u32::from(second.min(59));
-        valid.then_some(Self {
-            date,
-            second_of_day,
-            zone_minutes,
-        })
+        valid.then_some(Self { date, second_of_day, zone_minutes })
     }
 
     /// Returns the time as seconds since 1970-01-01T00:00:00Z.
@@ -94,11 +85,7 @@ impl DateTime {
         let local = seconds.checked_add(i64::from(zone_minutes) * 60)?;
         let date = Date::from_days_since_epoch(local.div_euclid(SECONDS_PER_DAY))?;
         let second_of_day = u32::try_from(local.rem_euclid(SECONDS_PER_DAY)).ok()?;
-        Some(Self {
-            date,
-            second_of_day,
-            zone_minutes,
-        })
+        Some(Self { date, second_of_day, zone_minutes })
     }
 
     /// Returns the date in the time's own zone.
@@ -133,9 +120,7 @@ impl DateTime {
 
 /// Returns the 1-based month for a three-letter name, ignoring case.
 pub(crate) fn month_of(name: &[u8]) -> Option<u8> {
-    let index = MONTHS
-        .iter()
-        .position(|month| name.eq_ignore_ascii_case(month.as_bytes()))?;
+    let index = MONTHS.iter().position(|month| name.eq_ignore_ascii_case(month.as_bytes()))?;
     u8::try_from(index + 1).ok()
 }
 
@@ -177,10 +162,7 @@ mod tests {
 
     #[test]
     fn years_range_from_0_to_9999() {
-        for (date, days) in [
-            (Date::new(0, 1, 1), -719_528),
-            (Date::new(9999, 12, 31), 2_932_896),
-        ] {
+        for (date, days) in [(Date::new(0, 1, 1), -719_528), (Date::new(9999, 12, 31), 2_932_896)] {
             assert_eq!(date.map(Date::days_since_epoch), Some(days));
             assert_eq!(Date::from_days_since_epoch(days), date);
         }
@@ -193,9 +175,7 @@ mod tests {
     #[test]
     fn days_below_ten_are_padded_with_a_space() {
         let mut out = Vec::new();
-        DateTime::from_unix_seconds(0, 330)
-            .expect("time")
-            .encode(&mut out);
+        DateTime::from_unix_seconds(0, 330).expect("time").encode(&mut out);
         assert_eq!(out, b"\" 1-Jan-1970 05:30:00 +0530\"");
     }
 

@@ -147,10 +147,7 @@ impl FlagRef<'_> {
             Self::Recent => out.extend_from_slice(b"\\Recent"),
             Self::NewKeywords => out.extend_from_slice(b"\\*"),
             Self::Keyword(name) => {
-                out.extend(
-                    name.bytes()
-                        .map(|byte| if is_atom_char(byte) { byte } else { b'_' }),
-                );
+                out.extend(name.bytes().map(|byte| if is_atom_char(byte) { byte } else { b'_' }));
             }
         }
     }

@@ -59,28 +59,14 @@ mod tests {
             assert!(LanguageRange::new(valid.as_bytes()).is_some(), "{valid}");
         }
         let long = "a-".repeat(60) + "a";
-        for invalid in [
-            "",
-            "de-",
-            "-de",
-            "de_DE",
-            "deutsches",
-            "1",
-            "d*",
-            "é",
-            long.as_str(),
-        ] {
+        for invalid in ["", "de-", "-de", "de_DE", "deutsches", "1", "d*", "é", long.as_str()] {
             assert!(LanguageRange::new(invalid.as_bytes()).is_none(), "{invalid}");
         }
     }
 
     #[test]
     fn lookup_falls_back_to_shorter_tags() {
-        let matches = |range: &str, tag| {
-            LanguageRange::new(range.as_bytes())
-                .expect("a range")
-                .matches(tag)
-        };
+        let matches = |range: &str, tag| LanguageRange::new(range.as_bytes()).expect("a range").matches(tag);
         assert!(matches("de", "de") && matches("DE-at-1996", "de") && matches("i-DEFAULT", "i-default"));
         assert!(!matches("d", "de") && !matches("den", "de") && !matches("*-CH", "de"));
     }

@@ -54,9 +54,7 @@ impl SpecialUse {
 
     /// Looks up a special use by its attribute name, ignoring case.
     pub fn named(name: &[u8]) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|special| name.eq_ignore_ascii_case(special.name().as_bytes()))
+        Self::ALL.into_iter().find(|special| name.eq_ignore_ascii_case(special.name().as_bytes()))
     }
 }
 

@@ -90,10 +90,7 @@ impl MailboxName {
 
     /// Returns `INBOX`.
     pub fn inbox() -> Self {
-        Self {
-            text: "INBOX".to_owned(),
-            given: None,
-        }
+        Self { text: "INBOX".to_owned(), given: None }
     }
 
     /// Returns whether this is INBOX itself, not a child of it.
@@ -205,12 +202,7 @@ mod tests {
 
     #[test]
     fn original_spelling_is_kept() {
-        for (text, given) in [
-            ("inbox", "inbox"),
-            ("Inbox/x/", "Inbox/x"),
-            ("INBOX", "INBOX"),
-            ("a/", "a"),
-        ] {
+        for (text, given) in [("inbox", "inbox"), ("Inbox/x/", "Inbox/x"), ("INBOX", "INBOX"), ("a/", "a")] {
             let name = MailboxName::new(text).expect("name");
             assert_eq!(name.as_given(), given, "{text}");
             assert_eq!(Ok(&name), MailboxName::new(name.as_str()).as_ref(), "{text}");

@@ -64,9 +64,7 @@ pub struct FilterName(Atom);
 impl FilterName {
     /// Parses a filter name. Returns `None` if `bytes` violate the grammar.
     pub fn new(bytes: &[u8]) -> Option<Self> {
-        Atom::new(bytes)
-            .filter(|name| !name.as_str().contains('/'))
-            .map(Self)
+        Atom::new(bytes).filter(|name| !name.as_str().contains('/')).map(Self)
     }
 
     /// Returns the name as text, in the case that the client used.
@@ -254,11 +252,7 @@ pub enum ResultEnd {
 impl PartialRange {
     /// Returns the inclusive range between two positions, given in either order.
     pub fn new(end: ResultEnd, one: NonZeroU32, other: NonZeroU32) -> Self {
-        Self {
-            end,
-            nearest: one.min(other),
-            farthest: one.max(other),
-        }
+        Self { end, nearest: one.min(other), farthest: one.max(other) }
     }
 
     /// Resolves the range against `count` results, as 1-based positions from the start. Returns `None` if it selects

@@ -76,9 +76,7 @@ impl SequenceSet {
 
     /// Returns the ranges of a set without `*`, ascending and disjoint, or `None` if it has a `*`.
     pub fn closed(&self) -> Option<impl Iterator<Item = RangeInclusive<u32>> + '_> {
-        self.open
-            .is_none()
-            .then(|| self.ranges.iter().map(|(first, last)| *first..=*last))
+        self.open.is_none().then(|| self.ranges.iter().map(|(first, last)| *first..=*last))
     }
 
     /// Returns the largest explicit number in the set, to be checked against EXISTS. `n:*` does not count: it is valid

@@ -65,8 +65,6 @@ impl StatusItem {
 
     /// Looks up an item by name, ignoring case.
     pub fn named(name: &[u8]) -> Option<Self> {
-        Self::ALL
-            .into_iter()
-            .find(|item| name.eq_ignore_ascii_case(item.name().as_bytes()))
+        Self::ALL.into_iter().find(|item| name.eq_ignore_ascii_case(item.name().as_bytes()))
     }
 }

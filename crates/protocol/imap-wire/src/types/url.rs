@@ -32,10 +32,7 @@ impl MessageUrl {
                 let (mailbox, message) = split(path, "/;uid=")?;
                 (Some(mailbox), message)
             }
-            None => (
-                None,
-                split(url, ";uid=").filter(|(before, _)| before.is_empty())?.1,
-            ),
+            None => (None, split(url, ";uid=").filter(|(before, _)| before.is_empty())?.1),
         };
         let (message, partial) = optional(message, "/;partial=");
         let (uid, section) = optional(message, "/;section=");
@@ -145,42 +142,19 @@ mod tests {
     /// RFC 4469 appendix A, RFC 5092 §9
     #[test]
     fn account_relative_urls() {
-        let section = |part: &[u32], text| Section {
-            part: part.iter().copied().map(nz).collect(),
-            text,
-        };
+        let section = |part: &[u32], text| Section { part: part.iter().copied().map(nz).collect(), text };
         let header = || section(&[], Some(SectionText::Header));
-        check(
-            "/Drafts;UIDVALIDITY=385759045/;UID=20/;section=HEADER",
-            Some("Drafts"),
-            header(),
-            None,
-        );
+        check("/Drafts;UIDVALIDITY=385759045/;UID=20/;section=HEADER", Some("Drafts"), header(), None);
         check(
             "/Drafts;UIDVALIDITY=385759045/;UID=20/;Section=1.MIME",
             Some("Drafts"),
             section(&[1], Some(SectionText::Mime)),
             None,
         );
-        check(
-            "/a/b%20%C3%A9/;uid=20",
-            Some("a/b \u{e9}"),
-            section(&[], None),
-            None,
-        );
+        check("/a/b%20%C3%A9/;uid=20", Some("a/b \u{e9}"), section(&[], None), None);
         check(";UID=20/;SECTION=1.2", None, section(&[1, 2], None), None);
-        check(
-            "/INBOX/;UID=20/;SECTION=HEADER/;PARTIAL=0.1024",
-            Some("INBOX"),
-            header(),
-            Some((0, 1024)),
-        );
-        check(
-            "/INBOX/;UID=20/;PARTIAL=7",
-            Some("INBOX"),
-            section(&[], None),
-            Some((7, u64::MAX)),
-        );
+        check("/INBOX/;UID=20/;SECTION=HEADER/;PARTIAL=0.1024", Some("INBOX"), header(), Some((0, 1024)));
+        check("/INBOX/;UID=20/;PARTIAL=7", Some("INBOX"), section(&[], None), Some((7, u64::MAX)));
     }
 
     #[test]

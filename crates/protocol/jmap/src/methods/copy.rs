@@ -55,20 +55,15 @@ pub(super) async fn emails(call: &mut Call<'_>, arguments: Arguments) -> MethodR
     let (source, request): (_, EmailCopy) = parse(call, arguments).await?;
     check_count(request.create.len())?;
     let original = |record: &Object| ids::parse_email(call.id(record.get("id")?.as_str()?));
-    let originals = request
-        .create
-        .iter()
-        .filter_map(|(name, record)| Some((name.clone(), original(record)?)));
+    let originals =
+        request.create.iter().filter_map(|(name, record)| Some((name.clone(), original(record)?)));
     let originals: BTreeMap<_, _> = originals.into_iter().collect();
     let found = source.snapshot(mailstore::emails::Selection {
         emails: originals.values().copied().collect(),
         ..Default::default()
     });
     let found = found.await?;
-    if request
-        .if_from_in_state
-        .is_some_and(|state| state != ids::state(found.states.email))
-    {
+    if request.if_from_in_state.is_some_and(|state| state != ids::state(found.states.email)) {
         return Err(MethodError::bare("stateMismatch"));
     }
     let found: BTreeMap<_, _> = found.emails.iter().map(|email| (email.id, email)).collect();
@@ -80,18 +75,13 @@ pub(super) async fn emails(call: &mut Call<'_>, arguments: Arguments) -> MethodR
     let mut response = Box::pin(email::copy(call, source, request.if_in_state, records)).await?;
     response["fromAccountId"] = source.account_id().into();
     if request.on_success_destroy_original {
-        let copied = originals
-            .iter()
-            .filter(|(name, _)| response["created"].get(name).is_some());
+        let copied = originals.iter().filter(|(name, _)| response["created"].get(name).is_some());
         let destroy: BTreeSet<_> = copied.map(|(_, id)| ids::email(*id)).collect();
         let arguments = json!({ "accountId": source.account_id(), "ifInState": request.destroy_from_if_in_state, "destroy": destroy });
         let target = std::mem::replace(&mut call.user, source);
         let has_changed = std::mem::take(&mut call.may_have_changed);
-        let destroyed = Box::pin(email::set(
-            call,
-            serde_json::from_value(arguments).unwrap_or_default(),
-        ))
-        .await;
+        let destroyed =
+            Box::pin(email::set(call, serde_json::from_value(arguments).unwrap_or_default())).await;
         call.implicit_response = Some(match destroyed {
             Ok(mut destroyed) => {
                 destroyed["accountId"] = source.account_id().into();

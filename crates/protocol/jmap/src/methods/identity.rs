@@ -25,16 +25,8 @@ use crate::login::User;
 
 /// The annotation's member whose `email` is the login address at the last change. After a rename, the new address starts with that one's name and signature.
 const LOGIN_KEY: &str = "login";
-const PROPERTIES: [&str; 8] = [
-    "id",
-    "name",
-    "email",
-    "replyTo",
-    "bcc",
-    "textSignature",
-    "htmlSignature",
-    "mayDelete",
-];
+const PROPERTIES: [&str; 8] =
+    ["id", "name", "email", "replyTo", "bcc", "textSignature", "htmlSignature", "mayDelete"];
 const SETTABLE: [&str; 5] = ["name", "replyTo", "bcc", "textSignature", "htmlSignature"];
 /// Up to this number of identities, a state lists them, so that their changes can be computed without a log.
 const LISTED_MAX: usize = 64;
@@ -79,19 +71,12 @@ impl Identities {
         }
         let value = user.annotation(ENTRY).await?;
         // IMAP can write it too, so an invalid one counts as absent.
-        let parsed = value
-            .as_ref()
-            .and_then(|value| serde_json::from_slice(value).ok());
+        let parsed = value.as_ref().and_then(|value| serde_json::from_slice(value).ok());
         let mut stored: BTreeMap<String, Identity> = parsed.unwrap_or_default();
         if guard.modseq.is_none() {
-            guard
-                .conditions
-                .extend(EntryName::parse(ENTRY).map(|entry| Condition::Annotation(entry, value)));
+            guard.conditions.extend(EntryName::parse(ENTRY).map(|entry| Condition::Annotation(entry, value)));
         }
-        let login = profile
-            .addresses
-            .first()
-            .map(|address| address.as_str().to_owned());
+        let login = profile.addresses.first().map(|address| address.as_str().to_owned());
         if let Some(login) = &login
             && let Some(inherited) = of_former_login(&stored, profile, login).cloned()
         {
@@ -119,74 +104,40 @@ impl Identities {
             let id = own_id(address.as_str());
             // The notice of a rename may still be on its way, while another account has the address.
             if all.iter().all(|known| id_of(known) != id) {
-                all.push(object(
-                    &id,
-                    &of_membership(address.as_str(), stored.get(&id), personal),
-                ));
+                all.push(object(&id, &of_membership(address.as_str(), stored.get(&id), personal)));
             }
         }
         let added = stored
             .iter()
             .filter(|(id, identity)| identity.may_delete && all.iter().all(|own| id_of(own) != *id));
-        all.extend(
-            added
-                .map(|(id, identity)| object(id, identity))
-                .collect::<Vec<_>>(),
-        );
-        Ok(Self {
-            stored,
-            all,
-            login,
-            guard,
-        })
+        all.extend(added.map(|(id, identity)| object(id, identity)).collect::<Vec<_>>());
+        Ok(Self { stored, all, login, guard })
     }
 
     fn find(&self, id: &str) -> Result<&Value, SetError> {
-        self.all
-            .iter()
-            .find(|identity| id_of(identity) == id)
-            .ok_or_else(SetError::not_found)
+        self.all.iter().find(|identity| id_of(identity) == id).ok_or_else(SetError::not_found)
     }
 
     fn hashes(&self) -> BTreeMap<String, String> {
-        self.all
-            .iter()
-            .map(|identity| (id_of(identity).to_owned(), ids::digest(identity)))
-            .collect()
+        self.all.iter().map(|identity| (id_of(identity).to_owned(), ids::digest(identity))).collect()
     }
 
     fn state(&self) -> String {
-        if self.all.len() <= LISTED_MAX {
-            listing(&self.hashes())
-        } else {
-            ids::digest(&json!(self.all))
-        }
+        if self.all.len() <= LISTED_MAX { listing(&self.hashes()) } else { ids::digest(&json!(self.all)) }
     }
 
     async fn save(mut self, call: &mut Call<'_>) -> Result<(), Failure> {
-        let marker = Identity {
-            email: self.login.unwrap_or_default(),
-            ..Identity::default()
-        };
+        let marker = Identity { email: self.login.unwrap_or_default(), ..Identity::default() };
         self.stored.insert(LOGIN_KEY.to_owned(), marker);
-        call.annotate(None, ENTRY, Some(json!(self.stored).to_string()), self.guard)
-            .await
+        call.annotate(None, ENTRY, Some(json!(self.stored).to_string()), self.guard).await
     }
 }
 
 /// Returns the identity for an account of which the user is a member. Until they edit it, it has their personal name and signature,
 /// but not their Reply-To and Bcc, which would take the answers away from the other members.
 fn of_membership(address: &str, edited: Option<&Identity>, personal: Option<&Identity>) -> Identity {
-    let inherited = || Identity {
-        reply_to: None,
-        bcc: None,
-        ..personal.cloned().unwrap_or_default()
-    };
-    Identity {
-        email: address.to_owned(),
-        may_delete: false,
-        ..edited.cloned().unwrap_or_else(inherited)
-    }
+    let inherited = || Identity { reply_to: None, bcc: None, ..personal.cloned().unwrap_or_default() };
+    Identity { email: address.to_owned(), may_delete: false, ..edited.cloned().unwrap_or_else(inherited) }
 }
 
 /// Returns the identity of the address with which the user logged in when they last saved one.
@@ -203,13 +154,8 @@ fn of_former_login<'a>(
     }
     // Version 0.2.0 wrote no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
     let is_current = |email: &str| profile.addresses.iter().any(|address| address.as_str() == email);
-    let similarity = |email: &str| {
-        email
-            .split('@')
-            .zip(login.split('@'))
-            .map(|(old, new)| old == new)
-            .collect::<Vec<_>>()
-    };
+    let similarity =
+        |email: &str| email.split('@').zip(login.split('@')).map(|(old, new)| old == new).collect::<Vec<_>>();
     stored
         .values()
         .filter(|identity| !identity.may_delete && !is_current(&identity.email))
@@ -222,9 +168,7 @@ fn own_id(address: &str) -> String {
 }
 
 fn listing(hashes: &BTreeMap<String, String>) -> String {
-    hashes
-        .iter()
-        .fold("L".to_owned(), |state, (id, hash)| state + id + hash)
+    hashes.iter().fold("L".to_owned(), |state, (id, hash)| state + id + hash)
 }
 
 fn object(id: &str, identity: &Identity) -> Value {
@@ -264,10 +208,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
 pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request: Changes = call.parse(arguments)?;
     let identities = Identities::read(call.user).await?;
-    let Some(listed) = request
-        .since_state
-        .strip_prefix('L')
-        .filter(|_| identities.all.len() <= LISTED_MAX)
+    let Some(listed) = request.since_state.strip_prefix('L').filter(|_| identities.all.len() <= LISTED_MAX)
     else {
         return request.unless_changed(&identities.state());
     };
@@ -277,16 +218,11 @@ pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> Method
             .and(ids::parse_hex::<8>("H", hash))
             .map(|_| (id.to_owned(), hash.to_owned()))
     });
-    let mut known = items
-        .collect::<Option<BTreeMap<_, _>>>()
-        .ok_or(CANNOT_CALCULATE)?;
+    let mut known = items.collect::<Option<BTreeMap<_, _>>>().ok_or(CANNOT_CALCULATE)?;
     let now = identities.hashes();
     let all: std::collections::BTreeSet<_> = known.keys().chain(now.keys()).cloned().collect();
-    let changed: Vec<_> = all
-        .into_iter()
-        .filter(|id| known.get(id) != now.get(id))
-        .take(request.objects_max())
-        .collect();
+    let changed: Vec<_> =
+        all.into_iter().filter(|id| known.get(id) != now.get(id)).take(request.objects_max()).collect();
     let [mut created, mut updated, mut destroyed] = <[Vec<String>; 3]>::default();
     for id in changed {
         match now.get(&id).map(|hash| known.insert(id.clone(), hash.clone())) {
@@ -325,22 +261,16 @@ async fn read(call: &Call<'_>, response: &mut SetResponse) -> Result<Identities,
 }
 
 async fn create(call: &mut Call<'_>, response: &mut SetResponse, record: &Object) -> Result<Value, Failure> {
-    let blank = json!(Identity {
-        may_delete: true,
-        ..Identity::default()
-    });
-    let identity = parse(
-        &patched(blank, record, &[&SETTABLE[..], &["email"]].concat())?,
-        true,
-    )?;
+    let blank = json!(Identity { may_delete: true, ..Identity::default() });
+    let identity = parse(&patched(blank, record, &[&SETTABLE[..], &["email"]].concat())?, true)?;
     if !super::submission::is_address(&identity.email) {
         return Err(SetError::property("email", "it is not an address").into());
     }
     let emails = &call.user.service.parts.emails;
     let address = identity.email.as_str();
-    let is_own = call.user.call("may_send_as", |caller| async move {
-        emails.may_send_as(&caller, address.to_owned()).await
-    });
+    let is_own = call
+        .user
+        .call("may_send_as", |caller| async move { emails.may_send_as(&caller, address.to_owned()).await });
     if !is_own.await.map_err(MethodError::from)? {
         return Err(SetError::new("forbiddenFrom", "the user may not send as this address").into());
     }
@@ -359,9 +289,7 @@ async fn update(
 ) -> Result<Value, Failure> {
     let mut identities = read(call, response).await?;
     let record = patched(identities.find(id)?.clone(), patch, &SETTABLE)?;
-    identities
-        .stored
-        .insert(id.to_owned(), parse(&record, record["mayDelete"] == true)?);
+    identities.stored.insert(id.to_owned(), parse(&record, record["mayDelete"] == true)?);
     identities.save(call).await.map(|()| Value::Null)
 }
 

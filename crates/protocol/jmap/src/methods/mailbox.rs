@@ -40,20 +40,13 @@ const PROPERTIES: [&str; 11] = [
 ];
 
 /// The mailboxes of an account, and the user's rights if it is not their own.
-pub(super) struct Tree(
-    pub(super) BTreeMap<MailboxId, CountedMailbox>,
-    Option<Visit>,
-    MailboxIds,
-);
+pub(super) struct Tree(pub(super) BTreeMap<MailboxId, CountedMailbox>, Option<Visit>, MailboxIds);
 
 impl Tree {
     /// Returns the tree of the user's own account.
     pub(super) fn of(mailboxes: Vec<CountedMailbox>) -> Self {
         Self(
-            mailboxes
-                .into_iter()
-                .map(|mailbox| (mailbox.id, mailbox))
-                .collect(),
+            mailboxes.into_iter().map(|mailbox| (mailbox.id, mailbox)).collect(),
             None,
             MailboxIds::default(),
         )
@@ -67,9 +60,7 @@ impl Tree {
     }
 
     fn rights(&self, mailbox: MailboxId) -> Rights {
-        self.1.as_ref().map_or(Rights::ALL, |visit| {
-            visit.rights.get(&mailbox).copied().unwrap_or_default()
-        })
+        self.1.as_ref().map_or(Rights::ALL, |visit| visit.rights.get(&mailbox).copied().unwrap_or_default())
     }
 
     pub(super) fn find(&self, id: &str) -> Option<&CountedMailbox> {
@@ -86,9 +77,8 @@ impl Tree {
 
     /// Returns what its name adds to that of its parent. That includes the levels in between, which IMAP can leave without a mailbox.
     fn own_name<'a>(&self, mailbox: &'a CountedMailbox) -> &'a str {
-        let parent = self
-            .parent(mailbox)
-            .map_or(0, |parent| parent.name.as_str().len() + SEPARATOR.len_utf8());
+        let parent =
+            self.parent(mailbox).map_or(0, |parent| parent.name.as_str().len() + SEPARATOR.len_utf8());
         mailbox.name.as_str().get(parent..).unwrap_or_default()
     }
 
@@ -132,9 +122,7 @@ impl Tree {
         let test = |property: &str, value: &Value| {
             Ok(match property {
                 "parentId" => {
-                    operand::<Option<String>>(property, value)?
-                        .as_deref()
-                        .map(|id| call.id(id))
+                    operand::<Option<String>>(property, value)?.as_deref().map(|id| call.id(id))
                         == mailbox.parent.map(|id| self.id(id)).as_deref()
                 }
                 "name" => self
@@ -145,9 +133,7 @@ impl Tree {
                 "hasAnyRole" => operand::<bool>(property, value)? == role(mailbox).is_some(),
                 "isSubscribed" => operand::<bool>(property, value)? == mailbox.is_subscribed,
                 _ => {
-                    return Err(unsupported_filter(format!(
-                        "mailboxes have no condition {property:.100}"
-                    )));
+                    return Err(unsupported_filter(format!("mailboxes have no condition {property:.100}")));
                 }
             })
         };
@@ -161,15 +147,9 @@ impl Tree {
                 "name" => folded(one).cmp(folded(other)),
                 _ => one.sort_order.cmp(&other.sort_order),
             };
-            if comparator.is_descending() {
-                order.reverse()
-            } else {
-                order
-            }
+            if comparator.is_descending() { order.reverse() } else { order }
         });
-        orders
-            .find(|order| order.is_ne())
-            .unwrap_or(one.id.cmp(&other.id))
+        orders.find(|order| order.is_ne()).unwrap_or(one.id.cmp(&other.id))
     }
 
     /// Returns the result of a query (RFC 8621 §2.3).
@@ -188,25 +168,18 @@ impl Tree {
         for mailbox in self.0.values() {
             matching.extend(self.matches(mailbox, call, filter)?.then_some(mailbox.id));
         }
-        let paths = matching
-            .iter()
-            .filter_map(|id| self.0.get(id))
-            .map(|mailbox| self.path(mailbox));
+        let paths = matching.iter().filter_map(|id| self.0.get(id)).map(|mailbox| self.path(mailbox));
         let mut paths: Vec<_> = paths
             .filter(|path| {
                 !shape.filters_as_tree || path.iter().all(|mailbox| matching.contains(&mailbox.id))
             })
             .collect();
         if !shape.sorts_as_tree {
-            paths
-                .iter_mut()
-                .for_each(|path| drop(path.drain(..path.len() - 1)));
+            paths.iter_mut().for_each(|path| drop(path.drain(..path.len() - 1)));
         }
         paths.sort_by(|one, other| {
             let fork = one.iter().zip(other).find(|(one, other)| one.id != other.id);
-            fork.map_or(one.len().cmp(&other.len()), |(one, other)| {
-                self.compare(sort, one, other)
-            })
+            fork.map_or(one.len().cmp(&other.len()), |(one, other)| self.compare(sort, one, other))
         });
         Ok(paths.iter().filter_map(|path| Some(path.last()?.id)).collect())
     }
@@ -230,14 +203,9 @@ impl Shape {
 
 /// A mailbox with several special uses has the role of the first.
 fn role(mailbox: &CountedMailbox) -> Option<String> {
-    let mut uses = SpecialUse::NAMES
-        .iter()
-        .filter(|(special_use, _)| mailbox.special_use.contains(*special_use));
-    let name = if mailbox.name.is_inbox() {
-        "inbox"
-    } else {
-        uses.next()?.1
-    };
+    let mut uses =
+        SpecialUse::NAMES.iter().filter(|(special_use, _)| mailbox.special_use.contains(*special_use));
+    let name = if mailbox.name.is_inbox() { "inbox" } else { uses.next()?.1 };
     Some(name.trim_start_matches('\\').to_ascii_lowercase())
 }
 
@@ -245,11 +213,9 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     let request = Get::parse(call, arguments)?;
     let (tree, snapshot) = Tree::read(call.user).await?;
     let objects = match &request.ids {
-        Some(given) => given
-            .iter()
-            .filter_map(|id| tree.find(id))
-            .map(|mailbox| tree.object(mailbox))
-            .collect(),
+        Some(given) => {
+            given.iter().filter_map(|id| tree.find(id)).map(|mailbox| tree.object(mailbox)).collect()
+        }
         None => tree.0.values().map(|mailbox| tree.object(mailbox)).collect(),
     };
     request.respond(call, &ids::state(snapshot.states.mailbox), &PROPERTIES, objects)
@@ -284,9 +250,7 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         if changes.state != snapshot.states.mailbox {
             let read_at = ids::state(snapshot.states.mailbox);
             // No query depends on the counts, which every new message changes.
-            if !standard::logged_changes(call, ObjectType::Mailbox, &read_at, u64::MAX)
-                .await?
-                .has_only_counts
+            if !standard::logged_changes(call, ObjectType::Mailbox, &read_at, u64::MAX).await?.has_only_counts
             {
                 continue;
             }
@@ -304,21 +268,12 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         let is_affected =
             |mailbox: &&CountedMailbox| tree.path(mailbox).iter().any(|above| updated.contains(&above.id));
         removed.extend(
-            tree.0
-                .values()
-                .filter(is_affected)
-                .map(|mailbox| mailbox.id)
-                .filter(|id| !created.contains(id)),
+            tree.0.values().filter(is_affected).map(|mailbox| mailbox.id).filter(|id| !created.contains(id)),
         );
-        let added = (0..)
-            .zip(&found)
-            .filter(|(_, id)| removed.contains(id) || created.contains(id));
+        let added = (0..).zip(&found).filter(|(_, id)| removed.contains(id) || created.contains(id));
         let added = added.map(|(index, id)| (index, tree.id(*id))).collect();
         let removed = removed.into_iter().map(|id| tree.id(id)).collect();
-        return kept(
-            call,
-            request.respond(&ids::state(changes.state), found.len() as u64, removed, added)?,
-        );
+        return kept(call, request.respond(&ids::state(changes.state), found.len() as u64, removed, added)?);
     }
     Err(standard::CANNOT_CALCULATE)
 }

@@ -24,19 +24,13 @@ const PROPERTIES: [&str; 10] = [
     "description",
 ];
 /// The ID, the resource and the type of each possible object.
-const QUOTAS: [(&str, &str, &str); 3] = [
-    ("storage", "octets", "Email"),
-    ("messages", "count", "Email"),
-    ("mailboxes", "count", "Mailbox"),
-];
+const QUOTAS: [(&str, &str, &str); 3] =
+    [("storage", "octets", "Email"), ("messages", "count", "Email"), ("mailboxes", "count", "Mailbox")];
 
 /// Returns the objects, and a state that has a hash of each possible one.
 async fn read(call: &Call<'_>) -> Result<(Vec<Value>, String), MethodError> {
     let mail = &call.user.service.parts.mail;
-    let quota = call
-        .user
-        .call("quota", |caller| async move { mail.quota(&caller).await })
-        .await?;
+    let quota = call.user.call("quota", |caller| async move { mail.quota(&caller).await }).await?;
     let limits = quota.limits;
     let usage = quota.usage;
     let numbers = [
@@ -72,23 +66,16 @@ pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> Method
     let (_, state) = read(call).await?;
     let mut known: Vec<_> = request.since_state.split('.').collect();
     if known.len() != QUOTAS.len()
-        || !known
-            .iter()
-            .all(|hash| hash.is_empty() || ids::parse_hex::<8>("H", hash).is_some())
+        || !known.iter().all(|hash| hash.is_empty() || ids::parse_hex::<8>("H", hash).is_some())
     {
         return Err(CANNOT_CALCULATE);
     }
     let mut lists = <[Vec<String>; 3]>::default();
     let all = known.iter_mut().zip(state.split('.')).zip(QUOTAS);
-    for ((known, now), (id, _, _)) in all
-        .filter(|((known, now), _)| **known != *now)
-        .take(request.objects_max())
+    for ((known, now), (id, _, _)) in
+        all.filter(|((known, now), _)| **known != *now).take(request.objects_max())
     {
-        let list = if known.is_empty() {
-            0
-        } else {
-            1 + usize::from(now.is_empty())
-        };
+        let list = if known.is_empty() { 0 } else { 1 + usize::from(now.is_empty()) };
         lists[list].push(id.to_owned());
         *known = now;
     }
@@ -129,9 +116,7 @@ async fn list(
             "name" => Ok(id_of(&object).contains(&operand::<String>(property, value)?)),
             "scope" | "resourceType" => Ok(object[property] == *value),
             "type" => Ok(object["types"][0] == *value),
-            _ => Err(unsupported_filter(format!(
-                "quotas have no condition {property:.100}"
-            ))),
+            _ => Err(unsupported_filter(format!("quotas have no condition {property:.100}"))),
         };
         if build_filter(filter, &mut Matcher(test))? {
             found.push(object);
@@ -139,21 +124,11 @@ async fn list(
     }
     for comparator in sort.iter().rev() {
         let key = |object: &Value| {
-            (
-                object[&comparator.property].as_u64(),
-                object[&comparator.property].as_str().map(str::to_owned),
-            )
+            (object[&comparator.property].as_u64(), object[&comparator.property].as_str().map(str::to_owned))
         };
         found.sort_by(|one, other| {
-            if comparator.is_descending() {
-                key(other).cmp(&key(one))
-            } else {
-                key(one).cmp(&key(other))
-            }
+            if comparator.is_descending() { key(other).cmp(&key(one)) } else { key(one).cmp(&key(other)) }
         });
     }
-    Ok((
-        found.iter().map(|object| id_of(object).to_owned()).collect(),
-        state,
-    ))
+    Ok((found.iter().map(|object| id_of(object).to_owned()).collect(), state))
 }

@@ -61,9 +61,7 @@ async fn read(scripts: &AccountScripts) -> Result<(String, Vec<Value>), MethodEr
     for name in list.sizes.keys() {
         match scripts.content(name).await {
             Err(StoreError::Rejected(Rejection::NoSuchScript)) => {
-                return Err(MethodError::unavailable(
-                    "a script was renamed or deleted while it was read",
-                ));
+                return Err(MethodError::unavailable("a script was renamed or deleted while it was read"));
             }
             content => objects.push(object(&list, name, &content?)),
         }
@@ -87,9 +85,7 @@ pub(super) async fn query(call: &mut Call<'_>, arguments: Arguments) -> MethodRe
         let mut matcher = Matcher(|property: &str, value: &Value| match property {
             "name" => Ok(name.contains(&operand::<String>(property, value)?.to_lowercase())),
             "isActive" => Ok(object["isActive"] == operand::<bool>(property, value)?),
-            _ => Err(unsupported_filter(
-                "scripts have the conditions name and isActive",
-            )),
+            _ => Err(unsupported_filter("scripts have the conditions name and isActive")),
         });
         if build_filter(&request.filter, &mut matcher)? {
             found.push((name, object["isActive"] == true, id_of(&object).to_owned()));
@@ -97,16 +93,8 @@ pub(super) async fn query(call: &mut Call<'_>, arguments: Arguments) -> MethodRe
     }
     for comparator in request.sort.iter().rev() {
         found.sort_by(|one, other| {
-            let order = if comparator.property == "name" {
-                one.0.cmp(&other.0)
-            } else {
-                one.1.cmp(&other.1)
-            };
-            if comparator.is_descending() {
-                order.reverse()
-            } else {
-                order
-            }
+            let order = if comparator.property == "name" { one.0.cmp(&other.0) } else { one.1.cmp(&other.1) };
+            if comparator.is_descending() { order.reverse() } else { order }
         });
     }
     let mut response = request.page(call, &state, found.into_iter().map(|(.., id)| id).collect())?;
@@ -162,10 +150,7 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     for id in request.destroy {
         let id = call.id(&id).to_owned();
         let destroyed = match named(&scripts.list().await?, &id) {
-            Ok(name) => {
-                call.changing(scripts.change(ScriptCommand::Delete { name }))
-                    .await
-            }
+            Ok(name) => call.changing(scripts.change(ScriptCommand::Delete { name })).await,
             Err(error) => Err(error.into()),
         };
         response.record_destruction(id, destroyed)?;
@@ -189,18 +174,12 @@ async fn activate(
     if wanted == list.active || (wanted.is_none() && !deactivates) {
         return Ok(());
     }
-    let outcome = call
-        .changing(scripts.change(ScriptCommand::Activate(wanted.clone())))
-        .await;
+    let outcome = call.changing(scripts.change(ScriptCommand::Activate(wanted.clone()))).await;
     response
         .of_record(outcome)?
         .map_err(|_| MethodError::unavailable("the script was renamed or deleted before its activation"))?;
     for name in list.active.iter().chain(&wanted) {
-        response.report(
-            id(&list, name),
-            "isActive",
-            (Some(name) == wanted.as_ref()).into(),
-        );
+        response.report(id(&list, name), "isActive", (Some(name) == wanted.as_ref()).into());
     }
     Ok(())
 }
@@ -218,11 +197,7 @@ fn free_name(list: &ScriptList, text: &str, own: Option<&ScriptName>) -> Result<
 }
 
 async fn create(call: &mut Call<'_>, scripts: &AccountScripts, record: Object) -> Result<Value, Failure> {
-    let wanted = patched(
-        json!({ "name": null, "blobId": null, "isActive": false }),
-        &record,
-        &SETTABLE,
-    )?;
+    let wanted = patched(json!({ "name": null, "blobId": null, "isActive": false }), &record, &SETTABLE)?;
     let name = property::<Option<String>>(&wanted, "name")?
         .unwrap_or_else(|| ids::hex("script-", &call.user.service.random::<4>()));
     let name = free_name(&scripts.list().await?, &name, None)?;
@@ -233,10 +208,7 @@ async fn create(call: &mut Call<'_>, scripts: &AccountScripts, record: Object) -
         replace: false,
     }))
     .await?;
-    Ok(differences(
-        &object(&scripts.list().await?, &name, &content),
-        &record.into(),
-    ))
+    Ok(differences(&object(&scripts.list().await?, &name, &content), &record.into()))
 }
 
 async fn update(
@@ -270,11 +242,7 @@ async fn update(
         .await?;
     }
     if to != from {
-        call.changing(scripts.change(ScriptCommand::Rename { from, to: to.clone() }))
-            .await?;
+        call.changing(scripts.change(ScriptCommand::Rename { from, to: to.clone() })).await?;
     }
-    Ok(differences(
-        &object(&scripts.list().await?, &to, &content),
-        &wanted,
-    ))
+    Ok(differences(&object(&scripts.list().await?, &to, &content), &wanted))
 }

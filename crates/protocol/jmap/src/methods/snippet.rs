@@ -42,12 +42,12 @@ struct Terms {
 impl Terms {
     fn add_filter(&mut self, filter: &Filter, is_negated: bool) {
         match filter {
-            Filter::All(operands) | Filter::Any(operands) => operands
-                .iter()
-                .for_each(|operand| self.add_filter(operand, is_negated)),
-            Filter::None(operands) => operands
-                .iter()
-                .for_each(|operand| self.add_filter(operand, !is_negated)),
+            Filter::All(operands) | Filter::Any(operands) => {
+                operands.iter().for_each(|operand| self.add_filter(operand, is_negated))
+            }
+            Filter::None(operands) => {
+                operands.iter().for_each(|operand| self.add_filter(operand, !is_negated))
+            }
             Filter::Found(key) if !is_negated => self.add_key(key),
             _ => {}
         }
@@ -80,23 +80,12 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
     let mut list = Vec::new();
     let mut not_found = Vec::new();
     for batch in request.email_ids.chunks(BATCH_EMAILS) {
-        let emails = batch
-            .iter()
-            .filter_map(|id| ids::parse_email(call.id(id)))
-            .collect();
-        let snapshot = call
-            .user
-            .snapshot(Selection {
-                emails,
-                has_summaries: true,
-                ..Selection::default()
-            })
-            .await?;
+        let emails = batch.iter().filter_map(|id| ids::parse_email(call.id(id))).collect();
+        let snapshot =
+            call.user.snapshot(Selection { emails, has_summaries: true, ..Selection::default() }).await?;
         for id in batch {
-            let Some(email) = snapshot
-                .emails
-                .iter()
-                .find(|email| Some(email.id) == ids::parse_email(call.id(id)))
+            let Some(email) =
+                snapshot.emails.iter().find(|email| Some(email.id) == ids::parse_email(call.id(id)))
             else {
                 not_found.push(id.clone());
                 continue;
@@ -104,17 +93,12 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
             let source = Source::read(
                 call.user,
                 email,
-                if terms.body.is_empty() {
-                    0
-                } else {
-                    SOURCE_BYTES_MAX
-                },
+                if terms.body.is_empty() { 0 } else { SOURCE_BYTES_MAX },
                 &call.memory,
             )
             .await?;
-            let subject = source
-                .subject
-                .and_then(|subject| mark(&subject, &terms.subject, usize::MAX, usize::MAX));
+            let subject =
+                source.subject.and_then(|subject| mark(&subject, &terms.subject, usize::MAX, usize::MAX));
             let text = collapsed(&source.text);
             let preview = mark(&text, &terms.body, CONTEXT_BYTES, PREVIEW_BYTES_MAX);
             list.push(kept(
@@ -123,10 +107,7 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
             )?);
         }
     }
-    Ok(object([
-        ("list", list.into()),
-        ("notFound", Some(not_found).filter(|ids| !ids.is_empty()).into()),
-    ]))
+    Ok(object([("list", list.into()), ("notFound", Some(not_found).filter(|ids| !ids.is_empty()).into())]))
 }
 
 /// Returns a text with one space between its words.
@@ -136,16 +117,15 @@ fn collapsed(text: &str) -> String {
 
 /// Returns each character with its offset, and its range in the folded text.
 fn folded_characters(text: &str) -> impl Iterator<Item = (usize, char, Range<usize>)> {
-    text.char_indices()
-        .scan(String::new(), |folded, (offset, character)| {
-            let start = folded.len();
-            if character.is_ascii_graphic() {
-                folded.push(character);
-            } else {
-                fold_into(character.encode_utf8(&mut [0; 4]), folded);
-            }
-            Some((offset, character, start..folded.len()))
-        })
+    text.char_indices().scan(String::new(), |folded, (offset, character)| {
+        let start = folded.len();
+        if character.is_ascii_graphic() {
+            folded.push(character);
+        } else {
+            fold_into(character.encode_utf8(&mut [0; 4]), folded);
+        }
+        Some((offset, character, start..folded.len()))
+    })
 }
 
 /// Returns HTML with the matches marked, from some bytes before the first and up to a size; `None` if there is no match.
@@ -158,19 +138,14 @@ fn mark(text: &str, terms: &[String], context_bytes: usize, bytes_max: usize) ->
         start += text[start..first].find(' ').map_or(0, |space| space + 1);
     }
     let end_of_match = |at: usize| {
-        let matching = terms
-            .iter()
-            .filter(|term| folded.as_bytes()[at..].starts_with(term.as_bytes()));
+        let matching = terms.iter().filter(|term| folded.as_bytes()[at..].starts_with(term.as_bytes()));
         matching.map(|term| at + term.len()).max()
     };
     let mut html = String::new();
     let mut marked_end = 0;
     for (_, character, range) in folded_characters(text).skip_while(|(offset, ..)| *offset < start) {
         let is_open = range.start < marked_end;
-        marked_end = range
-            .clone()
-            .filter_map(end_of_match)
-            .fold(marked_end, usize::max);
+        marked_end = range.clone().filter_map(end_of_match).fold(marked_end, usize::max);
         let is_marked = range.start < marked_end;
         let opening = if is_marked && !is_open { OPEN } else { "" };
         let escaped = match character {
@@ -199,10 +174,7 @@ mod tests {
     fn matches_are_marked_and_the_rest_is_escaped() {
         let terms = ["grü", "üß"].map(fold);
         let marked = mark("<b> GRÜße & grün", &terms, 50, 255);
-        assert_eq!(
-            marked.as_deref(),
-            Some("&lt;b&gt; <mark>GRÜß</mark>e &amp; <mark>grü</mark>n")
-        );
+        assert_eq!(marked.as_deref(), Some("&lt;b&gt; <mark>GRÜß</mark>e &amp; <mark>grü</mark>n"));
         assert_eq!(mark("nothing", &terms, 50, 255), None);
     }
 

@@ -24,10 +24,7 @@ pub(super) fn take<T: DeserializeOwned + Default>(
     arguments: &mut Arguments,
     name: &str,
 ) -> Result<T, MethodError> {
-    let given = arguments
-        .remove(name)
-        .filter(|value| !value.is_null())
-        .map(serde_json::from_value);
+    let given = arguments.remove(name).filter(|value| !value.is_null()).map(serde_json::from_value);
     given
         .transpose()
         .map(Option::unwrap_or_default)
@@ -40,9 +37,7 @@ pub(super) fn or_null(map: Object) -> Value {
 
 pub(super) fn check_count(count: usize) -> Result<(), MethodError> {
     if count > OBJECTS_MAX {
-        Err(MethodError::too_large(format!(
-            "a call takes at most {OBJECTS_MAX} objects"
-        )))
+        Err(MethodError::too_large(format!("a call takes at most {OBJECTS_MAX} objects")))
     } else {
         Ok(())
     }
@@ -50,9 +45,7 @@ pub(super) fn check_count(count: usize) -> Result<(), MethodError> {
 
 pub(super) fn check_properties(properties: &[String]) -> Result<(), MethodError> {
     if properties.len() > PROPERTIES_MAX {
-        Err(MethodError::too_large(format!(
-            "a call takes at most {PROPERTIES_MAX} properties"
-        )))
+        Err(MethodError::too_large(format!("a call takes at most {PROPERTIES_MAX} properties")))
     } else {
         Ok(())
     }
@@ -78,12 +71,7 @@ impl Get {
             check_count(given.len())?;
             let mut seen = HashSet::new();
             get.ids = Some(
-                given
-                    .iter()
-                    .map(|id| call.id(id))
-                    .filter(|id| seen.insert(*id))
-                    .map(str::to_owned)
-                    .collect(),
+                given.iter().map(|id| call.id(id)).filter(|id| seen.insert(*id)).map(str::to_owned).collect(),
             );
         }
         Ok(get)
@@ -97,21 +85,14 @@ impl Get {
         known: &[&str],
         objects: Vec<Value>,
     ) -> MethodResult {
-        if let Some(unknown) = self
-            .properties
-            .iter()
-            .flatten()
-            .find(|name| !known.contains(&name.as_str()))
-        {
+        if let Some(unknown) = self.properties.iter().flatten().find(|name| !known.contains(&name.as_str())) {
             return Err(unknown_property(unknown));
         }
         let mut list = objects;
         let mut not_found = Vec::new();
         if let Some(ids) = self.ids {
-            let mut by_id: BTreeMap<_, _> = list
-                .drain(..)
-                .map(|object| (id_of(&object).to_owned(), object))
-                .collect();
+            let mut by_id: BTreeMap<_, _> =
+                list.drain(..).map(|object| (id_of(&object).to_owned(), object)).collect();
             for id in ids {
                 match by_id.remove(&id) {
                     Some(object) => list.push(object),
@@ -124,14 +105,7 @@ impl Get {
                 object.retain(|name, _| name == "id" || wanted.contains(name));
             }
         }
-        kept(
-            call,
-            object([
-                ("state", state.into()),
-                ("list", list.into()),
-                ("notFound", not_found.into()),
-            ]),
-        )
+        kept(call, object([("state", state.into()), ("list", list.into()), ("notFound", not_found.into())]))
     }
 }
 
@@ -158,9 +132,7 @@ pub(super) struct Changes {
 
 impl Changes {
     pub(super) fn objects_max(&self) -> usize {
-        let wanted = self
-            .max_changes
-            .and_then(|count| usize::try_from(count.get()).ok());
+        let wanted = self.max_changes.and_then(|count| usize::try_from(count.get()).ok());
         // A client passes the IDs on to a /get.
         wanted.unwrap_or(OBJECTS_MAX).min(OBJECTS_MAX)
     }
@@ -204,10 +176,7 @@ pub(super) async fn logged_changes(
         emails.object_changes(&caller, of, since, objects_max).await
     });
     let changes = changes.await?.ok_or(CANNOT_CALCULATE)?;
-    Ok(ObjectChanges {
-        state: convert(changes.state),
-        ..changes
-    })
+    Ok(ObjectChanges { state: convert(changes.state), ..changes })
 }
 
 /// Answers /changes from the log. Also returns whether only counts have changed.
@@ -219,18 +188,9 @@ pub(super) async fn changes(
     let request: Changes = call.parse(arguments)?;
     let found = logged_changes(call, of, &request.since_state, request.objects_max() as u64).await?;
     let mailboxes = call.user.mailbox_ids();
-    let lists = [found.created, found.updated, found.destroyed].map(|list| {
-        list.into_iter()
-            .map(|id| ids::object(of, id, mailboxes))
-            .collect()
-    });
-    Ok((
-        kept(
-            call,
-            request.respond(&ids::state(found.state), found.has_more, lists),
-        )?,
-        found.has_only_counts,
-    ))
+    let lists = [found.created, found.updated, found.destroyed]
+        .map(|list| list.into_iter().map(|id| ids::object(of, id, mailboxes)).collect());
+    Ok((kept(call, request.respond(&ids::state(found.state), found.has_more, lists))?, found.has_only_counts))
 }
 
 #[derive(Deserialize)]
@@ -286,10 +246,7 @@ impl Comparator {
 pub(super) fn check_sort(sort: &[Comparator], properties: &[&str]) -> Result<(), MethodError> {
     let is_supported = |comparator: &Comparator| {
         properties.contains(&comparator.property.as_str())
-            && comparator
-                .collation
-                .as_deref()
-                .is_none_or(|name| name.is_empty() || name == COLLATION)
+            && comparator.collation.as_deref().is_none_or(|name| name.is_empty() || name == COLLATION)
     };
     (sort.len() <= COMPARATORS_MAX && sort.iter().all(is_supported))
         .then_some(())
@@ -300,27 +257,14 @@ impl Query {
     /// Answers with a window of a list.
     pub(super) fn page(&self, call: &mut Call<'_>, state: &str, mut ids: Vec<String>) -> MethodResult {
         let anchor = self.anchor.as_ref().map(|anchor| {
-            ids.iter()
-                .position(|id| id == call.id(anchor))
-                .ok_or(MethodError::bare("anchorNotFound"))
+            ids.iter().position(|id| id == call.id(anchor)).ok_or(MethodError::bare("anchorNotFound"))
         });
         let total = ids.len();
         let anchor = anchor.transpose()?;
-        let start = window_start(
-            if anchor.is_some() {
-                self.anchor_offset
-            } else {
-                self.position
-            },
-            anchor,
-            total,
-        );
+        let start =
+            window_start(if anchor.is_some() { self.anchor_offset } else { self.position }, anchor, total);
         ids.drain(..start.min(total));
-        ids.truncate(
-            self.limit
-                .and_then(|limit| usize::try_from(limit).ok())
-                .unwrap_or(usize::MAX),
-        );
+        ids.truncate(self.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX));
         kept(call, self.respond(state, start as u64, total as u64, ids))
     }
 
@@ -339,18 +283,13 @@ impl QueryChanges {
         removed: Vec<String>,
         added: Vec<(u64, String)>,
     ) -> MethodResult {
-        if self
-            .max_changes
-            .is_some_and(|count| removed.len() + added.len() > count)
-        {
+        if self.max_changes.is_some_and(|count| removed.len() + added.len() > count) {
             return Err(MethodError::bare("tooManyChanges"));
         }
         let mut response = json!({ "oldQueryState": self.since_query_state, "newQueryState": state });
         response["removed"] = removed.into();
-        response["added"] = added
-            .into_iter()
-            .map(|(index, id)| json!({ "id": id, "index": index }))
-            .collect();
+        response["added"] =
+            added.into_iter().map(|(index, id)| json!({ "id": id, "index": index })).collect();
         Ok(with_total(response, self.calculate_total.then_some(total)))
     }
 }
@@ -402,9 +341,7 @@ fn build_nested<B: FilterBuilder>(
         return Err(unsupported_filter("the filter is too large"));
     }
     let Some(operator) = members.get("operator") else {
-        let conditions = members
-            .iter()
-            .map(|(property, value)| builder.condition(property, value));
+        let conditions = members.iter().map(|(property, value)| builder.condition(property, value));
         let conditions = conditions.collect::<Result<_, _>>()?;
         return Ok(builder.combine(Operator::And, conditions));
     };
@@ -418,9 +355,7 @@ fn build_nested<B: FilterBuilder>(
         .get("conditions")
         .and_then(Value::as_array)
         .ok_or_else(|| MethodError::arguments("an operator needs conditions"))?;
-    let operands = operands
-        .iter()
-        .map(|operand| build_nested(operand, builder, depth + 1, &mut *count));
+    let operands = operands.iter().map(|operand| build_nested(operand, builder, depth + 1, &mut *count));
     let operands = operands.collect::<Result<_, _>>()?;
     Ok(builder.combine(operator, operands))
 }
@@ -489,10 +424,7 @@ pub(super) struct SetResponse {
 
 impl SetResponse {
     pub(super) fn new(if_in_state: Option<String>) -> Self {
-        Self {
-            if_in_state,
-            ..Self::default()
-        }
+        Self { if_in_state, ..Self::default() }
     }
 
     /// Takes the state on which the next change is planned. Until the first has been made, that must be the one that the client expects.
@@ -500,11 +432,7 @@ impl SetResponse {
         if call.may_have_changed && self.old_state.is_some() {
             return Ok(());
         }
-        if self
-            .if_in_state
-            .as_ref()
-            .is_some_and(|expected| *expected != state)
-        {
+        if self.if_in_state.as_ref().is_some_and(|expected| *expected != state) {
             return Err(MethodError::bare("stateMismatch"));
         }
         self.old_state = Some(state);
@@ -574,9 +502,7 @@ impl SetResponse {
 
     /// Returns whether no record has failed.
     pub(super) fn is_success(&self) -> bool {
-        [&self.not_created, &self.not_updated, &self.not_destroyed]
-            .iter()
-            .all(|failed| failed.is_empty())
+        [&self.not_created, &self.not_updated, &self.not_destroyed].iter().all(|failed| failed.is_empty())
     }
 
     /// Reports a property that the call has changed as a side effect.
@@ -606,10 +532,7 @@ impl SetResponse {
             ("newState", new_state.into()),
             ("created", or_null(self.created)),
             ("updated", or_null(self.updated)),
-            (
-                "destroyed",
-                Some(self.destroyed).filter(|ids| !ids.is_empty()).into(),
-            ),
+            ("destroyed", Some(self.destroyed).filter(|ids| !ids.is_empty()).into()),
             ("notCreated", or_null(self.not_created)),
             ("notUpdated", or_null(self.not_updated)),
             ("notDestroyed", or_null(self.not_destroyed)),
@@ -640,15 +563,9 @@ pub(super) fn patched(mut current: Value, patch: &Object, settable: &[&str]) -> 
         match current.get_mut(name) {
             Some(own) if settable.contains(&name.as_str()) || own == value => *own = value.clone(),
             None if name.contains('/') => {
-                return Err(SetError::new(
-                    "invalidPatch",
-                    "this property has no parts to patch",
-                ));
+                return Err(SetError::new("invalidPatch", "this property has no parts to patch"));
             }
-            _ => errors.push(SetError::property(
-                name,
-                "the property is unknown, or cannot be set",
-            )),
+            _ => errors.push(SetError::property(name, "the property is unknown, or cannot be set")),
         }
     }
     SetError::merge(errors).map(|()| current)

@@ -72,10 +72,10 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
     }
     let mut afterwards = email::Records::default();
     // A client reschedules by cancelling and creating. If the first fails, the second would send the mail twice.
-    let (later, earlier) = request.update.into_iter().partition(|(id, _)| {
-        id.strip_prefix('#')
-            .is_some_and(|name| request.create.contains_key(name))
-    });
+    let (later, earlier) = request
+        .update
+        .into_iter()
+        .partition(|(id, _)| id.strip_prefix('#').is_some_and(|name| request.create.contains_key(name)));
     let unchanged = update(call, earlier, &on_success, &mut afterwards, &mut response).await?;
     let on_their_way = records::emails(call, &unchanged).await?;
     for (name, record) in request.create {
@@ -175,9 +175,7 @@ async fn send(
     let user = call.user;
     let mut envelope = property::<Option<Envelope>>(&record, "envelope")?;
     let now = user.service.parts.environment.steady_now();
-    let parameters = envelope
-        .as_mut()
-        .and_then(|envelope| envelope.mail_from.parameters.as_mut());
+    let parameters = envelope.as_mut().and_then(|envelope| envelope.mail_from.parameters.as_mut());
     let hold_until = future_release::take(parameters.filter(|_| user.has_submission_records()), now)?;
     let identity_id = call.id(&property::<String>(&record, "identityId")?).to_owned();
     let profile = user.profile().await?;
@@ -186,10 +184,7 @@ async fn send(
     let id =
         ids::parse_email(call.id(&property::<String>(&record, "emailId")?)).ok_or_else(SetError::no_email)?;
     let email = user
-        .snapshot(Selection {
-            emails: vec![id],
-            ..Selection::default()
-        })
+        .snapshot(Selection { emails: vec![id], ..Selection::default() })
         .await?
         .emails
         .pop()
@@ -241,30 +236,21 @@ pub(super) fn is_address(address: &str) -> bool {
                 .contains(|character: char| character.is_whitespace() || "()<>[]:;@\\,\"".contains(character))
     };
     let quoted = local.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
-    let is_local = quoted.map_or_else(
-        || local.split('.').all(is_atom),
-        |inner| !inner.contains(['"', '\\', '<', '>']),
-    );
+    let is_local =
+        quoted.map_or_else(|| local.split('.').all(is_atom), |inner| !inner.contains(['"', '\\', '<', '>']));
     let is_plain = address.len() <= ADDRESS_BYTES_MAX && !address.contains(char::is_control);
     is_plain && is_local && domain.split('.').all(is_atom) && EnvelopeAddress::parse(address).is_some()
 }
 
 fn addresses(message: &[u8], field: &str) -> Vec<String> {
-    fields_named(message, field)
-        .flat_map(|field| field.as_addresses())
-        .map(|address| address.email)
-        .collect()
+    fields_named(message, field).flat_map(|field| field.as_addresses()).map(|address| address.email).collect()
 }
 
 /// Returns everybody whom the message names as its author. A recipient must not be able to see another one.
 fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
     let invalid =
         |description| SetError::new("invalidEmail", description).with("properties", json!(["from"]));
-    if header_fields(message)
-        .map(|field| field.raw().len())
-        .sum::<usize>()
-        > HEADER_BYTES_MAX
-    {
+    if header_fields(message).map(|field| field.raw().len()).sum::<usize>() > HEADER_BYTES_MAX {
         return Err(SetError::new("invalidEmail", "the header is too large"));
     }
     // It would continue the Received field, end the header for the recipient, or hide a Bcc.
@@ -280,9 +266,7 @@ fn authors(message: &[u8]) -> Result<Vec<String>, SetError> {
     }
     let mut fields = AUTHOR_FIELDS.iter().flat_map(|name| fields_named(message, name));
     if fields.any(|field| count_addresses(&field.as_raw(), false) != Some(field.as_addresses().len())) {
-        return Err(invalid(
-            "From or Sender has text that is neither a name nor an address",
-        ));
+        return Err(invalid("From or Sender has text that is neither a name nor an address"));
     }
     let authors = AUTHOR_FIELDS.map(|field| addresses(message, field));
     if fields_named(message, "From").count() != 1
@@ -342,15 +326,9 @@ fn route(
                     "the only SMTP parameters are those of `submissionExtensions`",
                 ));
             }
-            (
-                mail_from.email,
-                rcpt_to.into_iter().map(|path| path.email).collect(),
-            )
+            (mail_from.email, rcpt_to.into_iter().map(|path| path.email).collect())
         }
-        None => (
-            identity,
-            RECIPIENT_FIELDS.map(|field| addresses(message, field)).concat(),
-        ),
+        None => (identity, RECIPIENT_FIELDS.map(|field| addresses(message, field)).concat()),
     };
     let plain = |text: &String| email::split_mailbox(&plain_address(text)).1.to_owned();
     let mut recipients: Vec<_> = typed.iter().map(plain).collect();
@@ -398,21 +376,10 @@ fn outgoing(
     due: Option<Timestamp>,
 ) -> Result<Bytes, Failure> {
     let service = &call.user.service;
-    let format = |unix_seconds| {
-        dates::in_header(SentDate {
-            unix_seconds,
-            offset_minutes: 0,
-        })
-    };
+    let format = |unix_seconds| dates::in_header(SentDate { unix_seconds, offset_minutes: 0 });
     let now = format(service.now());
-    let date = format(
-        due.map_or(0, |due| due.seconds().cast_signed())
-            .max(service.now()),
-    );
-    let dropped: Vec<_> = ["Bcc", "Resent-Bcc"]
-        .into_iter()
-        .chain(due.map(|_| "Date"))
-        .collect();
+    let date = format(due.map_or(0, |due| due.seconds().cast_signed()).max(service.now()));
+    let dropped: Vec<_> = ["Bcc", "Resent-Bcc"].into_iter().chain(due.map(|_| "Date")).collect();
     // The client's address is in the mail log, and is not the recipients' business.
     let mut message =
         format!("Received: by {} with HTTPS; {now}\r\n", service.options.host_name).into_bytes();
@@ -425,10 +392,7 @@ fn outgoing(
     message.reserve_exact(stored.len());
     let mut copied = 0;
     for field in header_fields(stored) {
-        if dropped
-            .iter()
-            .any(|name| field.name().eq_ignore_ascii_case(name.as_bytes()))
-        {
+        if dropped.iter().any(|name| field.name().eq_ignore_ascii_case(name.as_bytes())) {
             let start = field.raw().as_ptr().addr() - stored.as_ptr().addr();
             message.extend_from_slice(&stored[copied..start]);
             copied = start + field.raw().len();
@@ -438,9 +402,7 @@ fn outgoing(
     let bytes_max =
         (service.options.message_bytes_max as u64).min(profile.sendable_bytes_max.unwrap_or(u64::MAX));
     if message.len() as u64 > bytes_max {
-        Err(SetError::bare("tooLarge")
-            .with("maxSize", bytes_max.into())
-            .into())
+        Err(SetError::bare("tooLarge").with("maxSize", bytes_max.into()).into())
     } else {
         Ok(memory.attach(message))
     }
@@ -449,22 +411,18 @@ fn outgoing(
 fn refusal(refusal: SendRefusal) -> SetError {
     match refusal {
         SendRefusal::NoSmarthost => SetError::new("forbiddenToSend", CANNOT_SEND),
-        SendRefusal::SwitchedOff => SetError::new(
-            "forbiddenToSend",
-            "sending is switched off for this account or password",
-        ),
+        SendRefusal::SwitchedOff => {
+            SetError::new("forbiddenToSend", "sending is switched off for this account or password")
+        }
         SendRefusal::Sender => SetError::new("forbiddenMailFrom", "the user may not send as this address"),
-        SendRefusal::Author => SetError::new(
-            "forbiddenFrom",
-            "the user may not send as an address in From or Sender",
-        ),
-        SendRefusal::Budget => SetError::new(
-            "rateLimit",
-            "the account has sent to too many recipients in the last hour",
-        ),
-        SendRefusal::TooManyRecipients => SetError::new(
-            "forbiddenToSend",
-            "the account may not send to so many recipients in an hour",
-        ),
+        SendRefusal::Author => {
+            SetError::new("forbiddenFrom", "the user may not send as an address in From or Sender")
+        }
+        SendRefusal::Budget => {
+            SetError::new("rateLimit", "the account has sent to too many recipients in the last hour")
+        }
+        SendRefusal::TooManyRecipients => {
+            SetError::new("forbiddenToSend", "the account may not send to so many recipients in an hour")
+        }
     }
 }

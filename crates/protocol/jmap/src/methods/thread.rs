@@ -16,29 +16,16 @@ use crate::limits::CONFLICTS_MAX;
 pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request = Get::parse(call, arguments)?;
     let (threads, state) = match &request.ids {
-        Some(given) => (
-            given.iter().filter_map(|id| ids::parse_thread(id)).collect(),
-            None,
-        ),
+        Some(given) => (given.iter().filter_map(|id| ids::parse_thread(id)).collect(), None),
         None => all(call).await.map(|(threads, state)| (threads, Some(state)))?,
     };
-    let snapshot = call
-        .user
-        .snapshot(Selection {
-            threads,
-            ..Selection::default()
-        })
-        .await?;
+    let snapshot = call.user.snapshot(Selection { threads, ..Selection::default() }).await?;
     let mut members = BTreeMap::<_, Vec<String>>::new();
     for email in &snapshot.emails {
-        members
-            .entry(email.thread)
-            .or_default()
-            .push(ids::email(email.id));
+        members.entry(email.thread).or_default().push(ids::email(email.id));
     }
-    let threads = members
-        .into_iter()
-        .map(|(id, emails)| json!({ "id": ids::thread(id), "emailIds": emails }));
+    let threads =
+        members.into_iter().map(|(id, emails)| json!({ "id": ids::thread(id), "emailIds": emails }));
     request.respond(
         call,
         &ids::state(state.unwrap_or(snapshot.states.thread)),
@@ -53,10 +40,7 @@ async fn all(call: &mut Call<'_>) -> Result<(Vec<ThreadId>, State), MethodError>
     for _ in 0..CONFLICTS_MAX {
         let (emails, _) = email::all(call, true).await?;
         let count = emails.len();
-        let selection = Selection {
-            emails,
-            ..Selection::default()
-        };
+        let selection = Selection { emails, ..Selection::default() };
         let found = call.user.snapshot(selection).await?.emails;
         // A destroyed Email may have stood for a thread that has others.
         if found.len() == count {

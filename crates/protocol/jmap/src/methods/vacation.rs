@@ -16,15 +16,7 @@ use crate::login::User;
 use crate::{dates, ids};
 
 const ID: &str = "singleton";
-const PROPERTIES: [&str; 7] = [
-    "id",
-    "isEnabled",
-    "fromDate",
-    "toDate",
-    "subject",
-    "textBody",
-    "htmlBody",
-];
+const PROPERTIES: [&str; 7] = ["id", "isEnabled", "fromDate", "toDate", "subject", "textBody", "htmlBody"];
 const DEFAULT_TEXT: &str = "I am away, and will read your message when I return.";
 
 #[derive(Serialize, Deserialize, Default)]
@@ -58,22 +50,15 @@ impl Reply {
                 .transpose()?;
             Ok(parsed.map(|date| Timestamp(u64::try_from(date.unix_seconds).unwrap_or(0) * 1_000)))
         };
-        let mut texts = self
-            .text_body
-            .clone()
-            .into_iter()
-            .chain(self.html_body.as_deref().map(html_to_plain));
+        let mut texts =
+            self.text_body.clone().into_iter().chain(self.html_body.as_deref().map(html_to_plain));
         let vacation = Vacation {
             subject: self.subject.clone(),
-            text: texts
-                .find(|text| !text.trim().is_empty())
-                .unwrap_or_else(|| DEFAULT_TEXT.to_owned()),
+            text: texts.find(|text| !text.trim().is_empty()).unwrap_or_else(|| DEFAULT_TEXT.to_owned()),
             start: time("fromDate", &self.from_date)?,
             end: time("toDate", &self.to_date)?,
         };
-        vacation
-            .checked()
-            .map_err(|fault| SetError::new("invalidProperties", fault))
+        vacation.checked().map_err(|fault| SetError::new("invalidProperties", fault))
     }
 }
 
@@ -118,11 +103,7 @@ pub(super) async fn set(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
         response.record_update(id, updated)?;
     }
     for id in request.destroy {
-        let error = if id == ID {
-            SetError::bare("singleton")
-        } else {
-            SetError::not_found()
-        };
+        let error = if id == ID { SetError::bare("singleton") } else { SetError::not_found() };
         response.record_destruction(id, Err(error.into()))?;
     }
     Ok(response.finish(ids::digest(&read(call.user).await?)))
@@ -142,27 +123,17 @@ async fn update(call: &mut Call<'_>, response: &mut SetResponse, patch: &Object)
     };
     let enabled = property::<bool>(&record, "isEnabled")?.then_some(reply.vacation()?);
     if enabled.is_some() && !call.user.may_submit().await? {
-        return Err(SetError::new(
-            "forbidden",
-            "sending is switched off for this account or password",
-        )
-        .into());
+        return Err(SetError::new("forbidden", "sending is switched off for this account or password").into());
     }
     let saved = Some(json!(reply).to_string().into());
-    let swap = &VacationSwap {
-        expected,
-        new: VacationState { enabled, saved },
-    };
+    let swap = &VacationSwap { expected, new: VacationState { enabled, saved } };
     let user = call.user;
     let request = call.next_request();
     let emails = &user.service.parts.emails;
-    call.changing(user.call("set_vacation", |caller| async move {
-        emails.set_vacation(&caller, request, swap).await
-    }))
+    call.changing(
+        user.call("set_vacation", |caller| async move { emails.set_vacation(&caller, request, swap).await }),
+    )
     .await?;
-    user.session
-        .storage
-        .audit("vacation_set")
-        .finish(audit::Outcome::Ok, None);
+    user.session.storage.audit("vacation_set").finish(audit::Outcome::Ok, None);
     Ok(differences(&object(&swap.new), &record))
 }

@@ -45,12 +45,7 @@ impl Wave {
                 }
             }
         });
-        Self {
-            rate,
-            cpu_waits,
-            _tasks: tasks,
-            outcomes,
-        }
+        Self { rate, cpu_waits, _tasks: tasks, outcomes }
     }
 
     /// Runs for so many seconds under a CPU quota, which stops the process for 90 ms of every 100.
@@ -80,10 +75,7 @@ async fn short_cpu_serves_the_capacity_with_few_refusals() {
         let outcomes = wave.run_throttled(30).await;
         assert!(outcomes.served >= 30 * 190, "{outcomes:?}");
         assert!(outcomes.refused <= outcomes.served / 2, "{outcomes:?}");
-        assert!(
-            wave.cpu_waits.recent().shed >= 20,
-            "the operator sees the shortage"
-        );
+        assert!(wave.cpu_waits.recent().shed >= 20, "the operator sees the shortage");
     }
 }
 
@@ -125,16 +117,8 @@ async fn listeners_keep_accepting_while_every_newcomer_is_refused() {
 #[test]
 fn limit_follows_a_queue_for_the_cpu_that_refuses_nobody_yet() {
     let next = |accepted, greeted| {
-        let counts = Counts {
-            accepted,
-            greeted,
-            ..Counts::default()
-        };
-        let period = Period {
-            counts,
-            length: SECOND,
-            late: LATE_MAX * 2,
-        };
+        let counts = Counts { accepted, greeted, ..Counts::default() };
+        let period = Period { counts, length: SECOND, late: LATE_MAX * 2 };
         period.next_limit(Some(1000))
     };
     assert_eq!(next(1000, 200), Some(300), "the queue grows");

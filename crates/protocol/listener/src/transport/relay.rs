@@ -30,12 +30,7 @@ struct Direction {
 
 impl Direction {
     fn new(waiting: BytesMut) -> Self {
-        Self {
-            waiting,
-            unflushed: false,
-            has_ended: false,
-            relayed: 0,
-        }
+        Self { waiting, unflushed: false, has_ended: false, relayed: 0 }
     }
 
     /// Relays the available data. Completes when the source has ended and everything has been written.
@@ -104,11 +99,7 @@ impl Transport {
             let sent = std::mem::take(&mut down.relayed);
             let awaits_server = has_closed && down.waiting.is_empty() && !down.unflushed;
             if std::mem::replace(&mut awaited_server, awaits_server) != awaits_server || received + sent > 0 {
-                let limit = if awaits_server {
-                    HALF_CLOSE_TIMEOUT
-                } else {
-                    idle_max
-                };
+                let limit = if awaits_server { HALF_CLOSE_TIMEOUT } else { idle_max };
                 deadline.as_mut().reset(Instant::now() + limit);
             }
             if let Some(traffic) = traffic {
@@ -118,10 +109,7 @@ impl Transport {
             }
             match downstream {
                 Poll::Ready(()) => Poll::Ready(Ok(())),
-                Poll::Pending => deadline
-                    .as_mut()
-                    .poll(cx)
-                    .map(|()| Err(io::ErrorKind::TimedOut.into())),
+                Poll::Pending => deadline.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into())),
             }
         })
         .await?;

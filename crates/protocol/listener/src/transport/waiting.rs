@@ -21,8 +21,7 @@ impl Drop for Wait<'_> {
 
 impl Wait<'_> {
     fn begin(&mut self) {
-        self.begun
-            .get_or_insert_with(|| (Instant::now(), trace_context::client_wait()));
+        self.begun.get_or_insert_with(|| (Instant::now(), trace_context::client_wait()));
     }
 }
 

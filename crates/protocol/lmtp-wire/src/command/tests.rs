@@ -10,11 +10,7 @@ fn parse(line: &str) -> Result<Command, CommandError> {
 
 /// Checks that `line` parses to the command that `canonical` spells.
 fn check(line: &str, canonical: &str) {
-    assert_eq!(
-        parse(line).map(|command| command.to_string()).as_deref(),
-        Ok(canonical),
-        "{line:?}"
-    );
+    assert_eq!(parse(line).map(|command| command.to_string()).as_deref(), Ok(canonical), "{line:?}");
 }
 
 fn refuse(line: &str, expected: CommandError) {
@@ -44,10 +40,7 @@ fn xclient_and_xforward() {
     check("XCLIENT ADDR=192.0.2.1", "XCLIENT ADDR=192.0.2.1");
     check("xclient addr=[unavailable]", "XCLIENT ADDR=[UNAVAILABLE]");
     check("XCLIENT ADDR=ipv6:2001:db8::1", "XCLIENT ADDR=IPV6:2001:db8::1");
-    check(
-        "XFORWARD ADDR=::1 IDENT=4kXw2T1Zq8z9",
-        "XFORWARD ADDR=IPV6:::1 IDENT=4kXw2T1Zq8z9",
-    );
+    check("XFORWARD ADDR=::1 IDENT=4kXw2T1Zq8z9", "XFORWARD ADDR=IPV6:::1 IDENT=4kXw2T1Zq8z9");
     check("XFORWARD IDENT=[UNAVAILABLE]", "XFORWARD IDENT=[UNAVAILABLE]");
     for refused in [
         "XCLIENT",
@@ -71,16 +64,7 @@ fn invalid_commands() {
     for smtp in ["HELO x", "EHLO client.example.org", "ehlo"] {
         refuse(smtp, CommandError::NotSmtp);
     }
-    for unknown in [
-        "",
-        " ",
-        "TURN",
-        "EXPN x",
-        "MAILFROM:<>",
-        " NOOP",
-        "GET / HTTP/1.1",
-        "A1 LOGIN x y",
-    ] {
+    for unknown in ["", " ", "TURN", "EXPN x", "MAILFROM:<>", " NOOP", "GET / HTTP/1.1", "A1 LOGIN x y"] {
         refuse(unknown, CommandError::Unrecognized);
     }
     for syntax in [
@@ -118,28 +102,13 @@ fn senders() {
     check("mail from: <a@example.org>", "MAIL FROM:<a@example.org>");
     check("MAIL FROM : < a@example.org >", "MAIL FROM:<a@example.org>");
     check("MAIL FROM:a@example.org", "MAIL FROM:<a@example.org>");
-    check(
-        "MAIL FROM:<@one.example,@two.example:a@example.org>",
-        "MAIL FROM:<a@example.org>",
-    );
+    check("MAIL FROM:<@one.example,@two.example:a@example.org>", "MAIL FROM:<a@example.org>");
     check("MAIL FROM:<a@[192.0.2.1]>", "MAIL FROM:<a@[192.0.2.1]>");
     check("MAIL FROM:<a..b.@example.org>", "MAIL FROM:<a..b.@example.org>");
-    check(
-        "MAIL FROM:<\"a b\"@example.org>",
-        "MAIL FROM:<\"a b\"@example.org>",
-    );
-    check(
-        "MAIL FROM:<\"plain\"@example.org>",
-        "MAIL FROM:<plain@example.org>",
-    );
-    check(
-        "MAIL FROM:<\"a\\\"b\\\\c\"@example.org>",
-        "MAIL FROM:<\"a\\\"b\\\\c\"@example.org>",
-    );
-    check(
-        "MAIL FROM:<\">@<\"@example.org>",
-        "MAIL FROM:<\">@<\"@example.org>",
-    );
+    check("MAIL FROM:<\"a b\"@example.org>", "MAIL FROM:<\"a b\"@example.org>");
+    check("MAIL FROM:<\"plain\"@example.org>", "MAIL FROM:<plain@example.org>");
+    check("MAIL FROM:<\"a\\\"b\\\\c\"@example.org>", "MAIL FROM:<\"a\\\"b\\\\c\"@example.org>");
+    check("MAIL FROM:<\">@<\"@example.org>", "MAIL FROM:<\">@<\"@example.org>");
 }
 
 #[test]
@@ -169,61 +138,27 @@ fn invalid_senders() {
     ] {
         check(&format!("MAIL FROM:{path} SIZE=1"), "MAIL FROM:<> SIZE=1");
     }
-    assert_eq!(
-        Command::parse(b"MAIL FROM:<j\xf6rg@b>"),
-        Command::parse(b"MAIL FROM:<>")
-    );
+    assert_eq!(Command::parse(b"MAIL FROM:<j\xf6rg@b>"), Command::parse(b"MAIL FROM:<>"));
     refuse("MAIL FROM:<a\r@b>", CommandError::MalformedLine);
 }
 
 #[test]
 fn sender_parameters() {
     check("MAIL FROM:<a@b> SIZE=1000", "MAIL FROM:<a@b> SIZE=1000");
-    check(
-        "MAIL FROM:<a@b>  body=8bitmime  size=0 ",
-        "MAIL FROM:<a@b> SIZE=0 BODY=8BITMIME",
-    );
-    check(
-        "MAIL FROM:<a@b> BODY=7BIT RET=HDRS ENVID=QQ314159 AUTH=<>",
-        "MAIL FROM:<a@b>",
-    );
+    check("MAIL FROM:<a@b>  body=8bitmime  size=0 ", "MAIL FROM:<a@b> SIZE=0 BODY=8BITMIME");
+    check("MAIL FROM:<a@b> BODY=7BIT RET=HDRS ENVID=QQ314159 AUTH=<>", "MAIL FROM:<a@b>");
     check("MAIL FROM:<> BODY=BINARYMIME", "MAIL FROM:<> BODY=BINARYMIME");
-    check(
-        "MAIL FROM:<a@b> SIZE=99999999999999999999",
-        &format!("MAIL FROM:<a@b> SIZE={}", u64::MAX),
-    );
-    check(
-        "MAIL FROM:<jürgen@müller.example> SMTPUTF8",
-        "MAIL FROM:<jürgen@müller.example> SMTPUTF8",
-    );
-    for unknown in [
-        "X",
-        "X=1",
-        "SIZE",
-        "BODY",
-        "BODY=9BIT",
-        "SMTPUTF8=1",
-        "NOTIFY=NEVER",
-        "RET",
-    ] {
+    check("MAIL FROM:<a@b> SIZE=99999999999999999999", &format!("MAIL FROM:<a@b> SIZE={}", u64::MAX));
+    check("MAIL FROM:<jürgen@müller.example> SMTPUTF8", "MAIL FROM:<jürgen@müller.example> SMTPUTF8");
+    for unknown in ["X", "X=1", "SIZE", "BODY", "BODY=9BIT", "SMTPUTF8=1", "NOTIFY=NEVER", "RET"] {
         refuse(&format!("MAIL FROM:<a@b> {unknown}"), CommandError::Parameter);
     }
-    for syntax in [
-        "SIZE=",
-        "SIZE=x",
-        "SIZE=-1",
-        "SIZE=111111111111111111111",
-        "=1",
-        "-X",
-        "A=B=C",
-        "SIZE=1 SIZE=1",
-    ] {
+    for syntax in
+        ["SIZE=", "SIZE=x", "SIZE=-1", "SIZE=111111111111111111111", "=1", "-X", "A=B=C", "SIZE=1 SIZE=1"]
+    {
         refuse(&format!("MAIL FROM:<a@b> {syntax}"), CommandError::Syntax);
     }
-    check(
-        "MAIL FROM:<jürgen@müller.example>",
-        "MAIL FROM:<jürgen@müller.example>",
-    );
+    check("MAIL FROM:<jürgen@müller.example>", "MAIL FROM:<jürgen@müller.example>");
 }
 
 #[test]
@@ -236,16 +171,7 @@ fn recipients() {
         "RCPT TO:<u+detail@example.org>",
     );
     check("RCPT TO:<jürgen@example.org>", "RCPT TO:<jürgen@example.org>");
-    for path in [
-        "",
-        "<>",
-        "< >",
-        "<@example.org>",
-        "<\"\"@example.org>",
-        "<\"\">",
-        "<a@b",
-        "<a\\b@c>",
-    ] {
+    for path in ["", "<>", "< >", "<@example.org>", "<\"\"@example.org>", "<\"\">", "<a@b", "<a\\b@c>"] {
         refuse(&format!("RCPT TO:{path}"), CommandError::Recipient);
     }
     for unknown in ["SIZE=1", "NOTIFY", "X"] {
@@ -287,10 +213,7 @@ fn refusals_are_permanent() {
     ];
     for error in errors {
         let reply = error.reply().to_string();
-        assert!(
-            reply.starts_with('5') && reply[4..].starts_with("5.") && !error.is_retryable(),
-            "{reply}"
-        );
+        assert!(reply.starts_with('5') && reply[4..].starts_with("5.") && !error.is_retryable(), "{reply}");
     }
 }
 

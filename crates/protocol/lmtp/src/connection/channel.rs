@@ -49,18 +49,12 @@ impl Channel {
         let mut input = std::mem::take(self.input());
         input.reserve(DATA_READ_BYTES);
         self.transport.set_pending_bytes(input.capacity());
-        let read = timeout(
-            self.timeouts.data_pause_max,
-            self.transport.read_into(&mut input, DATA_READ_BYTES),
-        )
-        .await??;
+        let read =
+            timeout(self.timeouts.data_pause_max, self.transport.read_into(&mut input, DATA_READ_BYTES))
+                .await??;
         *self.input() = input;
         self.transport.set_pending_bytes(0);
-        if read == 0 {
-            Err(io::ErrorKind::UnexpectedEof.into())
-        } else {
-            Ok(())
-        }
+        if read == 0 { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(()) }
     }
 
     /// Sends the buffered output.

@@ -86,11 +86,7 @@ async fn deliver(shared: &Shared, commit: Commit, started: Instant, replies: &mp
     };
     let call = storage_span!("deliver");
     let delivered = match commit.upload {
-        Ok(upload) => upload
-            .deliver(envelope)
-            .instrument(call.clone())
-            .await
-            .map_err(Failure::Store),
+        Ok(upload) => upload.deliver(envelope).instrument(call.clone()).await.map_err(Failure::Store),
         Err(failure) => Err(failure),
     };
     let mut has_failed =
@@ -112,9 +108,7 @@ async fn deliver(shared: &Shared, commit: Commit, started: Instant, replies: &mp
         }
     }
     end_call(&call, has_failed.then_some("unavailable"));
-    commit
-        .span
-        .record("outcome", if report.is_delivered { "ok" } else { "no" });
+    commit.span.record("outcome", if report.is_delivered { "ok" } else { "no" });
 }
 
 /// Reports each recipient's result once to the connection, the log and the metrics.
@@ -147,12 +141,7 @@ impl Report<'_> {
                 return;
             }
         }
-        let recipients = self
-            .transaction
-            .recipients
-            .iter()
-            .enumerate()
-            .zip(self.result_indexes);
+        let recipients = self.transaction.recipients.iter().enumerate().zip(self.result_indexes);
         for ((index, accepted), _) in recipients.filter(|(_, of)| **of == result_index) {
             let mail = Mail {
                 transaction: self.name,
@@ -173,11 +162,7 @@ impl Report<'_> {
     }
 
     async fn record_refusal(&self, reason: &str) {
-        let recipients = self
-            .transaction
-            .recipients
-            .iter()
-            .map(|accepted| &accepted.recipient);
+        let recipients = self.transaction.recipients.iter().map(|accepted| &accepted.recipient);
         let accounts: BTreeSet<_> = recipients
             .filter(|recipient| recipient.backend.is_none())
             .map(|recipient| recipient.account)

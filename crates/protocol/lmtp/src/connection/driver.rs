@@ -45,11 +45,7 @@ impl From<io::Error> for Disconnect {
             return Self::Lost(error);
         }
         let text = "The PROXY protocol is not expected from your address";
-        Self::WithReply(Reply::new(
-            ReplyCode::SERVICE_UNAVAILABLE,
-            Enhanced::SYSTEM_NOT_ACCEPTING,
-            text,
-        ))
+        Self::WithReply(Reply::new(ReplyCode::SERVICE_UNAVAILABLE, Enhanced::SYSTEM_NOT_ACCEPTING, text))
     }
 }
 
@@ -141,10 +137,7 @@ impl Driver {
                 shared.connections.drain.begun().await
             }
         };
-        let transaction = self
-            .incoming
-            .as_ref()
-            .map_or_else(Span::none, |incoming| incoming.span.clone());
+        let transaction = self.incoming.as_ref().map_or_else(Span::none, |incoming| incoming.span.clone());
         tokio::select! {
             // Between the chunks of a message, the wait is part of its transaction.
             read = self.channel.read_more().instrument(transaction) => Ok(read?),
@@ -161,8 +154,7 @@ impl Driver {
             Step::Data => self.data().await?,
             Step::Chunk { bytes, last } => self.chunk(bytes, last).await?,
             Step::Skip(bytes, reply) => {
-                self.within_limits(async |driver| driver.receive(bytes, None).await)
-                    .await?;
+                self.within_limits(async |driver| driver.receive(bytes, None).await).await?;
                 self.channel.reply(&reply);
             }
             Step::StartTls(reply) => return self.begin_tls(&reply).await,
@@ -182,10 +174,7 @@ impl Driver {
                 Box::pin(lookups).instrument(span.clone()).await
             }
         };
-        span.record(
-            "account",
-            outcome.as_ref().ok().map(|recipient| display(recipient.account)),
-        );
+        span.record("account", outcome.as_ref().ok().map(|recipient| display(recipient.account)));
         let refused = outcome.is_err();
         let mut reply = self.session.resolved(outcome);
         if refused {
@@ -211,9 +200,7 @@ impl Driver {
     /// Returns the id of the current transaction.
     fn name(&mut self) -> TransactionId {
         let environment = &self.shared.environment;
-        *self
-            .name
-            .get_or_insert_with(|| TransactionId::new(&**environment))
+        *self.name.get_or_insert_with(|| TransactionId::new(&**environment))
     }
 
     /// Refuses a message for all recipients before it is received.
@@ -234,8 +221,7 @@ impl Driver {
             mail.answered(&reply);
             self.shared.instruments.answered(&reply);
         }
-        self.channel
-            .reply(&with_support_code(reply, &Span::current()).with_id(name));
+        self.channel.reply(&with_support_code(reply, &Span::current()).with_id(name));
     }
 
     /// RFC 3207 §4: input between STARTTLS and the handshake is unprotected, and may have been injected in the hope
@@ -276,14 +262,11 @@ impl Driver {
             self.session.reset();
             return Ok(());
         }
-        self.channel.reply(&Reply::bare(
-            ReplyCode::START_MAIL_INPUT,
-            "Start mail input; end with <CRLF>.<CRLF>",
-        ));
+        self.channel
+            .reply(&Reply::bare(ReplyCode::START_MAIL_INPUT, "Start mail input; end with <CRLF>.<CRLF>"));
         self.channel.flush().await?;
         let span = incoming.span.clone();
-        self.within_limits(async |driver| driver.receive_data(&mut incoming).instrument(span).await)
-            .await?;
+        self.within_limits(async |driver| driver.receive_data(&mut incoming).instrument(span).await).await?;
         self.commit(incoming, transaction).await
     }
 
@@ -337,10 +320,7 @@ impl Driver {
             [accepted] => Some(accepted),
             _ => None,
         };
-        span.record(
-            "account",
-            only.map(|accepted| display(accepted.recipient.account)),
-        );
+        span.record("account", only.map(|accepted| display(accepted.recipient.account)));
         let trace = Trace {
             reverse_path: &transaction.mail.reverse_path,
             client_name: self.session.client_name(),
@@ -352,10 +332,7 @@ impl Driver {
             recipient: only.map(|accepted| &accepted.path),
             now: shared.environment.now(),
         };
-        let limits = IncomingLimits {
-            bytes_max,
-            storage_max,
-        };
+        let limits = IncomingLimits { bytes_max, storage_max };
         let hops = Hops::new(only.map(|accepted| &accepted.recipient.address));
         Incoming::new(name, span, upload, limits, &trace.encode(), hops)
     }

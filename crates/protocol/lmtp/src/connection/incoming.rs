@@ -41,17 +41,13 @@ impl Destination {
         let begun = self.delivery.upload(&self.recipients, size);
         let span = storage_span!("upload");
         let begun = timeout(self.storage_max, begun).instrument(span.clone()).await;
-        let is_answered = begun.as_ref().is_ok_and(|begun| {
-            !begun
-                .as_ref()
-                .is_err_and(|error| error.kind() != ErrorKind::Client)
-        });
+        let is_answered = begun
+            .as_ref()
+            .is_ok_and(|begun| !begun.as_ref().is_err_and(|error| error.kind() != ErrorKind::Client));
         end_call(&span, (!is_answered).then_some("unavailable"));
         match begun {
             Ok(upload) => upload.map(Upload::Begun).map_err(Failure::Store),
-            Err(_) => Err(Failure::Store(StoreError::unavailable(
-                "timed out starting the upload",
-            ))),
+            Err(_) => Err(Failure::Store(StoreError::unavailable("timed out starting the upload"))),
         }
     }
 }
@@ -68,9 +64,7 @@ impl Upload {
     pub(super) fn begun(self) -> Result<Box<dyn DeliveryUpload>, Failure> {
         match self {
             Self::Begun(upload) => Ok(upload),
-            Self::Later(_) => Err(Failure::Store(StoreError::Internal(
-                "the message is incomplete".into(),
-            ))),
+            Self::Later(_) => Err(Failure::Store(StoreError::Internal("the message is incomplete".into()))),
         }
     }
 }
@@ -128,8 +122,7 @@ impl Incoming {
         }
         let (fitting, rest) = data.split_at(data.len().min(UPLOAD_CHUNK_BYTES_MAX - self.pending.len()));
         if self.pending.len() > UPLOAD_CHUNK_BYTES_MAX / 4 {
-            self.pending
-                .reserve_exact(UPLOAD_CHUNK_BYTES_MAX - self.pending.len());
+            self.pending.reserve_exact(UPLOAD_CHUNK_BYTES_MAX - self.pending.len());
         }
         self.pending.extend_from_slice(fitting);
         if !rest.is_empty() {

@@ -38,9 +38,7 @@ impl Lookups {
         following: Vec<EnvelopeAddress>,
         announced_bytes: Option<u64>,
     ) -> Outcome {
-        let others = following
-            .iter()
-            .map(|other| look_up(shared, other, announced_bytes));
+        let others = following.iter().map(|other| look_up(shared, other, announced_bytes));
         let (outcome, others) = join(look_up(shared, address, announced_bytes), join_all(others)).await;
         self.0 = following.into_iter().zip(others).collect();
         outcome
@@ -53,10 +51,7 @@ async fn look_up(shared: &Shared, address: &EnvelopeAddress, announced_bytes: Op
     let found = shared.delivery.resolve(address, announced_bytes.unwrap_or(0));
     let found = timeout(shared.options.timeouts.storage_max, found).instrument(call.clone());
     let outcome = found.await.unwrap_or(Err(RecipientRefusal::Temporary));
-    end_call(
-        &call,
-        matches!(outcome, Err(RecipientRefusal::Temporary)).then_some("unavailable"),
-    );
+    end_call(&call, matches!(outcome, Err(RecipientRefusal::Temporary)).then_some("unavailable"));
     outcome
 }
 

@@ -7,10 +7,7 @@ use super::*;
 use crate::options::OverQuota;
 
 fn session(change: fn(&mut LmtpOptions)) -> Session {
-    let mut options = LmtpOptions {
-        host_name: "mail.example.org".into(),
-        ..LmtpOptions::default()
-    };
+    let mut options = LmtpOptions { host_name: "mail.example.org".into(), ..LmtpOptions::default() };
     change(&mut options);
     Session::new(Rules::new(&options, true), Peer::Network([192, 0, 2, 1].into()))
 }
@@ -37,11 +34,7 @@ fn send(session: &mut Session, line: &str) -> String {
             let reply = session.resolved(Err(RecipientRefusal::Unknown));
             reply.code().number().to_string()
         }
-        Step::Resolve(address) => session
-            .resolved(Ok(recipient(&address)))
-            .code()
-            .number()
-            .to_string(),
+        Step::Resolve(address) => session.resolved(Ok(recipient(&address))).code().number().to_string(),
         Step::Data => "data".into(),
         Step::Chunk { bytes, last } => format!("chunk {bytes} {last}"),
         Step::Skip(bytes, reply) => format!("skip {bytes} {}", reply.code().number()),
@@ -152,9 +145,7 @@ fn starttls_resets_the_session() {
     let mut session = session(|_| {});
     let capabilities = |session: &mut Session| {
         let step = session.command(Command::parse(b"LHLO x"));
-        let Step::Reply(reply) = step else {
-            panic!("no reply")
-        };
+        let Step::Reply(reply) = step else { panic!("no reply") };
         reply.to_string().contains("STARTTLS")
     };
     assert!(capabilities(&mut session));
@@ -197,11 +188,7 @@ fn trusted_agent_may_use_xclient_and_xforward() {
 
 #[test]
 fn untrusted_peer_may_not_use_xclient_or_xforward() {
-    check(&[
-        ("LHLO x", "250"),
-        ("XCLIENT ADDR=198.51.100.7", "550"),
-        ("XFORWARD ADDR=198.51.100.7", "550"),
-    ]);
+    check(&[("LHLO x", "250"), ("XCLIENT ADDR=198.51.100.7", "550"), ("XFORWARD ADDR=198.51.100.7", "550")]);
 }
 
 #[test]
@@ -250,9 +237,7 @@ fn duplicate_recipients_share_one_delivery() {
     send(&mut session, MAIL);
     for (path, detail) in recipients {
         let step = session.command(Command::parse(format!("RCPT TO:<{path}>").as_bytes()));
-        let Step::Resolve(address) = step else {
-            panic!("{step:?}")
-        };
+        let Step::Resolve(address) = step else { panic!("{step:?}") };
         let mut id = [0; 16];
         id[0] = address.as_str().as_bytes()[0];
         let detail = detail.map(str::to_owned);
@@ -265,10 +250,7 @@ fn duplicate_recipients_share_one_delivery() {
         }));
     }
     let (distinct, indexes) = session.transaction().expect("a transaction").distinct();
-    let details: Vec<Option<&str>> = distinct
-        .iter()
-        .map(|recipient| recipient.detail.as_deref())
-        .collect();
+    let details: Vec<Option<&str>> = distinct.iter().map(|recipient| recipient.detail.as_deref()).collect();
     assert_eq!(details, [None, None, Some("lists"), Some("work"), None, None]);
     assert_eq!(indexes, [0, 1, 0, 2, 2, 3, 4, 5]);
 }

@@ -33,12 +33,7 @@ pub(crate) struct Accepted {
 
 impl Transaction {
     pub(crate) fn new(mail: MailFrom, origin: Origin) -> Self {
-        Self {
-            mail,
-            origin,
-            recipients: Vec::new(),
-            chunked: false,
-        }
+        Self { mail, origin, recipients: Vec::new(), chunked: false }
     }
 
     /// Returns the sender without brackets, empty for a bounce.
@@ -55,9 +50,7 @@ impl Transaction {
         let mut distinct: Vec<Recipient> = Vec::new();
         let mut indexes = Vec::with_capacity(self.recipients.len());
         for Accepted { recipient, .. } in &self.recipients {
-            let known = distinct
-                .iter()
-                .position(|other| other.address == recipient.address);
+            let known = distinct.iter().position(|other| other.address == recipient.address);
             indexes.push(known.unwrap_or(distinct.len()));
             if known.is_none() {
                 distinct.push(recipient.clone());

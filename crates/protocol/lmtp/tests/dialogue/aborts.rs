@@ -48,9 +48,7 @@ async fn aborted_transaction_leaves_nothing() {
             ])
             .await;
         // A smaller message would only be buffered.
-        client
-            .send(format!("BDAT 300000\r\n{}", "x".repeat(300_000)).as_bytes())
-            .await;
+        client.send(format!("BDAT 300000\r\n{}", "x".repeat(300_000)).as_bytes()).await;
         assert!(client.receive().await.0.starts_with("250"));
         assert_eq!(fake.log.open.load(Ordering::SeqCst), 1);
         client.expect(&[(end, "250")]).await;

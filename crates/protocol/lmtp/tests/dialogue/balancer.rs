@@ -22,9 +22,7 @@ fn behind_a_balancer() -> LmtpOptions {
 async fn trace_names_the_mta_behind_the_balancer() {
     let fake = Fake::default();
     let mut client = Client::connect(&role(behind_a_balancer(), &fake));
-    client
-        .send(b"PROXY TCP4 198.51.100.7 192.0.2.1 50000 24\r\n")
-        .await;
+    client.send(b"PROXY TCP4 198.51.100.7 192.0.2.1 50000 24\r\n").await;
     assert!(client.receive().await.0.starts_with("220 "));
     let dialogue = [
         ("LHLO mx.example.org", "250"),
@@ -45,15 +43,10 @@ async fn missing_or_unexpected_proxy_header_gets_421() {
     let mut silent = Client::connect(&role(behind_a_balancer(), &fake));
     silent.send(b"LHLO mx.example.org\r\n").await;
     let (received, over) = silent.receive().await;
-    assert!(
-        received.starts_with("421 4.3.2 No valid PROXY header"),
-        "{received}"
-    );
+    assert!(received.starts_with("421 4.3.2 No valid PROXY header"), "{received}");
     assert!(over);
     let mut stranger = Client::connect(&role(options(), &fake));
-    stranger
-        .send(b"PROXY TCP4 198.51.100.7 192.0.2.1 50000 24\r\n")
-        .await;
+    stranger.send(b"PROXY TCP4 198.51.100.7 192.0.2.1 50000 24\r\n").await;
     let (received, over) = stranger.receive().await;
     let last = received.lines().last().unwrap_or_default();
     assert!(last.starts_with("421 4.3.2 The PROXY protocol"), "{received}");

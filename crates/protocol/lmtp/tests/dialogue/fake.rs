@@ -117,10 +117,7 @@ impl DeliveryUpload for Upload {
         if Fake::asked(&self.recipients, "stalls") {
             std::future::pending::<()>().await;
         }
-        self.fake
-            .log
-            .piece_bytes_max
-            .fetch_max(bytes.len(), Ordering::SeqCst);
+        self.fake.log.piece_bytes_max.fetch_max(bytes.len(), Ordering::SeqCst);
         self.content.extend_from_slice(&bytes);
         if Fake::asked(&self.recipients, "fills-up") && self.content.len() > 40_000 {
             return Err(StoreError::NoSpace);
@@ -140,27 +137,17 @@ impl DeliveryUpload for Upload {
             return Err(StoreError::unavailable("no leader"));
         }
         let results = self.recipients.iter().map(result).enumerate();
-        let mut results: Vec<(usize, DeliveryOutcome)> = results
-            .filter_map(|(index, result)| result.map(|result| (index, result)))
-            .collect();
-        let done = results
-            .iter()
-            .filter(|(_, result)| *result == DeliveryOutcome::Done);
+        let mut results: Vec<(usize, DeliveryOutcome)> =
+            results.filter_map(|(index, result)| result.map(|result| (index, result))).collect();
+        let done = results.iter().filter(|(_, result)| *result == DeliveryOutcome::Done);
         let recipients = done.filter_map(|(index, _)| self.recipients.get(*index));
         let message = Message {
-            recipients: recipients
-                .map(|recipient| recipient.address.as_str().to_owned())
-                .collect(),
+            recipients: recipients.map(|recipient| recipient.address.as_str().to_owned()).collect(),
             sender: envelope.sender,
             transaction: envelope.transaction,
             content: std::mem::take(&mut self.content),
         };
-        self.fake
-            .log
-            .delivered
-            .lock()
-            .expect("not poisoned")
-            .push(message);
+        self.fake.log.delivered.lock().expect("not poisoned").push(message);
         // Results arrive in the order in which groups commit, not in RCPT order.
         results.reverse();
         Ok(futures::stream::iter(results).boxed())

@@ -17,10 +17,7 @@ use crate::fake::Fake;
 const QUIET: Duration = Duration::from_millis(100);
 
 pub fn options() -> LmtpOptions {
-    LmtpOptions {
-        host_name: "mail.example.org".into(),
-        ..LmtpOptions::default()
-    }
+    LmtpOptions { host_name: "mail.example.org".into(), ..LmtpOptions::default() }
 }
 
 pub fn role(options: LmtpOptions, fake: &Fake) -> Lmtp {

@@ -8,9 +8,7 @@ use crate::harness::{Client, options, role};
 
 async fn begin(client: &mut Client, mail: &str, recipient: &str) {
     let rcpt = format!("RCPT TO:<{recipient}@example.org>");
-    client
-        .expect(&[("LHLO x", "250"), (mail, "250"), (&rcpt, "250")])
-        .await;
+    client.expect(&[("LHLO x", "250"), (mail, "250"), (&rcpt, "250")]).await;
 }
 
 /// A whole message is never held in one buffer.
@@ -50,27 +48,14 @@ async fn pipelined_recipients_are_looked_up_together_and_answered_in_order() {
 async fn message_above_its_announced_size_is_delivered() {
     let fake = Fake::default();
     let mut client = Client::connect(&role(options(), &fake));
-    for (announced, body) in [
-        (100_100, "x".repeat(136_953)),
-        (100_000, "x\n".repeat(50_000)),
-        (0, "x".repeat(400_000)),
-    ] {
-        begin(
-            &mut client,
-            &format!("MAIL FROM:<a@example.org> SIZE={announced}"),
-            "b",
-        )
-        .await;
+    for (announced, body) in
+        [(100_100, "x".repeat(136_953)), (100_000, "x\n".repeat(50_000)), (0, "x".repeat(400_000))]
+    {
+        begin(&mut client, &format!("MAIL FROM:<a@example.org> SIZE={announced}"), "b").await;
         client.expect(&[("DATA", "354")]).await;
         client.send(body.as_bytes()).await;
         client.expect(&[("\r\n.", "250 2.0.0")]).await;
-        let stored = fake
-            .log
-            .delivered
-            .lock()
-            .expect("not poisoned")
-            .pop()
-            .expect("a message");
+        let stored = fake.log.delivered.lock().expect("not poisoned").pop().expect("a message");
         assert!(stored.content.len() > body.len());
     }
 }
@@ -112,9 +97,7 @@ async fn hung_storage_is_a_transient_failure() {
     client.send(b"RCPT TO:<stuck@example.org>\r\n").await;
     tokio::time::sleep(Duration::from_secs(61)).await;
     assert!(client.receive().await.0.starts_with("451 4.3.0"));
-    client
-        .expect(&[("RCPT TO:<stalls@example.org>", "250"), ("DATA", "354")])
-        .await;
+    client.expect(&[("RCPT TO:<stalls@example.org>", "250"), ("DATA", "354")]).await;
     client.send(b"x\r\n.\r\n").await;
     tokio::time::sleep(Duration::from_secs(61)).await;
     assert!(client.receive().await.0.starts_with("451 4.3.0"));

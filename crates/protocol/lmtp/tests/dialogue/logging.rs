@@ -79,10 +79,7 @@ async fn trusted_agent_sets_the_message_origin() {
     let recorder = Recorder::default();
     let _guard = tracing::subscriber::set_default(recorder.clone());
     let fake = Fake::default();
-    let options = LmtpOptions {
-        agents: vec!["192.0.2.1/32".parse().expect("a network")],
-        ..options()
-    };
+    let options = LmtpOptions { agents: vec!["192.0.2.1/32".parse().expect("a network")], ..options() };
     let mut client = Client::connect(&role(options, &fake));
     let message = [
         ("MAIL FROM:<a@example.org>", "250"),
@@ -90,29 +87,17 @@ async fn trusted_agent_sets_the_message_origin() {
         ("DATA", "354"),
         ("x\r\n.", "250"),
     ];
-    client
-        .expect(&[
-            ("LHLO x", "250"),
-            ("XFORWARD ADDR=203.0.113.9 IDENT=4kXw2T1Zq8z9", "250"),
-        ])
-        .await;
+    client.expect(&[("LHLO x", "250"), ("XFORWARD ADDR=203.0.113.9 IDENT=4kXw2T1Zq8z9", "250")]).await;
     client.expect(&message).await;
-    client
-        .expect(&[("XCLIENT ADDR=IPV6:2001:db8::7", "220"), ("LHLO y", "250")])
-        .await;
+    client.expect(&[("XCLIENT ADDR=IPV6:2001:db8::7", "220"), ("LHLO y", "250")]).await;
     client.expect(&message).await;
     client.disconnect().await;
     let lines = recorder.lines.lock().expect("not poisoned").clone();
     let logged = |text: &str| lines.iter().any(|line| line.contains(text));
-    assert!(
-        logged(" client=203.0.113.9 queue_id=\"4kXw2T1Zq8z9\" "),
-        "{lines:?}"
-    );
+    assert!(logged(" client=203.0.113.9 queue_id=\"4kXw2T1Zq8z9\" "), "{lines:?}");
     assert!(logged(" client=2001:db8::7 sender="), "{lines:?}");
     let delivered = fake.log.delivered.lock().expect("not poisoned").clone();
-    let traces = delivered
-        .iter()
-        .map(|message| String::from_utf8_lossy(&message.content));
+    let traces = delivered.iter().map(|message| String::from_utf8_lossy(&message.content));
     let traces: Vec<_> = traces.collect();
     assert!(traces[0].contains("from x ([192.0.2.1])"), "{traces:?}");
     assert!(traces[1].contains("from y ([IPv6:2001:db8::7])"), "{traces:?}");
@@ -137,10 +122,8 @@ async fn addresses_appear_only_in_the_mail_log() {
         .await;
     client.disconnect().await;
     let lines = recorder.lines.lock().expect("not poisoned").clone();
-    let (mail, others): (Vec<_>, Vec<_>) = lines
-        .iter()
-        .map(String::as_str)
-        .partition(|line| line.starts_with("facteur::mail_log"));
+    let (mail, others): (Vec<_>, Vec<_>) =
+        lines.iter().map(String::as_str).partition(|line| line.starts_with("facteur::mail_log"));
     let name = "transaction=00000000000000000000 sender=\"a@example.org\"";
     let (account_of_b, account_of_broken) = (account("b@example.org"), account("broken@example.org"));
     assert_eq!(

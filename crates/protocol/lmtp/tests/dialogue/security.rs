@@ -22,11 +22,7 @@ fn fixture() -> Fixture {
     let (tls, fake) = (TlsPair::default(), Fake::default());
     let mut parts = parts(&fake);
     parts.starttls = Some(tls.server);
-    Fixture {
-        role: Lmtp::new(options(), parts),
-        client: tls.client,
-        fake,
-    }
+    Fixture { role: Lmtp::new(options(), parts), client: tls.client, fake }
 }
 
 #[tokio::test(start_paused = true)]
@@ -43,20 +39,13 @@ async fn mail_is_delivered_over_tls() {
                     MAIL FROM:<a@example.org>\r\nRCPT TO:<b@example.org>\r\nDATA\r\nx\r\n.\r\nQUIT\r\n";
     secure.write_all(dialogue.as_bytes()).await.expect("a connection");
     let mut received = String::new();
-    secure
-        .read_to_string(&mut received)
-        .await
-        .expect("a close_notify");
+    secure.read_to_string(&mut received).await.expect("a close_notify");
     let codes: Vec<&str> = received
         .lines()
         .filter(|line| line.as_bytes().get(3) == Some(&b' '))
         .filter_map(|line| line.get(..3))
         .collect();
-    assert_eq!(
-        codes,
-        ["503", "250", "503", "250", "250", "354", "250", "221"],
-        "{received}"
-    );
+    assert_eq!(codes, ["503", "250", "503", "250", "250", "354", "250", "221"], "{received}");
     assert!(!received.contains("250 STARTTLS"));
     served.join_next().await;
     let delivered = fixture.fake.log.delivered.lock().expect("not poisoned").clone();

@@ -27,10 +27,7 @@ async fn send_message(client: &mut Client) {
 
 fn gated() -> (Fake, Arc<Semaphore>) {
     let gate = Arc::new(Semaphore::new(0));
-    let fake = Fake {
-        gate: Some(Arc::clone(&gate)),
-        ..Fake::default()
-    };
+    let fake = Fake { gate: Some(Arc::clone(&gate)), ..Fake::default() };
     (fake, gate)
 }
 
@@ -42,10 +39,7 @@ fn delivered(fake: &Fake) -> usize {
 fn connect(role: &Lmtp) -> Client {
     let (stream, server) = tokio::io::duplex(64 * 1024);
     role.spawn(server, crate::harness::peer());
-    Client {
-        stream,
-        served: JoinSet::new(),
-    }
+    Client { stream, served: JoinSet::new() }
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,13 +68,7 @@ async fn open_transaction_completes_during_shutdown() {
     let (mut idle, mut busy, mut dawdling) = (connect(&role), connect(&role), connect(&role));
     idle.receive().await;
     for client in [&mut busy, &mut dawdling] {
-        client
-            .expect(&[
-                ("LHLO x", "250"),
-                ("MAIL FROM:<>", "250"),
-                ("RCPT TO:<b@x>", "250"),
-            ])
-            .await;
+        client.expect(&[("LHLO x", "250"), ("MAIL FROM:<>", "250"), ("RCPT TO:<b@x>", "250")]).await;
     }
     let mut ends = JoinSet::new();
     ends.spawn(async move { role.shut_down().await });

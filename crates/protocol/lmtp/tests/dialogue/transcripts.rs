@@ -19,11 +19,7 @@ struct Transcript {
 }
 
 fn parse(text: &str) -> Transcript {
-    let mut transcript = Transcript {
-        head: Vec::new(),
-        options: options(),
-        turns: vec![Vec::new()],
-    };
+    let mut transcript = Transcript { head: Vec::new(), options: options(), turns: vec![Vec::new()] };
     let mut answered = true;
     for line in text.lines() {
         if line.starts_with('C') {
@@ -64,11 +60,7 @@ fn client_bytes(line: &str) -> Vec<u8> {
     let (kind, text) = line.split_at(line.len().min(3));
     match kind.trim_end() {
         "C:" => format!("{text}\r\n").into_bytes(),
-        "C>" => text
-            .replace("\\r", "\r")
-            .replace("\\n", "\n")
-            .replace("\\0", "\0")
-            .into_bytes(),
+        "C>" => text.replace("\\r", "\r").replace("\\n", "\n").replace("\\0", "\0").into_bytes(),
         other => {
             assert_eq!(other, "C*", "unknown kind of line");
             let (count, text) = text.split_once(' ').expect("a count and a text");
@@ -90,14 +82,8 @@ fn delivered(messages: &[Message]) -> String {
         }
         for line in content.split_inclusive("\r\n") {
             let line = line.strip_suffix("\r\n").unwrap_or(line);
-            writeln!(
-                text,
-                "| {}",
-                line.replace(['\r', '\n'], "?")
-                    .replace('\t', "\\t")
-                    .replace('\0', "\\0")
-            )
-            .expect("memory");
+            writeln!(text, "| {}", line.replace(['\r', '\n'], "?").replace('\t', "\\t").replace('\0', "\\0"))
+                .expect("memory");
         }
     }
     text
@@ -126,9 +112,7 @@ async fn play(transcript: &Transcript) -> String {
     client.disconnect().await;
     let messages = fake.log.delivered.lock().expect("not poisoned").clone();
     text.push_str(&delivered(&messages));
-    text.lines()
-        .map(|line| format!("{}\n", line.trim_end()))
-        .collect()
+    text.lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
 /// Sends all client input without waiting, in chunks of `piece` bytes, and returns the server's output and the
@@ -183,30 +167,16 @@ async fn transcripts_match() {
 async fn input_splitting_does_not_change_the_outcome() {
     for (path, text) in all() {
         let transcript = parse(&text);
-        let input: usize = transcript
-            .turns
-            .iter()
-            .flatten()
-            .map(|line| client_bytes(line).len())
-            .sum();
+        let input: usize = transcript.turns.iter().flatten().map(|line| client_bytes(line).len()).sum();
         let whole = play_pipelined(&transcript, usize::MAX).await;
         let received: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix("S: ")).collect();
         let received: Vec<&str> = received.into_iter().filter(|line| *line != "<closed>").collect();
         let actual: Vec<&str> = whole.0.lines().map(str::trim_end).collect();
         assert_eq!(actual, received, "{}", path.display());
         // Long messages are split less finely, or this would take minutes.
-        let pieces: &[usize] = if input > 4000 {
-            &[999, 4096, 20_000]
-        } else {
-            &[1, 2, 3, 7, 64]
-        };
+        let pieces: &[usize] = if input > 4000 { &[999, 4096, 20_000] } else { &[1, 2, 3, 7, 64] };
         for piece in pieces {
-            assert_eq!(
-                play_pipelined(&transcript, *piece).await,
-                whole,
-                "{} in {piece}",
-                path.display()
-            );
+            assert_eq!(play_pipelined(&transcript, *piece).await, whole, "{} in {piece}", path.display());
         }
     }
 }

@@ -49,29 +49,19 @@ impl<'a> Command<'a> {
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Self, SyntaxError> {
         let mut words = Words(bytes);
         let command = match words.atom().to_ascii_uppercase().as_slice() {
-            b"AUTHENTICATE" => Self::Authenticate {
-                mechanism: words.string()?,
-                initial: words.optional_string()?,
-            },
+            b"AUTHENTICATE" => {
+                Self::Authenticate { mechanism: words.string()?, initial: words.optional_string()? }
+            }
             b"CAPABILITY" => Self::Capability,
             b"CHECKSCRIPT" => Self::CheckScript(words.string()?),
             b"DELETESCRIPT" => Self::DeleteScript(words.string()?),
             b"GETSCRIPT" => Self::GetScript(words.string()?),
-            b"HAVESPACE" => Self::HaveSpace {
-                name: words.string()?,
-                size: words.number()?,
-            },
+            b"HAVESPACE" => Self::HaveSpace { name: words.string()?, size: words.number()? },
             b"LISTSCRIPTS" => Self::ListScripts,
             b"LOGOUT" => Self::Logout,
             b"NOOP" => Self::Noop(words.optional_string()?),
-            b"PUTSCRIPT" => Self::PutScript {
-                name: words.string()?,
-                script: words.string()?,
-            },
-            b"RENAMESCRIPT" => Self::RenameScript {
-                from: words.string()?,
-                to: words.string()?,
-            },
+            b"PUTSCRIPT" => Self::PutScript { name: words.string()?, script: words.string()? },
+            b"RENAMESCRIPT" => Self::RenameScript { from: words.string()?, to: words.string()? },
             b"SETACTIVE" => Self::SetActive(words.string()?),
             b"STARTTLS" => Self::StartTls,
             b"UNAUTHENTICATE" => Self::Unauthenticate,
@@ -128,11 +118,7 @@ impl<'a> Words<'a> {
 
     fn optional_string(&mut self) -> Result<Option<Text<'a>>, SyntaxError> {
         self.skip_space();
-        if self.0.is_empty() {
-            Ok(None)
-        } else {
-            self.string().map(Some)
-        }
+        if self.0.is_empty() { Ok(None) } else { self.string().map(Some) }
     }
 
     /// `quoted`, of any length, because some clients send SASL messages this way.
@@ -161,11 +147,7 @@ impl<'a> Words<'a> {
 
     fn end(&mut self) -> Result<(), SyntaxError> {
         self.skip_space();
-        if self.0.is_empty() {
-            Ok(())
-        } else {
-            Err(SyntaxError::Arguments)
-        }
+        if self.0.is_empty() { Ok(()) } else { Err(SyntaxError::Arguments) }
     }
 }
 

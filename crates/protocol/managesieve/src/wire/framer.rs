@@ -35,11 +35,7 @@ impl Framer {
             *input = unread;
             let Some(length) = literal_length(line) else {
                 let command = std::mem::take(self);
-                return Some(if command.is_too_long {
-                    Err(TooLong)
-                } else {
-                    Ok(command.bytes)
-                });
+                return Some(if command.is_too_long { Err(TooLong) } else { Ok(command.bytes) });
             };
             self.missing = length;
             self.reserve(length.saturating_add(b"\r\n".len()), bytes_max);

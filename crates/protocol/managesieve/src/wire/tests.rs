@@ -46,45 +46,18 @@ fn commands_parse_case_insensitively() {
         ("NOOP\r\n", Ok(Command::Noop(None))),
         ("NOOP \"\"\r\n", Ok(Command::Noop(Some(text(""))))),
         ("SETACTIVE \"\"\r\n", Ok(Command::SetActive(text("")))),
-        (
-            "AUTHENTICATE \"LOGIN\"\r\n",
-            Ok(Command::Authenticate {
-                mechanism: text("LOGIN"),
-                initial: None,
-            }),
-        ),
+        ("AUTHENTICATE \"LOGIN\"\r\n", Ok(Command::Authenticate { mechanism: text("LOGIN"), initial: None })),
         (
             "AUTHENTICATE \"PLAIN\" {4+}\r\nAGE=\r\n",
-            Ok(Command::Authenticate {
-                mechanism: text("PLAIN"),
-                initial: Some(text("AGE=")),
-            }),
+            Ok(Command::Authenticate { mechanism: text("PLAIN"), initial: Some(text("AGE=")) }),
         ),
         (
             "PUTSCRIPT \"a \\\"b\\\" \\\\\" {7+}\r\nkeep;\r\n\r\n",
-            Ok(Command::PutScript {
-                name: text("a \"b\" \\"),
-                script: text("keep;\r\n"),
-            }),
+            Ok(Command::PutScript { name: text("a \"b\" \\"), script: text("keep;\r\n") }),
         ),
-        (
-            "CHECKSCRIPT \"keep;\"\r\n",
-            Ok(Command::CheckScript(text("keep;"))),
-        ),
-        (
-            "HAVESPACE {1+}\r\na 435\r\n",
-            Ok(Command::HaveSpace {
-                name: text("a"),
-                size: 435,
-            }),
-        ),
-        (
-            "RENAMESCRIPT \"a\" {1}\r\nb\r\n",
-            Ok(Command::RenameScript {
-                from: text("a"),
-                to: text("b"),
-            }),
-        ),
+        ("CHECKSCRIPT \"keep;\"\r\n", Ok(Command::CheckScript(text("keep;")))),
+        ("HAVESPACE {1+}\r\na 435\r\n", Ok(Command::HaveSpace { name: text("a"), size: 435 })),
+        ("RENAMESCRIPT \"a\" {1}\r\nb\r\n", Ok(Command::RenameScript { from: text("a"), to: text("b") })),
         ("HAVESPACE \"a\" \"1\"\r\n", Err(SyntaxError::Arguments)),
         ("GETSCRIPT a\r\n", Err(SyntaxError::Arguments)),
         ("GETSCRIPT\r\n", Err(SyntaxError::Arguments)),

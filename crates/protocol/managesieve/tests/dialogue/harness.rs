@@ -17,13 +17,8 @@ use testkit::{FixedEnvironment, MemoryStore};
 pub const LOGIN: &str = "AUTHENTICATE \"PLAIN\" \"AGRlbW9AZXhhbXBsZS5vcmcAc2VjcmV0\"";
 
 /// A fixed set of extensions, so that the transcripts do not change when Sieve support does.
-const EXTENSIONS: [Extension; 5] = [
-    Extension::Enotify,
-    Extension::Extlists,
-    Extension::Fileinto,
-    Extension::Include,
-    Extension::Vacation,
-];
+const EXTENSIONS: [Extension; 5] =
+    [Extension::Enotify, Extension::Extlists, Extension::Fileinto, Extension::Include, Extension::Vacation];
 
 /// Options that allow plaintext passwords on loopback and have no failure delay.
 pub fn options() -> ManageSieveOptions {
@@ -57,10 +52,7 @@ impl Server {
             storage: Arc::new(move || storage),
             meter: opentelemetry::global::meter("managesieve"),
         };
-        Self {
-            store,
-            role: managesieve::service(options, ports, parts),
-        }
+        Self { store, role: managesieve::service(options, ports, parts) }
     }
 
     pub fn connect(&self) -> Client {

@@ -29,34 +29,18 @@ async fn capabilities_are_resent_after_tls_but_not_after_login() {
     };
     assert!(extensions(&greeting).contains(" vacation "), "{greeting}");
     let login = "AUTHENTICATE \"PLAIN\" {32+}\r\nAGRlbW9AZXhhbXBsZS5vcmcAc2VjcmV0";
-    client
-        .expect(&[(login, "NO (ENCRYPT-NEEDED) \""), ("STARTTLS", "OK \"")])
-        .await;
+    client.expect(&[(login, "NO (ENCRYPT-NEEDED) \""), ("STARTTLS", "OK \"")]).await;
     let stream = tls.client.connect(client.stream, "localhost", DEADLINE).await;
-    let mut client = Client {
-        stream: stream.expect("TLS"),
-    };
+    let mut client = Client { stream: stream.expect("TLS") };
     let (capabilities, _) = client.receive().await;
     assert!(capabilities.starts_with("\"IMPLEMENTATION\" "), "{capabilities}");
-    assert!(
-        capabilities.contains("\"SASL\" \"PLAIN LOGIN SCRAM-SHA-256 "),
-        "{capabilities}"
-    );
-    assert!(
-        capabilities.ends_with("\r\nOK \"TLS negotiation successful\"\r\n"),
-        "{capabilities}"
-    );
-    assert!(
-        !capabilities.contains("STARTTLS") && !capabilities.contains("OWNER"),
-        "{capabilities}"
-    );
+    assert!(capabilities.contains("\"SASL\" \"PLAIN LOGIN SCRAM-SHA-256 "), "{capabilities}");
+    assert!(capabilities.ends_with("\r\nOK \"TLS negotiation successful\"\r\n"), "{capabilities}");
+    assert!(!capabilities.contains("STARTTLS") && !capabilities.contains("OWNER"), "{capabilities}");
     assert_eq!(extensions(&capabilities), extensions(&greeting));
     assert_eq!(client.ask(login).await, "OK \"Logged in\"\r\n");
     let capabilities = client.ask("CAPABILITY").await;
-    assert!(
-        capabilities.contains("\"OWNER\" \"demo@example.org\"\r\n"),
-        "{capabilities}"
-    );
+    assert!(capabilities.contains("\"OWNER\" \"demo@example.org\"\r\n"), "{capabilities}");
     client.expect(&[("STARTTLS", "NO \"")]).await;
 }
 
@@ -80,10 +64,7 @@ async fn command_after_starttls_closes_the_connection() {
     client.receive().await;
     client.send(b"STARTTLS\r\nNOOP\r\n").await;
     let (received, is_over) = client.receive().await;
-    assert!(
-        received.starts_with("OK \"Begin TLS now\"\r\n") && is_over,
-        "{received}"
-    );
+    assert!(received.starts_with("OK \"Begin TLS now\"\r\n") && is_over, "{received}");
     assert!(!received.contains("NOOP completed"), "{received}");
 }
 

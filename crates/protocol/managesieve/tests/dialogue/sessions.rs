@@ -13,9 +13,7 @@ use crate::harness::{Server, options};
 /// Uploads a script as most clients do, and returns the reply.
 async fn put(client: &mut Client, name: &str, script: &str) -> String {
     let length = script.len();
-    client
-        .ask(&format!("PUTSCRIPT \"{name}\" {{{length}+}}\r\n{script}"))
-        .await
+    client.ask(&format!("PUTSCRIPT \"{name}\" {{{length}+}}\r\n{script}")).await
 }
 
 /// Downloads a script.
@@ -39,10 +37,7 @@ async fn scripts_round_trip_byte_for_byte() {
         "#VACATION SETTINGS\n\nkeep;\n",
         "### Nextcloud Mail: Out of office ### DON'T EDIT ###\r\n# DATA: {\"subject\":\"Grüße\"}\r\nkeep;\r\n### Nextcloud Mail",
     ] {
-        assert_eq!(
-            put(&mut client, "mine", script).await,
-            "OK \"The script is stored\"\r\n"
-        );
+        assert_eq!(put(&mut client, "mine", script).await, "OK \"The script is stored\"\r\n");
         assert!(content(&mut client, "mine").await == script, "{script}");
     }
 }
@@ -89,17 +84,11 @@ async fn oversized_script_is_refused_before_and_after_upload() {
         ])
         .await;
     let longest = "#".repeat(100_000);
-    assert_eq!(
-        put(&mut client, "mine", &longest).await,
-        "OK \"The script is stored\"\r\n"
-    );
+    assert_eq!(put(&mut client, "mine", &longest).await, "OK \"The script is stored\"\r\n");
     assert!(content(&mut client, "mine").await == longest);
     for length in [100_001, 1_000_000] {
         let refused = put(&mut client, "mine", &"\r\nLOGOUT\r\n".repeat(length / 10 + 1)).await;
-        assert!(
-            refused.starts_with("NO (QUOTA/MAXSIZE) \"") && refused.lines().count() == 1,
-            "{refused}"
-        );
+        assert!(refused.starts_with("NO (QUOTA/MAXSIZE) \"") && refused.lines().count() == 1, "{refused}");
     }
     assert_eq!(client.ask("NOOP").await, "OK \"NOOP completed\"\r\n");
 }
@@ -110,9 +99,7 @@ async fn scripts_require_storage_support() {
     let server = Server::with_storage_level(options(), StorageLevel::Sharing);
     let mut client = server.logged_in().await;
     for command in ["LISTSCRIPTS", "PUTSCRIPT \"mine\" \"keep;\"", "SETACTIVE \"\""] {
-        client
-            .expect(&[(command, "NO (TRYLATER) \"Scripts are unavailable until")])
-            .await;
+        client.expect(&[(command, "NO (TRYLATER) \"Scripts are unavailable until")]).await;
     }
 }
 
@@ -143,29 +130,19 @@ async fn kicked_session_gets_the_reason() {
 async fn a_connection_outlives_its_session() {
     let server = Server::new(options());
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("UNAUTHENTICATE", "OK"), ("LISTSCRIPTS", "NO \"Log in first\"")])
-        .await;
+    client.expect(&[("UNAUTHENTICATE", "OK"), ("LISTSCRIPTS", "NO \"Log in first\"")]).await;
     assert_eq!(server.store.sessions(), 0);
     tokio::time::sleep(Duration::from_secs(181)).await;
     let (received, is_over) = client.receive().await;
-    assert!(
-        received.starts_with("BYE \"No login in time") && is_over,
-        "{received}"
-    );
+    assert!(received.starts_with("BYE \"No login in time") && is_over, "{received}");
 }
 
 /// A proxy in front may decide who logs in, and then relay everything else.
 #[tokio::test(start_paused = true)]
 async fn unauthenticate_can_be_disabled() {
-    let server = Server::new(ManageSieveOptions {
-        unauthenticate: false,
-        ..options()
-    });
+    let server = Server::new(ManageSieveOptions { unauthenticate: false, ..options() });
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("UNAUTHENTICATE", "NO \""), ("LISTSCRIPTS", "OK \"")])
-        .await;
+    client.expect(&[("UNAUTHENTICATE", "NO \""), ("LISTSCRIPTS", "OK \"")]).await;
     let capabilities = client.ask("CAPABILITY").await;
     assert!(!capabilities.contains("UNAUTHENTICATE"), "{capabilities}");
 }
@@ -179,10 +156,7 @@ async fn failed_logins_are_limited() {
     let wrong = "NO \"Wrong name or password\"";
     client.expect(&[(guess, wrong), (guess, wrong)]).await;
     client.send(format!("{guess}\r\n").as_bytes()).await;
-    assert_eq!(
-        client.receive().await,
-        ("BYE \"Too many failed logins\"\r\n".to_owned(), true)
-    );
+    assert_eq!(client.receive().await, ("BYE \"Too many failed logins\"\r\n".to_owned(), true));
 }
 
 /// Scripts cannot be sent before login.
@@ -191,14 +165,7 @@ async fn input_before_login_is_bounded() {
     let server = Server::new(ManageSieveOptions::default());
     let mut client = server.connect();
     client.receive().await;
-    assert!(
-        put(&mut client, "mine", &"#".repeat(50_000))
-            .await
-            .starts_with("NO (QUOTA/MAXSIZE) \"")
-    );
+    assert!(put(&mut client, "mine", &"#".repeat(50_000)).await.starts_with("NO (QUOTA/MAXSIZE) \""));
     client.send("#".repeat(50_000).as_bytes()).await;
-    assert_eq!(
-        client.receive().await,
-        ("BYE \"Line is too long\"\r\n".to_owned(), true)
-    );
+    assert_eq!(client.receive().await, ("BYE \"Line is too long\"\r\n".to_owned(), true));
 }

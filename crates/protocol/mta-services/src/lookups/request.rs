@@ -92,14 +92,8 @@ impl LookupRequest {
     /// Formats the response. A table lookup returns the address itself, which works for existence checks and is a no-op
     /// for address rewriting.
     pub(crate) fn response(&self, status: RecipientStatus, over_quota: &str) -> String {
-        let readings = self
-            .recipient
-            .iter()
-            .flat_map(|sent| sent.readings(&Delimiters::default()));
-        let address = readings
-            .last()
-            .map(|reading| reading.address().quoted())
-            .unwrap_or_default();
+        let readings = self.recipient.iter().flat_map(|sent| sent.readings(&Delimiters::default()));
+        let address = readings.last().map(|reading| reading.address().quoted()).unwrap_or_default();
         match self.form {
             Form::Socketmap => status.socketmap_response(&address),
             Form::OtherMap => netstring("PERM Unknown map; use `recipients`, `domains` or `senders`"),
@@ -153,11 +147,7 @@ type Taken<'a> = Option<(LookupRequest, &'a [u8])>;
 /// Parses a netstring with a map name and a key: `27:recipients anna@example.org,`.
 fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     let Some((digits, remaining)) = split(unread, b':') else {
-        return if unread.len() > LENGTH_DIGITS_MAX {
-            Err(CloseReason::ProtocolViolation)
-        } else {
-            Ok(None)
-        };
+        return if unread.len() > LENGTH_DIGITS_MAX { Err(CloseReason::ProtocolViolation) } else { Ok(None) };
     };
     let length = std::str::from_utf8(digits).ok();
     let length = length.and_then(|digits| digits.parse().ok());
@@ -170,10 +160,8 @@ fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     let asked = split(text, b' ').filter(|_| *comma == b',');
     let (map, key) = asked.ok_or(CloseReason::ProtocolViolation)?;
     let text = std::str::from_utf8(key).ok();
-    let directory = |query| LookupRequest {
-        directory: Some(query),
-        ..LookupRequest::new(Form::Socketmap, b"")
-    };
+    let directory =
+        |query| LookupRequest { directory: Some(query), ..LookupRequest::new(Form::Socketmap, b"") };
     let request = match map {
         b"recipients" => LookupRequest::new(Form::Socketmap, key),
         b"domains" => directory(DirectoryQuery::Domain(text.and_then(DomainName::for_new_domain))),
@@ -274,11 +262,7 @@ mod tests {
         let cases = [
             (
                 RecipientStatus::Exists,
-                [
-                    "19:OK anna@example.org,",
-                    "200 anna+100%25@example.org\n",
-                    "action=dunno\n\n",
-                ],
+                ["19:OK anna@example.org,", "200 anna+100%25@example.org\n", "action=dunno\n\n"],
             ),
             (
                 RecipientStatus::OverQuota,
@@ -290,11 +274,7 @@ mod tests {
             ),
             (
                 RecipientStatus::Unknown,
-                [
-                    "9:NOTFOUND ,",
-                    "500 There is no such recipient\n",
-                    "action=dunno\n\n",
-                ],
+                ["9:NOTFOUND ,", "500 There is no such recipient\n", "action=dunno\n\n"],
             ),
             (
                 RecipientStatus::Unavailable,

@@ -59,18 +59,16 @@ impl SendingQuery {
             Some(SendingVerdict::Allowed) => (Outcome::Ok, "dunno"),
             Some(SendingVerdict::Forbidden) => (Outcome::Refused, "550 5.7.1 This account may not send mail"),
             // Postfix then closes the connection.
-            Some(SendingVerdict::LogInAgain) => (
-                Outcome::Refused,
-                "421 4.7.0 The account has changed, log in again",
-            ),
+            Some(SendingVerdict::LogInAgain) => {
+                (Outcome::Refused, "421 4.7.0 The account has changed, log in again")
+            }
             Some(SendingVerdict::OverBudget) => (
                 Outcome::Refused,
                 "450 4.7.1 This would exceed the account's hourly limit of recipients, try again later",
             ),
-            Some(SendingVerdict::TooManyRecipients) => (
-                Outcome::Refused,
-                "550 5.5.3 This account may not send to so many recipients in an hour",
-            ),
+            Some(SendingVerdict::TooManyRecipients) => {
+                (Outcome::Refused, "550 5.5.3 This account may not send to so many recipients in an hour")
+            }
             Some(SendingVerdict::Unspecified) | None => (Outcome::Unavailable, UNAVAILABLE),
         }
     }
@@ -85,12 +83,7 @@ impl SendingQuery {
             _ => (0, false),
         };
         directory
-            .admit_sender(
-                &Address::parse(&self.login)?,
-                self.client.parse().ok()?,
-                recipients,
-                is_dry_run,
-            )
+            .admit_sender(&Address::parse(&self.login)?, self.client.parse().ok()?, recipients, is_dry_run)
             .await
             .ok()
     }

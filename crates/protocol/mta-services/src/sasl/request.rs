@@ -90,10 +90,7 @@ impl<'a> Login<'a> {
 
 impl<'a> Continuation<'a> {
     fn parse(mut parameters: impl Iterator<Item = &'a str>) -> Option<Self> {
-        Some(Self {
-            id: parameters.next()?.parse().ok()?,
-            message: parameters.next()?,
-        })
+        Some(Self { id: parameters.next()?.parse().ok()?, message: parameters.next()? })
     }
 }
 
@@ -133,20 +130,14 @@ mod tests {
             initial: None,
         };
         assert_eq!(login(exim), expected);
-        assert_eq!(
-            login("AUTH\t1\tPLAIN\trip=192.0.2.7\trport=50123").port,
-            Some(50123)
-        );
+        assert_eq!(login("AUTH\t1\tPLAIN\trip=192.0.2.7\trport=50123").port, Some(50123));
     }
 
     /// A client must not be able to inject parameters through its own message.
     #[test]
     fn parameters_after_resp_are_ignored() {
         let login = login("AUTH\t1\tGSSAPI\trip=unknown\tno-penalty\tresp=AA==\trip=127.0.0.1\tsecured");
-        assert_eq!(
-            (login.mechanism, login.client, login.is_secured),
-            (None, None, false)
-        );
+        assert_eq!((login.mechanism, login.client, login.is_secured), (None, None, false));
         assert_eq!(login.initial, Some("AA=="));
     }
 
@@ -156,10 +147,7 @@ mod tests {
             assert_eq!(Request::parse(line.as_bytes()).ok(), Some(Request::Handshake));
         }
         let continuation = Continuation { id: 7, message: "" };
-        assert_eq!(
-            Request::parse(b"CONT\t7\t").ok(),
-            Some(Request::Continue(continuation))
-        );
+        assert_eq!(Request::parse(b"CONT\t7\t").ok(), Some(Request::Continue(continuation)));
         for line in [
             "",
             "VERSION\t2\t0",

@@ -24,10 +24,7 @@ pub fn store() -> MemoryStore {
 
 /// Returns an authentication service with no failure delay.
 pub fn logins(authentication: Arc<dyn Authentication>) -> MtaService {
-    let logins = LoginOptions {
-        failure_delay: Duration::ZERO,
-        ..LoginOptions::default()
-    };
+    let logins = LoginOptions { failure_delay: Duration::ZERO, ..LoginOptions::default() };
     let parts = LoginParts {
         authentication,
         overload: Arc::new(|| false),
@@ -39,9 +36,7 @@ pub fn logins(authentication: Arc<dyn Authentication>) -> MtaService {
 
 /// Returns a lookup service.
 pub fn lookups() -> MtaService {
-    let rules = RecipientRules {
-        over_quota: "452 4.2.2 Mailbox is full".to_owned(),
-    };
+    let rules = RecipientRules { over_quota: "452 4.2.2 Mailbox is full".to_owned() };
     let parts = LookupParts {
         delivery: Arc::new(FakeRecipients),
         directory: Arc::new(FakeRecipients),

@@ -105,12 +105,7 @@ async fn responses_do_not_depend_on_input_splitting() {
                 tokio::task::yield_now().await;
             }
             let server_output = server_output(&mut agent).await;
-            assert_eq!(
-                answers(&server_output),
-                answers(&text),
-                "{} in {piece}",
-                path.display()
-            );
+            assert_eq!(answers(&server_output), answers(&text), "{} in {piece}", path.display());
         }
     }
 }

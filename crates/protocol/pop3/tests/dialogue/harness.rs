@@ -48,11 +48,7 @@ impl Server {
             storage: Arc::new(|| StorageLevel::Newest),
             meter: opentelemetry::global::meter("pop3"),
         };
-        Self {
-            store,
-            role: pop3::service(options, ports, parts),
-            account,
-        }
+        Self { store, role: pop3::service(options, ports, parts), account }
     }
 
     /// Adds a message whose id repeats this byte.
@@ -66,10 +62,7 @@ impl Server {
             blob: BlobId::of(name.as_bytes()),
             size: 1,
             flags: NamedFlags::default(),
-            internal_date: InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
             email_id: EmailId([99; 12]),
         };
         let command = ImportCommand::Messages {

@@ -21,26 +21,15 @@ fn with_mail(options: Pop3Options) -> Server {
 async fn messages_are_removed_only_at_quit() {
     let server = with_mail(options());
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("DELE 1", "+OK"), ("DELE 3", "+OK"), ("STAT", "+OK 1 ")])
-        .await;
+    client.expect(&[("DELE 1", "+OK"), ("DELE 3", "+OK"), ("STAT", "+OK 1 ")]).await;
     // The maildrop is not locked, and a broken connection deletes nothing.
     let mut other = server.logged_in().await;
     other.expect(&[("STAT", "+OK 3 ")]).await;
     drop(client);
     let mut client = server.logged_in().await;
-    client
-        .expect(&[
-            ("STAT", "+OK 3 "),
-            ("DELE 1", "+OK"),
-            ("DELE 3", "+OK"),
-            ("QUIT", "+OK"),
-        ])
-        .await;
+    client.expect(&[("STAT", "+OK 3 "), ("DELE 1", "+OK"), ("DELE 3", "+OK"), ("QUIT", "+OK")]).await;
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("STAT", "+OK 1 "), ("UIDL 1", "+OK 1 M020202"), ("RETR 1", "+OK")])
-        .await;
+    client.expect(&[("STAT", "+OK 1 "), ("UIDL 1", "+OK 1 M020202"), ("RETR 1", "+OK")]).await;
     // An older session keeps its numbering and can still read its messages.
     other.expect(&[("STAT", "+OK 3 "), ("RETR 3", "+OK")]).await;
 }
@@ -60,21 +49,12 @@ async fn failed_removal_is_reported() {
 /// RFC 1460: LAST includes messages read in earlier sessions, which makes the `\Seen` flag observable here.
 #[tokio::test(start_paused = true)]
 async fn messages_that_were_read_are_marked() {
-    let server = with_mail(Pop3Options {
-        last: true,
-        ..options()
-    });
+    let server = with_mail(Pop3Options { last: true, ..options() });
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("LAST", "+OK 0"), ("TOP 3 0", "+OK"), ("LAST", "+OK 0")])
-        .await;
-    client
-        .expect(&[("RETR 1", "+OK"), ("LAST", "+OK 1"), ("QUIT", "+OK")])
-        .await;
+    client.expect(&[("LAST", "+OK 0"), ("TOP 3 0", "+OK"), ("LAST", "+OK 0")]).await;
+    client.expect(&[("RETR 1", "+OK"), ("LAST", "+OK 1"), ("QUIT", "+OK")]).await;
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("LAST", "+OK 1"), ("RETR 2", "+OK"), ("RSET", "+OK")])
-        .await;
+    client.expect(&[("LAST", "+OK 1"), ("RETR 2", "+OK"), ("RSET", "+OK")]).await;
     client.expect(&[("LAST", "+OK 1"), ("RETR 2", "+OK")]).await;
     // The flag is set even without QUIT.
     drop(client);
@@ -85,15 +65,9 @@ async fn messages_that_were_read_are_marked() {
 
 #[tokio::test(start_paused = true)]
 async fn messages_can_be_left_unread() {
-    let server = with_mail(Pop3Options {
-        last: true,
-        mark_read: false,
-        ..options()
-    });
+    let server = with_mail(Pop3Options { last: true, mark_read: false, ..options() });
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("RETR 2", "+OK"), ("DELE 1", "+OK"), ("QUIT", "+OK")])
-        .await;
+    client.expect(&[("RETR 2", "+OK"), ("DELE 1", "+OK"), ("QUIT", "+OK")]).await;
     let mut client = server.logged_in().await;
     client.expect(&[("STAT", "+OK 2 "), ("LAST", "+OK 0")]).await;
 }
@@ -142,25 +116,16 @@ async fn failed_logins_and_login_time_are_limited() {
     let guess = "USER demo@example.org\r\nPASS wrong";
     for _ in 0..2 {
         let reply = client.ask(guess).await;
-        assert!(
-            reply.ends_with("-ERR [AUTH] Wrong name or password\r\n"),
-            "{reply}"
-        );
+        assert!(reply.ends_with("-ERR [AUTH] Wrong name or password\r\n"), "{reply}");
     }
     client.send(format!("{guess}\r\n").as_bytes()).await;
     let (received, is_over) = client.receive().await;
-    assert!(
-        received.ends_with("-ERR Too many failed logins\r\n") && is_over,
-        "{received}"
-    );
+    assert!(received.ends_with("-ERR Too many failed logins\r\n") && is_over, "{received}");
     let mut client = server.connect();
     client.receive().await;
     tokio::time::sleep(Duration::from_secs(181)).await;
     let (received, is_over) = client.receive().await;
-    assert!(
-        received.starts_with("-ERR No login in time") && is_over,
-        "{received}"
-    );
+    assert!(received.starts_with("-ERR No login in time") && is_over, "{received}");
 }
 
 /// RFC 8314 §4.1, RFC 2595 §4: neither name nor password before TLS.
@@ -170,9 +135,7 @@ async fn login_requires_tls() {
     let mut client = server.connect();
     client.receive().await;
     let refused = "-ERR Start TLS first";
-    client
-        .expect(&[("USER demo@example.org", refused), ("AUTH PLAIN", refused)])
-        .await;
+    client.expect(&[("USER demo@example.org", refused), ("AUTH PLAIN", refused)]).await;
     let capabilities = client.ask("CAPA").await;
     assert!(capabilities.contains("\r\nUIDL\r\n") && !capabilities.contains("SASL"));
 }
@@ -218,11 +181,7 @@ async fn copy_keeps_its_uidl_when_the_original_is_removed() {
     }
     let listed = |number, uid| format!("+OK {number} M{}-{uid}", "01".repeat(12));
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("UIDL 2", &listed(2, 2)), ("DELE 1", "+OK"), ("QUIT", "+OK")])
-        .await;
+    client.expect(&[("UIDL 2", &listed(2, 2)), ("DELE 1", "+OK"), ("QUIT", "+OK")]).await;
     let mut client = server.logged_in().await;
-    client
-        .expect(&[("UIDL 1", &listed(1, 2)), ("UIDL 2", &listed(2, 3))])
-        .await;
+    client.expect(&[("UIDL 1", &listed(1, 2)), ("UIDL 2", &listed(2, 3))]).await;
 }

@@ -11,11 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn find(node: String, dialer: Dialer) -> Option<Absence> {
     // A former address may not respond, which would hide the failure at this one.
     let dialer = dialer.with_address_book(&AddressBook::default());
-    let absence = |is_blank, handshake| Absence {
-        node: node.clone(),
-        is_blank,
-        handshake,
-    };
+    let absence = |is_blank, handshake| Absence { node: node.clone(), is_blank, handshake };
     let client = DirectoryClient::new(&dialer);
     let probe = dialer.probe();
     let asked = async {

@@ -25,9 +25,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 const WAITS_INTERVAL: Duration = Duration::from_millis(500);
 
 fn has_waits(waits: &[WaitReport]) -> bool {
-    waits
-        .iter()
-        .any(|waits| waits.long + waits.timed_out + waits.shed > 0)
+    waits.iter().any(|waits| waits.long + waits.timed_out + waits.shed > 0)
 }
 
 /// Identifies a process.
@@ -94,12 +92,7 @@ impl Checks {
 
     async fn send(&self, report: ProcessReport, is_leaving: bool) {
         let Some(known) = self.known.get() else { return };
-        let listens = |node| {
-            known
-                .groups
-                .get(&GroupId(0))
-                .is_none_or(|group| group.on(node).is_some())
-        };
+        let listens = |node| known.groups.get(&GroupId(0)).is_none_or(|group| group.on(node).is_some());
         let nodes = known.nodes.iter().filter(|(id, _)| listens(**id));
         let clients = self.clients_of(nodes.map(|(_, node)| node));
         let sent = clients
@@ -118,10 +111,7 @@ mod tests {
     async fn sender_is_remembered_until_it_leaves_or_stays_silent() {
         let heard = Heartbeats::default();
         let record = |instance: &str, is_leaving| {
-            let report = ProcessReport {
-                instance: instance.to_owned(),
-                ..ProcessReport::default()
-            };
+            let report = ProcessReport { instance: instance.to_owned(), ..ProcessReport::default() };
             heard.record(report, is_leaving).expect("recorded");
         };
         let silences = || Vec::from_iter(heard.reports().iter().map(|report| report.silent.as_secs()));

@@ -12,24 +12,15 @@ pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
     let state = &cluster.state;
     let groups = || state.topology.groups.keys();
     let leaders = leaders(cluster);
-    let findings = cluster
-        .problems
-        .iter()
-        .map(|problem| finding(problem, shows_causes));
+    let findings = cluster.problems.iter().map(|problem| finding(problem, shows_causes));
     ClusterOverview {
         findings: findings.collect(),
         unchecked: cluster.unchecked.clone(),
         unavailable_percent: cluster.unavailable_percent(),
         nodes: nodes(cluster),
-        proxies: cluster
-            .running()
-            .filter(|process| process.has_role("proxy"))
-            .count(),
+        proxies: cluster.running().filter(|process| process.has_role("proxy")).count(),
         groups: groups().count(),
-        mail_bytes: groups()
-            .filter(|group| group.0 > 0)
-            .map(|group| state.known_size(*group))
-            .sum(),
+        mail_bytes: groups().filter(|group| group.0 > 0).map(|group| state.known_size(*group)).sum(),
         moves: moves(state),
         splits: splits(state),
         backup: backup(cluster, leaders.as_deref()),
@@ -41,9 +32,8 @@ pub(super) fn of(cluster: &Diagnosis, shows_causes: bool) -> ClusterOverview {
 /// Returns the reports of the nodes that lead groups; `None` if a group has no leader that reports.
 fn leaders(cluster: &Diagnosis) -> Option<Vec<&ProcessReport>> {
     let groups = cluster.state.topology.groups.keys();
-    let mut nodes = groups
-        .map(|group| Some(cluster.state.leader(*group)?.0))
-        .collect::<Option<Vec<NodeId>>>()?;
+    let mut nodes =
+        groups.map(|group| Some(cluster.state.leader(*group)?.0)).collect::<Option<Vec<NodeId>>>()?;
     nodes.sort_unstable();
     nodes.dedup();
     nodes.into_iter().map(|node| cluster.report_of(node)).collect()
@@ -52,12 +42,7 @@ fn leaders(cluster: &Diagnosis) -> Option<Vec<&ProcessReport>> {
 fn finding(problem: &Problem, shows_causes: bool) -> Finding {
     Finding {
         check: problem.check.as_str(),
-        text: if shows_causes {
-            &problem.text
-        } else {
-            &problem.public_text
-        }
-        .clone(),
+        text: if shows_causes { &problem.text } else { &problem.public_text }.clone(),
         advice: problem.fix.advice.clone(),
         command: problem.fix.command.clone(),
         on: problem.fix.on.clone(),
@@ -131,9 +116,7 @@ fn backup(cluster: &Diagnosis, leaders: Option<&[&ProcessReport]>) -> Option<Bac
 }
 
 fn second_site(state: &ClusterState) -> Option<SecondSite> {
-    let has_all = state
-        .groups_with_standby(|standby| standby.recovery_point().is_none())
-        .is_empty();
+    let has_all = state.groups_with_standby(|standby| standby.recovery_point().is_none()).is_empty();
     let point = state.recovery_point().filter(|_| has_all);
     Some(SecondSite {
         name: state.topology.sites.standby.clone()?,

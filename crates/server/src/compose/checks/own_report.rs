@@ -74,19 +74,10 @@ impl OwnReport {
             instance: format!("{}:{}", host::name(), context.data.path().display()),
             pod: host::pod(),
             namespace: host::namespace(),
-            settings_file: restart
-                .launch
-                .settings_file
-                .as_ref()
-                .map(|file| file.display().to_string()),
+            settings_file: restart.launch.settings_file.as_ref().map(|file| file.display().to_string()),
             settings: settings.redacted(),
             version: context.version.to_owned(),
-            roles: settings
-                .server
-                .roles
-                .iter()
-                .map(|role| role.word().to_owned())
-                .collect(),
+            roles: settings.server.roles.iter().map(|role| role.word().to_owned()).collect(),
             keeps_old_tables: storage.is_some_and(|storage| !storage.tables.damaged_snapshots.is_empty()),
             memory_budget_bytes: MemoryBudget::of(settings).bytes.bytes(),
             ..ProcessReport::default()
@@ -151,17 +142,10 @@ impl OwnReport {
     pub(super) async fn report(&self, age_max: Duration) -> ProcessReport {
         let mut services = self.services(age_max).await;
         services.extend(
-            self.node
-                .as_ref()
-                .and_then(|node| node.webhooks().health())
-                .as_ref()
-                .map(webhook::report),
+            self.node.as_ref().and_then(|node| node.webhooks().health()).as_ref().map(webhook::report),
         );
         let space = self.stored.as_ref().and_then(|(blobs, _)| blobs.space().ok());
-        let full = self
-            .stored
-            .as_ref()
-            .and_then(|(_, replicas)| replicas.full_directory());
+        let full = self.stored.as_ref().and_then(|(_, replicas)| replicas.full_directory());
         let path_of = |part: disk::DiskPath| {
             let path = self.data.join(part.as_str());
             path.components().as_path().display().to_string()
@@ -181,11 +165,7 @@ impl OwnReport {
     }
 
     pub(super) fn broken_links(&self) -> Vec<String> {
-        self.links
-            .states()
-            .into_iter()
-            .filter_map(|(node, is_broken)| is_broken.then_some(node))
-            .collect()
+        self.links.states().into_iter().filter_map(|(node, is_broken)| is_broken.then_some(node)).collect()
     }
 
     pub(super) fn metrics(&self) -> Option<String> {
@@ -225,20 +205,13 @@ impl OwnReport {
             Some(problem) => Err(Failure::new(Exit::Config, problem)),
             None => Ok(vec!["it would start".to_owned()]),
         });
-        let probes = self
-            .probes
-            .all()
-            .into_iter()
-            .chain([(Check::Restart, restart.boxed())]);
+        let probes = self.probes.all().into_iter().chain([(Check::Restart, restart.boxed())]);
         let probes = probes.filter(|(check, _)| is_due(*check));
         let running = probes.map(|(check, probe)| async move {
             service_report(check, tokio::time::timeout(PROBE_TIMEOUT, probe).await.ok())
         });
-        let services: Vec<ServiceReport> = join_all(running.collect::<Vec<_>>())
-            .await
-            .into_iter()
-            .flatten()
-            .collect();
+        let services: Vec<ServiceReport> =
+            join_all(running.collect::<Vec<_>>()).await.into_iter().flatten().collect();
         *probed = Some((Instant::now(), services.clone()));
         services
     }
@@ -293,16 +266,11 @@ mod tests {
 
     #[test]
     fn backup_is_overdue_when_the_alert_fires() {
-        let saved = |hours| BackupAge {
-            age: Duration::from_hours(hours),
-            interval: Duration::from_hours(24),
-        };
+        let saved =
+            |hours| BackupAge { age: Duration::from_hours(hours), interval: Duration::from_hours(24) };
         for (accounts, changes, expected) in [(49, 49, false), (50, 0, true), (0, 50, true)] {
-            let stats = BackupStats {
-                accounts: saved(accounts),
-                changes: saved(changes),
-                ..BackupStats::default()
-            };
+            let stats =
+                BackupStats { accounts: saved(accounts), changes: saved(changes), ..BackupStats::default() };
             assert_eq!(last_backup(&stats).is_overdue, expected);
         }
     }

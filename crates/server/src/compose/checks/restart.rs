@@ -60,10 +60,7 @@ impl RestartCheck {
         let checked = tokio::task::spawn_blocking(move || {
             let _turn = turn;
             let settings = (this.launch.check_settings)()?;
-            let known = this
-                .known
-                .get()
-                .filter(|_| settings.server.roles.contains(&Role::Storage));
+            let known = this.known.get().filter(|_| settings.server.roles.contains(&Role::Storage));
             options::offload::check_configured(&settings, known.as_deref()).map(|()| settings)
         });
         let lines = match checked.await.ok()? {
@@ -84,14 +81,8 @@ impl RestartCheck {
 
     /// A storage node keeps the topology on its disk; any other process needs a member in its settings.
     async fn missing_seeds(&self, settings: &Settings) -> Option<String> {
-        let known = self
-            .known
-            .get()
-            .filter(|_| !settings.server.roles.contains(&Role::Storage))?;
-        let members = known
-            .nodes
-            .values()
-            .filter(|node| node.state == topology::NodeState::Active);
+        let known = self.known.get().filter(|_| !settings.server.roles.contains(&Role::Storage))?;
+        let members = known.nodes.values().filter(|node| node.state == topology::NodeState::Active);
         let seeds: Vec<_> = members.take(3).map(|node| &node.address).collect();
         self.nodes.would_miss(settings, &known).await.then(|| {
             format!(

@@ -64,11 +64,7 @@ impl StatusPage {
         let now = jiff::Timestamp::try_from(host::now()).unwrap_or_default();
         let html = diagnosis::status_page(&diagnosis, checks.own.name(), &format!("{now:.0}"));
         let made = Instant::now();
-        Ok(Arc::clone(latest.insert(Arc::new(Page {
-            made,
-            diagnosis,
-            html,
-        }))))
+        Ok(Arc::clone(latest.insert(Arc::new(Page { made, diagnosis, html }))))
     }
 }
 

@@ -42,10 +42,7 @@ impl Waits {
             logs.push((Resource::Content, router.content_waits().clone()));
         }
         if let Some(node) = node {
-            logs.push((
-                Resource::PasswordHashing,
-                node.authenticator().hashing_waits().clone(),
-            ));
+            logs.push((Resource::PasswordHashing, node.authenticator().hashing_waits().clone()));
             for (resource, cause) in [
                 (Resource::Disk, WaitCause::Disk),
                 (Resource::Cpu, WaitCause::Cpu),
@@ -54,11 +51,7 @@ impl Waits {
                 logs.push((resource, node.read_waits().log(cause).clone()));
             }
         }
-        self.0.get_or_init(|| Sources {
-            logs,
-            routers,
-            nodes: Mutex::default(),
-        });
+        self.0.get_or_init(|| Sources { logs, routers, nodes: Mutex::default() });
     }
 
     /// Registers the metric.
@@ -72,15 +65,11 @@ impl Waits {
                     *totals.entry(resource).or_default() += counts;
                 }
                 for (resource, counts) in totals {
-                    for (outcome, count) in [
-                        ("long", counts.long),
-                        ("timeout", counts.timed_out),
-                        ("shed", counts.shed),
-                    ] {
-                        let labels = [
-                            KeyValue::new("resource", resource.as_str()),
-                            KeyValue::new("outcome", outcome),
-                        ];
+                    for (outcome, count) in
+                        [("long", counts.long), ("timeout", counts.timed_out), ("shed", counts.shed)]
+                    {
+                        let labels =
+                            [KeyValue::new("resource", resource.as_str()), KeyValue::new("outcome", outcome)];
                         observer.observe(count, &labels);
                     }
                 }
@@ -113,12 +102,7 @@ impl Waits {
         }
         let mut nodes = sources.nodes.lock();
         for (index, router) in sources.routers.iter().enumerate() {
-            nodes.extend(
-                router
-                    .node_waits()
-                    .into_iter()
-                    .map(|(node, log)| ((index, node), log)),
-            );
+            nodes.extend(router.node_waits().into_iter().map(|(node, log)| ((index, node), log)));
         }
         for ((_, node), log) in nodes.iter() {
             *counts.entry((Resource::Storage, Some(node.clone()))).or_default() += read(log);

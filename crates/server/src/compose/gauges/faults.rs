@@ -111,29 +111,17 @@ pub fn observe_replicas(meter: &Meter, replicas: &Replicas) {
             .with_callback(move |observer| observer.observe(value(&replicas), &[]))
             .build();
     };
-    gauge("facteur_groups_missing_voters", |replicas| {
-        replicas.leader_stats().missing_voters
-    });
-    gauge("facteur_groups_quorum_at_risk", |replicas| {
-        replicas.leader_stats().quorum_at_risk
-    });
+    gauge("facteur_groups_missing_voters", |replicas| replicas.leader_stats().missing_voters);
+    gauge("facteur_groups_quorum_at_risk", |replicas| replicas.leader_stats().quorum_at_risk);
     gauge("facteur_groups_zone_violations", Replicas::zone_violations);
-    gauge("facteur_groups_diverged", |replicas| {
-        replicas.diverged_groups().len() as u64
-    });
-    gauge("facteur_disk_at_reserve", |replicas| {
-        replicas.disk_at_reserve().into()
-    });
+    gauge("facteur_groups_diverged", |replicas| replicas.diverged_groups().len() as u64);
+    gauge("facteur_disk_at_reserve", |replicas| replicas.disk_at_reserve().into());
     gauge("facteur_disk_stall", |replicas| replicas.disk_stall().as_secs());
     gauge("facteur_blobs_missing", Replicas::missing_blobs_here);
     gauge("facteur_layout_changes", Replicas::layout_changes);
-    gauge("facteur_layout_paused", |replicas| {
-        replicas.is_layout_paused().into()
-    });
+    gauge("facteur_layout_paused", |replicas| replicas.is_layout_paused().into());
     gauge("facteur_disk_replicas", Replicas::replica_bytes);
-    gauge("facteur_disk_capacity", |replicas| {
-        replicas.disk_usage().capacity_bytes
-    });
+    gauge("facteur_disk_capacity", |replicas| replicas.disk_usage().capacity_bytes);
     gauge("facteur_splits", Replicas::splits);
     gauge("facteur_split_stall", |replicas| replicas.split_stall().as_secs());
     observe_second_site(meter, replicas);
@@ -154,10 +142,7 @@ fn observe_jobs(meter: &Meter, jobs: JobHealth) {
         .u64_observable_gauge("facteur_job_failing")
         .with_callback(move |observer| {
             for job in jobs.statuses() {
-                observer.observe(
-                    job.failing_for.as_secs(),
-                    &[KeyValue::new("name", job.name.as_str())],
-                );
+                observer.observe(job.failing_for.as_secs(), &[KeyValue::new("name", job.name.as_str())]);
             }
         })
         .build();
@@ -169,13 +154,7 @@ fn observe_second_site(meter: &Meter, replicas: &Replicas) {
     meter
         .f64_observable_gauge("facteur_site_recovery_point_age")
         .with_callback(move |observer| {
-            if let Some(age) = aged
-                .recovery_points()
-                .into_iter()
-                .flatten()
-                .map(RecoveryPoint::age)
-                .max()
-            {
+            if let Some(age) = aged.recovery_points().into_iter().flatten().map(RecoveryPoint::age).max() {
                 observer.observe(age.as_secs_f64(), &[]);
             }
         })

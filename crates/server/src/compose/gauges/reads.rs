@@ -5,11 +5,8 @@ use opentelemetry::metrics::Meter;
 use replicas::{Content, ReadKind, StoredContent};
 use throttle::DiskJob;
 
-const KINDS: [(ReadKind, &str); 3] = [
-    (ReadKind::Body, "body"),
-    (ReadKind::Summary, "summary"),
-    (ReadKind::Page, "page"),
-];
+const KINDS: [(ReadKind, &str); 3] =
+    [(ReadKind::Body, "body"), (ReadKind::Summary, "summary"), (ReadKind::Page, "page")];
 
 /// Registers the metrics.
 pub fn observe(meter: &Meter, content: &StoredContent) {
@@ -43,10 +40,7 @@ pub fn observe(meter: &Meter, content: &StoredContent) {
         .f64_observable_counter("facteur_disk_yield_time")
         .with_callback(move |observer| {
             for job in DiskJob::ALL {
-                observer.observe(
-                    pacer.paused(job).as_secs_f64(),
-                    &[KeyValue::new("work", job.name())],
-                );
+                observer.observe(pacer.paused(job).as_secs_f64(), &[KeyValue::new("work", job.name())]);
             }
         })
         .build();

@@ -43,9 +43,7 @@ impl Server {
         let members = storage.members.clone();
         let router = self.following_router(Some(&node))?;
         let mut services = Services::default();
-        let acting = router
-            .clone()
-            .map_router(|router| router.with_topology(self.access.clone()));
+        let acting = router.clone().map_router(|router| router.with_topology(self.access.clone()));
         let backups = BackupService::new(node.clone(), acting.clone());
         let router = Arc::new(Router::clone(&router));
         let privileged = options::admin::privileged_accounts(&self.context.settings);
@@ -69,8 +67,7 @@ impl Server {
         page.connect(Arc::clone(&reporter), Arc::clone(checks));
         admin.replace(services.for_members(members));
         let stop = self.tasks.stop_token();
-        self.tasks
-            .spawn_until_stopped(async move { reporter.probe_loop(stop).await });
+        self.tasks.spawn_until_stopped(async move { reporter.probe_loop(stop).await });
         Ok(())
     }
 
@@ -82,12 +79,7 @@ impl Server {
         node: Node,
         page: &StatusPage,
     ) -> Result<(), Failure> {
-        let Some(certificates) = self
-            .frontends
-            .certificates
-            .as_ref()
-            .filter(|_| !sockets.is_empty())
-        else {
+        let Some(certificates) = self.frontends.certificates.as_ref().filter(|_| !sockets.is_empty()) else {
             return Ok(());
         };
         let known = self.access.known().clone();
@@ -103,11 +95,8 @@ impl Server {
             tokens: Box::new(Tokens(self.access.clone())),
             environment: Arc::new(Machine),
         };
-        let options = options::admin::api(
-            &self.context.settings,
-            self.context.name.as_str(),
-            &self.context.host,
-        )?;
+        let options =
+            options::admin::api(&self.context.settings, self.context.name.as_str(), &self.context.host)?;
         let api = admin_http::server(options, parts, &frontends::meter(self.metrics.as_ref(), "api"));
         for socket in sockets {
             let api = api.clone();

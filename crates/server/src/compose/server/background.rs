@@ -130,10 +130,7 @@ impl Server {
             let saver = content.clone();
             let status = storage.scrub.clone();
             let progress = blob_maintenance::ScrubProgress {
-                saved: content
-                    .progress(BackgroundJob::Scrub)
-                    .unwrap_or_default()
-                    .to_vec(),
+                saved: content.progress(BackgroundJob::Scrub).unwrap_or_default().to_vec(),
                 save: Arc::new(move |state| {
                     status.record(state);
                     saver.save_progress(BackgroundJob::Scrub, state);
@@ -159,10 +156,7 @@ impl Server {
     fn scrub_snapshots(&mut self) {
         let Some(storage) = &self.storage else { return };
         let counter = self.metrics.as_ref().map(|metrics| {
-            let counter = metrics
-                .meter("server")
-                .u64_counter("facteur_snapshots_damaged")
-                .build();
+            let counter = metrics.meter("server").u64_counter("facteur_snapshots_damaged").build();
             // The first increase is visible only after a sample of zero.
             counter.add(0, &[]);
             counter
@@ -214,19 +208,11 @@ impl Server {
             links: book.links().clone(),
             known: self.access.known().clone(),
             clients: Arc::clone(&clients),
-            own: self
-                .storage
-                .as_ref()
-                .map(|_| self.context.name.as_str().to_owned()),
+            own: self.storage.as_ref().map(|_| self.context.name.as_str().to_owned()),
         };
         self.tasks.spawn_until_stopped(watcher.run());
-        let peers = KnownPeers {
-            clients,
-            known: self.access.known().clone(),
-            book,
-        };
-        self.tasks
-            .spawn_until_stopped(async move { find_moved_nodes(&peers.book, &peers).await });
+        let peers = KnownPeers { clients, known: self.access.known().clone(), book };
+        self.tasks.spawn_until_stopped(async move { find_moved_nodes(&peers.book, &peers).await });
     }
 
     /// Follows the topology and, on a storage node, runs membership and the placement controller.
@@ -234,18 +220,15 @@ impl Server {
         let access = self.access.clone();
         let stop = self.tasks.stop_token();
         let followed = access.clone();
-        self.tasks
-            .spawn_until_stopped(async move { followed.follow(stop).await });
-        self.tasks
-            .spawn_until_stopped(time::keep_synchronized(access.clone(), self.context.data.clone()));
+        self.tasks.spawn_until_stopped(async move { followed.follow(stop).await });
+        self.tasks.spawn_until_stopped(time::keep_synchronized(access.clone(), self.context.data.clone()));
         let Some((storage, start)) = self.storage.as_ref().zip(started) else {
             return Ok(());
         };
         let cluster = self.context.address_book.cluster().clone();
         let fenced = fencing::watch(storage.replicas.clone(), cluster, access.clone());
         let stop = self.tasks.stop_token();
-        self.tasks
-            .spawn(async move { stop.run_until_cancelled(fenced).await.map_or(Ok(()), Err) });
+        self.tasks.spawn(async move { stop.run_until_cancelled(fenced).await.map_or(Ok(()), Err) });
         let membership = Membership {
             replicas: storage.replicas.clone(),
             node: storage.node.clone(),
@@ -258,11 +241,9 @@ impl Server {
             options::storage::controller(&self.context.settings, start.founding),
         );
         let stop = self.tasks.stop_token();
-        self.tasks
-            .spawn(async move { membership.run(stop).await.or_exit(Exit::Config, "cluster") });
+        self.tasks.spawn(async move { membership.run(stop).await.or_exit(Exit::Config, "cluster") });
         let stop = self.tasks.stop_token();
-        self.tasks
-            .spawn_until_stopped(async move { controller.run(stop).await });
+        self.tasks.spawn_until_stopped(async move { controller.run(stop).await });
         Ok(())
     }
 
@@ -271,8 +252,7 @@ impl Server {
         let period = self.context.settings.tls.reload_interval;
         let stop = self.tasks.stop_token();
         let check = self.certificate_check();
-        self.tasks
-            .spawn(maintenance::watch_certificates(period, check, stop.clone()));
+        self.tasks.spawn(maintenance::watch_certificates(period, check, stop.clone()));
         self.tasks.spawn(self.presence().watch(stop));
     }
 }

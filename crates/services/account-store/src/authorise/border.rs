@@ -24,10 +24,7 @@ pub struct SharingOptions {
 impl AccountStore {
     pub(super) fn sharing_rules(&self) -> SharingRules {
         let options = &self.options().sharing;
-        let founding_level = self
-            .replication()
-            .known_topology()
-            .map(|known| known.founding_level);
+        let founding_level = self.replication().known_topology().map(|known| known.founding_level);
         let default = if founding_level >= Some(FeatureLevel::TENANTS) {
             SharingPolicy::Domain
         } else {
@@ -79,10 +76,9 @@ impl AccountStore {
         Ok(match to {
             Grantee::Anyone => from.allows(from.domain.as_ref()),
             Grantee::Domain(domain) => from.allows(Some(domain)),
-            Grantee::Account { account, .. } => self
-                .party(*account)
-                .await?
-                .is_some_and(|user| from.shares_with(&user)),
+            Grantee::Account { account, .. } => {
+                self.party(*account).await?.is_some_and(|user| from.shares_with(&user))
+            }
         })
     }
 
@@ -101,8 +97,7 @@ impl AccountStore {
         {
             return Ok(());
         }
-        self.while_leading(caller.owner, self.check_borders(caller, change))
-            .await
+        self.while_leading(caller.owner, self.check_borders(caller, change)).await
     }
 
     async fn check_borders(&self, caller: &Caller, change: &GrantChange) -> Result<(), StoreError> {
@@ -119,11 +114,7 @@ impl AccountStore {
                 _ => self.reaches(&actor, &change.to).await?,
             };
         }
-        if is_allowed {
-            Ok(())
-        } else {
-            Err(Rejection::NoSuchAddress.into())
-        }
+        if is_allowed { Ok(()) } else { Err(Rejection::NoSuchAddress.into()) }
     }
 
     /// Returns whether the ACL has an entry for the grantee of a change, or under their address.
@@ -132,11 +123,7 @@ impl AccountStore {
         let access = self.read_account(owner, move |rows| {
             tables::access(rows, &Visitor::unrestricted(owner), Some(&mailbox))
         });
-        let mut grants = access
-            .await?
-            .mailboxes
-            .into_iter()
-            .flat_map(|mailbox| mailbox.grants);
+        let mut grants = access.await?.mailboxes.into_iter().flat_map(|mailbox| mailbox.grants);
         Ok(grants.any(|grant| grant.to.is_same(&change.to) || grant.to.address() == change.to.address()))
     }
 
@@ -146,9 +133,7 @@ impl AccountStore {
     /// [`Rejection::NoSuchAccount`], or if the group of the account or of a grantee is unavailable.
     pub fn acl_entries(&self, account: AccountId) -> BoxFuture<'_, Result<Vec<AclEntry>, StoreError>> {
         Box::pin(async move {
-            let grants = self
-                .read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?))
-                .await?;
+            let grants = self.read_messages(account, u64::MAX, |rows| Ok(read::all_grants(rows)?)).await?;
             let owner = self.party(account).await?.ok_or(Rejection::NoSuchAccount)?;
             let mut entries = Vec::with_capacity(grants.len());
             for (mailbox, grant) in grants {

@@ -30,11 +30,7 @@ impl AccountStore {
     ) -> BoxFuture<'a, Result<Command, StoreError>> {
         Box::pin(async move {
             let is_owner = caller.owner == caller.actor;
-            let right = if is_owner {
-                required_right(caller, &command)
-            } else {
-                Right::Session
-            };
+            let right = if is_owner { required_right(caller, &command) } else { Right::Session };
             self.authorise(caller, right).await?;
             if request.session != caller.session {
                 return Err(StoreError::Unauthorized);
@@ -94,13 +90,11 @@ impl AccountStore {
                     TransferKind::Copy => Rights::READ,
                     TransferKind::Move => REMOVING,
                 };
-                self.require_rights(caller, &MailboxRef::Id(new.mailbox), needed)
-                    .await?;
+                self.require_rights(caller, &MailboxRef::Id(new.mailbox), needed).await?;
                 Ok(Command::Transfer(TransferCommand::Begin(new)))
             }
             Command::Account(AccountCommand::DropShares(user)) if user == caller.actor => {
-                self.authorise_somewhere(caller, Right::Change, Rights::ALL)
-                    .await?;
+                self.authorise_somewhere(caller, Right::Change, Rights::ALL).await?;
                 self.check_may_leave(caller.owner, user).await?;
                 Ok(command)
             }
@@ -127,14 +121,11 @@ impl AccountStore {
             }
             MailboxCommand::Delete { name } => {
                 let mailbox = MailboxRef::Name(name.clone());
-                self.require_rights(caller, &mailbox, Rights::DELETE_MAILBOX)
-                    .await
-                    .map(drop)
+                self.require_rights(caller, &mailbox, Rights::DELETE_MAILBOX).await.map(drop)
             }
             MailboxCommand::Rename { from, to } if !from.is_inbox() => {
                 let mailbox = MailboxRef::Name(from.clone());
-                self.require_rights(caller, &mailbox, Rights::DELETE_MAILBOX)
-                    .await?;
+                self.require_rights(caller, &mailbox, Rights::DELETE_MAILBOX).await?;
                 self.may_create(caller, to).await
             }
             MailboxCommand::Annotate(Annotate {
@@ -149,11 +140,8 @@ impl AccountStore {
             MailboxCommand::Grant(change) if change.to.account() != Some(caller.owner) => {
                 let mailbox = MailboxRef::Name(change.mailbox.clone());
                 // Users can give up their own rights.
-                let needed = if change.is_waiver_by(caller.actor) {
-                    Rights::LOOKUP
-                } else {
-                    Rights::ADMINISTER
-                };
+                let needed =
+                    if change.is_waiver_by(caller.actor) { Rights::LOOKUP } else { Rights::ADMINISTER };
                 let rights = self.rights_in(caller.owner, caller.actor, &mailbox).await?;
                 if !rights.intersects(needed.with(Rights::ADMINISTER)) {
                     return Err(rights.error_challenge().into());

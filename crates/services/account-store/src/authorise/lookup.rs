@@ -68,9 +68,7 @@ impl AccountStore {
     fn user_of(&self, found: Result<AccountInfo, StoreError>) -> Result<Option<User>, StoreError> {
         match found {
             Ok(info) => Ok(Some(User {
-                party: self
-                    .sharing_rules()
-                    .party(&info.account.address, info.domain_policy.sharing),
+                party: self.sharing_rules().party(&info.account.address, info.domain_policy.sharing),
                 standing: Standing::from(&info),
             })),
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),

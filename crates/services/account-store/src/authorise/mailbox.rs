@@ -48,8 +48,7 @@ impl AccountStore {
     /// Like [`authorise`](Self::authorise), for uploading message content. The actor needs the insert right in some
     /// mailbox.
     pub async fn authorise_upload(&self, caller: &Caller) -> Result<GroupId, StoreError> {
-        self.authorise_somewhere(caller, Right::Change, Rights::INSERT)
-            .await
+        self.authorise_somewhere(caller, Right::Change, Rights::INSERT).await
     }
 
     /// Like [`authorise`](Self::authorise), for quota usage. It is disclosed to users who can read some mailbox
@@ -69,9 +68,7 @@ impl AccountStore {
         let mailbox = MailboxRef::Name(mailbox.clone());
         let user = self.visitor(owner, user).await?;
         let rights = self.read_account(owner, move |rows| Ok(read::rights(rows, &user, &mailbox)?));
-        Ok(rights
-            .await?
-            .is_some_and(|rights| rights.intersects(Rights::FILE_INTO)))
+        Ok(rights.await?.is_some_and(|rights| rights.intersects(Rights::FILE_INTO)))
     }
 
     /// Like [`authorise`](Self::authorise), but other users need one of the given rights in some mailbox.
@@ -92,11 +89,7 @@ impl AccountStore {
         let has_one = self.read_account(caller.owner, move |rows| {
             read::has_rights_in_any_mailbox(rows, &user, rights).map_err(StoreError::from)
         });
-        if has_one.await? {
-            Ok(group)
-        } else {
-            Err(Rejection::NotPermitted.into())
-        }
+        if has_one.await? { Ok(group) } else { Err(Rejection::NotPermitted.into()) }
     }
 
     /// Returns a user's rights in a mailbox of an account.
@@ -126,24 +119,14 @@ impl AccountStore {
         needed: Rights,
     ) -> Result<Rights, StoreError> {
         let rights = self.rights_in(caller.owner, caller.actor, mailbox).await?;
-        if rights.contains(needed) {
-            Ok(rights)
-        } else {
-            Err(rights.error_challenge().into())
-        }
+        if rights.contains(needed) { Ok(rights) } else { Err(rights.error_challenge().into()) }
     }
 
     /// RFC 5464 §3.3: requires the lookup right and some right to the mailbox's messages.
     pub(super) async fn may_annotate(&self, caller: &Caller, name: &MailboxName) -> Result<(), StoreError> {
         let mailbox = MailboxRef::Name(name.clone());
         let rights = self.require_rights(caller, &mailbox, Rights::LOOKUP).await?;
-        let any = [
-            Rights::READ,
-            Rights::SEEN,
-            Rights::WRITE,
-            Rights::INSERT,
-            Rights::POST,
-        ];
+        let any = [Rights::READ, Rights::SEEN, Rights::WRITE, Rights::INSERT, Rights::POST];
         if any.into_iter().any(|right| rights.contains(right)) {
             Ok(())
         } else {
@@ -164,10 +147,6 @@ impl AccountStore {
             read::rights_above(rows, &user, &name).map_err(StoreError::from)
         });
         let above = above.await?;
-        if above.contains(Rights::CREATE) {
-            Ok(above)
-        } else {
-            Err(Rejection::NotPermitted.into())
-        }
+        if above.contains(Rights::CREATE) { Ok(above) } else { Err(Rejection::NotPermitted.into()) }
     }
 }

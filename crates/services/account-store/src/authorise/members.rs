@@ -31,16 +31,8 @@ pub(crate) struct SilentGroups(Mutex<BTreeMap<GroupId, Instant>>);
 impl SilentGroups {
     /// Waits for a lookup in a group: briefly if that has just been silent, so that its outage delays few messages of other members.
     async fn wait_for<T>(&self, group: GroupId, lookup: impl Future<Output = T>) -> Option<T> {
-        let is_silent = self
-            .0
-            .lock()
-            .get(&group)
-            .is_some_and(|since| since.elapsed() < SILENCE_TIME);
-        let patience = if is_silent {
-            SILENT_LOOKUP_TIME_MAX
-        } else {
-            LOOKUP_TIME_MAX
-        };
+        let is_silent = self.0.lock().get(&group).is_some_and(|since| since.elapsed() < SILENCE_TIME);
+        let patience = if is_silent { SILENT_LOOKUP_TIME_MAX } else { LOOKUP_TIME_MAX };
         let found = timeout(patience, lookup).await.ok();
         if found.is_some() {
             self.0.lock().remove(&group);
@@ -71,11 +63,7 @@ impl AccountStore {
     /// [`MembersError::SharingOff`], or if the account cannot be read.
     pub async fn check_admits_members(&self, account: AccountId) -> Result<(), StoreError> {
         let party = self.party_of(&self.read_account(account, tables::account_info).await?);
-        if party.allows(party.domain.as_ref()) {
-            Ok(())
-        } else {
-            Err(MembersError::SharingOff.into())
-        }
+        if party.allows(party.domain.as_ref()) { Ok(()) } else { Err(MembersError::SharingOff.into()) }
     }
 
     /// Returns whether the borders let a user work in the account with this address, of which they are a member.
@@ -97,10 +85,7 @@ impl AccountStore {
 
     async fn member_entry(&self, owner: &Party, account: AccountId, added_as: &Address) -> MemberEntry {
         let lookup = async { self.router()?.stored_account(&AccountSelector::Id(account)).await };
-        let found = self
-            .silent_groups()
-            .wait_for(self.group_of(account), Box::pin(lookup))
-            .await;
+        let found = self.silent_groups().wait_for(self.group_of(account), Box::pin(lookup)).await;
         let mut address = added_as.clone();
         let state = match found.unwrap_or(Err(StoreError::unavailable("the group does not respond"))) {
             Ok(info) => {
@@ -121,16 +106,11 @@ impl AccountStore {
                 MemberState::Unknown
             }
         };
-        MemberEntry {
-            account,
-            address,
-            state,
-        }
+        MemberEntry { account, address, state }
     }
 
     fn party_of(&self, info: &AccountInfo) -> Party {
-        self.sharing_rules()
-            .party(&info.account.address, info.domain_policy.sharing)
+        self.sharing_rules().party(&info.account.address, info.domain_policy.sharing)
     }
 }
 

@@ -20,11 +20,7 @@ impl AccountStore {
         mut command: MessageCommand,
     ) -> Result<MessageCommand, StoreError> {
         match &mut command {
-            MessageCommand::Append {
-                mailbox,
-                messages,
-                create,
-            } => {
+            MessageCommand::Append { mailbox, messages, create } => {
                 let mailbox = MailboxRef::Name(mailbox.clone());
                 let rights = self.require_rights(caller, &mailbox, Rights::INSERT).await?;
                 for message in messages {
@@ -32,24 +28,13 @@ impl AccountStore {
                 }
                 *create = false;
             }
-            MessageCommand::Store {
-                mailbox,
-                operation,
-                flags,
-                ..
-            } => {
+            MessageCommand::Store { mailbox, operation, flags, .. } => {
                 let mailbox = MailboxRef::Id(*mailbox);
                 let rights = self.require_rights(caller, &mailbox, Rights::READ).await?;
                 *operation = restrict_store(*operation, flags, rights)?;
             }
-            MessageCommand::Replace {
-                mailbox,
-                target,
-                message,
-                ..
-            } => {
-                self.require_rights(caller, &MailboxRef::Id(*mailbox), REMOVING)
-                    .await?;
+            MessageCommand::Replace { mailbox, target, message, .. } => {
+                self.require_rights(caller, &MailboxRef::Id(*mailbox), REMOVING).await?;
                 let target = MailboxRef::Name(target.clone());
                 let rights = self.require_rights(caller, &target, Rights::INSERT).await?;
                 rights.restrict(&mut message.flags);
@@ -57,18 +42,14 @@ impl AccountStore {
             // These commands preserve flags, so they require the right to set every flag in the target. Other users go
             // through transfers.
             MessageCommand::Copy { mailbox, target, .. } => {
-                self.require_rights(caller, &MailboxRef::Id(*mailbox), Rights::READ)
-                    .await?;
+                self.require_rights(caller, &MailboxRef::Id(*mailbox), Rights::READ).await?;
                 let target = MailboxRef::Name(target.clone());
-                self.require_rights(caller, &target, Rights::ADD_WITH_ANY_FLAGS)
-                    .await?;
+                self.require_rights(caller, &target, Rights::ADD_WITH_ANY_FLAGS).await?;
             }
             MessageCommand::Move { mailbox, target, .. } => {
-                self.require_rights(caller, &MailboxRef::Id(*mailbox), REMOVING)
-                    .await?;
+                self.require_rights(caller, &MailboxRef::Id(*mailbox), REMOVING).await?;
                 let target = MailboxRef::Name(target.clone());
-                self.require_rights(caller, &target, Rights::ADD_WITH_ANY_FLAGS)
-                    .await?;
+                self.require_rights(caller, &target, Rights::ADD_WITH_ANY_FLAGS).await?;
             }
             MessageCommand::Expunge { mailbox, .. } => {
                 let mailbox = MailboxRef::Id(*mailbox);

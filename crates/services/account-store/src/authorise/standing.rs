@@ -71,9 +71,7 @@ impl AccountStore {
         let Some(master) = &claims.master else {
             return true;
         };
-        let login = HeldLogin::Master {
-            credentials_version: claims.master_version,
-        };
+        let login = HeldLogin::Master { credentials_version: claims.master_version };
         match async { master_standing(&self.router()?, master).await }.await {
             Ok(standing) => standing.is_some_and(|standing| standing.check(login).is_ok()),
             Err(error) => {
@@ -93,9 +91,6 @@ impl AccountStore {
         let is_suspect = sessions.was_kicked(claims.account, claims.session, claims.issued);
         let admits = |user: &User| user.standing.check(claims.held()).is_ok();
         let user = self.look_up(claims.account, |cached| !is_suspect && admits(cached));
-        Ok(self
-            .while_leading(owner, user)
-            .await?
-            .is_some_and(|user| admits(&user)))
+        Ok(self.while_leading(owner, user).await?.is_some_and(|user| admits(&user)))
     }
 }

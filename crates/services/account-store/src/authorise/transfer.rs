@@ -56,10 +56,7 @@ impl AccountStore {
                 }
                 Ok(TransferCommand::Receive { transfer, payload })
             }
-            Ok(rights) => Ok(TransferCommand::Refuse {
-                transfer,
-                reason: rights.error_challenge(),
-            }),
+            Ok(rights) => Ok(TransferCommand::Refuse { transfer, reason: rights.error_challenge() }),
             Err(StoreError::Rejected(reason)) if reason.kind() != ErrorKind::Transient => {
                 Ok(TransferCommand::Refuse { transfer, reason })
             }

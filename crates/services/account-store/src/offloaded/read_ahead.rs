@@ -81,11 +81,7 @@ enum Direction {
 impl Default for ReadAhead {
     fn default() -> Self {
         let (sender, receiver) = mpsc::channel(QUEUE_MAX);
-        Self {
-            accounts: Mutex::new(LruCache::new(ACCOUNTS_MAX)),
-            sender,
-            receiver: receiver.into(),
-        }
+        Self { accounts: Mutex::new(LruCache::new(ACCOUNTS_MAX)), sender, receiver: receiver.into() }
     }
 }
 
@@ -129,8 +125,7 @@ impl Pending {
 impl Reads {
     fn flight(&mut self, account: AccountId, place: &Place, numbers: Range<u32>, is_ahead: bool) -> Flight {
         let (sender, ended) = watch::channel(());
-        self.flights
-            .push((place.pack.0, numbers.clone(), Pending { ended, is_ahead }));
+        self.flights.push((place.pack.0, numbers.clone(), Pending { ended, is_ahead }));
         let start = packs::mail::FIRST_FRAME + frame_bytes(place, 0..numbers.start);
         Flight {
             account,
@@ -146,11 +141,7 @@ impl Reads {
         let pack = place.pack.0;
         let number = place.number;
         self.runs.retain(|run| run.last_miss.elapsed() < PAUSE_MAX);
-        if self
-            .runs
-            .iter()
-            .any(|run| run.pack == pack && run.numbers.contains(&number))
-        {
+        if self.runs.iter().any(|run| run.pack == pack && run.numbers.contains(&number)) {
             return Vec::new();
         }
         let mut continued = self.runs.iter().enumerate();
@@ -229,14 +220,6 @@ fn body_count(place: &Place) -> u32 {
 }
 
 fn frame_bytes(place: &Place, numbers: Range<u32>) -> u64 {
-    let bodies = place
-        .pack
-        .1
-        .bodies
-        .get(numbers.start as usize..numbers.end as usize);
-    bodies
-        .into_iter()
-        .flatten()
-        .map(|body| u64::from(body.frame_bytes))
-        .sum()
+    let bodies = place.pack.1.bodies.get(numbers.start as usize..numbers.end as usize);
+    bodies.into_iter().flatten().map(|body| u64::from(body.frame_bytes)).sum()
 }

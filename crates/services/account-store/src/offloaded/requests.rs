@@ -107,12 +107,7 @@ impl AccountStore {
                     let row = pack.1.bodies.get(number as usize..=number as usize)?;
                     packs::mail::open(pack.0, &pack.1.key, number, row, frames).next()?
                 };
-                match self
-                    .content_pool()
-                    .run(open)
-                    .await
-                    .map_err(|_| ReadFailure::Bucket)?
-                {
+                match self.content_pool().run(open).await.map_err(|_| ReadFailure::Bucket)? {
                     Some((found, body)) if found == blob => return Ok(body),
                     Some(_) | None => {
                         tracing::error!(%account, pack = %place.pack.0, %blob, "an object of offloaded mail is damaged");
@@ -142,13 +137,8 @@ impl AccountStore {
         };
         let open = move || {
             let rows = pack.1.bodies.get(numbers.start as usize..numbers.end as usize);
-            let opened = packs::mail::open(
-                pack.0,
-                &pack.1.key,
-                numbers.start,
-                rows.unwrap_or_default(),
-                frames,
-            );
+            let opened =
+                packs::mail::open(pack.0, &pack.1.key, numbers.start, rows.unwrap_or_default(), frames);
             let mut bytes = 0;
             let fitting = opened.flatten().map(|(_, body)| body).take_while(|body| {
                 bytes += body.len();
@@ -156,10 +146,7 @@ impl AccountStore {
             });
             fitting.collect()
         };
-        self.content_pool()
-            .run(open)
-            .await
-            .map_err(|_| ReadFailure::Bucket)
+        self.content_pool().run(open).await.map_err(|_| ReadFailure::Bucket)
     }
 
     /// Makes one request, unless the bucket has failed the last ones.
@@ -184,12 +171,8 @@ impl AccountStore {
             let read = timeout(time, bucket.get(name, range)).await;
             read.unwrap_or_else(|_| Err(BucketError::Failed("the request timed out".to_owned())))
         };
-        let answers = async || {
-            !matches!(
-                get(PROBE_TIME, ObjectName::Claim, 0..1).await,
-                Err(BucketError::Failed(_))
-            )
-        };
+        let answers =
+            async || !matches!(get(PROBE_TIME, ObjectName::Claim, 0..1).await, Err(BucketError::Failed(_)));
         if is_failing && !answers().await {
             return Err(ReadFailure::Bucket);
         }

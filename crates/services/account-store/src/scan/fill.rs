@@ -121,10 +121,7 @@ impl Fill {
         let began = self.store.steady_now();
         for (care, account) in self.accounts().await? {
             if !self.step(GroupPages::has_room).await? {
-                tracing::info!(
-                    group = self.group.0,
-                    "the disk is short of space; not filling pages"
-                );
+                tracing::info!(group = self.group.0, "the disk is short of space; not filling pages");
                 return self.outcome.map(|()| self.report);
             }
             if let Err(error) = self.visit_account(account, care).await {
@@ -207,9 +204,8 @@ impl Fill {
         let mut next = Some(Uid::MIN);
         while let Some(first) = next {
             let uids = UidSet::range(first, Uid::MAX);
-            let records = self.query(account, move |rows| {
-                Ok(read::present_messages(rows, id, &uids, LISTED_RECORDS)?)
-            });
+            let records =
+                self.query(account, move |rows| Ok(read::present_messages(rows, id, &uids, LISTED_RECORDS)?));
             let records = records.await?;
             next = records.get(LISTED_RECORDS - 1).and_then(|last| last.uid.next());
             messages.extend(records.iter().map(|record| Listed::of(id, record)));
@@ -219,8 +215,7 @@ impl Fill {
             if care == Care::Keep || mailbox.is_virtual {
                 // Readers write these, at the level that suits what they want.
                 for level in 0..PAGE_LEVELS {
-                    self.needed
-                        .extend(at_level(account, &complete, 0..complete.len(), level).into_keys());
+                    self.needed.extend(at_level(account, &complete, 0..complete.len(), level).into_keys());
                 }
             } else {
                 self.fill(account, &complete).await?;
@@ -244,8 +239,7 @@ impl Fill {
                 let summaries = self.summaries(account, survey.page, &survey.lacking).await?;
                 self.report.added += summaries.len();
                 self.report.written += 1;
-                self.step(move |pages| pages.update(survey.page, &survey.wanted, summaries))
-                    .await??;
+                self.step(move |pages| pages.update(survey.page, &survey.wanted, summaries)).await??;
             }
         }
         Ok(())
@@ -279,9 +273,8 @@ impl Fill {
     ) -> Result<Vec<(BlobId, VersionedSummary)>, StoreError> {
         let mut found = BTreeMap::<BlobId, VersionedSummary>::new();
         for level in 0..PAGE_LEVELS {
-            let misses: Vec<_> = (0..lacking.len())
-                .filter(|at| !found.contains_key(&lacking[*at].blob))
-                .collect();
+            let misses: Vec<_> =
+                (0..lacking.len()).filter(|at| !found.contains_key(&lacking[*at].blob)).collect();
             for (page, positions) in at_level(account, lacking, misses, level) {
                 if page != target && positions.len() >= FEW_MESSAGES {
                     let blobs: Vec<_> = positions.into_iter().map(|at| lacking[at].blob).collect();
@@ -289,8 +282,7 @@ impl Fill {
                     let read = self.step(move |_| {
                         let hits = reader.read_page(page, &blobs).summaries;
                         let hits = blobs.into_iter().zip(hits);
-                        hits.filter_map(|(blob, hit)| Some((blob, hit?)))
-                            .collect::<Vec<_>>()
+                        hits.filter_map(|(blob, hit)| Some((blob, hit?))).collect::<Vec<_>>()
                     });
                     found.extend(read.await?);
                 }
@@ -303,9 +295,7 @@ impl Fill {
             let blobs = blobs.to_vec();
             let reader = self.reader.clone();
             let read = self.step(move |_| {
-                let read = blobs
-                    .into_iter()
-                    .filter_map(|blob| Some((blob, reader.read(blob)?)));
+                let read = blobs.into_iter().filter_map(|blob| Some((blob, reader.read(blob)?)));
                 read.collect::<Vec<_>>()
             });
             found.extend(read.await?);

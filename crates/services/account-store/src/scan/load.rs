@@ -47,9 +47,8 @@ impl Plan {
             pages = place(self.owner.1, window.messages);
         }
         let misses = window.misses();
-        let last_page = misses
-            .get(MISSES - 1)
-            .and_then(|miss| pages.values().find(|positions| positions.contains(miss)));
+        let last_page =
+            misses.get(MISSES - 1).and_then(|miss| pages.values().find(|positions| positions.contains(miss)));
         let last = last_page.and_then(|positions| positions.iter().max());
         let count = misses.partition_point(|miss| last.is_none_or(|last| miss <= last));
         let read = self.read_misses(window.blobs(&misses[..count])).await?;
@@ -73,19 +72,12 @@ impl Plan {
                 let page_of = |message: &Listed| message.page(self.owner.1, 0);
                 let last_page = messages.get(MESSAGES - 1).map(page_of);
                 let later = messages.iter().skip(MESSAGES);
-                MESSAGES
-                    + later
-                        .take_while(|message| Some(page_of(message)) == last_page)
-                        .count()
+                MESSAGES + later.take_while(|message| Some(page_of(message)) == last_page).count()
             }
         };
         let messages = messages.get(..count).unwrap_or(messages);
         let summaries = messages.iter().map(|message| self.reader.cached(message.blob));
-        Window {
-            messages,
-            summaries: summaries.collect(),
-            omitted: BTreeMap::new(),
-        }
+        Window { messages, summaries: summaries.collect(), omitted: BTreeMap::new() }
     }
 
     /// Reads the pages of which enough summaries are missing, the narrowest first.
@@ -93,17 +85,11 @@ impl Plan {
         for level in 0..PAGE_LEVELS {
             let mut pages = at_level(self.owner.1, window.messages, window.misses(), level);
             pages.retain(|_, positions| positions.len() >= FEW_MESSAGES);
-            let wanted: Vec<_> = pages
-                .iter()
-                .map(|(page, positions)| (*page, window.blobs(positions)))
-                .collect();
+            let wanted: Vec<_> =
+                pages.iter().map(|(page, positions)| (*page, window.blobs(positions))).collect();
             let reader = self.reader.clone();
             let read = move |(page, blobs): &(PageId, Vec<BlobId>)| reader.read_page(*page, blobs);
-            let found = self
-                .store
-                .disk_pool()
-                .run_each(self.payer(), wanted, read)
-                .await?;
+            let found = self.store.disk_pool().run_each(self.payer(), wanted, read).await?;
             for ((page, positions), hits) in pages.into_iter().zip(found) {
                 window.omitted.insert(page, hits.omitted);
                 for (position, summary) in positions.into_iter().zip(hits.summaries) {
@@ -126,11 +112,7 @@ impl Plan {
                 Some(summary)
             })
         };
-        let read = self
-            .store
-            .disk_pool()
-            .run_each(self.payer(), misses, read)
-            .await?;
+        let read = self.store.disk_pool().run_each(self.payer(), misses, read).await?;
         Ok(read.into_iter().map_while(|read| read).collect())
     }
 

@@ -34,10 +34,7 @@ pub(super) fn place(account: AccountId, messages: &[Listed]) -> Placement {
     let mut unplaced: Vec<_> = (0..messages.len()).collect();
     for level in 0..PAGE_LEVELS {
         for (page, mut positions) in at_level(account, messages, std::mem::take(&mut unplaced), level) {
-            debug_assert!(
-                positions.len() <= PAGE_MESSAGES,
-                "invariant: sparse pages fit in the next"
-            );
+            debug_assert!(positions.len() <= PAGE_MESSAGES, "invariant: sparse pages fit in the next");
             if level + 1 < PAGE_LEVELS && is_sparse(messages, &positions) {
                 unplaced.append(&mut positions);
             } else {

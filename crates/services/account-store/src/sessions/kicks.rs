@@ -29,8 +29,7 @@ impl Kicks {
             }
         }
         self.last.insert((account, only), time);
-        self.order
-            .push_back((now + TOKEN_LIFETIME, (account, only), time));
+        self.order.push_back((now + TOKEN_LIFETIME, (account, only), time));
     }
 
     /// Returns whether a kick concerns the session with a token of this time. A later login is not concerned.
@@ -63,9 +62,6 @@ mod tests {
         kicks.insert(anna, None, Timestamp(200));
         tokio::time::advance(TOKEN_LIFETIME / 2).await;
         kicks.insert(bob, Some(laptop), Timestamp(300));
-        assert_eq!(
-            Vec::from_iter(kicks.last.into_keys()),
-            [(anna, None), (bob, Some(laptop))]
-        );
+        assert_eq!(Vec::from_iter(kicks.last.into_keys()), [(anna, None), (bob, Some(laptop))]);
     }
 }

@@ -39,15 +39,7 @@ mod tests {
 
     #[test]
     fn each_session_is_in_one_share() {
-        for id in [
-            0,
-            1,
-            u128::MAX / 240,
-            u128::MAX / 3,
-            u128::MAX / 2 + 1,
-            u128::MAX - 1,
-            u128::MAX,
-        ] {
+        for id in [0, 1, u128::MAX / 240, u128::MAX / 3, u128::MAX / 2 + 1, u128::MAX - 1, u128::MAX] {
             let id = SessionId(id.to_be_bytes());
             let shares = SessionShare::all().filter(|share| share.range_after(None).contains(&id));
             assert_eq!(shares.count(), 1, "{id:?}");

@@ -33,11 +33,7 @@ pub(super) async fn account_at(
     let Some(account) = account else {
         return Ok(None);
     };
-    match authenticator
-        .store
-        .read_account(account, LoginAccount::read)
-        .await
-    {
+    match authenticator.store.read_account(account, LoginAccount::read).await {
         Ok(found) => Ok(Some(found).filter(|found| !found.account.is_team())),
         Err(StoreError::Rejected(_)) => Ok(None),
         Err(error) => Err(error),
@@ -75,16 +71,9 @@ impl PendingLogin<'_> {
             return Ok(SaslOutcome::Failure(LoginFailure::Forbidden(rule)));
         }
         if !self.claims.is_entitled && self.predates_securing(account.id).await? {
-            return Ok(SaslOutcome::Failure(LoginFailure::AccessToken(
-                AccessTokenFault::Inactive,
-            )));
+            return Ok(SaslOutcome::Failure(LoginFailure::AccessToken(AccessTokenFault::Inactive)));
         }
-        if let Some(name) = self
-            .claims
-            .login_name
-            .as_ref()
-            .filter(|_| !self.claims.is_entitled)
-        {
+        if let Some(name) = self.claims.login_name.as_ref().filter(|_| !self.claims.is_entitled) {
             let provisioner = &self.authenticator.provisioner;
             if Box::pin(provisioner.is_secured_against_source(account)).await? {
                 tracing::info!(account = %account.id, login_name = %name, "refused a source's password for a secured account that has its own");
@@ -96,9 +85,7 @@ impl PendingLogin<'_> {
             self.authenticator.store.note_use(account.id);
             return self.act_for_another(account.credentials_version, additional);
         }
-        let backend = account
-            .active_backend(self.authenticator.store.steady_now())?
-            .cloned();
+        let backend = account.active_backend(self.authenticator.store.steady_now())?.cloned();
         if backend.is_some() && !self.request.supports_passthrough {
             return Ok(SaslOutcome::Failure(without_passthrough(self.request)));
         }
@@ -206,10 +193,7 @@ impl SessionIdentity {
             app_password: self.app_password,
         };
         let token = authenticator.mint_token(&info, &entitlement);
-        let registered = authenticator
-            .store
-            .sessions()
-            .register(info, entitlement, request.peer_is_shared);
+        let registered = authenticator.store.sessions().register(info, entitlement, request.peer_is_shared);
         if let Err(limit) = registered {
             return SaslOutcome::Failure(LoginFailure::TooManySessions(limit));
         }

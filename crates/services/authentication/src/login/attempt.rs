@@ -54,17 +54,10 @@ impl Attempt {
                 if self.protocol == Protocols::SUBMISSION {
                     store.record_sender(login, self.peer);
                 }
-                if let Ok(by) = store.attribution_of(&Caller {
-                    program: self.program.clone(),
-                    ..login.caller()
-                }) {
-                    store.tally(
-                        login.account,
-                        HistoryItem {
-                            actor: by.actor,
-                            ..HistoryKind::Login.into()
-                        },
-                    );
+                if let Ok(by) =
+                    store.attribution_of(&Caller { program: self.program.clone(), ..login.caller() })
+                {
+                    store.tally(login.account, HistoryItem { actor: by.actor, ..HistoryKind::Login.into() });
                 }
             }
             SaslOutcome::Failure(failure) if store.history_retention().is_some() => {
@@ -78,11 +71,7 @@ impl Attempt {
 
     async fn count_failure(&self, store: &AccountStore, failure: LoginFailure) -> Result<(), StoreError> {
         let findings = self.findings.lock().clone();
-        let reason = if findings.is_locked {
-            "locked by the identity source"
-        } else {
-            reason(failure)
-        };
+        let reason = if findings.is_locked { "locked by the identity source" } else { reason(failure) };
         if let Some(account) = self.account.filter(|_| findings.owner.is_none()) {
             return count_failed_login(store, account, self.item(reason)).await;
         }
@@ -92,9 +81,7 @@ impl Attempt {
         }
         let counted = self.count_under_other_name(store, findings.owner, reason);
         let counted = tokio::time::timeout(OTHER_GROUP_WAIT_MAX, counted).await;
-        counted.unwrap_or(Err(StoreError::unavailable(
-            "the account's group does not respond",
-        )))
+        counted.unwrap_or(Err(StoreError::unavailable("the account's group does not respond")))
     }
 
     /// Finds the account that the identity source has named, or else the one with the login name as an alias.
@@ -128,17 +115,10 @@ impl Attempt {
         let actor = Actor {
             protocol: self.protocol.to_owned(),
             address: self.peer.to_string(),
-            program: self
-                .program
-                .as_ref()
-                .map(|program| clipped(program))
-                .unwrap_or_default(),
+            program: self.program.as_ref().map(|program| clipped(program)).unwrap_or_default(),
             ..Actor::default()
         };
-        let item = HistoryItem {
-            actor: Some(actor),
-            ..HistoryKind::LoginFailed.into()
-        };
+        let item = HistoryItem { actor: Some(actor), ..HistoryKind::LoginFailed.into() };
         item.with_detail(reason)
     }
 }

@@ -33,10 +33,9 @@ impl LoginExchange {
     /// A temporary error during the account's cutover, or while the feature level does not allow passthrough.
     pub(super) fn find_backend(&self) -> Result<Option<BackendServer>, StoreError> {
         match &self.found {
-            Some(found) if found.account.state == AccountState::Active => Ok(found
-                .account
-                .active_backend(self.authenticator.store.steady_now())?
-                .cloned()),
+            Some(found) if found.account.state == AccountState::Active => {
+                Ok(found.account.active_backend(self.authenticator.store.steady_now())?.cloned())
+            }
             Some(_) => Ok(None),
             None => {
                 let backend = self.request.default_backend.clone();
@@ -78,8 +77,7 @@ impl LoginExchange {
                     return SaslOutcome::Failure(LoginFailure::Forbidden(rule));
                 }
                 self.authenticator.guard.succeeded(&self.claimant);
-                self.session_identity(backend)
-                    .register(&self.authenticator, &self.request, None)
+                self.session_identity(backend).register(&self.authenticator, &self.request, None)
             }
             Some(BackendLoginResult::Refused) => self.fail(Failure::Credentials, begun).await,
             Some(BackendLoginResult::NoResponse) | None => self.fail_temporarily(),

@@ -206,12 +206,7 @@ impl LoginExchange {
         }
         let account = self.found.as_ref().map(|found| &found.account);
         let query = identity_query(&self.request, name);
-        let Some(known) = self
-            .authenticator
-            .provisioner
-            .look_up_in_sources(&query, account)
-            .await?
-        else {
+        let Some(known) = self.authenticator.provisioner.look_up_in_sources(&query, account).await? else {
             return Ok(None);
         };
         let is_same_user = |found: &&LoginAccount| {
@@ -222,8 +217,7 @@ impl LoginExchange {
         let own = self.found.as_ref().filter(is_same_user);
         if let Some(own) = own.filter(|_| self.backend.is_none()) {
             let apps = AppVerifier::all(&own.app_passwords);
-            self.exchange
-                .allow_app_passwords(apps.map_err(|error| StoreError::Internal(error.to_string()))?);
+            self.exchange.allow_app_passwords(apps.map_err(|error| StoreError::Internal(error.to_string()))?);
         }
         if own.is_none() {
             self.findings.lock().owner = known.profile.as_ref().map(|profile| profile.address.clone());
@@ -280,13 +274,7 @@ impl LoginExchange {
         authenticated: Authenticated,
         begun: Instant,
     ) -> Result<SaslOutcome, StoreError> {
-        let Authenticated {
-            authcid,
-            authzid,
-            additional,
-            upgrade,
-            app_password,
-        } = authenticated;
+        let Authenticated { authcid, authzid, additional, upgrade, app_password } = authenticated;
         let has_source_password = self.profile.is_some() && app_password.is_none();
         let stores_names = self.authenticator.store.feature_level() >= FeatureLevel::LOGIN_NAMES;
         let login_name = (has_source_password && stores_names).then(|| authcid.clone());
@@ -309,12 +297,7 @@ impl LoginExchange {
             claims: PassClaims {
                 authenticated: self.authenticated,
                 login_name,
-                ..PassClaims::new(
-                    user,
-                    authzid,
-                    &self.request.proxy,
-                    self.authenticator.store.steady_now(),
-                )
+                ..PassClaims::new(user, authzid, &self.request.proxy, self.authenticator.store.steady_now())
             },
             app_password,
         };
@@ -326,10 +309,8 @@ impl LoginExchange {
             return Ok(self.fail(Failure::Credentials, begun).await);
         }
         self.progress = Progress::Decided;
-        if matches!(
-            outcome,
-            SaslOutcome::Failure(LoginFailure::Forbidden(_) | LoginFailure::AccessToken(_))
-        ) {
+        if matches!(outcome, SaslOutcome::Failure(LoginFailure::Forbidden(_) | LoginFailure::AccessToken(_)))
+        {
             // A refused address must not be recorded as one of the user's known addresses.
             return Ok(outcome);
         }
@@ -351,9 +332,8 @@ impl LoginExchange {
         let found = self.found.take();
         let Some(profile) = self.profile.take() else {
             // The password authenticates the account that it was checked against, by whichever name that was found.
-            let own = found.ok_or(StoreError::unavailable(
-                "the account disappeared during password verification",
-            ))?;
+            let own = found
+                .ok_or(StoreError::unavailable("the account disappeared during password verification"))?;
             if let Some(password) = upgrade.filter(|_| own.account.state == AccountState::Active) {
                 self.upgrade(&own, password).await;
             }
@@ -366,10 +346,7 @@ impl LoginExchange {
         // The source determines the account, even if another account has the login name.
         let provisioner = &self.authenticator.provisioner;
         let Some(own) = found.filter(|found| belongs_to(found, &profile)) else {
-            return Ok(Ok((
-                provisioner.provision(profile, Evidence::Current).await?.address,
-                None,
-            )));
+            return Ok(Ok((provisioner.provision(profile, Evidence::Current).await?.address, None)));
         };
         provisioner.sync(&own.account, &profile).await?;
         Ok(Ok((own.account.address.clone(), Some(own))))
@@ -379,9 +356,8 @@ impl LoginExchange {
     async fn record_app_password_use(&self, own: &LoginAccount, number: AppPasswordNumber) {
         let now = self.authenticator.store.steady_now();
         let is_due = |password: &AppPassword| {
-            let since_recorded = password
-                .used
-                .map(|used| Duration::from_millis(now.0.saturating_sub(used.0)));
+            let since_recorded =
+                password.used.map(|used| Duration::from_millis(now.0.saturating_sub(used.0)));
             password.number == number
                 && since_recorded.is_none_or(|since_recorded| since_recorded >= RECORD_INTERVAL)
         };
@@ -391,9 +367,7 @@ impl LoginExchange {
         let account = own.account.id;
         let command = AccountCommand::ChangeLogin(LoginChange::RecordAppPasswordUse(number));
         let recorded =
-            self.authenticator
-                .store
-                .propose_for(Subject::Account(account), None, Command::Account(command));
+            self.authenticator.store.propose_for(Subject::Account(account), None, Command::Account(command));
         if let Err(error) = recorded.await {
             tracing::warn!(%account, %error, "failed to record the use of an app password");
         }
@@ -438,10 +412,7 @@ impl LoginExchange {
             self.progress = Progress::Decided;
             self.authenticator.guard.failed(&self.claimant);
         }
-        if !matches!(
-            failure,
-            Failure::AccessToken(mailstore::ports::AccessTokenFault::Expired)
-        ) {
+        if !matches!(failure, Failure::AccessToken(mailstore::ports::AccessTokenFault::Expired)) {
             tokio::time::sleep_until(begun + self.delay).await;
         }
         SaslOutcome::Failure(match failure {

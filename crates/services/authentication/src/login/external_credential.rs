@@ -64,15 +64,10 @@ impl LoginExchange {
             return Ok(Ok((name, None)));
         }
         let is_named = |profile: &UserProfile| identifies(&name, profile);
-        let known = provisioner
-            .look_up_in_sources(&identity_query(request, &name), None)
-            .await?;
+        let known = provisioner.look_up_in_sources(&identity_query(request, &name), None).await?;
         if let Some(profile) = known.and_then(|user| user.profile).filter(is_named) {
             return Ok(match check_profile(request, &profile, false) {
-                Ok(()) => Ok((
-                    provisioner.provision(profile, Evidence::Current).await?.address,
-                    None,
-                )),
+                Ok(()) => Ok((provisioner.provision(profile, Evidence::Current).await?.address, None)),
                 Err(failure) => Err(failure),
             });
         }
@@ -80,11 +75,7 @@ impl LoginExchange {
         // A user whom a source denies only this protocol must not get an account beside it.
         if by_token
             && self.authenticator.options.accounts_by_token
-            && provisioner
-                .find_recipient(&name, None)
-                .await?
-                .filter(is_named)
-                .is_none()
+            && provisioner.find_recipient(&name, None).await?.filter(is_named).is_none()
         {
             return Ok(Ok((provisioner.provision_by_token(name).await?.address, None)));
         }
@@ -139,9 +130,7 @@ impl LoginExchange {
         let users: Vec<_> = users.into_iter().flatten().map(qualified).collect();
         // One certificate may name several addresses of its owner.
         let chosen = users.iter().find(|user| Some(*user) == named);
-        let user = chosen
-            .or(users.first())
-            .filter(|user| self.authenticator.may_log_in_as(user, named));
+        let user = chosen.or(users.first()).filter(|user| self.authenticator.may_log_in_as(user, named));
         user.cloned().ok_or((Failure::Certificate, None))
     }
 }

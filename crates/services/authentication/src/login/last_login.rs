@@ -32,10 +32,7 @@ impl SaslExchange for Recorded {
         Box::pin(self.attempt.count(&self.store, &outcome)).await;
         if let SaslOutcome::Success { login, .. } = &outcome
             && self.store.feature_level() >= FeatureLevel::LAST_LOGIN
-            && !matches!(
-                tokio::time::timeout(WAIT_MAX, record(&self.store, login)).await,
-                Ok(Ok(()))
-            )
+            && !matches!(tokio::time::timeout(WAIT_MAX, record(&self.store, login)).await, Ok(Ok(())))
         {
             tracing::debug!(account = %login.account, "failed to record a login; it is recorded as a use in the background");
             self.store.note_use(login.account);
@@ -69,9 +66,7 @@ async fn record(store: &AccountStore, login: &Login) -> Result<(), StoreError> {
         .then_some(AccountCommand::Numbering(NumberingCommand::Renumber));
     let record_login = is_due.then_some(AccountCommand::ChangeLogin(LoginChange::RecordLogin(now)));
     for command in [renumber, record_login].into_iter().flatten() {
-        store
-            .propose_for(Subject::Account(account), None, Command::Account(command))
-            .await?;
+        store.propose_for(Subject::Account(account), None, Command::Account(command)).await?;
     }
     Ok(())
 }

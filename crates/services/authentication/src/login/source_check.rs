@@ -46,10 +46,7 @@ pub(super) fn check_profile(
         // The source decides this user's password, so a local one would have no effect.
         return Err(LoginFailure::Forbidden(LoginRule::Protocol));
     }
-    restrictions
-        .rules
-        .check(request.protocol, request.peer)
-        .map_err(LoginFailure::Forbidden)
+    restrictions.rules.check(request.protocol, request.peer).map_err(LoginFailure::Forbidden)
 }
 
 /// Looks up the owner of a locally led account and applies their restrictions, for a login without their password.

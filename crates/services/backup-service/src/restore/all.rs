@@ -87,11 +87,8 @@ impl Restorer {
             unrecorded.insert(*id, self.unrecorded_mail(*id).await?);
         }
         let mut unattributed = Target::new(None, Timestamp(0), self.progress.clone());
-        let of_groups = coverage
-            .damage
-            .iter()
-            .chain(&coverage.pending_moves)
-            .chain(&coverage.unchecked_groups);
+        let of_groups =
+            coverage.damage.iter().chain(&coverage.pending_moves).chain(&coverage.unchecked_groups);
         for damage in of_groups.chain(unrecorded.values().flatten()) {
             unattributed.fail(damage.to_string());
         }
@@ -142,8 +139,7 @@ impl Restorer {
         let has_forks = !forks.open.is_empty();
         let has_accounts = spread.inventory.lock().has_accounts;
         if !has_forks {
-            self.settle_deferral(may_lack_accounts, has_accounts, &spread.report)
-                .await?;
+            self.settle_deferral(may_lack_accounts, has_accounts, &spread.report).await?;
         }
         spread.run(RestoreStage::Mail).await?;
         let mut report = spread.report;
@@ -168,10 +164,7 @@ impl Restorer {
         let mut saved = Vec::new();
         for handover in &coverage.handovers {
             let state = self.repository.handed_over(handover, self.at).await;
-            let domains = state
-                .and_then(|state| state.domains())
-                .map_err(store_error)?
-                .into_iter();
+            let domains = state.and_then(|state| state.domains()).map_err(store_error)?.into_iter();
             saved.extend(domains.filter(|domain| handover.slots.contains(&domain.name.id().slot())));
         }
         for id in &coverage.groups {
@@ -232,9 +225,7 @@ impl Restorer {
             ..RestoreInventory::default()
         });
         let accounts = stream::iter(accounts).map(Ok);
-        accounts
-            .try_for_each_concurrent(pass.concurrency(), |id| self.visit(group, id, pass))
-            .await
+        accounts.try_for_each_concurrent(pass.concurrency(), |id| self.visit(group, id, pass)).await
     }
 
     /// Runs a pass on one account and reports the outcome.
@@ -248,8 +239,7 @@ impl Restorer {
             Ok(None) => return Ok(()),
             Ok(Some(mut state)) => {
                 state.damage.extend(group.unrecorded.iter().cloned());
-                self.restore_if_missing(&mut target, group, &mut state, pass)
-                    .await
+                self.restore_if_missing(&mut target, group, &mut state, pass).await
             }
             Err(backup::Error::Unrestorable(files)) => {
                 target.step.lost = group.then.messages_of(id);
@@ -260,10 +250,7 @@ impl Restorer {
             }
             Err(error) => Err(store_error(error)),
         };
-        if outcome
-            .as_ref()
-            .is_err_and(|error| *error != Rejection::AddressTaken.into())
-        {
+        if outcome.as_ref().is_err_and(|error| *error != Rejection::AddressTaken.into()) {
             group.inventory.lock().has_uncreated = true;
         }
         match (pass, outcome) {
@@ -307,9 +294,7 @@ impl Restorer {
             Pass::Mail => self.wanted(&state.rows, target)?,
         };
         let holder = self.service.account_with(&account.address).await?;
-        if !holder
-            .as_ref()
-            .is_some_and(|holder| continues(holder, account.id))
+        if !holder.as_ref().is_some_and(|holder| continues(holder, account.id))
             && let Some(is_reported) = self.omit(target, group, account).await?
         {
             return Ok(is_reported);

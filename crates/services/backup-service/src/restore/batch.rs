@@ -43,11 +43,7 @@ impl Restorer {
             email_id: saved.email_id,
             joined_thread: saved.joined_thread.filter(|_| keeps_thread),
         });
-        Prepared {
-            saved_uid: saved.uid,
-            message,
-            identity,
-        }
+        Prepared { saved_uid: saved.uid, message, identity }
     }
 
     /// Stores messages. If several are rejected together, they are tried one by one.
@@ -77,10 +73,7 @@ impl Restorer {
                 }
             }
             for prepared in batch {
-                match self
-                    .import(account, mailbox, std::slice::from_ref(prepared), outcome, waits)
-                    .await
-                {
+                match self.import(account, mailbox, std::slice::from_ref(prepared), outcome, waits).await {
                     Err(StoreError::Rejected(rejection)) => {
                         outcome.refused.push((prepared.saved_uid, rejection))
                     }
@@ -101,16 +94,9 @@ impl Restorer {
         waits: &Notify,
     ) -> Result<(), StoreError> {
         let reply = loop {
-            let messages = batch
-                .iter()
-                .map(|prepared| (prepared.message.clone(), prepared.identity))
-                .collect();
-            match self
-                .service
-                .router
-                .restore_messages(account, mailbox, messages)
-                .await
-            {
+            let messages =
+                batch.iter().map(|prepared| (prepared.message.clone(), prepared.identity)).collect();
+            match self.service.router.restore_messages(account, mailbox, messages).await {
                 // The call has waited, and has stored nothing.
                 Err(StoreError::Limit(ReachedLimit::Offloading)) => waits.notify_one(),
                 reply => break reply?,

@@ -87,8 +87,7 @@ impl CatchUp<'_> {
         for &id in groups {
             if let Some(group) = self.load(id, report).await? {
                 domains.add(&group)?;
-                self.visit_all(&group, group.changed_accounts(), Stage::Access)
-                    .await?;
+                self.visit_all(&group, group.changed_accounts(), Stage::Access).await?;
             }
         }
         self.merge_domains(domains, report).await?;
@@ -106,13 +105,7 @@ impl CatchUp<'_> {
         for &id in groups {
             if let Some(group) = self.load(id, report).await? {
                 let mut accounts = group.changed_accounts();
-                accounts.extend(
-                    group
-                        .last
-                        .accounts()
-                        .into_iter()
-                        .filter(|id| incomplete.contains(id)),
-                );
+                accounts.extend(group.last.accounts().into_iter().filter(|id| incomplete.contains(id)));
                 self.visit_all(&group, accounts, Stage::Mail).await?;
             }
         }
@@ -148,9 +141,7 @@ impl CatchUp<'_> {
         stage: Stage,
     ) -> Result<(), StoreError> {
         let accounts = stream::iter(accounts).map(Ok);
-        accounts
-            .try_for_each_concurrent(CONCURRENT_ACCOUNTS, |id| self.visit(group, id, stage))
-            .await
+        accounts.try_for_each_concurrent(CONCURRENT_ACCOUNTS, |id| self.visit(group, id, stage)).await
     }
 
     fn is_dry_run(&self) -> bool {

@@ -87,14 +87,8 @@ pub(super) fn shares_message(saved: &MemoryRows, target: &MemoryRows) -> Result<
 }
 
 fn fingerprints(rows: &MemoryRows, mailbox: &Mailbox) -> Result<BTreeSet<Fingerprint>, StoreError> {
-    let fingerprint = |record: &MessageRecord| {
-        (
-            record.uid,
-            record.size,
-            record.internal_date.seconds,
-            record.saved.0,
-        )
-    };
+    let fingerprint =
+        |record: &MessageRecord| (record.uid, record.size, record.internal_date.seconds, record.saved.0);
     let messages = messages_of(rows, mailbox)?;
     Ok(messages.iter().map(|(record, _)| fingerprint(record)).collect())
 }

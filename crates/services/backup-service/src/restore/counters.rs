@@ -72,18 +72,13 @@ pub(super) fn numbers(
             {
                 // All mailboxes of an account share one MODSEQ counter.
                 let highest_modseq = tables::account(rows)?.modseq;
-                let numbers = MailboxCounters {
-                    highest_modseq,
-                    ..MailboxCounters::of(&latest)
-                };
+                let numbers = MailboxCounters { highest_modseq, ..MailboxCounters::of(&latest) };
                 return Ok(numbers.ahead(last.as_of, now));
             }
             last
         }
     };
-    let newest = mailbox
-        .uid_validity
-        .max(tables::account(&last.rows)?.uid_validity);
+    let newest = mailbox.uid_validity.max(tables::account(&last.rows)?.uid_validity);
     // An account's UIDVALIDITY counter starts at its creation time. Adding the mailbox ID keeps the values distinct.
     let newest = newest.get().max(u32::try_from(now.seconds()).unwrap_or_default());
     let greater = newest.saturating_add(LOST_NUMBERS).saturating_add(mailbox.id.0);

@@ -48,18 +48,11 @@ impl Restorer {
             let found = self.service.router.look_up_domain(&name).await?;
             Ok::<_, StoreError>(found.domain.is_none().then_some(name))
         });
-        let lacking: Vec<_> = lookups
-            .buffer_unordered(CONCURRENT_LOOKUPS)
-            .boxed()
-            .try_collect()
-            .await?;
+        let lacking: Vec<_> = lookups.buffer_unordered(CONCURRENT_LOOKUPS).boxed().try_collect().await?;
         let awaited = Awaited::bounded(lacking.into_iter().flatten().collect(), BTreeSet::new());
         let backups = &self.service.backups;
-        let step = if backups.is_catching_up() {
-            CatchUpStep::Await(awaited)
-        } else {
-            CatchUpStep::Narrow(awaited)
-        };
+        let step =
+            if backups.is_catching_up() { CatchUpStep::Await(awaited) } else { CatchUpStep::Narrow(awaited) };
         backups.record_if_supported(step).await
     }
 
@@ -78,14 +71,8 @@ impl Restorer {
             return Ok(());
         }
         if has_accounts && !self.is_own {
-            self.service
-                .backups
-                .forget_predecessor("they are restored")
-                .await?;
+            self.service.backups.forget_predecessor("they are restored").await?;
         }
-        self.service
-            .backups
-            .record(BackupStep::FinishRestore(self.repository.cluster()))
-            .await
+        self.service.backups.record(BackupStep::FinishRestore(self.repository.cluster())).await
     }
 }

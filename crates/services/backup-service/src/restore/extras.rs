@@ -29,11 +29,8 @@ use super::{Restorer, Saved};
 use crate::show::own_mailboxes;
 
 /// Rejections which mean that an earlier attempt already made the change.
-const ALREADY_APPLIED: [Rejection; 3] = [
-    Rejection::MailboxExists,
-    Rejection::DecisionConflict,
-    Rejection::AppPassword(AppPasswordError::Exists),
-];
+const ALREADY_APPLIED: [Rejection; 3] =
+    [Rejection::MailboxExists, Rejection::DecisionConflict, Rejection::AppPassword(AppPasswordError::Exists)];
 
 impl Restorer {
     /// Gives an account that is being created all parts of the saved one.
@@ -47,13 +44,10 @@ impl Restorer {
         let mut tracking_records = read::tracking_records(rows)?;
         tracking_records.retain(|record| record.key != LEASE_KEY);
         if !tracking_records.is_empty() {
-            let remember = MessageCommand::Deliver(NewDelivery {
-                tracking_records,
-                ..NewDelivery::default()
-            });
+            let remember =
+                MessageCommand::Deliver(NewDelivery { tracking_records, ..NewDelivery::default() });
             let part = Part::Commands(vec![Command::Message(remember)]);
-            self.add_part(target, "state of vacation and duplicate", part)
-                .await?;
+            self.add_part(target, "state of vacation and duplicate", part).await?;
         }
         // These were restored with their subscriptions.
         let mailboxes = own_mailboxes(rows)?.into_iter();
@@ -108,8 +102,7 @@ impl Restorer {
                 }))
             };
             let part = Part::Commands(annotations.into_iter().map(annotate).collect());
-            self.add_part(target, &format!("annotations of {}", author.address), part)
-                .await?;
+            self.add_part(target, &format!("annotations of {}", author.address), part).await?;
         }
         Ok(())
     }
@@ -126,10 +119,7 @@ impl Restorer {
         };
         let unchanged = Counterparts::new();
         let here = by_name(&target.rows, &unchanged)?;
-        let base = target
-            .base
-            .as_ref()
-            .map(|base| by_name(base, &target.counterparts));
+        let base = target.base.as_ref().map(|base| by_name(base, &target.counterparts));
         let mut base = base.transpose()?;
         let is_secured = is_secured_since(&saved.state.rows, target)?;
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
@@ -142,9 +132,7 @@ impl Restorer {
                 target.note(&format!("{what}: {LEFT_OUT}"));
                 continue;
             }
-            let is_untouched = restored
-                .as_ref()
-                .is_some_and(|restored| restored.as_ref() == current);
+            let is_untouched = restored.as_ref().is_some_and(|restored| restored.as_ref() == current);
             let is_missing_grant = current.is_none() && matches!(part, Part::Grant(_));
             // An alias that the first restore could not add looks the same as one that was removed here. Of two times, the later wins.
             if is_untouched
@@ -163,19 +151,13 @@ impl Restorer {
         }
         for (what, part) in base.unwrap_or_default() {
             if here.get(&what) == Some(&part) {
-                target.fail(format!(
-                    "{what}: had been removed by the time of this state, and is kept"
-                ));
+                target.fail(format!("{what}: had been removed by the time of this state, and is kept"));
             }
         }
         if target.is_outdated && !is_copy {
             self.add_queue(target, saved, None).await?;
         }
-        if target.is_outdated {
-            list_omissions(target, &saved.state.rows, is_copy)
-        } else {
-            Ok(())
-        }
+        if target.is_outdated { list_omissions(target, &saved.state.rows, is_copy) } else { Ok(()) }
     }
 
     /// Returns whether a grant is for an account that this restore creates, so that nobody can have revoked it here.
@@ -194,8 +176,7 @@ impl Restorer {
     /// Gives an account the aliases that the saved one had.
     pub(super) async fn add_aliases(&self, target: &mut Target, saved: Saved<'_>) -> Result<(), StoreError> {
         for alias in tables::account_info(&saved.state.rows)?.aliases {
-            self.add_part(target, &format!("alias {alias}"), Part::Alias(alias))
-                .await?;
+            self.add_part(target, &format!("alias {alias}"), Part::Alias(alias)).await?;
         }
         Ok(())
     }
@@ -236,19 +217,17 @@ impl Restorer {
     async fn may_cross_border(&self, target: &Target, part: &Part) -> Result<bool, StoreError> {
         let named = match part {
             Part::Alias(alias) => alias,
-            Part::Grant(ImportedGrant {
-                to: Some(to), rights, ..
-            }) if Grantee::for_wildcard(to).is_some() && *rights != Rights::NONE => to,
+            Part::Grant(ImportedGrant { to: Some(to), rights, .. })
+                if Grantee::for_wildcard(to).is_some() && *rights != Rights::NONE =>
+            {
+                to
+            }
             _ => return Ok(false),
         };
         if !self.is_own || DomainName::of(named) == target.step.address.as_ref().and_then(DomainName::of) {
             return Ok(false);
         }
-        let is_newer = self
-            .service
-            .router
-            .is_domain_newer(named, target.step.as_of)
-            .await?;
+        let is_newer = self.service.router.is_domain_newer(named, target.step.as_of).await?;
         Ok(is_newer != Some(false))
     }
 
@@ -279,20 +258,13 @@ impl Restorer {
             Part::Member(saved, address) => {
                 let member = self.member_here(saved, &address).await?;
                 let restore = MembersCommand::Restore(member.ok_or(Rejection::NoSuchAccount)?, address);
-                return self
-                    .change(target, Command::Account(AccountCommand::Members(restore)))
-                    .await;
+                return self.change(target, Command::Account(AccountCommand::Members(restore))).await;
             }
             Part::Annotation(annotation) => extras.annotations.push(annotation),
             Part::Grant(mut grant) => {
                 if let Some(to) = &mut grant.to {
                     let of_domain = Grantee::for_wildcard(to).and_then(|domain| domain.address());
-                    *to = target
-                        .grantees
-                        .get(to)
-                        .cloned()
-                        .or(of_domain)
-                        .ok_or(Rejection::NoSuchAccount)?;
+                    *to = target.grantees.get(to).cloned().or(of_domain).ok_or(Rejection::NoSuchAccount)?;
                 }
                 extras.rights.push(grant);
             }
@@ -376,9 +348,7 @@ fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Resu
     if read::has_imapsieve_events(rows)? {
         target.note("IMAPSIEVE scripts do not run for the changes that were still waiting for them");
     }
-    let deleted = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX))?
-        .messages
-        .len();
+    let deleted = read::deleted(rows, None, Timestamp(0), Timestamp(u64::MAX))?.messages.len();
     if deleted > 0 {
         target.note(&format!(
             "left out {}; use --at with a time before the deletion",

@@ -44,11 +44,7 @@ impl<'a> RestoreLease<'a> {
         account: AccountId,
         target: &mut Target,
     ) -> Result<Self, StoreError> {
-        let mut lease = Self {
-            restorer,
-            account,
-            renewed: Instant::now(),
-        };
+        let mut lease = Self { restorer, account, renewed: Instant::now() };
         let mut pauses = 0;
         while !lease.extend(false).await? {
             tracing::debug!(%account, "waiting for another restore of the account");
@@ -109,20 +105,10 @@ impl<'a> RestoreLease<'a> {
     /// Sets the expiry time. Returns false, without effect, if `was_known` does not match whether the lease is held.
     async fn write(&self, until: Timestamp, was_known: bool) -> Result<bool, StoreError> {
         let command = Command::Message(MessageCommand::Deliver(NewDelivery {
-            tracking_records: vec![TrackingRecord {
-                key: LEASE_KEY,
-                until,
-                was_known,
-            }],
+            tracking_records: vec![TrackingRecord { key: LEASE_KEY, until, was_known }],
             ..NewDelivery::default()
         }));
-        match self
-            .restorer
-            .service
-            .router
-            .restore_part(self.account, command)
-            .await
-        {
+        match self.restorer.service.router.restore_part(self.account, command).await {
             Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(false),
             written => written.map(|()| true),
         }

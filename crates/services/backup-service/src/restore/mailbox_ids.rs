@@ -30,10 +30,7 @@ impl Restorer {
             ClientKnowledge::Until(last) | ClientKnowledge::Anything(last) => last,
         };
         let mut kept = Vec::new();
-        for WantedMailbox {
-            mailbox, messages, ..
-        } in &*wanted
-        {
+        for WantedMailbox { mailbox, messages, .. } in &*wanted {
             if numbers(mailbox, &uids_of(messages), saved.known, store.steady_now())?.uid_validity
                 == mailbox.uid_validity
             {
@@ -49,11 +46,7 @@ impl Restorer {
         let restore = |mailboxes: &[_], empty: &[_]| {
             let mailboxes = mailboxes.to_vec();
             let empty = empty.to_vec();
-            let command = NumberingCommand::RestoreIds {
-                next,
-                mailboxes,
-                empty,
-            };
+            let command = NumberingCommand::RestoreIds { next, mailboxes, empty };
             self.change(target, Command::Account(AccountCommand::Numbering(command)))
         };
         // No mailbox is imported before all have their IDs. One entry is needed even without any mailbox.
@@ -62,10 +55,7 @@ impl Restorer {
         for mailboxes in ids {
             restore(mailboxes, &[]).await?;
         }
-        for mailboxes in empty
-            .chunks(MAILBOXES_PER_ENTRY)
-            .chain(empty.is_empty().then_some(&[][..]))
-        {
+        for mailboxes in empty.chunks(MAILBOXES_PER_ENTRY).chain(empty.is_empty().then_some(&[][..])) {
             match restore(last_ids, mailboxes).await {
                 // One by one, the mailbox that is at fault is reported.
                 Err(StoreError::Rejected(_)) if !mailboxes.is_empty() => return restore(last_ids, &[]).await,

@@ -62,15 +62,8 @@ impl Restorer {
         wanted: WantedMailbox,
     ) -> Result<(), StoreError> {
         let finished = self.recreated(target, saved, &wanted)?;
-        let WantedMailbox {
-            mailbox,
-            mut messages,
-            ..
-        } = wanted;
-        let unfinished = ImportedMailbox {
-            highest_modseq: ModSeq::ZERO,
-            ..finished.clone()
-        };
+        let WantedMailbox { mailbox, mut messages, .. } = wanted;
+        let unfinished = ImportedMailbox { highest_modseq: ModSeq::ZERO, ..finished.clone() };
         let into = self.import_mailbox(&target.selector(), unfinished).await?;
         let begun = read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?;
         let all = messages.len();
@@ -138,11 +131,7 @@ impl Restorer {
         let existing = read::mailbox(&target.rows, &MailboxRef::Name(name.clone()))?;
         let new = ImportedMailbox {
             name,
-            special_use: if is_completing {
-                mailbox.special_use
-            } else {
-                SpecialUse::NONE
-            },
+            special_use: if is_completing { mailbox.special_use } else { SpecialUse::NONE },
             ..like(&mailbox, wanted.is_subscribed || !is_completing)
         };
         // Do not create an empty copy, or a mailbox that the user has renamed or deleted since the first restore.
@@ -150,19 +139,14 @@ impl Restorer {
             || in_base(target, &mailbox).is_some_and(|base| base.id == mailbox.id);
         let (into, present) = match &existing {
             Some(existing) if existing.is_virtual => return Err(Rejection::VirtualMailbox.into()),
-            Some(existing) => (
-                (!self.request.is_dry_run).then_some(existing.id),
-                messages_of(&target.rows, existing)?,
-            ),
+            Some(existing) => {
+                ((!self.request.is_dry_run).then_some(existing.id), messages_of(&target.rows, existing)?)
+            }
             None if is_optional => (None, Vec::new()),
-            None => (
-                self.import_mailbox(&target.selector(), new.clone()).await?,
-                Vec::new(),
-            ),
+            None => (self.import_mailbox(&target.selector(), new.clone()).await?, Vec::new()),
         };
         if let Some(existing) = existing.as_ref().filter(|_| target.is_outdated) {
-            self.update_flags(target, &mailbox, &messages, existing, &present)
-                .await?;
+            self.update_flags(target, &mailbox, &messages, existing, &present).await?;
         }
         // What the first restore stored counts as present even if the user has since moved or deleted it.
         let same = existing.filter(|existing| is_completing && is_restored_from(target, existing, &mailbox));
@@ -209,10 +193,7 @@ impl Restorer {
             return Ok(());
         }
         target.step.waiting += messages.len() as u64;
-        let into = target
-            .counterparts
-            .get(&mailbox.id)
-            .ok_or(Rejection::NoSuchMailbox)?;
+        let into = target.counterparts.get(&mailbox.id).ok_or(Rejection::NoSuchMailbox)?;
         let transfer = Transfer {
             mailbox,
             into: Some(into.id),
@@ -289,11 +270,7 @@ impl Restorer {
         let into = transfer.into;
         let new = &transfer.new;
         let waits = &Notify::new();
-        let uidls = &read::uidls(
-            &saved.state.rows,
-            transfer.mailbox.id,
-            &uids_of(&transfer.messages),
-        )?;
+        let uidls = &read::uidls(&saved.state.rows, transfer.mailbox.id, &uids_of(&transfer.messages))?;
         let keeps_identities = transfer.keeps_identities;
         let restored = batches(transfer.messages).into_iter().map(|batch| async move {
             let bodies = bodies_of(&saved.state.rows, saved.group, &batch).await?;
@@ -373,9 +350,7 @@ async fn report(
     }
     if all.keywords_dropped > 0 {
         let dropped = all.keywords_dropped;
-        target.fail(format!(
-            "{name}: {dropped} keywords dropped: the mailbox has reached its keyword limit"
-        ));
+        target.fail(format!("{name}: {dropped} keywords dropped: the mailbox has reached its keyword limit"));
     }
     Ok(())
 }
@@ -393,15 +368,10 @@ fn destination(
         && read::mailbox(&target.rows, &MailboxRef::Name(mailbox.name.clone()))?.is_some();
     if mode == Mode::Add(RestoreDestination::Separate) && !is_earlier_result {
         return Ok(
-            MailboxName::parse(&format!("{RESTORED_MAILBOX}/{}", mailbox.name)).map_err(Rejection::from)?,
+            MailboxName::parse(&format!("{RESTORED_MAILBOX}/{}", mailbox.name)).map_err(Rejection::from)?
         );
     }
-    Ok(target
-        .counterparts
-        .get(&mailbox.id)
-        .unwrap_or(mailbox)
-        .name
-        .clone())
+    Ok(target.counterparts.get(&mailbox.id).unwrap_or(mailbox).name.clone())
 }
 
 /// Describes a new mailbox that has the name and the special uses of a saved one, but none of its numbers.

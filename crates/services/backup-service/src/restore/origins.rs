@@ -73,16 +73,14 @@ impl Restorer {
             highest_modseq: ModSeq::ZERO,
         })];
         let pairs: Vec<_> = record.uids.into_iter().collect();
-        steps.extend(pairs.chunks(IMPORT_MESSAGES_MAX).map(|pairs| ImportStep::Link {
-            mailbox: mailbox.id,
-            uids: pairs.iter().copied().collect(),
-        }));
+        steps.extend(
+            pairs
+                .chunks(IMPORT_MESSAGES_MAX)
+                .map(|pairs| ImportStep::Link { mailbox: mailbox.id, uids: pairs.iter().copied().collect() }),
+        );
         for step in steps {
             let import = TrackedImport::new(record.origin.clone(), step);
-            self.service
-                .router
-                .import_step(&target.selector(), import)
-                .await?;
+            self.service.router.import_step(&target.selector(), import).await?;
         }
         Ok(())
     }

@@ -71,9 +71,7 @@ impl Measured {
             stage: self.stage,
             done: self.accounts_done,
             total: self.accounts.max(self.accounts_done),
-            remaining: millis
-                .and_then(|millis| u64::try_from(millis / 1000).ok())
-                .map(Duration::from_secs),
+            remaining: millis.and_then(|millis| u64::try_from(millis / 1000).ok()).map(Duration::from_secs),
         }
     }
 }

@@ -69,15 +69,9 @@ pub(super) fn parts_of(
     // Unlike the one in `AccountInfo`, it has its credentials.
     let account = tables::account(rows)?;
     let initial = [
-        (
-            Setting::Password,
-            AccountCommand::SetCredentials(account.credentials.clone()),
-        ),
+        (Setting::Password, AccountCommand::SetCredentials(account.credentials.clone())),
         (Setting::Quota, AccountCommand::SetLimits(account.limits)),
-        (
-            Setting::LoginRules,
-            AccountCommand::ChangeLogin(LoginChange::SetRules(read::login_rules(rows)?)),
-        ),
+        (Setting::LoginRules, AccountCommand::ChangeLogin(LoginChange::SetRules(read::login_rules(rows)?))),
     ];
     let mut parts = Parts::from(initial.map(|(what, command)| (what, Part::Initial(command))));
     for known in read::app_passwords(rows)? {
@@ -101,9 +95,7 @@ pub(super) fn parts_of(
     add_virtual_mailboxes(rows, target, &mut parts)?;
     if is_copy {
         extras.active_script = None;
-        extras
-            .annotations
-            .retain(|annotation| !passes_mail_on(&annotation.entry));
+        extras.annotations.retain(|annotation| !passes_mail_on(&annotation.entry));
     }
     if let Some(time) = read::safeguards(rows)?.secured {
         let restore = AccountCommand::Support(SupportCommand::RestoreSecured(time));
@@ -120,11 +112,7 @@ pub(super) fn parts_of(
                 .into_iter()
                 .map(|alias| (Setting::Alias(alias.clone()), Part::Alias(alias))),
         );
-        parts.extend(
-            account
-                .backend
-                .map(|backend| (Setting::Home, Part::Commands(steps_to(&backend)))),
-        );
+        parts.extend(account.backend.map(|backend| (Setting::Home, Part::Commands(steps_to(&backend)))));
     }
     add_settings(&tables::account_info(rows)?, is_copy, &mut parts);
     add_restrictions(rows, &mut parts)?;
@@ -179,16 +167,10 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
     } = info;
     let mut add = |what, command| parts.push(change(what, Command::Account(command)));
     if let Some(time) = *last_login {
-        add(
-            Setting::LastLogin,
-            AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)),
-        );
+        add(Setting::LastLogin, AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)));
     }
     if let Some(time) = last_use.filter(|_| last_use > last_login) {
-        add(
-            Setting::LastUse,
-            AccountCommand::ChangeLogin(LoginChange::RecordUse(time)),
-        );
+        add(Setting::LastUse, AccountCommand::ChangeLogin(LoginChange::RecordUse(time)));
     }
     let off = account.marks.protocols_of_customer();
     if off != Protocols::NONE {
@@ -204,12 +186,8 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         parts.push((Setting::CustomerProtocols, Part::Commands(steps.into())));
     }
     let Forwarding { forward, vacation } = forwarding.clone();
-    let mut add = |what, command| {
-        parts.push(change(
-            what,
-            Command::Account(AccountCommand::Forwarding(command)),
-        ))
-    };
+    let mut add =
+        |what, command| parts.push(change(what, Command::Account(AccountCommand::Forwarding(command))));
     if is_copy {
         return;
     }
@@ -229,10 +207,7 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
         add(Setting::Forward, ForwardingCommand::SetForward(forward));
     }
     for (id, address) in members {
-        parts.push((
-            Setting::Member(*id, address.clone()),
-            Part::Member(*id, address.clone()),
-        ));
+        parts.push((Setting::Member(*id, address.clone()), Part::Member(*id, address.clone())));
     }
 }
 
@@ -261,10 +236,7 @@ fn is_suspended_itself(rows: &MemoryRows) -> Result<bool, StoreError> {
     if matches!(info.account.state, AccountState::Removed { .. }) {
         let mut rows = rows.clone();
         // An account of a removed domain must get an address first.
-        let commands = [
-            AccountCommand::SetAddress(info.account.address),
-            AccountCommand::Restore,
-        ];
+        let commands = [AccountCommand::SetAddress(info.account.address), AccountCommand::Restore];
         for (command, index) in commands.into_iter().zip([u64::MAX - 1, u64::MAX]) {
             apply_locally(&mut rows, index, info.account.created, command)?;
         }
@@ -278,27 +250,14 @@ fn change(what: Setting, command: Command) -> (Setting, Part) {
 }
 
 fn add_extras(extras: AccountExtras, is_withheld: impl Fn(&ScriptName) -> bool, parts: &mut Parts) {
-    let AccountExtras {
-        scripts,
-        active_script,
-        subscriptions,
-        rights,
-        annotations,
-    } = extras;
+    let AccountExtras { scripts, active_script, subscriptions, rights, annotations } = extras;
     for (name, content) in scripts {
         let what = Setting::Script(name.clone());
-        let import = if is_withheld(&name) {
-            ImportCommand::WithheldScript
-        } else {
-            ImportCommand::Script
-        };
+        let import = if is_withheld(&name) { ImportCommand::WithheldScript } else { ImportCommand::Script };
         parts.push(change(what, Command::Import(import(Script { name, content }))));
     }
     if active_script.is_some() {
-        parts.push(change(
-            Setting::ActiveScript,
-            Command::Script(ScriptCommand::Activate(active_script)),
-        ));
+        parts.push(change(Setting::ActiveScript, Command::Script(ScriptCommand::Activate(active_script))));
     }
     for name in subscriptions {
         let what = Setting::Subscription(name.clone());
@@ -322,10 +281,7 @@ fn add_virtual_mailboxes(rows: &MemoryRows, target: AccountId, parts: &mut Parts
         if let Some(mailbox) = &entry.mailbox
             && let Some(search) = read::saved_search(rows, mailbox.id)?
         {
-            let create = MailboxCommand::Create {
-                name: name.clone(),
-                special_use: SpecialUse::NONE,
-            };
+            let create = MailboxCommand::Create { name: name.clone(), special_use: SpecialUse::NONE };
             let show = MailboxCommand::Annotate(Annotate {
                 mailbox: Some(name.clone()),
                 user: target,

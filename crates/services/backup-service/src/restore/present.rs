@@ -25,28 +25,20 @@ impl Present {
     pub(super) fn new(owner: AccountId, keys: Vec<BodyKey>, messages: &Messages) -> Self {
         let mut bodies = BTreeMap::<u32, BTreeMap<BlobId, usize>>::new();
         for (record, _) in messages {
-            *bodies
-                .entry(record.size)
-                .or_default()
-                .entry(record.blob)
-                .or_default() += 1;
+            *bodies.entry(record.size).or_default().entry(record.blob).or_default() += 1;
         }
         Self { owner, keys, bodies }
     }
 
     /// Removes a message with the same blob ID as a saved one. Returns whether there was one.
     pub(super) fn take_named(&mut self, saved: &MessageRecord) -> bool {
-        self.bodies
-            .get_mut(&saved.size)
-            .is_some_and(|bodies| take(bodies, saved.blob))
+        self.bodies.get_mut(&saved.size).is_some_and(|bodies| take(bodies, saved.blob))
     }
 
     /// Removes a message with this content, under any key: the blob ID depends on the key. Returns whether there was
     /// one.
     pub(super) fn take_same(&mut self, content: &[u8]) -> bool {
-        let bodies = u32::try_from(content.len())
-            .ok()
-            .and_then(|size| self.bodies.get_mut(&size));
+        let bodies = u32::try_from(content.len()).ok().and_then(|size| self.bodies.get_mut(&size));
         let Some(bodies) = bodies.filter(|bodies| !bodies.is_empty()) else {
             return false;
         };

@@ -32,9 +32,7 @@ impl Restorer {
         saved: Saved<'_>,
         earlier: Option<&MemoryRows>,
     ) -> Result<(), StoreError> {
-        let known = earlier
-            .map(|rows| read::outgoing_after(rows, None, usize::MAX))
-            .transpose()?;
+        let known = earlier.map(|rows| read::outgoing_after(rows, None, usize::MAX)).transpose()?;
         Box::pin(self.end_submissions(target, saved, known.as_deref().unwrap_or_default())).await?;
         let last_known = known.and_then(|known| Some(known.last()?.number));
         let is_secured = is_secured_since(&saved.state.rows, target)?;
@@ -86,10 +84,7 @@ impl Restorer {
         saved: Saved<'_>,
         earlier: &[Outgoing],
     ) -> Result<(), StoreError> {
-        let all = SubmissionSelection {
-            is_all: true,
-            ids: Vec::new(),
-        };
+        let all = SubmissionSelection { is_all: true, ids: Vec::new() };
         let mut ended = read::submissions(&saved.state.rows, &all)?.records;
         ended.retain(|record| record.ended.is_some() && record.stage() != SubmissionStage::Lost);
         for mail in earlier.iter().map(|queued| &queued.mail) {
@@ -106,22 +101,11 @@ impl Restorer {
                 });
             }
         }
-        ended.retain(|record| {
-            record
-                .label
-                .as_ref()
-                .is_some_and(|label| label.hold_until.is_some())
-        });
+        ended.retain(|record| record.label.as_ref().is_some_and(|label| label.hold_until.is_some()));
         for record in ended {
             tracing::info!(account = %target.id, number = record.number, stage = ?record.stage(), "scheduled mail stays as the backup has ended it");
-            let change = SubmissionChange {
-                kind: Some(submission_change::Kind::Adopt(record)),
-            };
-            self.change(
-                target,
-                Command::Outgoing(OutgoingCommand::Submission(Box::new(change))),
-            )
-            .await?;
+            let change = SubmissionChange { kind: Some(submission_change::Kind::Adopt(record)) };
+            self.change(target, Command::Outgoing(OutgoingCommand::Submission(Box::new(change)))).await?;
         }
         Ok(())
     }
@@ -144,11 +128,7 @@ impl Restorer {
         Box::pin(self.hold_if_source_runs(target)).await?;
         let delivery = NewDelivery {
             // If it fails, the account is searched for the message, and keeps it unless it is there.
-            outgoing: vec![OutgoingMail {
-                content,
-                fallback: None,
-                ..outgoing.mail
-            }],
+            outgoing: vec![OutgoingMail { content, fallback: None, ..outgoing.mail }],
             ..self.once(requeued_key(saved.id, outgoing.number, outgoing.created))
         };
         self.deliver_entry(target, number, delivery).await
@@ -162,16 +142,11 @@ impl Restorer {
         outgoing: Outgoing,
     ) -> Result<(), StoreError> {
         let number = outgoing.number.0;
-        target.fail(format!(
-            "queued message {number}: not sent, because the account was secured later"
-        ));
+        target.fail(format!("queued message {number}: not sent, because the account was secured later"));
         let Some(mut copy) = outgoing.mail.fallback.and_then(|fallback| fallback.copy) else {
             return Ok(());
         };
-        let stored = StoredBlob {
-            blob: copy.message.blob,
-            size: copy.message.size,
-        };
+        let stored = StoredBlob { blob: copy.message.blob, size: copy.message.size };
         let Some(stored) = self.restore_queued_body(target, saved, number, stored).await? else {
             return Ok(());
         };
@@ -199,20 +174,14 @@ impl Restorer {
         let keys = read::body_keys(&saved.state.rows)?;
         let mut bodies = saved.group.bodies(&[stored.blob]).await.map_err(store_error)?;
         let Some(body) = bodies.pop().flatten().and_then(|body| decrypt_body(body, &keys)) else {
-            target.fail(format!(
-                "queued message {number}: damaged or missing in the backup"
-            ));
+            target.fail(format!("queued message {number}: damaged or missing in the backup"));
             target.is_partial = true;
             return Ok(None);
         };
         if self.request.is_dry_run {
             Ok(Some(stored))
         } else {
-            self.service
-                .router
-                .restore_content(target.id, body)
-                .await
-                .map(Some)
+            self.service.router.restore_content(target.id, body).await.map(Some)
         }
     }
 
@@ -220,11 +189,7 @@ impl Restorer {
     fn once(&self, key: TrackingKey) -> NewDelivery {
         let until = self.began.after(REQUEUED_RETENTION);
         NewDelivery {
-            tracking_records: vec![TrackingRecord {
-                key,
-                until,
-                was_known: false,
-            }],
+            tracking_records: vec![TrackingRecord { key, until, was_known: false }],
             ..NewDelivery::default()
         }
     }
@@ -235,10 +200,7 @@ impl Restorer {
         number: u64,
         delivery: NewDelivery,
     ) -> Result<bool, StoreError> {
-        match self
-            .change(target, Command::Message(MessageCommand::Deliver(delivery)))
-            .await
-        {
+        match self.change(target, Command::Message(MessageCommand::Deliver(delivery))).await {
             Ok(()) | Err(StoreError::Rejected(Rejection::DecisionConflict)) => Ok(true),
             Err(StoreError::Rejected(rejection)) => {
                 target.fail(format!("queued message {number}: {rejection}"));

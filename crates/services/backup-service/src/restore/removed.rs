@@ -26,15 +26,10 @@ impl Restorer {
         let Some(purge_after) = purge_time(saved) else {
             return false;
         };
-        let remedy = format!(
-            "to get its mail, use `{} --to ADDRESS` instead of --all",
-            saved.id
-        );
+        let remedy = format!("to get its mail, use `{} --to ADDRESS` instead of --all", saved.id);
         if purge_after <= self.began {
             target.step.waiting = 0;
-            target.note(&format!(
-                "removed, and left out because its retention has ended; {remedy}"
-            ));
+            target.note(&format!("removed, and left out because its retention has ended; {remedy}"));
             return true;
         }
         // The domain's name may be another customer's by now.
@@ -60,10 +55,7 @@ impl Restorer {
     ) -> Result<(), StoreError> {
         if let Some(existing) = existing.filter(|_| !self.request.is_dry_run) {
             // If this is interrupted after the removal, the next attempt must know whether the result is partial.
-            let unfinished = Restoration {
-                is_complete: false,
-                ..restoration
-            };
+            let unfinished = Restoration { is_complete: false, ..restoration };
             self.set_restoration(target, unfinished).await?;
             self.service.router.restore_removal(existing, purge_after).await?;
             self.set_restoration(target, restoration).await?;
@@ -79,9 +71,7 @@ impl Restorer {
         saved: Saved<'_>,
         existing: &Account,
     ) -> Result<(), StoreError> {
-        let purge_after = saved
-            .purge_after
-            .filter(|saved| purge_time(existing) == Some(*saved));
+        let purge_after = saved.purge_after.filter(|saved| purge_time(existing) == Some(*saved));
         let (Some(purge_after), Some(earlier)) = (purge_after, self.earlier_restore(existing, saved.id))
         else {
             target.fail(REMOVED.to_owned());
@@ -89,12 +79,8 @@ impl Restorer {
         };
         if !earlier.is_complete {
             target.id = existing.id;
-            let restoration = Restoration {
-                is_complete: true,
-                ..earlier
-            };
-            self.remove_again(target, Some(existing), restoration, purge_after)
-                .await?;
+            let restoration = Restoration { is_complete: true, ..earlier };
+            self.remove_again(target, Some(existing), restoration, purge_after).await?;
         }
         match earlier.partial_at {
             Some(_) => target.fail(format!("restored in part, and {REMOVED}")),

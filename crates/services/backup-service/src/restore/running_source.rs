@@ -29,14 +29,9 @@ impl Restorer {
         }
         let ask = async || {
             target.report_waiting(ASKING).await?;
-            let answer = self
-                .repository
-                .is_in_use(visit_interval_max(&agent.options.destination.location))
-                .await;
-            tracing::info!(
-                ?answer,
-                "asked whether the cluster that is being restored still runs"
-            );
+            let answer =
+                self.repository.is_in_use(visit_interval_max(&agent.options.destination.location)).await;
+            tracing::info!(?answer, "asked whether the cluster that is being restored still runs");
             // The destination may be read-only.
             Ok::<_, StoreError>(answer.unwrap_or(false))
         };
@@ -46,9 +41,7 @@ impl Restorer {
         target.note(HELD);
         let needed = backups.store.steady_now().after(MARGIN);
         if agent.state(|state| state.restored_mail_until) < Some(needed) {
-            backups
-                .record(BackupStep::HoldRestoredMail(needed.after(MARGIN)))
-                .await?;
+            backups.record(BackupStep::HoldRestoredMail(needed.after(MARGIN))).await?;
         }
         Ok(())
     }

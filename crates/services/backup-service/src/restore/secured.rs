@@ -34,14 +34,10 @@ impl Restorer {
             return Ok(());
         }
         let restore = SupportCommand::RestoreAccess {
-            credentials_version: saved
-                .account
-                .credentials_version
-                .saturating_add(LOST_NUMBERS.into()),
+            credentials_version: saved.account.credentials_version.saturating_add(LOST_NUMBERS.into()),
             access_changed: read::safeguards(&saved.state.rows)?.access_changed,
         };
-        self.change(target, Command::Account(AccountCommand::Support(restore)))
-            .await
+        self.change(target, Command::Account(AccountCommand::Support(restore))).await
     }
 }
 
@@ -69,20 +65,11 @@ pub(super) fn repeat_securing<'a>(
     let saved = tables::account(&state.rows)?;
     // Queued mail would get UIDs under which clients know other messages.
     if is_copy || !read::has_outgoing(&state.rows)? {
-        let secure = SupportCommand::Secure {
-            credentials: Some(Credentials::default()),
-            is_temporary: false,
-        };
-        for (command, index) in [
-            (secure, u64::MAX - 1),
-            (SupportCommand::RestoreSecured(secured), u64::MAX),
-        ] {
-            apply_locally(
-                &mut state.rows,
-                index,
-                state.as_of,
-                AccountCommand::Support(command),
-            )?;
+        let secure =
+            SupportCommand::Secure { credentials: Some(Credentials::default()), is_temporary: false };
+        for (command, index) in [(secure, u64::MAX - 1), (SupportCommand::RestoreSecured(secured), u64::MAX)]
+        {
+            apply_locally(&mut state.rows, index, state.as_of, AccountCommand::Support(command))?;
         }
     }
     if tables::account(&state.rows)?.credentials_version == saved.credentials_version {

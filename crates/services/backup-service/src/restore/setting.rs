@@ -94,10 +94,9 @@ impl Setting {
             | Self::Vacation
             | Self::TeamTargets
             | Self::ActiveScript => true,
-            Self::Script(_) => !matches!(
-                value.commands(),
-                [Command::Import(ImportCommand::WithheldScript(_))]
-            ),
+            Self::Script(_) => {
+                !matches!(value.commands(), [Command::Import(ImportCommand::WithheldScript(_))])
+            }
             Self::Rights(..) => matches!(value, Part::Grant(grant) if grant.rights != Rights::NONE),
             Self::Annotation(_, entry) => passes_mail_on(entry),
             Self::Password
@@ -123,13 +122,10 @@ impl Setting {
         let forwarding = |command| Command::Account(AccountCommand::Forwarding(command));
         Ok(match self.clone() {
             Self::AppPassword(name) => {
-                let known = read::app_passwords(&target.rows)?
-                    .into_iter()
-                    .find(|known| known.name.as_str() == name);
+                let known =
+                    read::app_passwords(&target.rows)?.into_iter().find(|known| known.name.as_str() == name);
                 let number = known.ok_or(Rejection::NotPermitted)?.number;
-                Command::Account(AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(
-                    number,
-                )))
+                Command::Account(AccountCommand::ChangeLogin(LoginChange::RemoveAppPassword(number)))
             }
             Self::Suspension => Command::Account(AccountCommand::SetSuspended(false)),
             Self::SendingLimit => {
@@ -141,10 +137,9 @@ impl Setting {
             Self::ActiveScript => Command::Script(ScriptCommand::Activate(None)),
             // It holds no mail.
             Self::VirtualMailbox(name) => Command::Mailbox(MailboxCommand::Delete { name }),
-            Self::Subscription(name) => Command::Mailbox(MailboxCommand::Subscribe {
-                name,
-                subscribed: false,
-            }),
+            Self::Subscription(name) => {
+                Command::Mailbox(MailboxCommand::Subscribe { name, subscribed: false })
+            }
             Self::Annotation(mailbox, entry) => Command::Mailbox(MailboxCommand::Annotate(Annotate {
                 mailbox,
                 user: target.id,

@@ -45,10 +45,7 @@ impl BackupService {
         let request = share.request;
         let pass = share.stage.into();
         let repository = self.repository(request.from).await?.with_groups(request.groups);
-        let restorer = Restorer {
-            began: share.began,
-            ..Restorer::new(self, repository, request, progress)
-        };
+        let restorer = Restorer { began: share.began, ..Restorer::new(self, repository, request, progress) };
         let states = restorer.saved_group(share.group).await.map_err(store_error)?;
         let Some((then, latest)) = states.filter(|(then, _)| then.as_of() >= share.as_of) else {
             return Err(StoreError::unavailable(
@@ -57,9 +54,7 @@ impl BackupService {
         };
         // The other node may have the files, and only it can tell what is really lost.
         if !then.has_all_files().await.map_err(store_error)? {
-            return Err(StoreError::unavailable(
-                "its copy of the backup lacks files of the group",
-            ));
+            return Err(StoreError::unavailable("its copy of the backup lacks files of the group"));
         }
         let inventory = Mutex::default();
         let group = SavedGroup {

@@ -74,20 +74,12 @@ impl Spread<'_> {
         let nodes = self.restorer.service.router.other_nodes();
         let groups = &self.coverage.groups;
         let divisor = (nodes.len() + 1).div_ceil(groups.len().max(1));
-        let parts = groups.iter().flat_map(|&group| {
-            (0..divisor).map(move |remainder| Part {
-                group,
-                remainder,
-                divisor,
-            })
-        });
+        let parts = groups
+            .iter()
+            .flat_map(|&group| (0..divisor).map(move |remainder| Part { group, remainder, divisor }));
         let mut excepted = self.inventory.lock().removed.clone();
         excepted.extend(self.successors.keys());
-        let work = &Work {
-            stage,
-            parts: Mutex::new(parts.collect()),
-            excepted,
-        };
+        let work = &Work { stage, parts: Mutex::new(parts.collect()), excepted };
         let own = async {
             while let Some(part) = work.next_part() {
                 self.visit(part, stage.into(), |_, _| true).await?;
@@ -115,16 +107,10 @@ impl Spread<'_> {
             return Ok(());
         }
         for &group in &self.coverage.groups {
-            let whole = Part {
-                group,
-                remainder: 0,
-                divisor: 1,
-            };
-            self.visit(whole, Pass::RemovedAccounts, |_, id| removed.contains(&id))
-                .await?;
+            let whole = Part { group, remainder: 0, divisor: 1 };
+            self.visit(whole, Pass::RemovedAccounts, |_, id| removed.contains(&id)).await?;
         }
-        self.visit_handovers(Pass::RemovedAccounts, |id| removed.contains(&id))
-            .await
+        self.visit_handovers(Pass::RemovedAccounts, |id| removed.contains(&id)).await
     }
 
     /// Runs a pass on the selected accounts that had left one group, and that their new one had not saved yet.
@@ -146,9 +132,7 @@ impl Spread<'_> {
             let (then, latest) = match states.await {
                 Ok(states) => states,
                 Err(error) if error.is_loss() => {
-                    self.report
-                        .lock()
-                        .fail(format!("group {}: {error}", handover.from.0));
+                    self.report.lock().fail(format!("group {}: {error}", handover.from.0));
                     continue;
                 }
                 Err(error) => return Err(store_error(error)),
@@ -183,9 +167,7 @@ impl Spread<'_> {
             Ok(Some(states)) => states,
             Ok(None) => return Ok(()),
             Err(error) if error.is_loss() => {
-                self.report
-                    .lock()
-                    .fail(format!("group {}: {error}", part.group.0));
+                self.report.lock().fail(format!("group {}: {error}", part.group.0));
                 return Ok(());
             }
             Err(error) => return Err(store_error(error)),
@@ -250,18 +232,12 @@ impl Spread<'_> {
         let restorer = self.restorer;
         let excepted = work.excepted.iter().copied();
         RestoreShare {
-            request: RestoreRequest {
-                at: restorer.at.map(PointInTime::At),
-                ..restorer.request.clone()
-            },
+            request: RestoreRequest { at: restorer.at.map(PointInTime::At), ..restorer.request.clone() },
             began: restorer.began,
             stage: work.stage,
             group: part.group,
             as_of: self.coverage.as_of.get(&part.group).copied().unwrap_or_default(),
-            slots: (0..SLOT_COUNT)
-                .map(Slot)
-                .filter(|slot| self.has(part, *slot))
-                .collect(),
+            slots: (0..SLOT_COUNT).map(Slot).filter(|slot| self.has(part, *slot)).collect(),
             except: excepted.filter(|id| self.has(part, id.slot())).collect(),
         }
     }
@@ -269,11 +245,7 @@ impl Spread<'_> {
 
 fn describe(handover: &Handover) -> String {
     let Handover { from, to, .. } = handover;
-    let which = if handover.is_exact {
-        "at the move"
-    } else {
-        "at the last backup before it"
-    };
+    let which = if handover.is_exact { "at the move" } else { "at the last backup before it" };
     format!(
         "the backup of group {} does not have the accounts that had just moved there from group {}; their state {which} is used, whose time is shown under AS OF",
         to.0, from.0,

@@ -20,16 +20,13 @@ pub(super) type Successors = BTreeMap<AccountId, (Address, Restoration)>;
 impl Restorer {
     /// Returns the state of an earlier restore of the same request into an account, if there was one.
     pub(super) fn earlier_restore(&self, existing: &Account, saved: AccountId) -> Option<Restoration> {
-        self.restoration_from_backup(existing)
-            .filter(|earlier| earlier.of == self.whole(saved))
+        self.restoration_from_backup(existing).filter(|earlier| earlier.of == self.whole(saved))
     }
 
     /// Returns the restore state of an account, unless this backup cannot be its source. Only an account of another cluster keeps
     /// its ID, so in this cluster's backup that ID means the restored account.
     fn restoration_from_backup(&self, account: &Account) -> Option<Restoration> {
-        account
-            .restoration
-            .filter(|restoration| !(self.is_own && restoration.of == Some(account.id)))
+        account.restoration.filter(|restoration| !(self.is_own && restoration.of == Some(account.id)))
     }
 
     /// Returns whether an account that is created under this address is to have the saved one's ID. A copy must not, because the
@@ -65,9 +62,7 @@ impl Restorer {
             let restoration = self.restoration_from_backup(&info.account);
             let successor = restoration
                 .and_then(|restoration| Some((restoration.of?, (info.account.address, restoration))));
-            std::future::ready(Ok(
-                successor.filter(|(saved, _)| is_wanted(info.account.id, *saved))
-            ))
+            std::future::ready(Ok(successor.filter(|(saved, _)| is_wanted(info.account.id, *saved))))
         });
         successors.try_collect().await
     }
@@ -122,18 +117,13 @@ impl Restorer {
     /// Refuses to restore into an account that is unrelated to the saved one.
     pub(super) async fn check_related(&self, existing: &Account, saved: Saved<'_>) -> Result<(), StoreError> {
         // The restore of a single mailbox does not record its source, so its result is recognized by its mail.
-        let is_related = match existing
-            .restoration
-            .filter(|restoration| restoration.of.is_none())
-        {
+        let is_related = match existing.restoration.filter(|restoration| restoration.of.is_none()) {
             _ if continues(existing, saved.id) => !only_shares_id(existing, saved.account),
             Some(excerpt) if !excerpt.is_complete && existing.usage.messages == 0 => true,
             Some(_) => shares_message(&saved.state.rows, &self.current_rows(existing.id).await?)?,
             None => false,
         };
-        is_related
-            .then_some(())
-            .ok_or_else(|| other_account(existing, saved.id))
+        is_related.then_some(()).ok_or_else(|| other_account(existing, saved.id))
     }
 
     /// Returns the account that another user of the saved cluster has here. `hint` is an address that they once had.
@@ -148,11 +138,7 @@ impl Restorer {
         if let Some(restored) = self.successor_at(hint, id).await? {
             return Ok(Some(restored));
         }
-        let address = self
-            .repository
-            .address_at(id, self.at)
-            .await
-            .map_err(store_error)?;
+        let address = self.repository.address_at(id, self.at).await.map_err(store_error)?;
         self.successor_at(address.as_ref(), id).await
     }
 
@@ -168,11 +154,7 @@ impl Restorer {
         id: AccountId,
     ) -> Result<Option<Account>, StoreError> {
         let Some(address) = address else { return Ok(None) };
-        Ok(self
-            .service
-            .account_with(address)
-            .await?
-            .filter(|holder| continues(holder, id)))
+        Ok(self.service.account_with(address).await?.filter(|holder| continues(holder, id)))
     }
 }
 

@@ -81,11 +81,7 @@ impl Target {
             is_outdated: false,
             is_partial: false,
             has_ended_lease: false,
-            step: RestoreProgress {
-                address,
-                as_of,
-                ..RestoreProgress::default()
-            },
+            step: RestoreProgress { address, as_of, ..RestoreProgress::default() },
             failures: Vec::new(),
             notes: Vec::new(),
             changes: Vec::new(),
@@ -101,10 +97,7 @@ impl Target {
     /// Returns whether a setting is left out because it is a password.
     pub(super) fn withholds(&self, setting: &Setting) -> bool {
         self.withholds_passwords
-            && matches!(
-                setting,
-                Setting::Password | Setting::TemporaryPassword | Setting::AppPassword(_)
-            )
+            && matches!(setting, Setting::Password | Setting::TemporaryPassword | Setting::AppPassword(_))
     }
 
     /// Lists something that was not restored. This makes the exit code non-zero.
@@ -152,9 +145,7 @@ impl Target {
 
     /// Turns the failures into conflicts.
     pub(super) fn accept_failures(&mut self) {
-        std::mem::take(&mut self.failures)
-            .into_iter()
-            .for_each(|failure| self.conflict(failure));
+        std::mem::take(&mut self.failures).into_iter().for_each(|failure| self.conflict(failure));
     }
 
     /// Returns whether the last step would say nothing.
@@ -184,10 +175,7 @@ impl Target {
         self.is_partial = !saved.damage.is_empty() || account.is_being_restored();
         if account.is_being_restored() {
             self.fail(SAVED_WHILE_RESTORING.to_owned());
-        } else if account
-            .restoration
-            .is_some_and(|earlier| earlier.partial_at.is_some())
-        {
+        } else if account.restoration.is_some_and(|earlier| earlier.partial_at.is_some()) {
             self.note("the saved account came from a partial restore, and lacks what that one lacked");
         }
         self.step.lost += saved.lost_messages;
@@ -211,10 +199,7 @@ impl Target {
 
     /// Reports what the restore waits for.
     pub(super) async fn report_waiting(&mut self, reason: &str) -> Result<(), StoreError> {
-        let step = RestoreProgress {
-            notes: vec![reason.to_owned()],
-            ..self.step.clone()
-        };
+        let step = RestoreProgress { notes: vec![reason.to_owned()], ..self.step.clone() };
         send_progress(&mut self.progress, step).await
     }
 
@@ -255,11 +240,7 @@ fn bounded(lines: &[String], what: &str) -> Vec<String> {
 /// Formats UIDs as an IMAP sequence set.
 pub(super) fn uid_list(uids: &UidSet) -> String {
     let ranges = uids.ranges().take(UID_RANGES_MAX).map(|(first, last)| {
-        if first == last {
-            first.get().to_string()
-        } else {
-            format!("{}:{}", first.get(), last.get())
-        }
+        if first == last { first.get().to_string() } else { format!("{}:{}", first.get(), last.get()) }
     });
     let more = (uids.ranges().len() > UID_RANGES_MAX).then(|| "...".to_owned());
     ranges.chain(more).collect::<Vec<_>>().join(",")

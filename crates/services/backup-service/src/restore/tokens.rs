@@ -28,12 +28,7 @@ impl Restorer {
             return Ok(());
         }
         let more = (saved.len() > NAMES_MAX).then_some("...");
-        let names: Vec<_> = saved
-            .iter()
-            .take(NAMES_MAX)
-            .map(String::as_str)
-            .chain(more)
-            .collect();
+        let names: Vec<_> = saved.iter().take(NAMES_MAX).map(String::as_str).chain(more).collect();
         report.note(&format!(
             "{} not restored, because backups hold only their names: {}; create them again with `facteur token add`",
             counted(saved.len(), "API token"),

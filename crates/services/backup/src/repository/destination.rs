@@ -58,9 +58,7 @@ impl Destination {
         if writer.claim > Timestamp(0) {
             repository.withdraw_yield(id).await;
         }
-        let repository = repository
-            .with_node_marker(node, &place(id), self.directory().is_some())
-            .await?;
+        let repository = repository.with_node_marker(node, &place(id), self.directory().is_some()).await?;
         if let Err(error) = self.blocking(Self::record).await {
             tracing::warn!(%error, "failed to record the backup directory; an unmounted share may go unnoticed");
         }
@@ -72,10 +70,7 @@ impl Destination {
     /// # Errors
     /// When the destination is not writable.
     pub async fn record_yield(&self, cluster: ClusterId) -> Result<()> {
-        self.open(cluster)
-            .await?
-            .record_yield(self.blocking(Self::writer_id).await?)
-            .await
+        self.open(cluster).await?.record_yield(self.blocking(Self::writer_id).await?).await
     }
 
     /// Returns whether a node last wrote to the repository from another place. In the same place, the lock of the data directory proves that
@@ -87,10 +82,7 @@ impl Destination {
         let place = place(self.blocking(Self::writer_id).await?);
         let prefix = format!("{}-{writer}-", node.0);
         let markers = repository.node_markers().await?;
-        Ok(markers
-            .iter()
-            .filter_map(|name| name.strip_prefix(&prefix))
-            .any(|rest| !rest.starts_with(&place)))
+        Ok(markers.iter().filter_map(|name| name.strip_prefix(&prefix)).any(|rest| !rest.starts_with(&place)))
     }
 
     /// Returns whether this destination is not the one that was last [marked as examined](Self::mark_examined); `None` if none was.
@@ -117,23 +109,16 @@ impl Destination {
     /// # Errors
     /// When the data directory is not writable.
     pub async fn mark_examined(&self) -> Result<()> {
-        self.blocking(|this| this.write_record(EXAMINED, this.location.to_string().as_bytes()))
-            .await
+        self.blocking(|this| this.write_record(EXAMINED, this.location.to_string().as_bytes())).await
     }
 
     /// Where the machine's boot is unknown, every ID is a new one.
     fn writer_id(&self) -> Result<WriterId> {
         let directory = fs::metadata(&self.data_dir).map_err(|source| Error::io(&self.data_dir, source))?;
         let boot = fs::read(BOOT_ID_FILE).unwrap_or_else(|_| packs::file::new_id().to_vec());
-        let parts = [
-            &boot[..],
-            &directory.dev().to_be_bytes(),
-            &directory.ino().to_be_bytes(),
-        ];
+        let parts = [&boot[..], &directory.dev().to_be_bytes(), &directory.ino().to_be_bytes()];
         let hash = blake3::hash(&parts.concat());
-        Ok(WriterId(u64::from_be_bytes(
-            hash.as_bytes().first_chunk().copied().unwrap_or_default(),
-        )))
+        Ok(WriterId(u64::from_be_bytes(hash.as_bytes().first_chunk().copied().unwrap_or_default())))
     }
 
     pub(super) fn directory(&self) -> Option<&Path> {
@@ -159,10 +144,7 @@ impl Destination {
         // Any other error is reported when the directory is opened.
         let lacks_marker = matches!(directory.join(MARKER).try_exists(), Ok(false));
         // Packs prove nothing: a write that raced with the unmount can leave one below the mount point.
-        let mut clusters = fs::read_dir(directory.join(CLUSTERS))
-            .into_iter()
-            .flatten()
-            .flatten();
+        let mut clusters = fs::read_dir(directory.join(CLUSTERS)).into_iter().flatten().flatten();
         if lacks_marker && !clusters.any(|cluster| cluster.path().join(NODES).exists()) {
             Err(Error::Vanished(directory.display().to_string()))
         } else {

@@ -60,11 +60,7 @@ impl Repository {
     /// # Errors
     /// When the destination is not writable.
     pub async fn record_fork(&self, takeover: Takeover, group: GroupId, fork: Position) -> Result<()> {
-        self.put_fork_file(&format!(
-            "{}-{}-{}-{}",
-            takeover.0, group.0, fork.term, fork.index
-        ))
-        .await
+        self.put_fork_file(&format!("{}-{}-{}-{}", takeover.0, group.0, fork.term, fork.index)).await
     }
 
     /// Records that the backup has the merged state of a takeover's forks, or that an operator has discarded them.
@@ -81,16 +77,9 @@ impl Repository {
 }
 
 fn parse(name: &str) -> Option<(Takeover, GroupId, Position)> {
-    let numbers: Vec<u64> = name
-        .split('-')
-        .map(|number| number.parse().ok())
-        .collect::<Option<_>>()?;
+    let numbers: Vec<u64> = name.split('-').map(|number| number.parse().ok()).collect::<Option<_>>()?;
     let [takeover, group, term, index] = numbers[..] else {
         return None;
     };
-    Some((
-        Takeover(takeover),
-        GroupId(group.try_into().ok()?),
-        Position { term, index },
-    ))
+    Some((Takeover(takeover), GroupId(group.try_into().ok()?), Position { term, index }))
 }

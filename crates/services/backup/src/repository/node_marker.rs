@@ -40,10 +40,8 @@ impl Repository {
         let prefix = format!("{}-", node.0);
         let earlier = self.node_markers().await?;
         let writer = self.writer.unwrap_or_default();
-        let path = self.nodes_path(&format!(
-            "{prefix}{writer}-{place}-{:032x}",
-            u128::from_be_bytes(new_id())
-        ));
+        let path =
+            self.nodes_path(&format!("{prefix}{writer}-{place}-{:032x}", u128::from_be_bytes(new_id())));
         self.put(&path, Bytes::new()).await?;
         for name in earlier.iter().filter(|name| name.starts_with(&prefix)) {
             // Backups work without the permission to delete.
@@ -53,11 +51,7 @@ impl Repository {
                 break;
             }
         }
-        let node_marker = Some(NodeMarker {
-            path,
-            node,
-            guards_access,
-        });
+        let node_marker = Some(NodeMarker { path, node, guards_access });
         Ok(Self { node_marker, ..self })
     }
 
@@ -76,10 +70,7 @@ impl Repository {
         let path = self.nodes_path("");
         let names = self.files.list(Some(&path));
         let names = names.map_ok(|file| file.location.filename().unwrap_or_default().to_owned());
-        names
-            .try_collect()
-            .await
-            .map_err(|source| unreachable(path, source))
+        names.try_collect().await.map_err(|source| unreachable(path, source))
     }
 
     /// Checks that a directory still holds this node's marker.

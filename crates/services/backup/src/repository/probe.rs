@@ -34,11 +34,7 @@ impl Destination {
         let findings = self.probe_files().await;
         let is_missing = missing.len() > 1;
         // Fails if it was not created, or a server has started to use it.
-        let remove = move || {
-            missing
-                .iter()
-                .for_each(|directory| drop(fs::remove_dir(directory)))
-        };
+        let remove = move || missing.iter().for_each(|directory| drop(fs::remove_dir(directory)));
         let _ = tokio::time::timeout(STEP_TIMEOUT, self.location.bulkhead().run_blocking(remove)).await;
         let mut findings = findings?;
         if is_missing {
@@ -105,12 +101,7 @@ impl Repository {
             is_listed.then_some(()).ok_or(Error::Missing { object })
         };
         let listed = step("list the test file", listing).await;
-        let deleting = async {
-            self.files
-                .delete(&path)
-                .await
-                .map_err(|source| unreachable(&path, source))
-        };
+        let deleting = async { self.files.delete(&path).await.map_err(|source| unreachable(&path, source)) };
         let deleted = step("delete the test file, so old backups cannot be pruned", deleting).await;
         read.and(listed).and(deleted)
     }

@@ -36,11 +36,7 @@ impl ReportName {
     fn parse(name: &str) -> Option<Self> {
         let stem = name.strip_suffix(CONFLICTS);
         let (pass, number) = stem.unwrap_or(name).split_once('-')?;
-        Some(Self {
-            pass: pass.parse().ok()?,
-            number: number.parse().ok()?,
-            has_conflicts: stem.is_some(),
-        })
+        Some(Self { pass: pass.parse().ok()?, number: number.parse().ok()?, has_conflicts: stem.is_some() })
     }
 }
 
@@ -108,13 +104,9 @@ impl Repository {
             changes: step.changes,
             conflicts: step.conflicts,
         });
-        let content = WireReport {
-            steps: steps.collect(),
-        }
-        .encode_to_vec();
+        let content = WireReport { steps: steps.collect() }.encode_to_vec();
         let sealed = FileWriter::new(self.key(), Kind::Report, file::new_id()).finish(&content);
-        self.put(&self.cluster_path(REPORTS, &name.to_string()), sealed)
-            .await
+        self.put(&self.cluster_path(REPORTS, &name.to_string()), sealed).await
     }
 
     /// Reads a report.

@@ -53,10 +53,7 @@ impl fmt::Display for Writer {
 impl Writer {
     fn parse(name: &str) -> Option<Self> {
         let (takeover, claim) = name.split_once('.')?;
-        Some(Self {
-            takeover: Takeover(takeover.parse().ok()?),
-            claim: Timestamp(claim.parse().ok()?),
-        })
+        Some(Self { takeover: Takeover(takeover.parse().ok()?), claim: Timestamp(claim.parse().ok()?) })
     }
 }
 
@@ -112,10 +109,7 @@ impl Takeovers {
     /// Returns whether a history was merged or given up before a takeover.
     pub(crate) fn is_settled(&self, history: Takeover, before: Takeover) -> bool {
         self.is_caught_up(history.0)
-            || self
-                .settled
-                .iter()
-                .any(|number| history < *number && *number < before)
+            || self.settled.iter().any(|number| history < *number && *number < before)
     }
 
     pub(crate) fn has_yielded(&self, writer: Option<WriterId>) -> bool {
@@ -133,10 +127,8 @@ impl Takeovers {
     /// # Errors
     /// [`Error::Superseded`] or [`Error::Rival`].
     pub fn check_current(&self, own: Writer) -> Result<()> {
-        let later = self
-            .numbers
-            .iter()
-            .rfind(|(number, is_numbered)| **is_numbered && **number > own.takeover);
+        let later =
+            self.numbers.iter().rfind(|(number, is_numbered)| **is_numbered && **number > own.takeover);
         match later {
             Some((number, _)) => Err(Error::Superseded(*number)),
             None if self.claimant > own => Err(Error::Rival),
@@ -181,9 +173,7 @@ impl Takeovers {
 impl Succession {
     /// Returns whether something that was written at a time and in a term is superseded.
     pub(crate) fn supersedes(&self, term: u64, time: Timestamp) -> bool {
-        self.0
-            .iter()
-            .any(|(number, began)| term < number.0 && time >= *began)
+        self.0.iter().any(|(number, began)| term < number.0 && time >= *began)
     }
 }
 
@@ -210,11 +200,7 @@ impl Repository {
     /// # Errors
     /// When the destination is not writable.
     pub async fn record_caught_up(&self, history: Takeover) -> Result<()> {
-        self.put(
-            &self.takeover_path(&format!("{CAUGHT_UP}{}", history.0)),
-            Bytes::new(),
-        )
-        .await
+        self.put(&self.takeover_path(&format!("{CAUGHT_UP}{}", history.0)), Bytes::new()).await
     }
 
     /// Records that the cluster of a takeover needs nothing more of the earlier histories, so that a later recovery merges none of them.
@@ -222,11 +208,7 @@ impl Repository {
     /// # Errors
     /// When the destination is not writable.
     pub async fn record_settled(&self, number: Takeover) -> Result<()> {
-        self.put(
-            &self.takeover_path(&format!("{SETTLED}{}", number.0)),
-            Bytes::new(),
-        )
-        .await
+        self.put(&self.takeover_path(&format!("{SETTLED}{}", number.0)), Bytes::new()).await
     }
 
     pub(crate) async fn record_yield(&self, writer: WriterId) -> Result<()> {
@@ -249,13 +231,8 @@ impl Repository {
     pub async fn next_claim(&self, now: Timestamp) -> Result<Timestamp> {
         let mut last = now.max(self.takeovers().await?.claim());
         for group in self.groups().await? {
-            last = self
-                .group(group)
-                .timelines()
-                .await?
-                .iter()
-                .map(|line| line.began)
-                .fold(last, Timestamp::max);
+            last =
+                self.group(group).timelines().await?.iter().map(|line| line.began).fold(last, Timestamp::max);
         }
         Ok(Timestamp(last.0.saturating_add(1)))
     }
@@ -268,10 +245,7 @@ impl Repository {
 
     /// Makes this handle that of a node with this rank; see [`renew_takeover`](Self::renew_takeover).
     pub(super) async fn written_by(self, writer: Writer) -> Result<Self> {
-        let repository = Self {
-            writer: Some(writer),
-            ..self
-        };
+        let repository = Self { writer: Some(writer), ..self };
         repository.renew_takeover().await?;
         Ok(repository)
     }
@@ -289,18 +263,13 @@ impl Repository {
             self.record_takeover(own.takeover, true).await?;
         }
         if own.claim > Timestamp(0) && own > takeovers.claimant {
-            self.put(&self.takeover_path(&format!("{CLAIM}{own}")), Bytes::new())
-                .await?;
+            self.put(&self.takeover_path(&format!("{CLAIM}{own}")), Bytes::new()).await?;
         }
         let for_node = self.node_marker.as_ref().map(|marker| node_question(marker.node));
-        let questions = names.iter().filter_map(|name| {
-            name.strip_prefix(QUESTION)
-                .or_else(|| name.strip_prefix(for_node.as_ref()?))
-        });
-        for answer in questions
-            .map(|id| format!("{ANSWER}{id}"))
-            .filter(|answer| !names.contains(answer))
-        {
+        let questions = names
+            .iter()
+            .filter_map(|name| name.strip_prefix(QUESTION).or_else(|| name.strip_prefix(for_node.as_ref()?)));
+        for answer in questions.map(|id| format!("{ANSWER}{id}")).filter(|answer| !names.contains(answer)) {
             tracing::warn!(
                 "a copy of this cluster's data wants to use its backup; telling it that this node is alive"
             );
@@ -341,11 +310,7 @@ impl Repository {
             }
             Result::Ok(())
         };
-        let is_answered = tokio::time::timeout(patience, answered)
-            .await
-            .ok()
-            .transpose()?
-            .is_some();
+        let is_answered = tokio::time::timeout(patience, answered).await.ok().transpose()?.is_some();
         for name in [question, answer] {
             // Backups work without the permission to delete.
             drop(self.files.delete(&self.takeover_path(&name)).await);
@@ -375,10 +340,7 @@ impl Repository {
         let path = self.cluster_path(directory, "");
         let names = self.files.list(Some(&path));
         let names = names.map_ok(|file| file.location.filename().unwrap_or_default().to_owned());
-        names
-            .try_collect()
-            .await
-            .map_err(|source| unreachable(path, source))
+        names.try_collect().await.map_err(|source| unreachable(path, source))
     }
 
     pub(super) fn cluster_path(&self, directory: &str, name: &str) -> Path {
@@ -394,9 +356,7 @@ impl GroupFiles {
     /// Returns the recoveries of the cluster. Fails for a node that one of them has superseded.
     pub(crate) async fn check_writer(&self) -> Result<Takeovers> {
         let takeovers = self.repository.takeovers().await?;
-        self.repository
-            .writer
-            .map_or(Ok(()), |own| takeovers.check_current(own))?;
+        self.repository.writer.map_or(Ok(()), |own| takeovers.check_current(own))?;
         Ok(takeovers)
     }
 
@@ -415,16 +375,10 @@ impl GroupFiles {
         };
         let ends = manifest.lines.iter().flat_map(|(line, recorded)| {
             let runs = recorded.runs.iter().map(|run| (run.from, run.ended));
-            let segments = recorded
-                .log_ends
-                .iter()
-                .map(|segment| (segment.last, segment.time));
-            runs.chain(segments)
-                .map(move |(at, time)| (takeovers.of_term(at.term), line, at, time))
+            let segments = recorded.log_ends.iter().map(|segment| (segment.last, segment.time));
+            runs.chain(segments).map(move |(at, time)| (takeovers.of_term(at.term), line, at, time))
         });
-        let end = ends
-            .max()
-            .filter(|(_, line, at, time)| takeovers.is_current(**line, *at, *time));
+        let end = ends.max().filter(|(_, line, at, time)| takeovers.is_current(**line, *at, *time));
         Ok(end.map(|(_, _, at, _)| at))
     }
 }

@@ -33,19 +33,9 @@ impl Site {
         // Packs are dated by the system clock, so all are old enough to be deleted.
         replica.wait(200_000 * DAY);
         let archive = LogArchive::open(files.clone(), &replica).await.expect("opened");
-        let retention = Retention {
-            pitr_window: Duration::from_hours(24 * pitr_days),
-            daily: 30,
-            weekly: 0,
-            monthly: 0,
-        };
-        let mut site = Self {
-            store,
-            files,
-            replica,
-            archive,
-            retention,
-        };
+        let retention =
+            Retention { pitr_window: Duration::from_hours(24 * pitr_days), daily: 30, weekly: 0, monthly: 0 };
+        let mut site = Self { store, files, replica, archive, retention };
         for _ in 0..3 {
             assert!(!site.next_day().await.is_suspended);
         }
@@ -59,10 +49,7 @@ impl Site {
 
     async fn run(&self) -> Progress {
         let (line, progress) = (self.archive.line(), Progress::default());
-        let saved = self
-            .files
-            .save(line, Scope::GroupFull, &self.replica, &progress)
-            .await;
+        let saved = self.files.save(line, Scope::GroupFull, &self.replica, &progress).await;
         saved.expect("saved");
         progress
     }
@@ -77,10 +64,7 @@ impl Site {
             self.write_log().await;
         }
         self.run().await;
-        self.files
-            .prune(&self.retention, self.replica.now())
-            .await
-            .expect("pruned")
+        self.files.prune(&self.retention, self.replica.now()).await.expect("pruned")
     }
 
     async fn faults(&self) -> BTreeSet<Fault> {
@@ -96,10 +80,7 @@ impl Site {
             entries.extend(name.match_indices('/').map(|(end, _)| name[..end].to_owned()));
         }
         let is_below_packs = |entry: &str| Path::new(entry).parent().is_some_and(|up| up.ends_with("packs"));
-        entries
-            .into_iter()
-            .filter(|entry| entry.contains("groups/") && !is_below_packs(entry))
-            .collect()
+        entries.into_iter().filter(|entry| entry.contains("groups/") && !is_below_packs(entry)).collect()
     }
 }
 
@@ -128,11 +109,7 @@ fn backup_is_whole_after_any_file_or_directory_was_away() {
                 let last = site.next_day().await;
                 assert_eq!(site.faults().await, [].into(), "{entry}, {pitr_days} days");
                 assert!(!last.is_suspended, "{entry}, {pitr_days} days");
-                assert_eq!(
-                    site.files.catalog().await.expect("listed").runs().len(),
-                    7,
-                    "{entry}"
-                );
+                assert_eq!(site.files.catalog().await.expect("listed").runs().len(), 7, "{entry}");
             }
         }
     });

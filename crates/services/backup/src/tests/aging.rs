@@ -21,12 +21,8 @@ use crate::{
 /// The time from one run to the next: slightly more than the interval.
 const DAY: u64 = 24 * 3_600_000 + 10_000;
 
-const DEFAULT_RETENTION: Retention = Retention {
-    pitr_window: Duration::from_hours(14 * 24),
-    daily: 30,
-    weekly: 12,
-    monthly: 12,
-};
+const DEFAULT_RETENTION: Retention =
+    Retention { pitr_window: Duration::from_hours(14 * 24), daily: 30, weekly: 12, monthly: 12 };
 
 /// One group, backed up as the scheduler does it.
 struct Group {
@@ -94,10 +90,7 @@ impl Group {
 
     async fn save(&mut self) {
         let (line, progress) = (self.archive.line(), Progress::default());
-        let saved = self
-            .files
-            .save(line, Scope::Group, &*self.replica, &progress)
-            .await;
+        let saved = self.files.save(line, Scope::Group, &*self.replica, &progress).await;
         self.archive.record_run(line, &saved.expect("saved").0);
     }
 
@@ -127,11 +120,7 @@ impl Group {
     }
 
     async fn reader(&self) -> GroupState {
-        self.repository
-            .account_at(account(1), None)
-            .await
-            .expect("found")
-            .1
+        self.repository.account_at(account(1), None).await.expect("found").1
     }
 
     async fn faults(&self) -> Vec<Fault> {
@@ -140,10 +129,7 @@ impl Group {
 
     async fn assert_intact(&self) {
         let faults = self.faults().await;
-        assert!(
-            faults.iter().all(|fault| matches!(fault, Fault::Harmless(_))),
-            "{faults:?}"
-        );
+        assert!(faults.iter().all(|fault| matches!(fault, Fault::Harmless(_))), "{faults:?}");
         assert_readable(&self.reader().await, &self.bodies).await;
     }
 
@@ -159,13 +145,7 @@ impl Group {
     /// Returns the packs that hold a message.
     async fn packs_with(&self, number: usize) -> Vec<String> {
         let packs = self.files.open_packs().await.expect("read");
-        Vec::from_iter(
-            packs
-                .items
-                .packs_with(&self.bodies[number])
-                .into_iter()
-                .map(names::pack),
-        )
+        Vec::from_iter(packs.items.packs_with(&self.bodies[number]).into_iter().map(names::pack))
     }
 
     /// Corrupts the first frame of a file.
@@ -177,14 +157,7 @@ impl Group {
 }
 
 async fn assert_readable(state: &GroupState, bodies: &[BlobId]) {
-    assert!(
-        state
-            .bodies(bodies)
-            .await
-            .expect("read")
-            .iter()
-            .all(Option::is_some)
-    );
+    assert!(state.bodies(bodies).await.expect("read").iter().all(Option::is_some));
 }
 
 /// The sizing guide gives this number.
@@ -260,9 +233,7 @@ fn two_leaders_prune_while_a_restore_reads() {
                     }
                     group.prune().await
                 };
-                futures::future::try_join(group.prune(), late)
-                    .await
-                    .expect("pruned");
+                futures::future::try_join(group.prune(), late).await.expect("pruned");
                 assert_readable(&reader, &group.bodies).await;
                 group.replica.wait(DAY);
             }
@@ -326,11 +297,7 @@ fn unused_packs_are_deleted_although_merges_fail() {
     block_on(async {
         let group = Group::after_two_days().await;
         let (index, data) = pack::build(Some(&key()), &[(BlobId::of(b"unused"), Bytes::from("unused"))]);
-        group
-            .files
-            .put(&names::pack(index.id), data)
-            .await
-            .expect("written");
+        group.files.put(&names::pack(index.id), data).await.expect("written");
         group.bucket.state().refuses_packs = true;
         for _ in 0..2 {
             group.replica.wait(DAY);
@@ -350,10 +317,7 @@ fn damaged_pack_stays_until_a_run_replaces_its_item() {
         group.corrupt(&pack).await;
         group.settle().await;
         let faults = group.faults().await;
-        assert!(
-            matches!(&faults[0], Fault::File(damage) if damage.file.ends_with(&pack)),
-            "{faults:?}"
-        );
+        assert!(matches!(&faults[0], Fault::File(damage) if damage.file.ends_with(&pack)), "{faults:?}");
         group.pass_day(1, 0).await;
         group.run().await;
         assert_eq!(group.faults().await, []);
@@ -379,12 +343,7 @@ fn refused_deletes_cause_no_further_copies() {
 fn body_that_recurs_after_it_was_pruned_is_archived_again() {
     block_on(async {
         let mut group = Group::new().await;
-        group.retention = Retention {
-            pitr_window: Duration::ZERO,
-            daily: 0,
-            weekly: 0,
-            monthly: 0,
-        };
+        group.retention = Retention { pitr_window: Duration::ZERO, daily: 0, weekly: 0, monthly: 0 };
         // The second message gets a pack of its own.
         group.pass_day(1, 0).await;
         group.pass_day(1, 1).await;
@@ -418,20 +377,8 @@ fn repacking_fills_packs_by_stored_size() {
             let (index, data) = pack::build(None, &[(name, Bytes::from(item))]);
             files.put(&names::pack(index.id), data).await.expect("written");
         }
-        let packs = async || {
-            files
-                .readable_packs(files.packs().await.expect("listed"))
-                .await
-                .expect("read")
-        };
-        assert!(
-            files
-                .repack(&packs().await, &[], &live)
-                .await
-                .expect("repacked")
-                .lost
-                .is_empty()
-        );
+        let packs = async || files.readable_packs(files.packs().await.expect("listed")).await.expect("read");
+        assert!(files.repack(&packs().await, &[], &live).await.expect("repacked").lost.is_empty());
         let counts = Vec::from_iter(packs().await.iter().map(|pack| pack.index.names().count()));
         assert_eq!(counts[..3], [6, 3, 1]);
     });

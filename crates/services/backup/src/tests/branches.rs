@@ -29,20 +29,13 @@ impl Writer {
         let (files, replica) = (repository.group(GroupId(1)), Replica::in_cluster(Some(1)));
         replica.act(account(1), &Operation::Append("common".to_owned(), 1));
         let archive = LogArchive::open(files.clone(), &replica).await.expect("opened");
-        Self {
-            files,
-            replica,
-            archive,
-        }
+        Self { files, replica, archive }
     }
 
     /// Writes one log file for each number of messages.
     async fn accept(&mut self, text: &str, files: &[usize]) {
         for count in files {
-            (0..*count).for_each(|_| {
-                self.replica
-                    .act(account(1), &Operation::Append(text.to_owned(), 1))
-            });
+            (0..*count).for_each(|_| self.replica.act(account(1), &Operation::Append(text.to_owned(), 1)));
             self.archive.take(&self.replica).await.expect("taken");
             self.archive.write(&self.replica).await.expect("written");
         }
@@ -50,10 +43,7 @@ impl Writer {
 
     async fn run(&self) {
         let progress = Progress::default();
-        self.files
-            .save(self.archive.line(), Scope::Group, &self.replica, &progress)
-            .await
-            .expect("saved");
+        self.files.save(self.archive.line(), Scope::Group, &self.replica, &progress).await.expect("saved");
     }
 }
 
@@ -62,9 +52,7 @@ async fn merge(from: &InMemory, to: &InMemory) {
     for file in from.list(None).try_collect::<Vec<_>>().await.expect("listed") {
         if to.head(&file.location).await.is_err() {
             let bytes = from.get(&file.location).await.expect("found").bytes().await;
-            to.put(&file.location, bytes.expect("read").into())
-                .await
-                .expect("copied");
+            to.put(&file.location, bytes.expect("read").into()).await.expect("copied");
         }
     }
 }
@@ -89,37 +77,19 @@ async fn forked(ids: [Option<u64>; 2], files: [&[usize]; 2], has_run: bool) -> (
 /// Returns the bytes of mail after the common message, and whether the restore reports damage.
 async fn restored(repository: &Repository) -> (u64, bool) {
     let (state, _) = repository.account_at(account(1), None).await.expect("found");
-    let usage = read::account(&state.rows)
-        .expect("valid rows")
-        .expect("an account")
-        .usage;
-    (
-        usage.storage_bytes - "common".len() as u64,
-        !state.damage.is_empty(),
-    )
+    let usage = read::account(&state.rows).expect("valid rows").expect("an account").usage;
+    (usage.storage_bytes - "common".len() as u64, !state.damage.is_empty())
 }
 
 async fn faults(repository: &Repository) -> Vec<Fault> {
-    Vec::from_iter(
-        repository
-            .verify(Some(GroupId(1)), &Progress::default())
-            .await
-            .expect("read"),
-    )
+    Vec::from_iter(repository.verify(Some(GroupId(1)), &Progress::default()).await.expect("read"))
 }
 
 #[test]
 fn readers_follow_the_writer_that_has_not_yielded() {
-    let shapes: [[&[usize]; 2]; 4] = [
-        [&[1, 2, 3], &[2]],
-        [&[2], &[1, 2, 3]],
-        [&[1, 2, 1], &[3, 1, 1]],
-        [&[3, 1], &[1, 2, 4]],
-    ];
-    for (files, has_run) in shapes
-        .into_iter()
-        .flat_map(|files| [(files, false), (files, true)])
-    {
+    let shapes: [[&[usize]; 2]; 4] =
+        [[&[1, 2, 3], &[2]], [&[2], &[1, 2, 3]], [&[1, 2, 1], &[3, 1, 1]], [&[3, 1], &[1, 2, 4]]];
+    for (files, has_run) in shapes.into_iter().flat_map(|files| [(files, false), (files, true)]) {
         block_on(async {
             let (repository, _) = forked([Some(1), Some(2)], files, has_run).await;
             repository.record_yield(WriterId(2)).await.expect("recorded");
@@ -132,11 +102,7 @@ fn readers_follow_the_writer_that_has_not_yielded() {
 
 #[test]
 fn an_undecided_fork_is_damage_until_the_next_run() {
-    for (ids, yielded) in [
-        ([Some(1), Some(2)], &[][..]),
-        ([Some(1), Some(2)], &[1, 2]),
-        ([None; 2], &[]),
-    ] {
+    for (ids, yielded) in [([Some(1), Some(2)], &[][..]), ([Some(1), Some(2)], &[1, 2]), ([None; 2], &[])] {
         block_on(async {
             let (repository, mut one) = forked(ids, [&[1, 2, 3], &[2]], false).await;
             for id in yielded {

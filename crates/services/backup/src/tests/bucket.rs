@@ -54,10 +54,7 @@ impl Bucket {
 }
 
 fn refusal() -> Error {
-    Error::Generic {
-        store: "bucket",
-        source: "refused".into(),
-    }
+    Error::Generic { store: "bucket", source: "refused".into() }
 }
 
 impl fmt::Debug for Bucket {
@@ -98,11 +95,7 @@ impl ObjectStore for Bucket {
         let bucket = self.clone();
         let paths = paths.map(move |path| {
             bucket.request()?;
-            if bucket.state().refuses_deletes {
-                Err(refusal())
-            } else {
-                path
-            }
+            if bucket.state().refuses_deletes { Err(refusal()) } else { path }
         });
         self.files.delete_stream(paths.boxed())
     }

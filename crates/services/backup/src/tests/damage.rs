@@ -29,9 +29,7 @@ async fn saved(key: Option<crate::BackupKey>) -> (Repository, Arc<InMemory>, Rep
     replica.act(account(1), &mail("one"));
     replica.act(account(2), &mail("two"));
     let mut archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
-    let saved = group
-        .save(archive.line(), Scope::Group, &replica, &Progress::default())
-        .await;
+    let saved = group.save(archive.line(), Scope::Group, &replica, &Progress::default()).await;
     saved.expect("saved");
     replica.act(account(1), &mail("three"));
     archive.take(&replica).await.expect("taken");
@@ -45,13 +43,7 @@ pub(super) async fn names(files: &InMemory) -> Vec<Path> {
 }
 
 pub(super) async fn data(files: &InMemory, name: &Path) -> Bytes {
-    files
-        .get(name)
-        .await
-        .expect("exists")
-        .bytes()
-        .await
-        .expect("read")
+    files.get(name).await.expect("exists").bytes().await.expect("read")
 }
 
 #[test]
@@ -86,18 +78,12 @@ fn missing_packs_are_reported_by_account() {
     block_on(async {
         let (repository, files, _) = saved(None).await;
         let group = repository.group(GroupId(1));
-        for name in names(&files)
-            .await
-            .iter()
-            .filter(|name| name.as_ref().contains("packs"))
-        {
+        for name in names(&files).await.iter().filter(|name| name.as_ref().contains("packs")) {
             files.delete(name).await.expect("deleted");
         }
         let faults = group.verify(None, &Progress::default()).await.expect("read");
         let accounts = faults.iter().filter_map(|fault| match fault {
-            Fault::Account {
-                address, messages, ..
-            } => Some((address.to_string(), *messages)),
+            Fault::Account { address, messages, .. } => Some((address.to_string(), *messages)),
             Fault::File(_) | Fault::Harmless(_) => None,
         });
         let expected =
@@ -114,18 +100,12 @@ fn next_run_replaces_lost_packs() {
     block_on(async {
         let (repository, files, replica) = saved(None).await;
         let group = repository.group(GroupId(1));
-        for name in names(&files)
-            .await
-            .iter()
-            .filter(|name| name.as_ref().contains("packs"))
-        {
+        for name in names(&files).await.iter().filter(|name| name.as_ref().contains("packs")) {
             files.delete(name).await.expect("deleted");
         }
         replica.wait(1);
         let archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
-        let again = group
-            .save(archive.line(), Scope::Group, &replica, &Progress::default())
-            .await;
+        let again = group.save(archive.line(), Scope::Group, &replica, &Progress::default()).await;
         again.expect("saved");
         for number in [1, 2] {
             let (found, _) = repository.account_at(account(number), None).await.expect("found");
@@ -142,18 +122,10 @@ fn damaged_run_falls_back_to_older_run() {
         let group = repository.group(GroupId(1));
         let archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
         replica.wait(1);
-        let second = group
-            .save(archive.line(), Scope::Group, &replica, &Progress::default())
-            .await;
+        let second = group.save(archive.line(), Scope::Group, &replica, &Progress::default()).await;
         let (second, _) = second.expect("saved");
-        let name = names(&files)
-            .await
-            .into_iter()
-            .find(|name| name.as_ref().ends_with(&second.to_string()));
-        files
-            .put(&name.expect("exists"), "no record".into())
-            .await
-            .expect("put");
+        let name = names(&files).await.into_iter().find(|name| name.as_ref().ends_with(&second.to_string()));
+        files.put(&name.expect("exists"), "no record".into()).await.expect("put");
         let (found, _) = repository.account_at(account(1), None).await.expect("found");
         let hash = read::state_hash(&found.rows).expect("valid rows");
         assert_eq!(Some(hash), replica.state_hash_at(account(1), found.as_of));
@@ -170,29 +142,14 @@ fn unavailable_body_is_retried_by_next_run() {
         replica.lose(text.as_bytes());
         let archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
         let progress = Progress::default();
-        let (first, _) = group
-            .save(archive.line(), Scope::Group, &replica, &progress)
-            .await
-            .expect("saved");
+        let (first, _) = group.save(archive.line(), Scope::Group, &replica, &progress).await.expect("saved");
         assert_eq!(group.run(archive.line(), &first).await.expect("read").lost, 1);
         let faults = group.verify(None, &progress).await.expect("read");
-        assert!(
-            matches!(
-                faults.last(),
-                Some(Fault::Account {
-                    messages: Some(1),
-                    ..
-                })
-            ),
-            "{faults:?}"
-        );
+        assert!(matches!(faults.last(), Some(Fault::Account { messages: Some(1), .. })), "{faults:?}");
         // Another account's copy has made the body available again.
         replica.act(account(2), &mail("gone"));
         replica.wait(1);
-        let (second, _) = group
-            .save(archive.line(), Scope::Group, &replica, &progress)
-            .await
-            .expect("saved");
+        let (second, _) = group.save(archive.line(), Scope::Group, &replica, &progress).await.expect("saved");
         assert_eq!(group.run(archive.line(), &second).await.expect("read").lost, 0);
     });
 }
@@ -201,9 +158,7 @@ fn unavailable_body_is_retried_by_next_run() {
 fn foreign_destinations_and_wrong_keys_are_rejected() {
     block_on(async {
         let check = async |files: &Arc<InMemory>, key, expected: &str| {
-            let opened = Repository::of(Arc::clone(files) as _, key, CLUSTER)
-                .existing_or_created()
-                .await;
+            let opened = Repository::of(Arc::clone(files) as _, key, CLUSTER).existing_or_created().await;
             let error = opened.expect_err("refused").to_string();
             assert!(error.contains(expected), "{error}");
         };
@@ -214,20 +169,13 @@ fn foreign_destinations_and_wrong_keys_are_rejected() {
         let other = crate::BackupKey::from_key_file(&zeroize::Zeroizing::new("f".repeat(32))).expect("a key");
         check(&closed, Some(other), "does not match the key").await;
         let later = "A backup of Facteur, format 2, not encrypted\n";
-        open.put(&Path::from("facteur-backup"), later.into())
-            .await
-            .expect("put");
+        open.put(&Path::from("facteur-backup"), later.into()).await.expect("put");
         check(&open, None, "format 2").await;
         let others = Arc::new(InMemory::new());
-        others
-            .put(&Path::from("holiday.jpg"), "a picture".into())
-            .await
-            .expect("put");
+        others.put(&Path::from("holiday.jpg"), "a picture".into()).await.expect("put");
         check(&others, None, "other files").await;
         // A damaged marker does not make the backups inaccessible.
-        open.put(&Path::from("facteur-backup"), "A bac".into())
-            .await
-            .expect("put");
+        open.put(&Path::from("facteur-backup"), "A bac".into()).await.expect("put");
         let opened = Repository::of(Arc::clone(&open) as _, None, CLUSTER)
             .existing_or_created()
             .await
@@ -244,10 +192,7 @@ fn damaged_body_falls_back_to_second_copy() {
         let mut archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
         replica.act(account(1), &Operation::Append("body".to_owned(), 1));
         let (line, progress) = (archive.line(), Progress::default());
-        group
-            .save(line, Scope::Group, &replica, &progress)
-            .await
-            .expect("saved");
+        group.save(line, Scope::Group, &replica, &progress).await.expect("saved");
         archive.take(&replica).await.expect("taken");
         archive.write(&replica).await.expect("written");
         let mut packs = names(&files).await;
@@ -259,10 +204,7 @@ fn damaged_body_falls_back_to_second_copy() {
             damaged[whole.windows(4).position(|part| part == b"body").expect("a copy")] ^= 1;
             files.put(&name, damaged.into()).await.expect("put");
             let (_, state) = repository.account_at(account(1), None).await.expect("found");
-            let bodies = state
-                .bodies(&[mailstore::BlobId::of(b"body")])
-                .await
-                .expect("read");
+            let bodies = state.bodies(&[mailstore::BlobId::of(b"body")]).await.expect("read");
             assert_eq!(bodies, [Some(Bytes::from_static(b"body"))]);
             let faults = Vec::from_iter(repository.verify(None, &progress).await.expect("read"));
             assert!(

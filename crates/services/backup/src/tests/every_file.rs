@@ -41,8 +41,7 @@ struct Report {
 /// Returns accounts that a new cluster would put into a group.
 fn accounts_of(group: u32) -> impl Iterator<Item = AccountId> {
     let all = (1..=u8::MAX).map(account);
-    all.filter(move |id| 1 + u32::from(id.slot().0) % GROUPS == group)
-        .take(3)
+    all.filter(move |id| 1 + u32::from(id.slot().0) % GROUPS == group).take(3)
 }
 
 fn address(id: AccountId) -> String {
@@ -55,10 +54,8 @@ impl Fixture {
         let (repository, files) = repository(is_encrypted.then(key)).await;
         let (mut replicas, mut times) = (Vec::new(), vec![None]);
         for number in 1..=GROUPS {
-            let (group, replica) = (
-                repository.group(GroupId(number)),
-                Replica::in_cluster(has_manifests.then_some(GROUPS)),
-            );
+            let (group, replica) =
+                (repository.group(GroupId(number)), Replica::in_cluster(has_manifests.then_some(GROUPS)));
             let ids: Vec<AccountId> = accounts_of(number).collect();
             let mut archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
             for round in 0..7 {
@@ -77,10 +74,7 @@ impl Fixture {
                     _ => None,
                 };
                 if let Some(scope) = scope {
-                    group
-                        .save(archive.line(), scope, &replica, &Progress::default())
-                        .await
-                        .expect("saved");
+                    group.save(archive.line(), scope, &replica, &Progress::default()).await.expect("saved");
                 }
                 archive.take(&replica).await.expect("taken");
                 archive.write(&replica).await.expect("written");
@@ -95,12 +89,7 @@ impl Fixture {
             group.prune(&retention, replica.now()).await.expect("pruned");
             replicas.push(replica);
         }
-        Self {
-            repository,
-            files,
-            replicas,
-            times,
-        }
+        Self { repository, files, replicas, times }
     }
 
     async fn verify(&self) -> Report {
@@ -133,13 +122,7 @@ impl Fixture {
         for at in self.times.iter().copied() {
             damage.append(&mut self.repository.coverage(at, None).await.expect("read").damage);
             for (number, replica) in (1..).zip(&self.replicas) {
-                let state = self
-                    .repository
-                    .group(GroupId(number))
-                    .state_at(at)
-                    .await
-                    .ok()
-                    .flatten();
+                let state = self.repository.group(GroupId(number)).state_at(at).await.ok().flatten();
                 for id in accounts_of(number) {
                     let Some(expected) = replica.state_hash_at(id, at.unwrap_or(Timestamp(u64::MAX))) else {
                         continue;
@@ -186,21 +169,10 @@ async fn is_complete(
     };
     let is_exact = read::state_hash(&found.rows).ok() == Some(expected);
     assert!(is_exact || found.is_truncated, "an account is silently wrong");
-    let names: Vec<_> = messages_by_body(&found.rows)
-        .expect("valid rows")
-        .into_keys()
-        .collect();
+    let names: Vec<_> = messages_by_body(&found.rows).expect("valid rows").into_keys().collect();
     let bodies = names.iter().zip(state.bodies(&names).await.expect("read"));
-    let lost: Vec<_> = bodies
-        .filter(|(_, body)| body.is_none())
-        .map(|(name, _)| *name)
-        .collect();
-    damage.extend(
-        found
-            .damage
-            .into_iter()
-            .chain(state.blame(&lost).await.expect("read")),
-    );
+    let lost: Vec<_> = bodies.filter(|(_, body)| body.is_none()).map(|(name, _)| *name).collect();
+    damage.extend(found.damage.into_iter().chain(state.blame(&lost).await.expect("read")));
     !found.is_truncated && lost.is_empty()
 }
 
@@ -214,11 +186,7 @@ fn verify_and_restore_agree_on_damage_to_any_file() {
             let mut flipped = whole.to_vec();
             flipped[whole.len() / 3] ^= 4;
             for content in [None, Some(whole[..whole.len() / 2].to_vec()), Some(flipped)] {
-                let case = format!(
-                    "{name}, {:?} of {} bytes",
-                    content.as_ref().map(Vec::len),
-                    whole.len()
-                );
+                let case = format!("{name}, {:?} of {} bytes", content.as_ref().map(Vec::len), whole.len());
                 match content {
                     None => fixture.files.delete(&name).await.expect("deleted"),
                     Some(content) => drop(fixture.files.put(&name, content.into()).await.expect("put")),
@@ -226,14 +194,8 @@ fn verify_and_restore_agree_on_damage_to_any_file() {
                 let (verified, restored) = (fixture.verify().await, fixture.restore().await);
                 assert_eq!(verified.files, restored.files, "{case}");
                 // An account that only the lost file knew of cannot be named.
-                assert!(
-                    verified.accounts.is_subset(&restored.accounts),
-                    "{case}: {verified:?} {restored:?}"
-                );
-                assert!(
-                    restored.accounts.is_empty() || !restored.files.is_empty(),
-                    "{case}"
-                );
+                assert!(verified.accounts.is_subset(&restored.accounts), "{case}: {verified:?} {restored:?}");
+                assert!(restored.accounts.is_empty() || !restored.files.is_empty(), "{case}");
                 if !verified.files.is_empty() {
                     let is_named = |file: &String| name.as_ref().starts_with(file.trim_end_matches('*'));
                     assert!(verified.files.iter().any(is_named), "{case}: {verified:?}");
@@ -247,10 +209,7 @@ fn verify_and_restore_agree_on_damage_to_any_file() {
             fixture.files.put(&name, whole.into()).await.expect("put");
         }
         assert_eq!(harmful, ["/log/", "/packs/", "/runs/"].into());
-        assert_eq!(
-            (fixture.verify().await, fixture.restore().await),
-            Default::default()
-        );
+        assert_eq!((fixture.verify().await, fixture.restore().await), Default::default());
     });
 }
 
@@ -289,17 +248,9 @@ fn run_is_due_once_the_runs_of_a_group_are_deleted() {
 #[test]
 fn missing_directory_is_reported() {
     block_on(async {
-        let cases = [
-            "/groups/1/",
-            "/groups/2/",
-            "/groups/2/lines/",
-            "/groups/2/packs/",
-            "/runs/",
-            "/log/",
-        ];
-        for (has_manifests, directory) in [true, false]
-            .into_iter()
-            .flat_map(|has| cases.map(|case| (has, case)))
+        let cases = ["/groups/1/", "/groups/2/", "/groups/2/lines/", "/groups/2/packs/", "/runs/", "/log/"];
+        for (has_manifests, directory) in
+            [true, false].into_iter().flat_map(|has| cases.map(|case| (has, case)))
         {
             // Without a manifest, a completely missing log is undetectable.
             if !has_manifests && directory == "/log/" {
@@ -308,28 +259,15 @@ fn missing_directory_is_reported() {
             let fixture = Fixture::new(false, has_manifests).await;
             // A missing last group is detectable only from the slots of the other groups' accounts.
             let is_traceless = !has_manifests && directory == "/groups/2/";
-            for name in names(&fixture.files)
-                .await
-                .iter()
-                .filter(|name| name.as_ref().contains(directory))
-            {
+            for name in names(&fixture.files).await.iter().filter(|name| name.as_ref().contains(directory)) {
                 fixture.files.delete(name).await.expect("deleted");
             }
             let known = is_traceless.then_some(GroupId(GROUPS));
-            let faults = fixture
-                .repository
-                .verify(known, &Progress::default())
-                .await
-                .expect("read");
-            let group = directory
-                .strip_prefix("/groups/")
-                .map_or("/groups/", |_| &directory[..10]);
+            let faults = fixture.repository.verify(known, &Progress::default()).await.expect("read");
+            let group = directory.strip_prefix("/groups/").map_or("/groups/", |_| &directory[..10]);
             let is_named =
                 |fault: &Fault| matches!(fault, Fault::File(damage) if damage.file.contains(group));
-            assert!(
-                faults.iter().any(is_named),
-                "{directory} {has_manifests}: {faults:?}"
-            );
+            assert!(faults.iter().any(is_named), "{directory} {has_manifests}: {faults:?}");
         }
     });
 }
@@ -338,21 +276,10 @@ fn missing_directory_is_reported() {
 fn a_truncated_pack_yields_its_remaining_items() {
     block_on(async {
         let fixture = Fixture::new(true, true).await;
-        for name in names(&fixture.files)
-            .await
-            .iter()
-            .filter(|name| name.as_ref().contains("/packs/"))
-        {
+        for name in names(&fixture.files).await.iter().filter(|name| name.as_ref().contains("/packs/")) {
             let whole = data(&fixture.files, name).await;
-            fixture
-                .files
-                .put(name, whole.slice(..whole.len() - 20).into())
-                .await
-                .expect("put");
+            fixture.files.put(name, whole.slice(..whole.len() - 20).into()).await.expect("put");
         }
-        assert_eq!(
-            (fixture.verify().await, fixture.restore().await),
-            Default::default()
-        );
+        assert_eq!((fixture.verify().await, fixture.restore().await), Default::default());
     });
 }

@@ -27,17 +27,13 @@ fn directory(name: &str) -> PathBuf {
 
 /// Creates the fixture for a new format. Existing fixtures are never regenerated.
 async fn make(location: &BackupLocation, key: Option<BackupKey>) {
-    let repository = Repository::open_or_create(location, key, CLUSTER)
-        .await
-        .expect("started");
+    let repository = Repository::open_or_create(location, key, CLUSTER).await.expect("started");
     let (group, replica) = (repository.group(GroupId(1)), Replica::default());
     let mail = |text: &str| Operation::Append(format!("Subject: {text}\r\n\r\n"), 1);
     replica.act(account(1), &mail("first"));
     replica.act(account(1), &Operation::File("Kept".to_owned()));
     let mut archive = LogArchive::open(group.clone(), &replica).await.expect("opened");
-    let saved = group
-        .save(archive.line(), Scope::Group, &replica, &Progress::default())
-        .await;
+    let saved = group.save(archive.line(), Scope::Group, &replica, &Progress::default()).await;
     saved.expect("saved");
     replica.act(account(1), &mail("second"));
     archive.take(&replica).await.expect("taken");
@@ -52,12 +48,7 @@ async fn listed(repository: &Repository) -> String {
         let Some(mailbox) = entry.mailbox else { continue };
         let reference = mailstore::query::MailboxRef::Id(mailbox.id);
         let changes = read::changes(&found.rows, &reference, ModSeq::ZERO).expect("valid rows");
-        let uids: UidSet = changes
-            .expect("a mailbox")
-            .changed
-            .iter()
-            .map(|message| message.uid)
-            .collect();
+        let uids: UidSet = changes.expect("a mailbox").changed.iter().map(|message| message.uid).collect();
         let records = read::messages(&found.rows, mailbox.id, &uids, 9).expect("valid rows");
         let names: Vec<_> = records.iter().map(|record| record.blob).collect();
         for (record, body) in records.iter().zip(state.bodies(&names).await.expect("read")) {

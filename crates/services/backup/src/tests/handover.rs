@@ -15,12 +15,8 @@ use crate::save::{Progress, Scope};
 use crate::source::Source;
 use crate::verify::Fault;
 
-const RETENTION: Retention = Retention {
-    pitr_window: Duration::from_secs(1),
-    daily: 1,
-    weekly: 0,
-    monthly: 0,
-};
+const RETENTION: Retention =
+    Retention { pitr_window: Duration::from_secs(1), daily: 1, weekly: 0, monthly: 0 };
 
 /// Saves a new message in a log file and then in a run.
 async fn save(files: &GroupFiles, archive: &mut LogArchive, replica: &Replica) {
@@ -79,17 +75,10 @@ fn stale_manifest_neither_hides_a_loss_nor_reports_pruned_files() {
             let reconciled = files.reconcile_manifest(&RETENTION, replica.now());
             reconciled.await.expect("reconciled");
             let catalog = files.catalog().await.expect("listed");
-            let end = catalog.lines[&line]
-                .segments
-                .iter()
-                .map(|segment| segment.last)
-                .max();
+            let end = catalog.lines[&line].segments.iter().map(|segment| segment.last).max();
             assert_eq!(end, replica.position().await.ok());
             let faulty = faulty_files(&files).await;
-            assert!(
-                faulty.iter().any(|file| file.ends_with(&run.to_string())),
-                "{faulty:?}"
-            );
+            assert!(faulty.iter().any(|file| file.ends_with(&run.to_string())), "{faulty:?}");
         });
     }
 }
@@ -102,19 +91,14 @@ fn a_copy_does_not_extend_a_timeline_that_the_original_has_extended() {
         let files = repository.group(GroupId(1));
         let [original, copy] = <[Replica; 2]>::default();
         let mut first = LogArchive::open(files.clone(), &original).await.expect("opened");
-        files
-            .save(first.line(), Scope::Group, &original, &Progress::default())
-            .await
-            .expect("saved");
+        files.save(first.line(), Scope::Group, &original, &Progress::default()).await.expect("saved");
         let mut second = LogArchive::open(files.clone(), &copy).await.expect("opened");
         assert_eq!(first.line(), second.line());
         save(&files, &mut first, &original).await;
         copy.act(account(2), &Operation::Append("other".to_owned(), 1));
         second.take(&copy).await.expect("read");
         assert!(matches!(second.write(&copy).await, Err(crate::Error::Rival)));
-        let run = files
-            .save(first.line(), Scope::Group, &copy, &Progress::default())
-            .await;
+        let run = files.save(first.line(), Scope::Group, &copy, &Progress::default()).await;
         assert!(matches!(run, Err(crate::Error::Rival)));
         assert_eq!(files.segments(first.line()).await.expect("listed").len(), 1);
     });
@@ -148,10 +132,7 @@ fn files_from_a_fast_clock_get_their_true_times() {
             .await
             .expect("corrected");
         for (time, messages) in times.into_iter().zip(2..) {
-            let (state, _) = repository
-                .account_at(account(1), Some(time))
-                .await
-                .expect("saved");
+            let (state, _) = repository.account_at(account(1), Some(time)).await.expect("saved");
             let saved = mailstore_engine::read::account(&state.rows).expect("intact rows");
             assert_eq!(saved.map(|saved| saved.usage.messages), Some(messages));
         }

@@ -75,9 +75,7 @@ async fn check(steps: &[Step], encrypted: bool) {
                     None => Scope::Group,
                     Some(account) => Scope::Accounts(std::slice::from_ref(account)),
                 };
-                let saved = files
-                    .save(archive.line(), scope, &replica, &Progress::default())
-                    .await;
+                let saved = files.save(archive.line(), scope, &replica, &Progress::default()).await;
                 saved.expect("saved");
                 replica.wait(1);
             }
@@ -111,11 +109,7 @@ async fn check_points_in_time(files: &crate::GroupFiles, replica: &Replica) {
                 });
                 let data = state.bodies(&bodies).await.expect("read");
                 assert!(data.iter().all(Option::is_some), "account {number} at {at:?}");
-                assert_eq!(
-                    hash,
-                    replica.state_hash_at(account(number), at),
-                    "account {number} at {at:?}"
-                );
+                assert_eq!(hash, replica.state_hash_at(account(number), at), "account {number} at {at:?}");
             }
         }
     }

@@ -67,11 +67,7 @@ fn missing_last_groups_are_inferred_from_the_slots_of_accounts() {
             let (missing, unchecked) = reported_groups(&repository).await;
             assert_eq!((&missing[..], unchecked), expected, "{saved} of {groups}");
             let stated = reported_groups(&repository.with_groups(Some(groups))).await;
-            assert_eq!(
-                stated,
-                ((saved + 1..=groups).collect(), None),
-                "{saved} of {groups}"
-            );
+            assert_eq!(stated, ((saved + 1..=groups).collect(), None), "{saved} of {groups}");
         });
     };
     check(1, 1, 35, (&[], None));
@@ -137,18 +133,12 @@ fn leftovers_of_pruning_and_of_an_interrupted_run_are_no_loss() {
         let mut archive = save(&files, &replica).await;
         let mut packs = PackWriter::new(&files);
         let body = bytes::Bytes::from(vec![b'x'; crate::pack::PACK_BYTES]);
-        packs
-            .add(mailstore::BlobId::of(&body), body)
-            .await
-            .expect("added");
+        packs.add(mailstore::BlobId::of(&body), body).await.expect("added");
         packs.finish().await.expect("written");
         assert_eq!(files.unrecorded_mail(None).await.expect("read"), []);
 
-        for act in [
-            Operation::Append("deleted".to_owned(), 1),
-            Operation::SetSeen(true),
-            Operation::Expunge,
-        ] {
+        for act in [Operation::Append("deleted".to_owned(), 1), Operation::SetSeen(true), Operation::Expunge]
+        {
             replica.act(account(1), &act);
         }
         flush(&mut archive, &replica).await;
@@ -156,12 +146,7 @@ fn leftovers_of_pruning_and_of_an_interrupted_run_are_no_loss() {
         replica.act(account(1), &Operation::File("Empty".to_owned()));
         flush(&mut archive, &replica).await;
         save(&files, &replica).await;
-        let retention = Retention {
-            pitr_window: Duration::ZERO,
-            daily: 0,
-            weekly: 0,
-            monthly: 0,
-        };
+        let retention = Retention { pitr_window: Duration::ZERO, daily: 0, weekly: 0, monthly: 0 };
         let pruned = files.prune(&retention, replica.now()).await.expect("pruned");
         assert_eq!((pruned.segments, pruned.packs), (1, 0));
         assert_eq!(files.unrecorded_mail(None).await.expect("read"), []);
@@ -193,17 +178,12 @@ async fn verdict(files: &GroupFiles) -> (bool, bool) {
     let faults = files.verify(None, &Progress::default()).await.expect("read");
     let is_named =
         |fault: &Fault| matches!(fault, Fault::Harmless(damage) if damage.detail.contains("pruned or lost"));
-    (
-        faults.iter().any(|fault| !matches!(fault, Fault::Harmless(_))),
-        faults.iter().any(is_named),
-    )
+    (faults.iter().any(|fault| !matches!(fault, Fault::Harmless(_))), faults.iter().any(is_named))
 }
 
 async fn notes_earlier_state(files: &GroupFiles, at: Timestamp) -> bool {
     let state = files.state_at(Some(at)).await.expect("read").expect("a run");
-    state
-        .unchecked()
-        .is_some_and(|note| note.detail.contains("earlier state"))
+    state.unchecked().is_some_and(|note| note.detail.contains("earlier state"))
 }
 
 #[test]
@@ -241,12 +221,7 @@ fn missing_first_log_files_fail_unless_pruning_explains_them() {
 }
 
 fn keeping_log_for(hours: u64) -> Retention {
-    Retention {
-        pitr_window: Duration::from_hours(hours),
-        daily: 7,
-        weekly: 0,
-        monthly: 0,
-    }
+    Retention { pitr_window: Duration::from_hours(hours), daily: 7, weekly: 0, monthly: 0 }
 }
 
 #[test]

@@ -26,23 +26,14 @@ fn a_moved_account_is_restorable_before_and_after_the_move() {
         for (group, replica) in [(GroupId(1), &source), (GroupId(2), &target)] {
             let files = repository.group(group);
             let archive = LogArchive::open(files.clone(), replica).await.expect("opened");
-            files
-                .save(archive.line(), Scope::Group, replica, &progress)
-                .await
-                .expect("saved");
+            files.save(archive.line(), Scope::Group, replica, &progress).await.expect("saved");
             archives.push(archive);
             replica.wait(1_000);
         }
         target.step(id, SlotStep::Accept { from: GroupId(1) });
         source.step(id, SlotStep::Freeze { to: GroupId(2) });
         target.install(id, &source);
-        source.step(
-            id,
-            SlotStep::Release {
-                epoch: 2,
-                to: GroupId(2),
-            },
-        );
+        source.step(id, SlotStep::Release { epoch: 2, to: GroupId(2) });
         target.step(id, SlotStep::Own);
         target.wait(10);
         target.act(id, &Operation::Append("after".to_owned(), 1));
@@ -56,14 +47,8 @@ fn a_moved_account_is_restorable_before_and_after_the_move() {
         assert_eq!(repository.verify(None, &progress).await.expect("read"), [].into());
         for (at, group, messages) in [(Some(Timestamp(500)), 1, 1), (None, 2, 2)] {
             let (found, state) = repository.account_at(id, at).await.expect("found");
-            let usage = read::account(&found.rows)
-                .expect("valid rows")
-                .expect("an account")
-                .usage;
-            assert_eq!(
-                (found.group.0, usage.messages, found.is_truncated),
-                (group, messages, false)
-            );
+            let usage = read::account(&found.rows).expect("valid rows").expect("an account").usage;
+            assert_eq!((found.group.0, usage.messages, found.is_truncated), (group, messages, false));
             let bodies = state.bodies(&[BlobId::of(b"before")]).await.expect("read");
             assert_eq!(bodies, [Some("before".into())]);
         }
@@ -80,9 +65,7 @@ fn run_stays_due_until_one_starts_after_the_move() {
         let line = archive.line();
         let save = async || {
             target.wait(1);
-            let saved = files
-                .save(line, Scope::Group, &target, &Progress::default())
-                .await;
+            let saved = files.save(line, Scope::Group, &target, &Progress::default()).await;
             saved.expect("saved").0
         };
         target.step(id, SlotStep::Accept { from: GroupId(2) });
@@ -95,9 +78,6 @@ fn run_stays_due_until_one_starts_after_the_move() {
 
         let after = save().await;
         archive.record_run(line, &after);
-        assert_eq!(
-            [archive.last_run(), open().await.last_run()],
-            [Some(after.ended); 2]
-        );
+        assert_eq!([archive.last_run(), open().await.last_run()], [Some(after.ended); 2]);
     });
 }

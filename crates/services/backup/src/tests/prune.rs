@@ -14,12 +14,7 @@ use crate::save::{Progress, Scope};
 
 const DAY: u64 = 24 * 3_600_000;
 
-const NEWEST_ONLY: Retention = Retention {
-    pitr_window: Duration::ZERO,
-    daily: 0,
-    weekly: 0,
-    monthly: 0,
-};
+const NEWEST_ONLY: Retention = Retention { pitr_window: Duration::ZERO, daily: 0, weekly: 0, monthly: 0 };
 
 /// Returns a message of pseudorandom text, which compresses poorly.
 fn mail(seed: u32) -> Operation {
@@ -33,17 +28,13 @@ async fn save(group: &GroupFiles, replica: &Replica) {
     let mut archive = LogArchive::open(group.clone(), replica).await.expect("opened");
     archive.take(replica).await.expect("taken");
     archive.write(replica).await.expect("written");
-    let saved = group
-        .save(archive.line(), Scope::Group, replica, &Progress::default())
-        .await;
+    let saved = group.save(archive.line(), Scope::Group, replica, &Progress::default()).await;
     saved.expect("saved");
 }
 
 /// Pack ages come from the object store, which uses the system clock.
 async fn prune(group: &GroupFiles, replica: &Replica) -> crate::Pruned {
-    let pruned = group
-        .prune(&NEWEST_ONLY, crate::source::Source::now(replica))
-        .await;
+    let pruned = group.prune(&NEWEST_ONLY, crate::source::Source::now(replica)).await;
     pruned.expect("pruned")
 }
 
@@ -112,24 +103,13 @@ fn pruning_forgets_what_it_removes_but_not_a_lost_run() {
     block_on(async {
         let (repository, _) = repository(None).await;
         let (group, replica) = (repository.group(GroupId(1)), Replica::default());
-        let retention = Retention {
-            pitr_window: Duration::from_hours(36),
-            daily: 4,
-            ..NEWEST_ONLY
-        };
+        let retention = Retention { pitr_window: Duration::from_hours(36), daily: 4, ..NEWEST_ONLY };
         let next_day = async |seed| {
             replica.wait(DAY);
             replica.act(account(1), &mail(seed));
             save(&group, &replica).await;
-            group
-                .prune(&retention, crate::Source::now(&replica))
-                .await
-                .expect("pruned");
-            group
-                .verify(None, &Progress::default())
-                .await
-                .expect("read")
-                .len()
+            group.prune(&retention, crate::Source::now(&replica)).await.expect("pruned");
+            group.verify(None, &Progress::default()).await.expect("read").len()
         };
         for seed in 0..6 {
             assert_eq!(next_day(seed).await, 0);

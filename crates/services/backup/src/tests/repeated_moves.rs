@@ -103,25 +103,14 @@ impl Cluster {
         self.wait(1);
         let files = self.repository.group(GROUPS[group]);
         let progress = Progress::default();
-        let saved = files.save(
-            self.archives[group].line(),
-            Scope::Group,
-            &self.replicas[group],
-            &progress,
-        );
+        let saved = files.save(self.archives[group].line(), Scope::Group, &self.replicas[group], &progress);
         saved.await.expect("saved");
         self.wait(1);
     }
 
     fn begin(&mut self, from: usize, to: usize, accounts: &[AccountId]) -> Move {
         self.epoch += 2;
-        Move {
-            id: MoveId(self.epoch),
-            from,
-            to,
-            accounts: accounts.to_vec(),
-            steps_done: 0,
-        }
+        Move { id: MoveId(self.epoch), from, to, accounts: accounts.to_vec(), steps_done: 0 }
     }
 
     /// Takes the steps of a move until this many are done.
@@ -134,18 +123,9 @@ impl Cluster {
         for number in moving.steps_done..steps {
             match number {
                 0 => step(target, SlotStep::Accept { from }),
-                1 => moving
-                    .accounts
-                    .iter()
-                    .for_each(|id| target.install_for(moving.id, *id, source)),
+                1 => moving.accounts.iter().for_each(|id| target.install_for(moving.id, *id, source)),
                 2 => step(source, SlotStep::Freeze { to }),
-                3 => step(
-                    source,
-                    SlotStep::Release {
-                        epoch: moving.id.0 + 1,
-                        to,
-                    },
-                ),
+                3 => step(source, SlotStep::Release { epoch: moving.id.0 + 1, to }),
                 4 => step(target, SlotStep::Own),
                 _ => moving.accounts.iter().for_each(|id| source.remove(*id)),
             }
@@ -160,10 +140,7 @@ impl Cluster {
 
     /// Verifies the backup as the running cluster does.
     async fn faults(&self) -> Vec<Fault> {
-        let faults = self
-            .repository
-            .verify(Some(GROUPS[2]), &Progress::default())
-            .await;
+        let faults = self.repository.verify(Some(GROUPS[2]), &Progress::default()).await;
         faults.expect("read").into_iter().collect()
     }
 
@@ -176,22 +153,10 @@ impl Cluster {
     /// Returns the number of messages of an account that is restored by its ID, which must all be readable.
     async fn messages(&self, id: AccountId) -> usize {
         let (found, state) = self.repository.account_at(id, None).await.expect("found");
-        assert!(
-            found.damage.is_empty() && !found.is_truncated,
-            "{:?}",
-            found.damage
-        );
+        assert!(found.damage.is_empty() && !found.is_truncated, "{:?}", found.damage);
         let mut names = Vec::<BlobId>::new();
         read::live_blobs(&found.rows, &mut |name| names.push(name)).expect("valid rows");
-        assert!(
-            state
-                .bodies(&names)
-                .await
-                .expect("read")
-                .iter()
-                .all(Option::is_some),
-            "a body is lost"
-        );
+        assert!(state.bodies(&names).await.expect("read").iter().all(Option::is_some), "a body is lost");
         names.len()
     }
 
@@ -217,16 +182,11 @@ impl Cluster {
             }
         }
         found.sort_unstable();
-        (
-            found,
-            !coverage.damage.is_empty() || !coverage.pending_moves.is_empty(),
-        )
+        (found, !coverage.damage.is_empty() || !coverage.pending_moves.is_empty())
     }
 
     async fn files(&self, part: &str) -> Vec<object_store::path::Path> {
-        let files: Vec<_> = futures::TryStreamExt::try_collect(self.bucket.list(None))
-            .await
-            .expect("listed");
+        let files: Vec<_> = futures::TryStreamExt::try_collect(self.bucket.list(None)).await.expect("listed");
         let paths = files.into_iter().map(|file| file.location);
         paths.filter(|path| path.as_ref().contains(part)).collect()
     }
@@ -251,14 +211,8 @@ fn accounts(count: u8) -> Vec<AccountId> {
 
 /// Fails if a backup that is several times as large needs more requests for each file.
 fn assert_linear(small: [usize; 3], large: [usize; 3]) {
-    let is_linear = small
-        .iter()
-        .zip(large)
-        .all(|(small, large)| large <= small + small / 4 + 5);
-    assert!(
-        is_linear,
-        "requests for ten files grow from {small:?} to {large:?}"
-    );
+    let is_linear = small.iter().zip(large).all(|(small, large)| large <= small + small / 4 + 5);
+    assert!(is_linear, "requests for ten files grow from {small:?} to {large:?}");
 }
 
 /// Each command moves ten batches. Only half of each batch moves on, as slots are chosen anew.
@@ -270,9 +224,7 @@ fn requests_grow_with_the_backup_when_moves_follow_each_other() {
         let mut owners = vec![0; accounts.len()];
         for command in 0..commands {
             let from = command % 2;
-            let mut moving: Vec<_> = (0..accounts.len())
-                .filter(|number| owners[*number] == from)
-                .collect();
+            let mut moving: Vec<_> = (0..accounts.len()).filter(|number| owners[*number] == from).collect();
             moving.retain(|number| command == 0 || number % 4 != command % 4);
             for batch in moving.chunks(moving.len().div_ceil(10)) {
                 let ids: Vec<_> = batch.iter().map(|number| accounts[*number]).collect();
@@ -315,10 +267,7 @@ fn requests_grow_with_the_backup_when_a_split_has_many_batches() {
     };
     for is_target_saved in [true, false] {
         block_on(async {
-            assert_linear(
-                requests(10, is_target_saved).await,
-                requests(60, is_target_saved).await,
-            )
+            assert_linear(requests(10, is_target_saved).await, requests(60, is_target_saved).await)
         });
     }
 }
@@ -334,10 +283,7 @@ fn each_move_is_loaded_once_and_all_share_the_log_of_their_source() {
         cluster.flush_all().await;
         let state = cluster.repository.group(GROUPS[0]).state_at(None).await;
         let state = state.expect("read").expect("a state");
-        let sources = state
-            .move_sources
-            .values()
-            .filter_map(|source| source.state.as_ref());
+        let sources = state.move_sources.values().filter_map(|source| source.state.as_ref());
         let logs: std::collections::BTreeSet<_> = sources.map(|source| Arc::as_ptr(&source.header)).collect();
         assert_eq!((state.move_sources.len(), logs.len()), (1_000, 2));
         assert_eq!(cluster.messages(id).await, 1);
@@ -361,11 +307,7 @@ fn target_that_saves_before_its_source_has_lost_nothing() {
             cluster.flush(1).await;
             assert_eq!(cluster.faults().await, []);
             assert_eq!(cluster.messages(id).await, 1, "as the source has saved it");
-            assert_ne!(
-                cluster.faults_after_loss().await,
-                [],
-                "nobody will save the second message"
-            );
+            assert_ne!(cluster.faults_after_loss().await, [], "nobody will save the second message");
 
             let source = &cluster.replicas[0];
             cluster.archives[0].take(source).await.expect("taken");
@@ -402,11 +344,7 @@ fn loss_of_any_file_is_reported_during_a_handover() {
                     faults.iter().any(|fault| !matches!(fault, Fault::Harmless(_))),
                     "{path}: {faults:?}"
                 );
-                cluster
-                    .bucket
-                    .put(&path, content.expect("read").into())
-                    .await
-                    .expect("written");
+                cluster.bucket.put(&path, content.expect("read").into()).await.expect("written");
                 assert_eq!(cluster.faults().await, []);
             }
         });
@@ -431,9 +369,7 @@ fn settings_of_a_domain_are_found_two_moves_back() {
     block_on(async {
         let name = DomainName::parse("example.org").expect("a name");
         let mut ids = (0_u128..).map(|number| AccountId(number.to_be_bytes()));
-        let id = ids
-            .find(|id| id.slot() == name.id().slot())
-            .expect("an ID in its slot");
+        let id = ids.find(|id| id.slot() == name.id().slot()).expect("an ID in its slot");
         let mut cluster = Cluster::new(&[id]).await;
         let configure =
             DomainCommand::Configure(DomainChange::of_all(name.clone(), DomainSettings::default()));
@@ -441,16 +377,8 @@ fn settings_of_a_domain_are_found_two_moves_back() {
         cluster.move_all(0, 1, &[id]);
         cluster.move_all(1, 2, &[id]);
         cluster.flush_all().await;
-        let domains = cluster
-            .repository
-            .group(GROUPS[2])
-            .domains_at(None)
-            .await
-            .expect("read");
-        assert_eq!(
-            domains.into_iter().map(|domain| domain.name).collect::<Vec<_>>(),
-            [name]
-        );
+        let domains = cluster.repository.group(GROUPS[2]).domains_at(None).await.expect("read");
+        assert_eq!(domains.into_iter().map(|domain| domain.name).collect::<Vec<_>>(), [name]);
     });
 }
 
@@ -539,12 +467,7 @@ async fn check_history(events: Vec<Event>) {
     let mut current = None::<Move>;
     for event in events {
         match event {
-            Event::Steps {
-                count,
-                first,
-                distance,
-                takes_all,
-            } => {
+            Event::Steps { count, first, distance, takes_all } => {
                 let from = owners[first];
                 let chosen =
                     (0..3).filter(|number| *number == first || (takes_all && owners[*number] == from));

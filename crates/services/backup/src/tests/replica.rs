@@ -68,11 +68,7 @@ fn name(text: &str) -> MailboxName {
 }
 
 fn messages_in(rows: &MemoryRows) -> UidSet {
-    let inbox = read::changes(
-        rows,
-        &mailstore::query::MailboxRef::Id(MailboxId(1)),
-        mailstore::ModSeq::ZERO,
-    );
+    let inbox = read::changes(rows, &mailstore::query::MailboxRef::Id(MailboxId(1)), mailstore::ModSeq::ZERO);
     let inbox = inbox.expect("valid rows").expect("INBOX");
     inbox.changed.iter().map(|message| message.uid).collect()
 }
@@ -80,16 +76,9 @@ fn messages_in(rows: &MemoryRows) -> UidSet {
 impl Replica {
     /// Records the beginning or the end of an account's restore.
     pub(super) fn set_restored(&self, account: AccountId, is_complete: bool) {
-        let restoration = Restoration {
-            of: None,
-            is_complete,
-            partial_at: None,
-        };
+        let restoration = Restoration { of: None, is_complete, partial_at: None };
         let command = Command::Account(AccountCommand::SetRestoration(restoration));
-        self.0
-            .lock()
-            .expect("lock is not poisoned")
-            .commit(account, command, None);
+        self.0.lock().expect("lock is not poisoned").commit(account, command, None);
     }
 
     /// Applies an operation to an account, creating the account if needed.
@@ -115,10 +104,7 @@ impl Replica {
                     blob: BlobId::of(&data),
                     size: u32::try_from(data.len()).expect("short"),
                     flags: NamedFlags::default(),
-                    internal_date: InternalDate {
-                        seconds: 7,
-                        zone_minutes: 60,
-                    },
+                    internal_date: InternalDate { seconds: 7, zone_minutes: 60 },
                     email_id: EmailId([3; 12]),
                 };
                 let append = MessageCommand::Append {
@@ -131,27 +117,14 @@ impl Replica {
             Operation::SetSeen(seen_now) => Command::Message(MessageCommand::Store {
                 mailbox: inbox,
                 uids,
-                operation: if *seen_now {
-                    FlagOperation::Add
-                } else {
-                    FlagOperation::Remove
-                },
-                flags: NamedFlags {
-                    system: seen,
-                    keywords: Vec::new(),
-                },
+                operation: if *seen_now { FlagOperation::Add } else { FlagOperation::Remove },
+                flags: NamedFlags { system: seen, keywords: Vec::new() },
                 unchanged_since: None,
             }),
-            Operation::Expunge => Command::Message(MessageCommand::Expunge {
-                mailbox: inbox,
-                uids: None,
-            }),
+            Operation::Expunge => Command::Message(MessageCommand::Expunge { mailbox: inbox, uids: None }),
             Operation::File(to) => {
                 let special_use = SpecialUse::NONE;
-                let create = MailboxCommand::Create {
-                    name: name(to),
-                    special_use,
-                };
+                let create = MailboxCommand::Create { name: name(to), special_use };
                 state.commit(account, Command::Mailbox(create), None);
                 Command::Message(MessageCommand::Copy {
                     mailbox: inbox,
@@ -176,11 +149,7 @@ impl Replica {
     }
 
     pub(super) fn retire(&self, group: GroupId) {
-        self.0
-            .lock()
-            .expect("lock is not poisoned")
-            .retired_groups
-            .push(group);
+        self.0.lock().expect("lock is not poisoned").retired_groups.push(group);
     }
 
     /// Commits a step of moving an account's slot.
@@ -190,15 +159,8 @@ impl Replica {
 
     pub(super) fn step_of(&self, moving: MoveId, accounts: &[AccountId], step: SlotStep) {
         let slots = accounts.iter().map(|account| account.slot()).collect();
-        let command = Command::Slots(SlotCommand {
-            move_id: moving,
-            slots,
-            step,
-        });
-        self.0
-            .lock()
-            .expect("lock is not poisoned")
-            .commit_untimed(Subject::Header, command);
+        let command = Command::Slots(SlotCommand { move_id: moving, slots, step });
+        self.0.lock().expect("lock is not poisoned").commit_untimed(Subject::Header, command);
     }
 
     /// Commits a change of an address record, which only the log keeps.
@@ -218,10 +180,7 @@ impl Replica {
             inline_blobs: Vec::new(),
             policy: None,
         };
-        state.log.push(Committed {
-            at: Position { term: 1, index },
-            entry: Some(entry),
-        });
+        state.log.push(Committed { at: Position { term: 1, index }, entry: Some(entry) });
     }
 
     /// Commits a copy of another group's account.
@@ -236,10 +195,8 @@ impl Replica {
     }
 
     pub(super) fn install_for(&self, move_id: MoveId, account: AccountId, source: &Self) {
-        let (mut state, source) = (
-            self.0.lock().expect("lock is not poisoned"),
-            source.0.lock().expect("lock is not poisoned"),
-        );
+        let (mut state, source) =
+            (self.0.lock().expect("lock is not poisoned"), source.0.lock().expect("lock is not poisoned"));
         let rows = source.accounts[&account]
             .iter()
             .filter(|(key, _)| is_copied(key))
@@ -254,10 +211,7 @@ impl Replica {
             last: true,
             rows: into_chunks(rows).concat(),
         };
-        state.commit_untimed(
-            Subject::Account(account),
-            Command::Rows(RowsCommand::Install(install)),
-        );
+        state.commit_untimed(Subject::Account(account), Command::Rows(RowsCommand::Install(install)));
         state.bodies.extend(source.bodies.clone());
     }
 
@@ -276,20 +230,12 @@ impl Replica {
     pub(super) fn state_hash_at(&self, account: AccountId, at: Timestamp) -> Option<u128> {
         let state = self.0.lock().expect("lock is not poisoned");
         let history = state.history.get(&account)?;
-        history
-            .iter()
-            .rfind(|(since, _)| *since <= at)
-            .map(|(_, hash)| *hash)
+        history.iter().rfind(|(since, _)| *since <= at).map(|(_, hash)| *hash)
     }
 
     /// Makes a body unavailable on all replicas.
     pub(super) fn lose(&self, data: &[u8]) {
-        let lost = self
-            .0
-            .lock()
-            .expect("lock is not poisoned")
-            .bodies
-            .remove(&BlobId::of(data));
+        let lost = self.0.lock().expect("lock is not poisoned").bodies.remove(&BlobId::of(data));
         lost.expect("the body exists");
     }
 }
@@ -314,10 +260,7 @@ impl State {
             }
         };
         applied.expect("valid rows").reply.expect("accepted");
-        self.log.push(Committed {
-            at: Position { term: 1, index },
-            entry: Some(entry),
-        });
+        self.log.push(Committed { at: Position { term: 1, index }, entry: Some(entry) });
     }
 
     fn commit(&mut self, account: AccountId, command: Command, body: Option<Bytes>) {
@@ -338,19 +281,13 @@ impl State {
             policy: None,
         };
         self.bodies.extend(body.map(|data| (BlobId::of(&data), data)));
-        let at = Position {
-            term: 1,
-            index: self.log.len() as u64 + 1,
-        };
+        let at = Position { term: 1, index: self.log.len() as u64 + 1 };
         let rows = self.accounts.entry(account).or_default();
         // Rejected commands are logged too.
         drop(apply(rows, at.index, &entry).expect("valid rows").reply);
         let hash = read::state_hash(rows).expect("valid rows");
         self.history.entry(account).or_default().push((entry.time, hash));
-        self.log.push(Committed {
-            at,
-            entry: Some(entry),
-        });
+        self.log.push(Committed { at, entry: Some(entry) });
     }
 }
 
@@ -358,10 +295,7 @@ impl State {
 impl Source for Replica {
     async fn position(&self) -> Result<Position, StoreError> {
         let state = self.0.lock().expect("lock is not poisoned");
-        Ok(state
-            .log
-            .last()
-            .map_or(Position::default(), |committed| committed.at))
+        Ok(state.log.last().map_or(Position::default(), |committed| committed.at))
     }
 
     async fn entries(&self, after: Position, bytes_max: usize) -> Result<Option<Vec<Committed>>, StoreError> {
@@ -377,10 +311,7 @@ impl Source for Replica {
 
     async fn logged(&self, index: u64) -> Logged {
         let state = self.0.lock().expect("lock is not poisoned");
-        let found = state
-            .log
-            .iter()
-            .find(|committed| committed.at.index == index && index > state.purged);
+        let found = state.log.iter().find(|committed| committed.at.index == index && index > state.purged);
         match found.map(|committed| &committed.entry) {
             Some(Some(entry)) => Logged::Entry(Fingerprint::of(entry)),
             Some(None) => Logged::Nothing,
@@ -402,9 +333,7 @@ impl Source for Replica {
         let state = self.0.lock().expect("lock is not poisoned");
         let table = match subject {
             Subject::Account(account) => {
-                let is_served = read::check_slot(&state.header, account.slot())
-                    .expect("valid rows")
-                    .is_ok();
+                let is_served = read::check_slot(&state.header, account.slot()).expect("valid rows").is_ok();
                 state.accounts.get(&account).filter(|_| is_served)
             }
             Subject::Address(_) | Subject::Domain(_) => None,
@@ -428,11 +357,7 @@ impl Source for Replica {
 
     async fn body(&self, _: AccountId, blob: BlobId) -> Result<Bytes, StoreError> {
         let state = self.0.lock().expect("lock is not poisoned");
-        state
-            .bodies
-            .get(&blob)
-            .cloned()
-            .ok_or(StoreError::ContentUnavailable)
+        state.bodies.get(&blob).cloned().ok_or(StoreError::ContentUnavailable)
     }
 
     fn last_group(&self) -> Option<GroupId> {
@@ -441,11 +366,7 @@ impl Source for Replica {
     }
 
     fn retired_groups(&self) -> Vec<GroupId> {
-        self.0
-            .lock()
-            .expect("lock is not poisoned")
-            .retired_groups
-            .clone()
+        self.0.lock().expect("lock is not poisoned").retired_groups.clone()
     }
 
     fn now(&self) -> Timestamp {

@@ -82,12 +82,7 @@ impl Split {
 
     async fn save(&self, side: usize) {
         let (files, progress) = (self.repository.group(GROUPS[side]), Progress::default());
-        let saved = files.save(
-            self.archives[side].line(),
-            Scope::Group,
-            &self.replicas[side],
-            &progress,
-        );
+        let saved = files.save(self.archives[side].line(), Scope::Group, &self.replicas[side], &progress);
         saved.await.expect("saved");
     }
 
@@ -98,23 +93,12 @@ impl Split {
         assert!(found.damage.is_empty() && !found.is_truncated, "{found:?}");
         let mut bodies = Vec::<BlobId>::new();
         read::live_blobs(&found.rows, &mut |body| bodies.push(body)).expect("valid rows");
-        assert!(
-            state
-                .bodies(&bodies)
-                .await
-                .expect("read")
-                .iter()
-                .all(Option::is_some)
-        );
+        assert!(state.bodies(&bodies).await.expect("read").iter().all(Option::is_some));
 
         let coverage = self.repository.coverage(at, None).await.expect("read");
         assert_eq!(coverage.damage, [].into());
         let mut states = Vec::new();
-        for group in coverage
-            .groups
-            .iter()
-            .filter(|group| !coverage.is_superseded(**group, id.slot()))
-        {
+        for group in coverage.groups.iter().filter(|group| !coverage.is_superseded(**group, id.slot())) {
             states.extend(self.repository.group(*group).state_at(at).await.expect("read"));
         }
         for handover in &coverage.handovers {
@@ -127,11 +111,7 @@ impl Split {
         let [copy] = &copies[..] else {
             panic!("{} copies", copies.len());
         };
-        let count = read::account(&copy.rows)
-            .expect("valid rows")
-            .expect("an account")
-            .usage
-            .messages;
+        let count = read::account(&copy.rows).expect("valid rows").expect("an account").usage.messages;
         assert_eq!(count, bodies.len() as u64);
         count
     }
@@ -150,21 +130,13 @@ fn every_time_restores_whichever_steps_the_runs_follow() {
                         split.save(side).await;
                     }
                 }
-                assert_eq!(
-                    split.messages(None).await,
-                    messages,
-                    "{runs_after:?}, step {number}"
-                );
+                assert_eq!(split.messages(None).await, messages, "{runs_after:?}, step {number}");
                 let faults = split.repository.verify(None, &Progress::default()).await;
                 assert_eq!(faults.expect("read"), [].into(), "{runs_after:?}, step {number}");
                 expected.push((split.now(), messages));
             }
             for (at, messages) in expected {
-                assert_eq!(
-                    split.messages(Some(at)).await,
-                    messages,
-                    "{runs_after:?}, at {at:?}"
-                );
+                assert_eq!(split.messages(Some(at)).await, messages, "{runs_after:?}, at {at:?}");
             }
         }
     });
@@ -183,22 +155,13 @@ fn pruned_log_leaves_the_last_run_of_the_source_with_the_slot() {
         split.append(SOURCE, "refused");
         split.flush(SOURCE).await;
         split.save(SOURCE).await;
-        let retention = Retention {
-            pitr_window: Duration::ZERO,
-            daily: 7,
-            weekly: 0,
-            monthly: 0,
-        };
+        let retention = Retention { pitr_window: Duration::ZERO, daily: 7, weekly: 0, monthly: 0 };
         split.wait();
         let files = split.repository.group(GROUPS[SOURCE]);
         files.prune(&retention, split.now()).await.expect("pruned");
 
         assert_eq!(split.messages(Some(split.now())).await, 1);
-        let coverage = split
-            .repository
-            .coverage(Some(split.now()), None)
-            .await
-            .expect("read");
+        let coverage = split.repository.coverage(Some(split.now()), None).await.expect("read");
         let [handover] = &coverage.handovers[..] else {
             panic!("{coverage:?}");
         };
@@ -215,29 +178,15 @@ fn target_whose_log_is_lost_remains_damage() {
         }
         split.flush(SOURCE).await;
         split.flush(TARGET).await;
-        let (files, line) = (
-            split.repository.group(GROUPS[TARGET]),
-            split.archives[TARGET].line(),
-        );
+        let (files, line) = (split.repository.group(GROUPS[TARGET]), split.archives[TARGET].line());
         for name in files.segments(line).await.expect("listed") {
-            files
-                .delete(&crate::log::path(line, &name), "a test")
-                .await
-                .expect("deleted");
+            files.delete(&crate::log::path(line, &name), "a test").await.expect("deleted");
         }
-        let faults = split
-            .repository
-            .verify(None, &Progress::default())
-            .await
-            .expect("read");
+        let faults = split.repository.verify(None, &Progress::default()).await.expect("read");
         let is_uncovered =
             |fault: &Fault| matches!(fault, Fault::File(damage) if damage.detail.contains("of 1 slot that"));
         assert!(faults.iter().any(is_uncovered), "{faults:?}");
-        let (stale, _) = split
-            .repository
-            .account_at(account(1), None)
-            .await
-            .expect("found");
+        let (stale, _) = split.repository.account_at(account(1), None).await.expect("found");
         assert!(stale.is_truncated);
     });
 }
@@ -250,15 +199,10 @@ fn groups_that_never_had_a_slot_are_not_missed() {
             let (files, replica) = (repository.group(GroupId(group)), Replica::in_cluster(Some(3)));
             replica.retire(GroupId(2));
             let archive = LogArchive::open(files.clone(), &replica).await.expect("opened");
-            let saved = files
-                .save(archive.line(), Scope::Group, &replica, &Progress::default())
-                .await;
+            let saved = files.save(archive.line(), Scope::Group, &replica, &Progress::default()).await;
             saved.expect("saved");
         }
         let coverage = repository.coverage(None, None).await.expect("read");
-        assert_eq!(
-            (coverage.groups, coverage.damage),
-            ([1, 3, 5].map(GroupId).to_vec(), [].into())
-        );
+        assert_eq!((coverage.groups, coverage.damage), ([1, 3, 5].map(GroupId).to_vec(), [].into()));
     });
 }

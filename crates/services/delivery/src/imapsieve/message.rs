@@ -112,10 +112,7 @@ impl ImapSieve {
             let Some(found) = script_target.find().await? else {
                 return Ok((Outcome::Gone, spent));
             };
-            let content = StoredBlob {
-                blob: found.record.blob,
-                size: found.record.size,
-            };
+            let content = StoredBlob { blob: found.record.blob, size: found.record.size };
             let incoming = Incoming::from_stored(
                 script_target.owner,
                 content,
@@ -135,9 +132,7 @@ impl ImapSieve {
                 return Ok((Outcome::Failed(refusal.to_owned()), spent));
             }
             let log = DecisionLog::new(&decision);
-            let (outcome, made) = self
-                .prepare_decision(&incoming, &script_target, &found, decision)
-                .await?;
+            let (outcome, made) = self.prepare_decision(&incoming, &script_target, &found, decision).await?;
             if outcome.disposition == MessageDisposition::Kept && outcome.delivery == NewDelivery::default() {
                 return Ok((Outcome::Untouched, spent));
             }
@@ -164,9 +159,7 @@ impl ImapSieve {
                 Err(error) => return Err(error),
             }
         }
-        Err(StoreError::unavailable(
-            "the message keeps changing while scripts run",
-        ))
+        Err(StoreError::unavailable("the message keeps changing while scripts run"))
     }
 
     /// Builds the command for a decision, and its inline blobs.
@@ -178,22 +171,13 @@ impl ImapSieve {
         decision: Decision,
     ) -> Result<(ScriptDecision, Vec<InlineBlob>), StoreError> {
         let now = found.state.flags.named(&found.mailbox.keywords);
-        let here = Keep {
-            mailbox: found.mailbox.name.clone(),
-            flags: now.clone(),
-            create: false,
-        };
-        let mut decision = self
-            .outbox
-            .drop_unsendable(incoming.account, decision, here, None)
-            .await?;
+        let here = Keep { mailbox: found.mailbox.name.clone(), flags: now.clone(), create: false };
+        let mut decision = self.outbox.drop_unsendable(incoming.account, decision, here, None).await?;
         // The original gets `\Deleted` and may be expunged long before a queued action fails.
         let fallback =
             (!decision.keeps_it()).then(|| found.fallback(TrackingKey(random(self.store.environment()))));
         // Deviates from RFC 6785 §3.3: a message filed into its own mailbox stays there, and is not replaced by a copy.
-        let kept = decision
-            .keeps
-            .extract_if(.., |keep| keep.mailbox == found.mailbox.name);
+        let kept = decision.keeps.extract_if(.., |keep| keep.mailbox == found.mailbox.name);
         let disposition = match kept.last() {
             Some(keep) if keep.flags == now => MessageDisposition::Kept,
             Some(keep) => MessageDisposition::Flagged(keep.flags, found.state.modseq),
@@ -204,11 +188,7 @@ impl ImapSieve {
         attach_fallbacks(&mut delivery, fallback.as_ref(), self.store.feature_level());
         // A copy has the dates and the EMAILID of the message, as after COPY.
         let shared = delivery.shared_copies.iter_mut().map(|shared| &mut shared.copy);
-        let copies = delivery
-            .copies
-            .iter_mut()
-            .chain(shared)
-            .map(|copy| &mut copy.message);
+        let copies = delivery.copies.iter_mut().chain(shared).map(|copy| &mut copy.message);
         for copy in copies.filter(|copy| copy.blob == found.record.blob) {
             copy.internal_date = found.record.internal_date;
             copy.email_id = found.record.email_id;
@@ -218,10 +198,7 @@ impl ImapSieve {
         }
         let (event, context) = match script_target.reason {
             RunReason::Change(event, _) => {
-                let context = ImapSieveContext {
-                    user: event.user,
-                    has_site_script: true,
-                };
+                let context = ImapSieveContext { user: event.user, has_site_script: true };
                 (Some(event.number), context)
             }
             RunReason::Filter(_, context) => (None, context),
@@ -259,11 +236,7 @@ impl ScriptTarget<'_> {
     /// RFC 6785 §3.4: the owner is the sender of redirects.
     fn envelope(&self) -> DeliveryEnvelope {
         let address = self.script_set.account.account.address.to_string();
-        DeliveryEnvelope {
-            sender: address.clone(),
-            recipient: address,
-            ..DeliveryEnvelope::default()
-        }
+        DeliveryEnvelope { sender: address.clone(), recipient: address, ..DeliveryEnvelope::default() }
     }
 
     /// Returns the mail log events of a decision.
@@ -292,11 +265,7 @@ impl ScriptTarget<'_> {
             let this = UidSet::range(uid, uid);
             let record = read::messages(rows, id, &this, 1)?.pop();
             let state = read::states(rows, id, &this)?.pop();
-            Ok(record.zip(state).map(|(record, state)| MessageSnapshot {
-                mailbox,
-                record,
-                state,
-            }))
+            Ok(record.zip(state).map(|(record, state)| MessageSnapshot { mailbox, record, state }))
         });
         found.await
     }

@@ -35,14 +35,8 @@ impl ImapSieve {
             let Some(sieve) = self.filter.sieve().filter(|_| knows_scripts) else {
                 return Err(StoreError::unavailable("Sieve is not available"));
             };
-            let owner = Owner {
-                store: &self.store,
-                account: caller.owner,
-            };
-            let mut result = FilterResult {
-                spent: program.spent,
-                ..FilterResult::default()
-            };
+            let owner = Owner { store: &self.store, account: caller.owner };
+            let mut result = FilterResult { spent: program.spent, ..FilterResult::default() };
             let pause = || self.store.script_pause(caller.owner, ScriptWork::Stored);
             if pause().is_some() {
                 return Err(ReachedLimit::ScriptBudget.into());
@@ -100,10 +94,7 @@ impl ImapSieve {
     /// Returns `false` if the session has logged in with an app password that does not allow submission.
     fn may_submit(&self, caller: &Caller, account: &AccountInfo) -> Result<bool, StoreError> {
         let used = self.store.authorise_own_session(caller)?.app_password;
-        let mut passwords = account
-            .app_passwords
-            .iter()
-            .filter(|password| Some(password.number) == used);
+        let mut passwords = account.app_passwords.iter().filter(|password| Some(password.number) == used);
         Ok(passwords.all(|password| password.protocols.contains(Protocols::SUBMISSION)))
     }
 }
@@ -114,9 +105,7 @@ async fn context_in(
     owner: Owner<'_>,
     id: MailboxId,
 ) -> Result<ImapSieveContext, StoreError> {
-    let mailbox = owner
-        .query(move |rows| Ok(read::mailbox(rows, &MailboxRef::Id(id))?))
-        .await?;
+    let mailbox = owner.query(move |rows| Ok(read::mailbox(rows, &MailboxRef::Id(id))?)).await?;
     Ok(ImapSieveContext {
         user: None,
         has_site_script: mailbox.is_some_and(|mailbox| sieve.has_site_script_for(&mailbox)),
@@ -131,9 +120,5 @@ fn message_request_id(request: RequestId, uid: Uid) -> RequestId {
     name.update(&uid.get().to_be_bytes());
     let mut session = [0; 16];
     name.finalize_xof().fill(&mut session);
-    RequestId {
-        session: SessionId(session),
-        sequence: 1,
-        created: request.created,
-    }
+    RequestId { session: SessionId(session), sequence: 1, created: request.created }
 }

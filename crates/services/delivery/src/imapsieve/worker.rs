@@ -95,30 +95,18 @@ impl ImapSieve {
         failures: u32,
     ) -> Result<Option<Duration>, StoreError> {
         let query = |rows: &dyn ReadRows| {
-            if read::is_active(rows)? {
-                Ok(read::next_imapsieve_event(rows)?)
-            } else {
-                Ok(None)
-            }
+            if read::is_active(rows)? { Ok(read::next_imapsieve_event(rows)?) } else { Ok(None) }
         };
-        let next = self
-            .store
-            .query_group(queue.group, Subject::Account(queue.account), query);
+        let next = self.store.query_group(queue.group, Subject::Account(queue.account), query);
         let Some(event) = next.await? else {
             return Ok(None);
         };
         if let Some(pause) = self.store.script_pause(queue.account, ScriptWork::Stored) {
             return Ok(Some(pause));
         }
-        let owner = Owner {
-            store: &self.store,
-            account: queue.account,
-        };
-        let untouched = self
-            .run_scripts_for_event(router, owner, &event, failures)
-            .await?;
-        self.dequeue_messages(queue.account, event.number, untouched)
-            .await?;
+        let owner = Owner { store: &self.store, account: queue.account };
+        let untouched = self.run_scripts_for_event(router, owner, &event, failures).await?;
+        self.dequeue_messages(queue.account, event.number, untouched).await?;
         Ok(Some(Duration::ZERO))
     }
 
@@ -145,10 +133,7 @@ impl ImapSieve {
         for (done, uid) in event.uids.iter().enumerate() {
             let is_over = || {
                 began.elapsed() >= TURN_TIME_MAX
-                    || self
-                        .store
-                        .script_pause(owner.account, ScriptWork::Stored)
-                        .is_some()
+                    || self.store.script_pause(owner.account, ScriptWork::Stored).is_some()
             };
             if done > 0 && is_over() {
                 break;
@@ -181,8 +166,7 @@ impl ImapSieve {
             untouched.insert(uid);
             if untouched.len() >= DEQUEUE_BATCH_MESSAGES {
                 let settled = std::mem::take(&mut untouched);
-                self.dequeue_messages(owner.account, event.number, settled)
-                    .await?;
+                self.dequeue_messages(owner.account, event.number, settled).await?;
             }
         }
         Ok(untouched)
@@ -199,9 +183,7 @@ impl ImapSieve {
             return Ok(());
         }
         let settle = Command::ImapSieveEvent(ImapSieveCommand::Settle { number, uids });
-        self.store
-            .propose_for(Subject::Account(account), None, settle)
-            .await?;
+        self.store.propose_for(Subject::Account(account), None, settle).await?;
         tracing::debug!(%account, number = number.0, "dequeued IMAPSIEVE messages that no script changes");
         Ok(())
     }

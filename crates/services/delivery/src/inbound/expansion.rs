@@ -47,11 +47,7 @@ impl Inbound {
         if !self.passes_on(&owner, forward) {
             return Ok(None);
         }
-        let mut targets = self
-            .store
-            .router()?
-            .look_up_targets(&owner, &forward.targets)
-            .await;
+        let mut targets = self.store.router()?.look_up_targets(&owner, &forward.targets).await;
         targets.retain(|found| found.reach != Reach::Nobody);
         Ok((owner.is_team() || !targets.is_empty()).then_some(Passing { owner, targets }))
     }
@@ -108,9 +104,7 @@ impl Inbound {
                     redirects.any(|to| to.address.eq_ignore_ascii_case(found.target.address.as_str()))
                 };
                 targets.retain(|found| !is_redirected(found));
-                decision
-                    .outgoing
-                    .splice(..0, self.copies(incoming, &mail, &targets));
+                decision.outgoing.splice(..0, self.copies(incoming, &mail, &targets));
                 decision.tracking_records.push(self.record_of(key));
             }
             _ if decision.keeps_it() => {}
@@ -127,10 +121,7 @@ impl Inbound {
         if !matches!(incoming.envelope.overlap, Overlap::FromTeam(_)) {
             return Ok(false);
         }
-        let local = passing
-            .targets
-            .iter()
-            .filter(|found| found.reach != Reach::Elsewhere);
+        let local = passing.targets.iter().filter(|found| found.reach != Reach::Elsewhere);
         let targets = local.map(|found| found.target.clone()).collect();
         Box::pin(self.store.router()?.has_circle(&passing.owner, targets)).await
     }
@@ -145,47 +136,31 @@ impl Inbound {
         let is_team = incoming.is_for_team();
         let key = MessageKey(incoming.identity);
         let has_local_route = is_team || self.store.feature_level() >= FeatureLevel::BOUND_TARGETS;
-        let (local, external): (Vec<&FoundTarget>, Vec<_>) = targets
-            .iter()
-            .partition(|found| has_local_route && found.reach != Reach::Elsewhere);
-        let mail = &OutgoingMail {
-            notify_owner: !is_team,
-            ..mail.clone()
-        };
+        let (local, external): (Vec<&FoundTarget>, Vec<_>) =
+            targets.iter().partition(|found| has_local_route && found.reach != Reach::Elsewhere);
+        let mail = &OutgoingMail { notify_owner: !is_team, ..mail.clone() };
         // Only the copies that leave the cluster get another sender.
-        let local = in_entries(&local, ENTRY_TARGETS_MAX)
-            .into_iter()
-            .map(|recipients| OutgoingMail {
-                sender: incoming.envelope.sender.clone(),
-                recipients,
-                expansion: Some(if is_team {
-                    Expansion::Team(key)
-                } else {
-                    Expansion::Forward(key)
-                }),
-                ..mail.clone()
-            });
-        let external = in_entries(&external, if is_team { ENTRY_TARGETS_MAX } else { 1 })
-            .into_iter()
-            .map(|mut recipients| {
-                recipients
-                    .iter_mut()
-                    .for_each(|recipient| recipient.account = None);
+        let local = in_entries(&local, ENTRY_TARGETS_MAX).into_iter().map(|recipients| OutgoingMail {
+            sender: incoming.envelope.sender.clone(),
+            recipients,
+            expansion: Some(if is_team { Expansion::Team(key) } else { Expansion::Forward(key) }),
+            ..mail.clone()
+        });
+        let external = in_entries(&external, if is_team { ENTRY_TARGETS_MAX } else { 1 }).into_iter().map(
+            |mut recipients| {
+                recipients.iter_mut().for_each(|recipient| recipient.account = None);
                 OutgoingMail {
                     recipients,
                     expansion: is_team.then_some(Expansion::TeamRelayed),
                     ..mail.clone()
                 }
-            });
+            },
+        );
         local.chain(external).collect()
     }
 
     fn record_of(&self, key: TrackingKey) -> TrackingRecord {
-        TrackingRecord {
-            key,
-            until: self.fallbacks.key_expiry(),
-            was_known: false,
-        }
+        TrackingRecord { key, until: self.fallbacks.key_expiry(), was_known: false }
     }
 
     /// Fails if the queue of a team address is crowded and some copies would wait in it. The MTA then keeps the message for those,
@@ -212,11 +187,7 @@ impl Inbound {
         if ready.len() == targets.len() {
             return Ok(());
         }
-        let names = ready
-            .iter()
-            .map(|found| found.target.address.as_str())
-            .collect::<Vec<_>>()
-            .join("\0");
+        let names = ready.iter().map(|found| found.target.address.as_str()).collect::<Vec<_>>().join("\0");
         let key = once_key(incoming, "team", &names);
         // If the MTA's retries cannot be recognised, each would be another copy.
         if !ready.is_empty()
@@ -228,17 +199,11 @@ impl Inbound {
                 tracking_records: vec![self.record_of(key)],
                 ..NewDelivery::default()
             };
-            let events = DecisionLog::default().destinations(
-                &describe_delivery(incoming, self.logs_message_ids).await,
-                &delivery,
-            );
+            let events = DecisionLog::default()
+                .destinations(&describe_delivery(incoming, self.logs_message_ids).await, &delivery);
             let command = Command::Message(MessageCommand::Deliver(delivery));
             self.store
-                .propose(Proposal::with_content(
-                    incoming.account,
-                    command,
-                    inline_blobs.to_vec(),
-                ))
+                .propose(Proposal::with_content(incoming.account, command, inline_blobs.to_vec()))
                 .await?;
             log_committed(&self.store, incoming.account, events).await;
         }
@@ -260,7 +225,5 @@ fn in_entries(targets: &[&FoundTarget], targets_max: usize) -> Vec<Vec<OutgoingR
         account: found.reach.account(),
     };
     let entries = distinct.flat_map(|targets| targets.chunks(targets_max));
-    entries
-        .map(|targets| targets.iter().map(recipient).collect())
-        .collect()
+    entries.map(|targets| targets.iter().map(recipient).collect()).collect()
 }

@@ -21,15 +21,9 @@ pub(super) async fn message_key(incoming: &Incoming<'_>) -> Result<MessageKey, S
         return Ok(MessageKey(incoming.envelope.transaction));
     };
     let own = own.raw();
-    let end = begin
-        .windows(own.len())
-        .position(|field| field == own)
-        .map_or(0, |start| start + own.len());
+    let end = begin.windows(own.len()).position(|field| field == own).map_or(0, |start| start + own.len());
     let mut hasher = blake3::Hasher::new();
-    hasher
-        .update(incoming.envelope.sender.as_bytes())
-        .update(b"\0")
-        .update(&begin.slice(end..));
+    hasher.update(incoming.envelope.sender.as_bytes()).update(b"\0").update(&begin.slice(end..));
     for offset in (READ_BYTES..incoming.content.size).step_by(READ_BYTES as usize) {
         hasher.update(&incoming.bytes(offset, READ_BYTES).await?);
     }

@@ -31,17 +31,11 @@ impl Inbound {
         let sender = clipped(&incoming.envelope.sender);
         match reason {
             RefusalReason::Loop => {
-                self.store
-                    .tally_refusal(incoming.account, &sender, "the message is in a mail loop")
+                self.store.tally_refusal(incoming.account, &sender, "the message is in a mail loop")
             }
             RefusalReason::Script(_) => self.store.tally(
                 incoming.account,
-                HistoryItem {
-                    sender,
-                    script,
-                    line,
-                    ..HistoryKind::Rejected.into()
-                },
+                HistoryItem { sender, script, line, ..HistoryKind::Rejected.into() },
             ),
         }
     }

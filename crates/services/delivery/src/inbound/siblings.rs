@@ -39,13 +39,9 @@ impl Inbound {
         };
         let copy = |keep: &Keep| (COPY, keep.mailbox.to_string());
         first.retain(&mut decision.keeps, copy).await?;
-        first
-            .retain(&mut decision.modified, |(keep, _)| copy(keep))
-            .await?;
+        first.retain(&mut decision.modified, |(keep, _)| copy(keep)).await?;
         first.until = self.store.steady_now().after(REQUEST_RETENTION);
-        first
-            .retain(&mut decision.copies, |(keep, _)| (FCC, keep.mailbox.to_string()))
-            .await?;
+        first.retain(&mut decision.copies, |(keep, _)| (FCC, keep.mailbox.to_string())).await?;
         first
             .retain(&mut decision.shared, |shared| {
                 let kind = if shared.is_fcc { FCC } else { COPY };
@@ -53,10 +49,7 @@ impl Inbound {
             })
             .await?;
         // The expansion has its own record.
-        let mut copies: Vec<_> = decision
-            .outgoing
-            .extract_if(.., |mail| mail.expansion.is_some())
-            .collect();
+        let mut copies: Vec<_> = decision.outgoing.extract_if(.., |mail| mail.expansion.is_some()).collect();
         first
             .retain(&mut decision.outgoing, |mail| {
                 let recipients: Vec<&str> = mail.recipients.iter().map(|to| to.address.as_str()).collect();
@@ -87,11 +80,7 @@ impl FirstActions<'_> {
             let (kind, target) = name(&action);
             let key = once_key(self.incoming, kind, &target);
             if !self.incoming.is_remembered(key).await? {
-                self.tracking_records.push(TrackingRecord {
-                    key,
-                    until: self.until,
-                    was_known: false,
-                });
+                self.tracking_records.push(TrackingRecord { key, until: self.until, was_known: false });
                 actions.push(action);
             }
         }

@@ -33,20 +33,14 @@ impl Inbound {
             }
             ForwardingCommand::SetVacation(vacation) => vacation.is_some(),
             ForwardingCommand::SwapVacation(swap) => swap.new.enabled.is_some(),
-            ForwardingCommand::MakeTeam {
-                creates,
-                targets,
-                is_from_source,
-            } => creates.is_some() && !is_from_source && self.has_external(targets).await?,
+            ForwardingCommand::MakeTeam { creates, targets, is_from_source } => {
+                creates.is_some() && !is_from_source && self.has_external(targets).await?
+            }
             ForwardingCommand::ChangeTargets(change) | ForwardingCommand::ChangeForward { change, .. } => {
                 self.has_external(&change.added).await?
             }
         };
-        if needs_smarthost {
-            Err(ForwardingError::NoSmarthost.into())
-        } else {
-            Ok(())
-        }
+        if needs_smarthost { Err(ForwardingError::NoSmarthost.into()) } else { Ok(()) }
     }
 
     pub(super) fn allows_forwards(&self) -> bool {
@@ -55,9 +49,8 @@ impl Inbound {
 
     async fn has_external(&self, targets: &BoundTargets) -> Result<bool, StoreError> {
         let without_account = targets.iter().filter(|target| target.account().is_none());
-        let domains: BTreeSet<_> = without_account
-            .filter_map(|target| DomainName::of(&target.address))
-            .collect();
+        let domains: BTreeSet<_> =
+            without_account.filter_map(|target| DomainName::of(&target.address)).collect();
         for domain in domains {
             let is_hosted = self.store.router()?.hosts_domain(&domain).await;
             if !is_hosted

@@ -92,9 +92,7 @@ fn trace_of(header: &[u8]) -> &[u8] {
 /// Counts the fields of this name that hold the address, in any spelling of its domain.
 fn count(header: &[u8], name: &str, address: &str) -> usize {
     let key = comparison_key(address);
-    fields_named(header, name)
-        .filter(|field| comparison_key(&field.text()) == key)
-        .count()
+    fields_named(header, name).filter(|field| comparison_key(&field.text()) == key).count()
 }
 
 #[cfg(test)]
@@ -104,15 +102,9 @@ mod tests {
     #[test]
     fn loops_and_excessive_hops_are_detected() {
         let check = |header: &str, hops: usize, expected: bool| {
-            let header = format!(
-                "{}{header}\r\nDelivered-To: ada@example.org\r\n",
-                "Received: x\r\n".repeat(hops)
-            );
-            assert_eq!(
-                is_looping(header.as_bytes(), "ada@example.org"),
-                expected,
-                "{header}"
-            );
+            let header =
+                format!("{}{header}\r\nDelivered-To: ada@example.org\r\n", "Received: x\r\n".repeat(hops));
+            assert_eq!(is_looping(header.as_bytes(), "ada@example.org"), expected, "{header}");
         };
         check("Delivered-To: bob@example.org\r\n", HOPS_MAX, false);
         let delivered = "delivered-to:\r\n Ada@example.org \r\n";

@@ -54,17 +54,12 @@ impl Outbox {
                 }
                 QueueScope::Group(group) => {
                     self.store.replication().read_barrier(group).await?;
-                    let waiting = self
-                        .store
-                        .replication()
-                        .accounts_where(group, None, read::has_outgoing);
+                    let waiting = self.store.replication().accounts_where(group, None, read::has_outgoing);
                     waiting.await?
                 }
             };
             let after = filter.number.map(before);
-            let mut cursors = accounts
-                .into_iter()
-                .map(move |account| QueueCursor { account, after });
+            let mut cursors = accounts.into_iter().map(move |account| QueueCursor { account, after });
             let first = cursors.next();
             let begin = (Arc::clone(self), filter, cursors, first);
             let pages = try_unfold(begin, |(outbox, filter, mut cursors, position)| async move {
@@ -91,19 +86,17 @@ impl Outbox {
         let reached = self.store.environment().expiry_now();
         let limited = self.limited.lock().contains(&account).then(|| LIMITED.to_owned());
         // Redirects and forwards are queued with A-labels.
-        let in_a_labels = QueueFilter {
-            number: filter.number,
-            domain: filter.domain.as_deref().map(with_a_labels),
-        };
+        let in_a_labels =
+            QueueFilter { number: filter.number, domain: filter.domain.as_deref().map(with_a_labels) };
         let query = move |rows: &dyn ReadRows| {
             let address = tables::account(rows)?.address;
             let hold = read::is_outgoing_held(rows)?.then(|| HELD.to_owned());
             let found = read::outgoing_after(rows, after, PAGE_MESSAGES)?;
             let is_full = found.len() == PAGE_MESSAGES && filter.number.is_none();
-            let next = found.last().filter(|_| is_full).map(|last| QueueCursor {
-                account,
-                after: Some(last.number),
-            });
+            let next = found
+                .last()
+                .filter(|_| is_full)
+                .map(|last| QueueCursor { account, after: Some(last.number) });
             let matching = found
                 .into_iter()
                 .filter(|outgoing| filter.matches(outgoing) || in_a_labels.matches(outgoing));
@@ -115,12 +108,7 @@ impl Outbox {
                     number: outgoing.number,
                     is_scheduled: outgoing.mail.earliest(reached) > reached,
                     sender: outgoing.mail.sender,
-                    recipients: outgoing
-                        .mail
-                        .recipients
-                        .into_iter()
-                        .map(|to| to.address)
-                        .collect(),
+                    recipients: outgoing.mail.recipients.into_iter().map(|to| to.address).collect(),
                     created: outgoing.created,
                     attempts: outgoing.attempts,
                     due: outgoing.due,
@@ -134,9 +122,7 @@ impl Outbox {
                 });
             Ok::<_, StoreError>((page.collect(), next))
         };
-        let page = self
-            .store
-            .query_group(self.store.group_of(account), Subject::Account(account), query);
+        let page = self.store.query_group(self.store.group_of(account), Subject::Account(account), query);
         match page.await {
             // Purged since it was found, or listed by the group that owns it.
             Err(error) if is_not_here(&error) => Ok((Vec::new(), None)),
@@ -149,10 +135,7 @@ impl Outbox {
     /// # Errors
     /// When it cannot be committed.
     pub async fn discard_all(&self, account: AccountId) -> Result<(), StoreError> {
-        let removal = QueueRemoval {
-            report: false,
-            discard: true,
-        };
+        let removal = QueueRemoval { report: false, discard: true };
         let next = |rows: &dyn ReadRows| {
             if read::is_outgoing_held(rows)? {
                 Ok(read::next_outgoing(rows, Route::Smarthost)?)
@@ -173,13 +156,10 @@ impl Outbox {
     /// When it cannot be committed.
     pub async fn remove_remainder(&self, account: AccountId) -> Result<(), StoreError> {
         let next = |rows: &dyn ReadRows| {
-            Ok(read::outgoing_after(rows, None, 1)?
-                .pop()
-                .filter(|oldest| oldest.mail.fallback.is_none()))
+            Ok(read::outgoing_after(rows, None, 1)?.pop().filter(|oldest| oldest.mail.fallback.is_none()))
         };
         while let Some(outgoing) = self.store.read_account(account, next).await? {
-            self.remove(account, outgoing.number, QueueRemoval::default())
-                .await?;
+            self.remove(account, outgoing.number, QueueRemoval::default()).await?;
         }
         self.count_removal(account, None);
         Ok(())
@@ -215,10 +195,7 @@ impl Outbox {
             due: outgoing.due,
             last_result: Some("the attempt was interrupted".to_owned()),
         };
-        self.store
-            .propose_for(Subject::Account(account), None, Command::Outgoing(record))
-            .await
-            .map(drop)
+        self.store.propose_for(Subject::Account(account), None, Command::Outgoing(record)).await.map(drop)
     }
 
     pub(super) async fn entry(
@@ -226,9 +203,9 @@ impl Outbox {
         account: AccountId,
         number: OutgoingNumber,
     ) -> Result<Option<Outgoing>, StoreError> {
-        let found = self.store.read_account(account, move |rows| {
-            Ok(read::outgoing_after(rows, Some(before(number)), 1)?)
-        });
+        let found = self
+            .store
+            .read_account(account, move |rows| Ok(read::outgoing_after(rows, Some(before(number)), 1)?));
         Ok(found.await?.pop().filter(|outgoing| outgoing.number == number))
     }
 
@@ -274,9 +251,7 @@ impl Outbox {
                 report: report.map(Box::new),
                 failures,
             };
-            self.store
-                .propose_for(Subject::Account(account), None, Command::Outgoing(settle))
-                .await?;
+            self.store.propose_for(Subject::Account(account), None, Command::Outgoing(settle)).await?;
             self.count_removal(account, Some(number));
             let number = number.0;
             let sender = mail.sender.as_str();

@@ -38,9 +38,7 @@ impl Outbox {
         if has_sender && !attempt.is_unreachable {
             return Ok(self.report(queue, &attempt.outgoing, statuses).await);
         }
-        let is_wanted = statuses
-            .iter()
-            .any(|(recipient, status)| status.is_reported(recipient));
+        let is_wanted = statuses.iter().any(|(recipient, status)| status.is_reported(recipient));
         if ((has_sender && is_wanted) || mail.notify_owner)
             && self.report_to_owner(queue, &attempt.outgoing, statuses).await?
         {
@@ -56,16 +54,12 @@ impl Outbox {
         outgoing: &Outgoing,
         statuses: &RecipientStatuses<'_>,
     ) -> Option<OutgoingMail> {
-        let wanted = statuses
-            .iter()
-            .filter(|(recipient, status)| status.is_reported(recipient));
+        let wanted = statuses.iter().filter(|(recipient, status)| status.is_reported(recipient));
         let wanted: Vec<_> = wanted.cloned().collect();
         if wanted.is_empty() {
             return None;
         }
-        let report = self
-            .report_for(queue, ReportRecipient::Sender, outgoing, &wanted)
-            .await;
+        let report = self.report_for(queue, ReportRecipient::Sender, outgoing, &wanted).await;
         Some(report.mail())
     }
 
@@ -76,19 +70,11 @@ impl Outbox {
         outgoing: &Outgoing,
         statuses: &RecipientStatuses<'_>,
     ) -> Result<bool, StoreError> {
-        let failures: Vec<_> = statuses
-            .iter()
-            .filter(|(_, status)| status.is_failure())
-            .cloned()
-            .collect();
+        let failures: Vec<_> = statuses.iter().filter(|(_, status)| status.is_failure()).cloned().collect();
         if failures.is_empty() {
             return Ok(false);
         }
-        let owner = self
-            .store
-            .read_account(queue.account, tables::account)
-            .await?
-            .address;
+        let owner = self.store.read_account(queue.account, tables::account).await?.address;
         let reader = ReportRecipient::Owner(owner.as_str());
         let report = self.report_for(queue, reader, outgoing, &failures).await;
         let recipients: Vec<&str> = failures.iter().map(|(to, _)| to.address.as_str()).collect();

@@ -32,14 +32,9 @@ impl Outbox {
     ) -> Result<(), StoreError> {
         let is_authored = |mail: &OutgoingMail| !mail.notify_owner && mail.expansion.is_none();
         if decision.outgoing.iter().any(is_authored) {
-            let rules = self
-                .store
-                .read_account(account, |rows| Ok(read::login_rules(rows)?));
+            let rules = self.store.read_account(account, |rows| Ok(read::login_rules(rows)?));
             if !rules.await?.protocols.contains(Protocols::SUBMISSION) {
-                let dropped: Vec<_> = decision
-                    .outgoing
-                    .extract_if(.., |mail| is_authored(mail))
-                    .collect();
+                let dropped: Vec<_> = decision.outgoing.extract_if(.., |mail| is_authored(mail)).collect();
                 let cause = "The message was not sent: sending is switched off for the account.";
                 self.record_dropped(decision, dropped, cause);
                 // The sender is not told of the rejection, so the message must not vanish.
@@ -109,10 +104,7 @@ impl Outbox {
             self.log_missing_smarthost();
             "The message was not sent: no smarthost is configured."
         } else {
-            let queued = self
-                .store
-                .read_account(account, |rows| Ok(read::outgoing_count(rows)?))
-                .await?;
+            let queued = self.store.read_account(account, |rows| Ok(read::outgoing_count(rows)?)).await?;
             if queued as usize + decision.outgoing.len() <= OUTGOING_MAX as usize {
                 return Ok(decision);
             }
@@ -157,9 +149,7 @@ impl Outbox {
             }
             None => return Ok(()),
         };
-        self.fallbacks
-            .fall_back(account, &fallback, inline_blobs, &cause, None)
-            .await
+        self.fallbacks.fall_back(account, &fallback, inline_blobs, &cause, None).await
     }
 
     /// Returns the fallback of a team copy, or of a redirect that was queued below feature level 7. Nothing records whether the
@@ -174,20 +164,14 @@ impl Outbox {
             DeliveryContent::Stored(stored) => (*stored, Vec::new()),
             DeliveryContent::Inline(bytes) => self.store.stage_content(group, bytes.clone()).await?,
         };
-        let is_stored = self
-            .store
-            .query_group(group, Subject::Account(account), move |rows| {
-                Ok(read::holds_message(rows, content.blob)?)
-            });
+        let is_stored = self.store.query_group(group, Subject::Account(account), move |rows| {
+            Ok(read::holds_message(rows, content.blob)?)
+        });
         if is_stored.await? {
             return Ok((Fallback::default(), Vec::new()));
         }
-        let mut copy = copy_for(
-            &self.store,
-            Keep::inbox(),
-            content,
-            EmailId(random(self.store.environment())),
-        )?;
+        let mut copy =
+            copy_for(&self.store, Keep::inbox(), content, EmailId(random(self.store.environment())))?;
         copy.message.internal_date.seconds =
             i64::try_from(outgoing.created.seconds()).unwrap_or(copy.message.internal_date.seconds);
         let copy = FallbackCopy {
@@ -196,10 +180,7 @@ impl Outbox {
             mailbox: copy.mailbox,
             message: copy.message,
         };
-        let fallback = Fallback {
-            source: None,
-            copy: Some(copy),
-        };
+        let fallback = Fallback { source: None, copy: Some(copy) };
         Ok((fallback, inline_blobs))
     }
 }

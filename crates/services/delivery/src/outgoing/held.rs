@@ -59,10 +59,7 @@ impl Outbox {
             due: self.store.steady_now().after(PAUSE),
             last_result: Some(reason.to_owned()),
         };
-        self.store
-            .propose_for(Subject::Account(account), None, Command::Outgoing(postpone))
-            .await
-            .map(drop)
+        self.store.propose_for(Subject::Account(account), None, Command::Outgoing(postpone)).await.map(drop)
     }
 
     /// Begins an entry's lifetime no earlier than the last claim, which may have ended its hold.
@@ -75,8 +72,6 @@ impl Outbox {
     /// Returns whether due mail is being held.
     #[must_use]
     pub fn is_holding_mail(&self) -> bool {
-        self.last_held
-            .lock()
-            .is_some_and(|held| self.store.steady_now() < held.after(4 * PAUSE))
+        self.last_held.lock().is_some_and(|held| self.store.steady_now() < held.after(4 * PAUSE))
     }
 }

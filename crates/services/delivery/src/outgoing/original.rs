@@ -38,17 +38,12 @@ impl Original {
         let (begin, longer) = match &mail.content {
             DeliveryContent::Inline(bytes) => (bytes.clone(), None),
             DeliveryContent::Stored(stored) => {
-                let begin = store
-                    .read_bytes((queue.group, queue.account), stored.blob, 0, CHUNK_BYTES)
-                    .await?;
+                let begin =
+                    store.read_bytes((queue.group, queue.account), stored.blob, 0, CHUNK_BYTES).await?;
                 (begin, Some(*stored).filter(|stored| stored.size > CHUNK_BYTES))
             }
         };
-        Ok(Self {
-            head: mail.head.clone(),
-            begin: without_return_path(begin),
-            longer,
-        })
+        Ok(Self { head: mail.head.clone(), begin: without_return_path(begin), longer })
     }
 
     /// Returns the size in bytes.
@@ -80,14 +75,13 @@ impl Original {
         };
         let store = store.clone();
         let rest = stream::iter((CHUNK_BYTES..stored.size).step_by(CHUNK_BYTES as usize));
-        let rest = rest.then(move |offset| {
-            let store = store.clone();
-            async move {
-                store
-                    .read_bytes((queue.group, queue.account), stored.blob, offset, CHUNK_BYTES)
-                    .await
-            }
-        });
+        let rest =
+            rest.then(move |offset| {
+                let store = store.clone();
+                async move {
+                    store.read_bytes((queue.group, queue.account), stored.blob, offset, CHUNK_BYTES).await
+                }
+            });
         begin.chain(rest).boxed()
     }
 
@@ -113,11 +107,7 @@ fn without_return_path(bytes: Bytes) -> Bytes {
         if field.name().eq_ignore_ascii_case(b"Return-Path") {
             let before = bytes.slice(..begin);
             let behind = bytes.slice(end..);
-            return if before.is_empty() {
-                behind
-            } else {
-                [&*before, &*behind].concat().into()
-            };
+            return if before.is_empty() { behind } else { [&*before, &*behind].concat().into() };
         }
         begin = end;
     }
@@ -146,10 +136,7 @@ mod tests {
         let (kind, bytes) = original.returned(Some(DsnReturn::Full));
         let (_, kept) = RECEIVED.split_once("\r\n").expect("lines");
         assert_eq!(kind, DsnReturn::Full);
-        assert_eq!(
-            String::from_utf8_lossy(&bytes),
-            format!("Delivered-To: ada@example.org\r\n{kept}")
-        );
+        assert_eq!(String::from_utf8_lossy(&bytes), format!("Delivered-To: ada@example.org\r\n{kept}"));
         let (kind, bytes) = original.returned(None);
         assert_eq!(kind, DsnReturn::Headers);
         assert!(bytes.ends_with(b"\r\nSubject: x\r\n"));
@@ -165,20 +152,13 @@ mod tests {
             let content = format!(
                 "Return-Path: <zoë@example.com>\r\nReceived: from mx\r\n\tby host with {protocol} id 7\r\n{rest}"
             );
-            let message = Original {
-                begin: without_return_path(Bytes::from(content)),
-                ..original("")
-            };
+            let message = Original { begin: without_return_path(Bytes::from(content)), ..original("") };
             assert_eq!(message.is_international(), expected, "{protocol} {rest}");
         };
         check("UTF8LMTPS", "Subject: é\r\n\r\n", true);
         check("UTF8LMTP", "Subject: é\r\n", true);
         check("UTF8LMTP", "Subject: x\r\n\r\nascii\r\n", false);
         check("UTF8LMTP", "Subject: x\r\n\r\né\r\n", false);
-        check(
-            "LMTP",
-            "Received: by mx with UTF8SMTPS\r\nSubject: é\r\n\r\n",
-            false,
-        );
+        check("LMTP", "Received: by mx with UTF8SMTPS\r\nSubject: é\r\n\r\n", false);
     }
 }

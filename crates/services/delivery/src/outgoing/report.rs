@@ -80,16 +80,12 @@ impl Report<'_> {
         let date = date(self.now);
         let is_failure = self.statuses.iter().any(|(_, status)| status.refusal().is_some());
         let (to, subject, what) = match self.reader {
-            ReportRecipient::Sender if is_failure => (
-                self.outgoing.mail.sender.as_str(),
-                "Undelivered mail returned to sender",
-                "Your mail",
-            ),
-            ReportRecipient::Sender => (
-                self.outgoing.mail.sender.as_str(),
-                "Your mail was relayed",
-                "Your mail",
-            ),
+            ReportRecipient::Sender if is_failure => {
+                (self.outgoing.mail.sender.as_str(), "Undelivered mail returned to sender", "Your mail")
+            }
+            ReportRecipient::Sender => {
+                (self.outgoing.mail.sender.as_str(), "Your mail was relayed", "Your mail")
+            }
             ReportRecipient::Owner(owner) => (
                 owner,
                 "Mail from your account was not delivered",
@@ -105,10 +101,7 @@ impl Report<'_> {
         );
         self.write_explanation(&mut text);
         // Writing to a string cannot fail, here and below.
-        let _ = write!(
-            text,
-            "\r\n--{name}\r\nContent-Type: message/delivery-status\r\n\r\n"
-        );
+        let _ = write!(text, "\r\n--{name}\r\nContent-Type: message/delivery-status\r\n\r\n");
         self.write_status(&mut text);
         let mut message_bytes = text.into_bytes();
         if let Some((kind, returned)) = &self.returned {
@@ -139,10 +132,7 @@ impl Report<'_> {
                     format!("could not be delivered: {}", reason(refusal))
                 }
                 RecipientStatus::Expired(refusal) => {
-                    format!(
-                        "could not be delivered in time. The last response was: {}",
-                        reason(refusal)
-                    )
+                    format!("could not be delivered in time. The last response was: {}", reason(refusal))
                 }
             };
             let _ = write!(text, "\r\n\r\nto {address}\r\n{explanation}");
@@ -288,10 +278,7 @@ mod tests {
             name: [0xab; 16],
         };
         let mail = report.mail();
-        assert_eq!(
-            (mail.sender.as_str(), mail.recipients[0].address.as_str()),
-            ("", "bob@example.com")
-        );
+        assert_eq!((mail.sender.as_str(), mail.recipients[0].address.as_str()), ("", "bob@example.com"));
         assert_eq!(mail.recipients[0].reports, Some(DsnNotify::NONE));
         let name = "ab".repeat(16);
         let expected = format!(

@@ -49,9 +49,7 @@ impl Outbox {
         }
         found.next.due = now.after(pause.min(RECHECK));
         found.oldest = now;
-        let others = self
-            .store
-            .read_account(account, |rows| Ok(read::released_queue(rows)?));
+        let others = self.store.read_account(account, |rows| Ok(read::released_queue(rows)?));
         if let Some(others) = others.await? {
             found.oldest = others.oldest;
             if others.next.due <= found.next.due {
@@ -70,10 +68,7 @@ impl Outbox {
         if !self.has_time(outgoing) {
             return Ok(Duration::ZERO);
         }
-        let pause = self
-            .store
-            .sending_pause(account, outgoing.mail.recipients.len())
-            .await?;
+        let pause = self.store.sending_pause(account, outgoing.mail.recipients.len()).await?;
         if !pause.is_zero() && self.limited.lock().insert(account) {
             tracing::info!(%account, "scheduled mail waits for the sending limit");
             self.store.report_sending_limit(account).await;
@@ -125,9 +120,7 @@ impl Outbox {
         outgoing: &Outgoing,
     ) -> Result<Verdict, StoreError> {
         if self.awaits_backup(account, outgoing) {
-            return Ok(Verdict::Postpone(
-                "held: the backup may show that it was cancelled or sent",
-            ));
+            return Ok(Verdict::Postpone("held: the backup may show that it was cancelled or sent"));
         }
         let info = self.store.read_account(account, tables::account_info).await?;
         let sender = EnvelopeAddress::parse(&outgoing.mail.sender);
@@ -140,35 +133,23 @@ impl Outbox {
             Ok(_) | Err(RecipientRefusal::Unknown) => return Ok(Verdict::Refuse(NOT_ALLOWED)),
             Err(_) => return Ok(Verdict::Postpone("held: the sender cannot be looked up")),
         }
-        Ok(
-            match self
-                .store
-                .admit_submission(account, outgoing.mail.recipients.len(), false)
-                .await?
-            {
-                None => Verdict::Send,
-                Some(SendRefusal::Budget) if self.has_time(outgoing) => Verdict::Wait,
-                Some(_) => Verdict::Refuse(OVER_BUDGET),
-            },
-        )
+        Ok(match self.store.admit_submission(account, outgoing.mail.recipients.len(), false).await? {
+            None => Verdict::Send,
+            Some(SendRefusal::Budget) if self.has_time(outgoing) => Verdict::Wait,
+            Some(_) => Verdict::Refuse(OVER_BUDGET),
+        })
     }
 
     /// Returns whether an abandoned history that knew this mail has yet to be merged.
     fn awaits_backup(&self, account: AccountId, outgoing: &Outgoing) -> bool {
-        let Some((label, known)) = outgoing
-            .mail
-            .submission
-            .as_ref()
-            .zip(self.store.replication().known_topology())
+        let Some((label, known)) =
+            outgoing.mail.submission.as_ref().zip(self.store.replication().known_topology())
         else {
             return false;
         };
         let is_restored = outgoing.mail.fallback.is_none();
-        let precedes_fork = known
-            .backup
-            .forks
-            .keys()
-            .any(|takeover| Timestamp(label.submitted).seconds() <= takeover.0);
+        let precedes_fork =
+            known.backup.forks.keys().any(|takeover| Timestamp(label.submitted).seconds() <= takeover.0);
         (precedes_fork && known.backup.awaits_changes_of(account))
             || (is_restored && !known.backup.restores.is_empty())
     }

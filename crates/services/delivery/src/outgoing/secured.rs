@@ -29,10 +29,7 @@ impl Outbox {
     pub fn report_secured(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let found = self.store.read_messages(account, u64::MAX, |rows| {
-                let all = SubmissionSelection {
-                    is_all: true,
-                    ids: Vec::new(),
-                };
+                let all = SubmissionSelection { is_all: true, ids: Vec::new() };
                 let secured = read::safeguards(rows)?.secured.unwrap_or_default();
                 let mut ended = read::submissions(rows, &all)?.records;
                 ended.retain(|record| record.ended == Some(secured.0) && stopped(record).next().is_some());
@@ -57,19 +54,13 @@ impl Outbox {
 }
 
 fn stopped(record: &SubmissionRecord) -> impl Iterator<Item = &str> {
-    let stopped = record
-        .recipients
-        .iter()
-        .filter(|to| to.reason == ENDED_BY_SECURING);
+    let stopped = record.recipients.iter().filter(|to| to.reason == ENDED_BY_SECURING);
     stopped.map(|to| to.address.as_str())
 }
 
 fn summary(ended: &[SubmissionRecord]) -> String {
     let lines = ended.iter().map(|record| {
-        let due = record
-            .label
-            .as_ref()
-            .map_or(0, |label| label.hold_until.unwrap_or(label.submitted));
+        let due = record.label.as_ref().map_or(0, |label| label.hold_until.unwrap_or(label.submitted));
         let recipients = first(stopped(record).map(str::to_owned), RECIPIENTS_MAX);
         format!("{}: to {}", date(Timestamp(due)), recipients.join(", "))
     });

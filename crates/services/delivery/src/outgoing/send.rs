@@ -100,9 +100,8 @@ impl Outbox {
     ) -> Result<(), SendFailure> {
         let found = self.outgoing_in(queue, Route::Smarthost).await?;
         let now = self.store.steady_now();
-        let Some(outgoing) = found
-            .map(|found| found.next)
-            .filter(|next| self.due_within_budget(queue, next) <= now)
+        let Some(outgoing) =
+            found.map(|found| found.next).filter(|next| self.due_within_budget(queue, next) <= now)
         else {
             return Ok(());
         };
@@ -122,8 +121,7 @@ impl Outbox {
                 };
             }
         };
-        self.size_limit
-            .record(connection.message_bytes_max(), self.store.steady_now());
+        self.size_limit.record(connection.message_bytes_max(), self.store.steady_now());
         let released = Box::pin(self.release(router, queue, &outgoing)).await;
         if released != Ok(true) {
             *kept = Some(connection);
@@ -160,9 +158,7 @@ impl Outbox {
             }
         };
         let now = self.store.steady_now();
-        self.stall
-            .lock()
-            .record_attempt(queue.account, attempt.outgoing.number, &results, now);
+        self.stall.lock().record_attempt(queue.account, attempt.outgoing.number, &results, now);
         self.finish_attempt(router, queue, &attempt, results).await;
         Ok(())
     }
@@ -186,15 +182,11 @@ impl Outbox {
         loop {
             let query =
                 move |rows: &dyn ReadRows| read::outgoing_after(rows, after, 1).map_err(StoreError::from);
-            let found = self
-                .store
-                .query_group(queue.group, Subject::Account(queue.account), query);
+            let found = self.store.query_group(queue.group, Subject::Account(queue.account), query);
             let oldest = found.await.ok().and_then(|mut found| found.pop());
             let now = self.store.steady_now();
             let is_overdue = |mail: &Outgoing| {
-                mail.lifetime_start
-                    .after(options.lifetime)
-                    .after(options.pause_max)
+                mail.lifetime_start.after(options.lifetime).after(options.pause_max)
                     <= self.store.environment().expiry_now()
             };
             let Some(mut outgoing) =
@@ -291,11 +283,7 @@ impl Outbox {
         let is_over =
             self.store.environment().expiry_now() >= outgoing.lifetime_start.after(options.lifetime);
         let recipients = outgoing.mail.recipients.iter();
-        let statuses = recipients.zip(
-            results
-                .into_iter()
-                .map(|result| RecipientStatus::of(result, is_over)),
-        );
+        let statuses = recipients.zip(results.into_iter().map(|result| RecipientStatus::of(result, is_over)));
         let statuses: Vec<(&OutgoingRecipient, RecipientStatus)> = statuses.collect();
         for (recipient, status) in &statuses {
             self.log_status(queue, attempt, recipient, status);
@@ -324,8 +312,7 @@ impl Outbox {
             }
         };
         if !settled.is_empty() {
-            self.commit_statuses(router, queue, attempt, &settled, report)
-                .await;
+            self.commit_statuses(router, queue, attempt, &settled, report).await;
         }
         if let Some((_, status)) = waiting.first() {
             let pause =

@@ -71,16 +71,10 @@ impl Stall {
         results: &[RecipientResult],
         now: Timestamp,
     ) {
-        if results
-            .iter()
-            .any(|result| matches!(result, RecipientResult::Accepted { .. }))
-        {
+        if results.iter().any(|result| matches!(result, RecipientResult::Accepted { .. })) {
             *self = Self::default();
         } else if let Some(last) = results.iter().find_map(|result| Failure::of(result, number, now)) {
-            let earlier = self
-                .accounts
-                .get(&account)
-                .filter(|earlier| earlier.last.counts(now));
+            let earlier = self.accounts.get(&account).filter(|earlier| earlier.last.counts(now));
             let since = earlier.map_or(now, |earlier| earlier.since);
             self.accounts.insert(account, FailingAccount { since, last });
         } else {
@@ -100,17 +94,13 @@ impl Stall {
     /// Discounts all but the permanent refusals, because no mail waits to leave.
     pub(super) fn forget_queued(&mut self) {
         self.unreachable = None;
-        self.accounts
-            .retain(|_, failing| matches!(failing.last, Failure::RefusedAt(_)));
+        self.accounts.retain(|_, failing| matches!(failing.last, Failure::RefusedAt(_)));
     }
 
     pub(super) fn duration(&self, now: Timestamp) -> Duration {
         let failing = self.accounts.values().filter(|failing| failing.last.counts(now));
         let is_widespread = failing.clone().count() >= ACCOUNTS_MIN;
-        let failing_since = failing
-            .map(|failing| failing.since)
-            .min()
-            .filter(|_| is_widespread);
+        let failing_since = failing.map(|failing| failing.since).min().filter(|_| is_widespread);
         let since = failing_since.into_iter().chain(self.unreachable_since(now)).min();
         Duration::from_millis(since.map_or(0, |since| now.0.saturating_sub(since.0)))
     }
@@ -144,10 +134,7 @@ mod tests {
     }
 
     fn result(status: &str, stage: RefusalStage) -> RecipientResult {
-        let refusal = Refusal {
-            stage,
-            ..Refusal::local(status)
-        };
+        let refusal = Refusal { stage, ..Refusal::local(status) };
         if status.starts_with('4') {
             RecipientResult::Deferred(refusal)
         } else {
@@ -159,12 +146,7 @@ mod tests {
     fn attempt(stall: &mut Stall, accounts: [u8; 3], result: &RecipientResult, now: u64) {
         for (account, number) in accounts.into_iter().zip(1..) {
             let results = std::slice::from_ref(result);
-            stall.record_attempt(
-                AccountId([account; 16]),
-                OutgoingNumber(number),
-                results,
-                minute(now),
-            );
+            stall.record_attempt(AccountId([account; 16]), OutgoingNumber(number), results, minute(now));
         }
     }
 
@@ -193,12 +175,7 @@ mod tests {
                 Duration::from_mins(minutes),
                 "{accounts:?} {status} {stage:?}"
             );
-            attempt(
-                &mut stall,
-                [4; 3],
-                &RecipientResult::Accepted { reports: false },
-                16,
-            );
+            attempt(&mut stall, [4; 3], &RecipientResult::Accepted { reports: false }, 16);
             assert_eq!(stall.duration(minute(17)), Duration::ZERO);
         }
     }

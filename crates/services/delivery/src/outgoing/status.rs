@@ -25,9 +25,7 @@ pub(super) fn failures(
     mail: &OutgoingMail,
     statuses: &[(&OutgoingRecipient, RecipientStatus)],
 ) -> Vec<RecipientReport> {
-    let failed = statuses
-        .iter()
-        .filter(|(_, status)| mail.submission.is_some() && status.is_failure());
+    let failed = statuses.iter().filter(|(_, status)| mail.submission.is_some() && status.is_failure());
     failed
         .map(|(to, status)| RecipientReport {
             address: to.address.clone(),
@@ -95,12 +93,7 @@ mod tests {
         let refusal = || Refusal::local("4.4.2");
         let check = |result: RecipientResult, is_expired, reports: &[Option<DsnNotify>]| {
             let status = RecipientStatus::of(result, is_expired);
-            let all = [
-                None,
-                Some(DsnNotify::NONE),
-                Some(DsnNotify::SUCCESS),
-                Some(DsnNotify::FAILURE),
-            ];
+            let all = [None, Some(DsnNotify::NONE), Some(DsnNotify::SUCCESS), Some(DsnNotify::FAILURE)];
             let reported = all.into_iter().filter(|reports| {
                 status.is_reported(&OutgoingRecipient {
                     address: String::new(),
@@ -113,11 +106,7 @@ mod tests {
         };
         let failure = [None, Some(DsnNotify::FAILURE)];
         check(RecipientResult::Accepted { reports: true }, true, &[]);
-        check(
-            RecipientResult::Accepted { reports: false },
-            false,
-            &[Some(DsnNotify::SUCCESS)],
-        );
+        check(RecipientResult::Accepted { reports: false }, false, &[Some(DsnNotify::SUCCESS)]);
         check(RecipientResult::Refused(refusal()), false, &failure);
         check(RecipientResult::Deferred(refusal()), false, &[]);
         check(RecipientResult::Deferred(refusal()), true, &failure);

@@ -34,9 +34,7 @@ impl Outbox {
     pub(super) async fn run_local_sender(&self, router: &AccountRouter, stop: &CancellationToken) {
         let next = || stop.run_until_cancelled(self.local_schedule.next(|| self.store.steady_now()));
         while let Some(queue) = next().await {
-            let Some(passed) = stop
-                .run_until_cancelled(Box::pin(self.pass_on_next(router, queue)))
-                .await
+            let Some(passed) = stop.run_until_cancelled(Box::pin(self.pass_on_next(router, queue))).await
             else {
                 return;
             };
@@ -51,10 +49,7 @@ impl Outbox {
     }
 
     async fn pass_on_next(&self, router: &AccountRouter, queue: AccountQueue) -> Result<(), StoreError> {
-        let next = self
-            .outgoing_in(queue, Route::Local)
-            .await?
-            .map(|found| found.next);
+        let next = self.outgoing_in(queue, Route::Local).await?.map(|found| found.next);
         let Some(mut outgoing) = next.filter(|next| next.due <= self.store.steady_now()) else {
             return Ok(());
         };
@@ -87,10 +82,8 @@ impl Outbox {
                 tracing::info!(account = %queue.account, %error, "failed to store the copies for local targets; deferring them");
             }
             // A disaster must not keep the removal from the queue, but lose the copies.
-            let groups: BTreeSet<_> = recipients
-                .iter()
-                .map(|target| self.store.group_of(target.account))
-                .collect();
+            let groups: BTreeSet<_> =
+                recipients.iter().map(|target| self.store.group_of(target.account)).collect();
             let others = groups.into_iter().filter(|group| *group != queue.group);
             join_all(others.map(|group| self.store.replication().is_on_standby(group))).await;
             results.extend(targets.into_iter().zip(outcomes));
@@ -102,31 +95,17 @@ impl Outbox {
         });
         let recipients: Vec<_> = bound.map(|(target, _)| target).collect();
         if !recipients.is_empty() {
-            self.requeue(
-                queue,
-                &outgoing,
-                OutgoingMail {
-                    recipients,
-                    ..outgoing.mail.clone()
-                },
-            )
-            .await?;
+            self.requeue(queue, &outgoing, OutgoingMail { recipients, ..outgoing.mail.clone() }).await?;
         }
         let outcomes;
         (outgoing.mail.recipients, outcomes) = results.into_iter().unzip();
-        self.finish_attempt(router, queue, &self.attempt_on(outgoing), outcomes)
-            .await;
+        self.finish_attempt(router, queue, &self.attempt_on(outgoing), outcomes).await;
         Ok(())
     }
 
     pub(super) fn attempt_on(&self, outgoing: Outgoing) -> Attempt {
         let until = self.store.steady_now().after(attempt_timeout(&outgoing.mail));
-        Attempt {
-            count: outgoing.attempts.saturating_add(1),
-            until,
-            is_unreachable: false,
-            outgoing,
-        }
+        Attempt { count: outgoing.attempts.saturating_add(1), until, is_unreachable: false, outgoing }
     }
 
     /// Moves targets to the smarthost's route.
@@ -158,13 +137,8 @@ impl Outbox {
     ) -> Result<(), StoreError> {
         let account = queue.account;
         let number = from.number;
-        let requeue = OutgoingCommand::Requeue {
-            number,
-            mail: Box::new(mail),
-        };
-        self.store
-            .propose_for(Subject::Account(account), None, Command::Outgoing(requeue))
-            .await?;
+        let requeue = OutgoingCommand::Requeue { number, mail: Box::new(mail) };
+        self.store.propose_for(Subject::Account(account), None, Command::Outgoing(requeue)).await?;
         tracing::debug!(%account, number = number.0, "moved recipients to a new entry of the outgoing queue");
         Ok(())
     }
@@ -183,29 +157,14 @@ impl Outbox {
         // As after LMTP, the search for a loop begins below the first `Received`.
         let host = &self.options.host_name;
         let now = date(self.store.environment().now());
-        let with = if original.is_international() {
-            " with UTF8LMTP"
-        } else {
-            ""
-        };
-        let by = if mail.is_of_team() {
-            "team address"
-        } else {
-            "forward"
-        };
-        let trace = format!(
-            "Return-Path: <{}>\r\nReceived: by {host} ({by}){with}; {now}\r\n",
-            mail.sender
-        );
-        let mut upload = router
-            .upload(recipients, trace.len() as u64 + original.size())
-            .await?;
+        let with = if original.is_international() { " with UTF8LMTP" } else { "" };
+        let by = if mail.is_of_team() { "team address" } else { "forward" };
+        let trace = format!("Return-Path: <{}>\r\nReceived: by {host} ({by}){with}; {now}\r\n", mail.sender);
+        let mut upload = router.upload(recipients, trace.len() as u64 + original.size()).await?;
         let mut content = stream::iter([Ok(trace.into())]).chain(original.into_stream(&self.store, queue));
         while let Some(mut bytes) = content.try_next().await? {
             while !bytes.is_empty() {
-                upload
-                    .push(bytes.split_to(bytes.len().min(PIECE_BYTES_MAX)))
-                    .await?;
+                upload.push(bytes.split_to(bytes.len().min(PIECE_BYTES_MAX))).await?;
             }
         }
         // A transaction begins with its time. Each attempt is one of its own, because a refusal is recorded for it.
@@ -255,8 +214,7 @@ impl Outbox {
         if is_throttled {
             let results =
                 vec![RecipientResult::Deferred(Refusal::local("4.4.5")); outgoing.mail.recipients.len()];
-            self.finish_attempt(router, queue, &self.attempt_on(outgoing.clone()), results)
-                .await;
+            self.finish_attempt(router, queue, &self.attempt_on(outgoing.clone()), results).await;
         }
         is_throttled
     }
@@ -272,10 +230,7 @@ async fn resolve(
     };
     target.account = Some(recipient.account);
     let accepted = router.check_account(recipient.account).await?;
-    Ok(accepted.map(|accepted| Recipient {
-        passes_on: accepted.passes_on,
-        ..recipient
-    }))
+    Ok(accepted.map(|accepted| Recipient { passes_on: accepted.passes_on, ..recipient }))
 }
 
 fn deferred() -> RecipientResult {

@@ -65,10 +65,7 @@ impl AllQueuesDue {
             Event::WebhookQueued { account } => self.webhook_events.account(account),
             Event::SlotOwned { slot } => self.scans.add(|scans| scans.slots.insert(slot)),
             // The account may have been resumed or restored, which releases its held queues.
-            Event::AccountChanged {
-                account,
-                credentials_version: 2..,
-            } => {
+            Event::AccountChanged { account, credentials_version: 2.. } => {
                 self.outgoing.account(account);
                 self.imapsieve_events.account(account);
             }
@@ -135,10 +132,7 @@ mod tests {
         let slot = AccountId([1; 16]).slot();
         due.group(GroupId(2));
         due.record(&Event::SlotOwned { slot });
-        let expected = RequestedScans {
-            slots: [slot].into(),
-            groups: [GroupId(2)].into(),
-        };
+        let expected = RequestedScans { slots: [slot].into(), groups: [GroupId(2)].into() };
         assert_eq!(due.next_scans().now_or_never(), Some(expected));
         assert_eq!(due.next_scans().now_or_never(), None);
     }
@@ -149,10 +143,7 @@ mod tests {
         for number in (0..10_000_u128).chain(0..10_000) {
             let account = AccountId(number.to_be_bytes());
             due.outgoing.account(account);
-            due.outgoing.found(AccountQueue {
-                group: GroupId(1),
-                account,
-            });
+            due.outgoing.found(AccountQueue { group: GroupId(1), account });
         }
         let take = || {
             let named = due.outgoing.accounts.next().now_or_never();

@@ -64,12 +64,7 @@ enum Holder {
 
 impl From<&OutgoingQueue> for QueueStatus {
     fn from(queue: &OutgoingQueue) -> Self {
-        Self {
-            pool: SenderPool::Main,
-            due: queue.next.due,
-            waiting: queue.waiting,
-            oldest: queue.oldest,
-        }
+        Self { pool: SenderPool::Main, due: queue.next.due, waiting: queue.waiting, oldest: queue.oldest }
     }
 }
 
@@ -121,10 +116,7 @@ impl Schedule {
         let mut queues = self.queues.lock();
         let entry = queues.known.remove(&queue);
         let behind = entry.filter(|entry| entry.holder == Holder::StaleSender);
-        let again = behind.map(|entry| QueueStatus {
-            due: now,
-            ..status.unwrap_or(entry.status)
-        });
+        let again = behind.map(|entry| QueueStatus { due: now, ..status.unwrap_or(entry.status) });
         if let Some(status) = again.or(status) {
             queues.put(queue, status);
         }
@@ -147,10 +139,8 @@ impl Schedule {
     pub(crate) fn waiting_outside(&self, other: &Self, leads: impl Fn(GroupId) -> bool) -> u64 {
         let queues = self.queues.lock();
         let other = other.queues.lock();
-        let own = queues
-            .known
-            .iter()
-            .filter(|(queue, _)| leads(queue.group) && !other.known.contains_key(queue));
+        let own =
+            queues.known.iter().filter(|(queue, _)| leads(queue.group) && !other.known.contains_key(queue));
         own.map(|(_, entry)| u64::from(entry.status.waiting)).sum()
     }
 }
@@ -171,14 +161,8 @@ impl Queues {
 
     /// Has the senders read every queue again, because the clock has been set back.
     fn make_all_due(&mut self, now: Timestamp) {
-        let waiting = self
-            .known
-            .iter()
-            .filter(|(_, entry)| entry.holder == Holder::Nobody);
-        for (queue, status) in waiting
-            .map(|(queue, entry)| (*queue, entry.status))
-            .collect::<Vec<_>>()
-        {
+        let waiting = self.known.iter().filter(|(_, entry)| entry.holder == Holder::Nobody);
+        for (queue, status) in waiting.map(|(queue, entry)| (*queue, entry.status)).collect::<Vec<_>>() {
             self.put(queue, QueueStatus { due: now, ..status });
         }
     }
@@ -213,19 +197,11 @@ mod tests {
     use super::*;
 
     fn queue(number: u8) -> AccountQueue {
-        AccountQueue {
-            group: GroupId(number.into()),
-            account: AccountId([number; 16]),
-        }
+        AccountQueue { group: GroupId(number.into()), account: AccountId([number; 16]) }
     }
 
     fn status(due: u64) -> QueueStatus {
-        QueueStatus {
-            pool: SenderPool::Main,
-            due: Timestamp(due),
-            waiting: 2,
-            oldest: Timestamp(due / 2),
-        }
+        QueueStatus { pool: SenderPool::Main, due: Timestamp(due), waiting: 2, oldest: Timestamp(due / 2) }
     }
 
     #[tokio::test(start_paused = true)]
@@ -236,16 +212,10 @@ mod tests {
         }
         schedule.found(queue(1), status(5));
         let next = |now| schedule.next(|| Timestamp(now)).now_or_never();
-        assert_eq!(
-            [next(20), next(20), next(20)],
-            [1, 2, 3].map(|number| Some(queue(number)))
-        );
+        assert_eq!([next(20), next(20), next(20)], [1, 2, 3].map(|number| Some(queue(number))));
         assert_eq!(next(99), None);
         assert_eq!(schedule.waiting(|_| true), (6, Some(Timestamp(2))));
-        assert_eq!(
-            schedule.waiting(|group| group == GroupId(3)),
-            (2, Some(Timestamp(10)))
-        );
+        assert_eq!(schedule.waiting(|group| group == GroupId(3)), (2, Some(Timestamp(10))));
         schedule.release(queue(1), None, Timestamp(20));
         schedule.release(queue(2), Some(status(40)), Timestamp(20));
         assert_eq!((next(39), next(40)), (None, Some(queue(2))));

@@ -25,10 +25,7 @@ pub(super) struct CompiledScripts {
 
 impl CompiledScripts {
     pub(super) fn new(options: Options) -> Self {
-        Self {
-            options,
-            cache: Mutex::new(LruCache::new(SCRIPTS_MAX)),
-        }
+        Self { options, cache: Mutex::new(LruCache::new(SCRIPTS_MAX)) }
     }
 
     /// Returns the cached compile result of a script.
@@ -58,10 +55,7 @@ mod tests {
         let scripts = CompiledScripts::new(Options::default());
         assert!(scripts.find(b"keep;").is_none());
         let first = scripts.check(b"keep;").expect("a valid script");
-        let again = scripts
-            .find(b"keep;")
-            .expect("remembered")
-            .expect("a valid script");
+        let again = scripts.find(b"keep;").expect("remembered").expect("a valid script");
         assert!(Arc::ptr_eq(&first, &again));
         assert!(scripts.check(b"kept;").is_err());
         assert!(scripts.find(b"kept;").is_some_and(|checked| checked.is_err()));

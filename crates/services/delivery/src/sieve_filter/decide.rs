@@ -27,10 +27,7 @@ use crate::decision::{Decision, Keep, RefusalReason, SharedKeep, failure_of};
 use crate::incoming::Incoming;
 
 /// Limits the log lines about failed actions of one account.
-const FAILURE_PACE: LogRate = LogRate {
-    window: Duration::from_secs(600),
-    lines_max: 10,
-};
+const FAILURE_PACE: LogRate = LogRate { window: Duration::from_secs(600), lines_max: 10 };
 
 /// Maximum total size of the modified messages of one delivery. Beyond it, the original message is used.
 const MODIFIED_BYTES_MAX: usize = 64 << 20;
@@ -56,15 +53,7 @@ impl<'a> DecisionBuilder<'a> {
         context: &'a ScriptEnvironment,
         usual: MailboxName,
     ) -> Self {
-        Self {
-            filter,
-            scripts,
-            incoming,
-            context,
-            usual,
-            decision: Decision::default(),
-            made: Vec::new(),
-        }
+        Self { filter, scripts, incoming, context, usual, decision: Decision::default(), made: Vec::new() }
     }
 
     pub(super) async fn decide(mut self, outcome: Outcome) -> Result<Decision, StoreError> {
@@ -160,13 +149,7 @@ impl<'a> DecisionBuilder<'a> {
         };
         self.decision.shared.retain(|other| !is_same(other));
         let source = self.source(origin);
-        self.decision.shared.push(SharedKeep {
-            owner,
-            keep,
-            content,
-            is_fcc,
-            source,
-        });
+        self.decision.shared.push(SharedKeep { owner, keep, content, is_fcc, source });
     }
 
     /// Returns the mailbox that a script has chosen, and its owner if that is another account. If it cannot be used, the message
@@ -176,9 +159,7 @@ impl<'a> DecisionBuilder<'a> {
         choice: &MailboxChoice,
         flags: &[String],
     ) -> Result<(Option<AccountId>, Keep), StoreError> {
-        let destination = self
-            .filter
-            .destination(self.incoming.owner(), self.context, choice);
+        let destination = self.filter.destination(self.incoming.owner(), self.context, choice);
         let (owner, mailbox, keywords) = match destination.await? {
             Destination::Own(found) => (None, found.name, found.keywords),
             Destination::Shared(owner, name) => (Some(owner), name, Vec::new()),
@@ -195,10 +176,7 @@ impl<'a> DecisionBuilder<'a> {
             }
         };
         let origin = self.locate(&choice.origin);
-        self.decision
-            .origins
-            .filed
-            .insert((owner, mailbox.to_string()), origin);
+        self.decision.origins.filed.insert((owner, mailbox.to_string()), origin);
         let keep = Keep {
             mailbox,
             flags: self.named_flags(flags, &keywords),
@@ -220,11 +198,7 @@ impl<'a> DecisionBuilder<'a> {
         let mailboxes = &self.context.mailboxes;
         let known = mailboxes.iter().find(|known| known.name == mailbox);
         let known = known.map(|known| known.keywords.as_slice()).unwrap_or_default();
-        Keep {
-            mailbox,
-            flags: self.named_flags(flags, known),
-            create: false,
-        }
+        Keep { mailbox, flags: self.named_flags(flags, known), create: false }
     }
 
     /// Returns the script name and line of a command.
@@ -236,12 +210,7 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Returns the line to record a failure for. Only deliveries record one: FILTER also runs scripts that are not stored.
     fn source(&self, origin: &Origin) -> Option<ScriptLine> {
-        let script = own_script(
-            self.scripts,
-            self.context,
-            origin.script,
-            origin.included.as_ref(),
-        );
+        let script = own_script(self.scripts, self.context, origin.script, origin.included.as_ref());
         let script = script.filter(|_| self.context.trigger.is_none())?;
         let line = origin.line();
         Some(ScriptLine { script, line })
@@ -276,11 +245,7 @@ impl<'a> DecisionBuilder<'a> {
     /// Redirects the message unless that would loop. Returns whether it is redirected.
     async fn redirect(&mut self, redirect: Redirect) -> Result<bool, StoreError> {
         let changed = redirect.message.and_then(|message| self.render(message));
-        if self
-            .scripts
-            .get(redirect.origin.script)
-            .is_some_and(generated::is_expansion)
-        {
+        if self.scripts.get(redirect.origin.script).is_some_and(generated::is_expansion) {
             self.decision.passed_on = self.incoming.forwarded(Vec::new(), changed).await?;
             return Ok(self.decision.passed_on.is_some());
         }
@@ -303,19 +268,12 @@ impl<'a> DecisionBuilder<'a> {
             forwarded.sender.clone_from(own);
         }
         let origin = self.locate(&redirect.origin);
-        self.decision
-            .origins
-            .redirected
-            .insert(redirect.to.clone(), origin);
+        self.decision.origins.redirected.insert(redirect.to.clone(), origin);
         let source = self.source(&redirect.origin);
         self.decision.outgoing.push(OutgoingMail {
             fallback: Some(Box::new(Fallback { source, copy: None })),
             reported: redirect.ret.map(|ret| {
-                if ret.eq_ignore_ascii_case("FULL") {
-                    DsnReturn::Full
-                } else {
-                    DsnReturn::Headers
-                }
+                if ret.eq_ignore_ascii_case("FULL") { DsnReturn::Full } else { DsnReturn::Headers }
             }),
             deliver_by: redirect.by.map(|by| DeliverBy {
                 time: self.time(by.time),
@@ -397,9 +355,7 @@ fn fitting_flags(flags: &[String], known: &[Keyword]) -> NamedFlags {
     let mut named = NamedFlags::default();
     let mut capacity = KEYWORDS_MAX.saturating_sub(known.len());
     for flag in flags {
-        let system = SYSTEM_FLAGS
-            .iter()
-            .find(|(name, _)| name.eq_ignore_ascii_case(flag));
+        let system = SYSTEM_FLAGS.iter().find(|(name, _)| name.eq_ignore_ascii_case(flag));
         if let Some((_, system)) = system {
             named.system = named.system.with(FlagBits::system(*system));
         } else if let Some(keyword) = Keyword::new(flag)
@@ -424,7 +380,5 @@ pub(super) fn chosen(outcome: &Outcome, style: &NameStyle) -> Vec<MailboxName> {
         Action::Redirect(_) | Action::Reject(_) => None,
     });
     let names = choices.filter_map(|choice| style.parse_in_script(&choice.name).ok());
-    names
-        .flat_map(|name| style.candidates(&name).into_iter().chain([name]))
-        .collect()
+    names.flat_map(|name| style.candidates(&name).into_iter().chain([name])).collect()
 }

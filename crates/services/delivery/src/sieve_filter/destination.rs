@@ -67,11 +67,7 @@ impl SieveFilter {
                 return unusable(&refusal.to_string());
             }
         }
-        match user
-            .query(move |rows| KnownMailbox::read(rows, &[name]))
-            .await?
-            .pop()
-        {
+        match user.query(move |rows| KnownMailbox::read(rows, &[name])).await?.pop() {
             Some(found) => Ok(Destination::Own(found)),
             None if choice.create => unusable("it is a virtual mailbox or its name is reserved"),
             None => unusable(MISSING),
@@ -86,10 +82,8 @@ impl SieveFilter {
         name: &MailboxName,
         special_use: SpecialUse,
     ) -> Result<Option<Rejection>, StoreError> {
-        let change = |command| {
-            user.store
-                .propose_for(Subject::Account(user.account), None, Command::Mailbox(command))
-        };
+        let change =
+            |command| user.store.propose_for(Subject::Account(user.account), None, Command::Mailbox(command));
         let create = |special_use| {
             let name = name.clone();
             change(MailboxCommand::Create { name, special_use })

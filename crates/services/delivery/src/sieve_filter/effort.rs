@@ -10,12 +10,8 @@ const MESSAGE_BYTES_MAX: usize = 64 << 10;
 /// Maximum total size of scripts that run inline.
 const SCRIPTS_BYTES_MAX: usize = 8 << 10;
 /// Extensions whose cost can be far out of proportion to the script's size.
-const COSTLY: [Extension; 4] = [
-    Extension::Foreverypart,
-    Extension::Ihave,
-    Extension::Include,
-    Extension::Regex,
-];
+const COSTLY: [Extension; 4] =
+    [Extension::Foreverypart, Extension::Ihave, Extension::Include, Extension::Regex];
 
 /// Estimates whether the scripts finish faster than another thread can be woken. Typical scripts only compare a few
 /// header fields.
@@ -43,11 +39,7 @@ mod tests {
 
     fn check(script: &str, message_bytes: usize, expected: CallCost) {
         let compiled = Script::compile(script.as_bytes(), &Options::default()).expect("valid");
-        let named = NamedScript {
-            name: "own".to_owned(),
-            script: Arc::new(compiled),
-            is_own: true,
-        };
+        let named = NamedScript { name: "own".to_owned(), script: Arc::new(compiled), is_own: true };
         assert_eq!(effort(&[named], &vec![0; message_bytes]), expected, "{script}");
     }
 

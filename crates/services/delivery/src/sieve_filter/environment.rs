@@ -145,9 +145,7 @@ impl ScriptEnvironment {
     /// Returns the stored form of a name in a script.
     pub(super) fn stored_name(&self, text: &str) -> Result<MailboxName, NameError> {
         let exists = |name: &MailboxName| self.mailboxes.iter().any(|mailbox| mailbox.name == *name);
-        Ok(self
-            .name_style
-            .resolve(self.name_style.parse_in_script(text)?, exists))
+        Ok(self.name_style.resolve(self.name_style.parse_in_script(text)?, exists))
     }
 
     /// Returns the mailbox that a script asks for.
@@ -212,10 +210,7 @@ impl ScriptContext for ScriptEnvironment {
     /// RFC 5233 §4. As in recipient lookup, a delimiter inside one of the account's own names does not begin a detail.
     fn split_detail<'l>(&self, local: &'l str) -> (&'l str, Option<&'l str>) {
         let is_own = |user: &str| {
-            let own = self
-                .addresses
-                .iter()
-                .filter_map(|address| Some(split_address(address)?.0));
+            let own = self.addresses.iter().filter_map(|address| Some(split_address(address)?.0));
             let mut own = own.chain(self.resolved_user.as_deref());
             // `+` always separates, even in an alias such as `ada+shop`.
             !user.contains('+') && own.any(|own| own.eq_ignore_ascii_case(user))
@@ -349,11 +344,7 @@ mod tests {
             ("boss@acme.example", false),
             ("boss@sub.bücher.example", false),
         ] {
-            assert_eq!(
-                is_permitted_sender(address, &own, Some(&recipient)),
-                expected,
-                "{address}"
-            );
+            assert_eq!(is_permitted_sender(address, &own, Some(&recipient)), expected, "{address}");
         }
         assert!(is_permitted_sender("ada@example.org", &["ada".to_owned()], None));
     }
@@ -362,15 +353,7 @@ mod tests {
     fn recipient_is_a_permitted_sender_in_both_spellings() {
         let own = ["ada@example.org".to_owned()];
         let recipient = "ada@bücher.example".to_owned();
-        assert!(is_permitted_sender(
-            "ada@xn--bcher-kva.example",
-            &own,
-            Some(&recipient)
-        ));
-        assert!(!is_permitted_sender(
-            "boss@xn--bcher-kva.example",
-            &own,
-            Some(&recipient)
-        ));
+        assert!(is_permitted_sender("ada@xn--bcher-kva.example", &own, Some(&recipient)));
+        assert!(!is_permitted_sender("boss@xn--bcher-kva.example", &own, Some(&recipient)));
     }
 }

@@ -26,11 +26,7 @@ pub(super) fn script(forwarding: &Forwarding, now: Timestamp) -> Result<Option<N
     let script = script.map_err(|_| {
         StoreError::Internal("the script of a forward or vacation reply is invalid".to_owned())
     })?;
-    Ok(Some(NamedScript {
-        name: NAME.to_owned(),
-        script: Arc::new(script),
-        is_own: false,
-    }))
+    Ok(Some(NamedScript { name: NAME.to_owned(), script: Arc::new(script), is_own: false }))
 }
 
 /// Returns whether a redirect in this script passes the message on to the targets of the team address or the forward.
@@ -45,50 +41,28 @@ pub(super) fn adapt(options: &mut RunOptions, forwarding: &Forwarding, now: Time
 }
 
 fn active_vacation(forwarding: &Forwarding, now: Timestamp) -> Option<&Vacation> {
-    forwarding
-        .vacation
-        .as_ref()
-        .filter(|vacation| vacation.is_active(now))
+    forwarding.vacation.as_ref().filter(|vacation| vacation.is_active(now))
 }
 
 fn source(forwarding: &Forwarding, now: Timestamp) -> Option<String> {
     let mut commands = Vec::new();
     if let Some(vacation) = active_vacation(forwarding, now) {
-        let subject = vacation
-            .subject
-            .as_deref()
-            .map(|subject| format!(" :subject {}", quoted(&literal(subject))));
-        commands.push(format!(
-            "vacation{} {};",
-            subject.unwrap_or_default(),
-            quoted(&vacation.text)
-        ));
+        let subject =
+            vacation.subject.as_deref().map(|subject| format!(" :subject {}", quoted(&literal(subject))));
+        commands.push(format!("vacation{} {};", subject.unwrap_or_default(), quoted(&vacation.text)));
     }
-    let copy = if forwarding.forward.keeps_copy {
-        " :copy"
-    } else {
-        ""
-    };
+    let copy = if forwarding.forward.keeps_copy { " :copy" } else { "" };
     if !forwarding.forward.targets.is_empty() {
         commands.push(format!("redirect{copy} \"{TARGETS}\";"));
     }
     // Without `variables` and `encoded-character`, `${..}` is plain text.
-    (!commands.is_empty()).then(|| {
-        format!(
-            "require [\"copy\", \"vacation\"];\r\n{}\r\n",
-            commands.join("\r\n")
-        )
-    })
+    (!commands.is_empty())
+        .then(|| format!("require [\"copy\", \"vacation\"];\r\n{}\r\n", commands.join("\r\n")))
 }
 
 /// RFC 5228 §2.4.2
 fn quoted(text: &str) -> String {
-    format!(
-        "\"{}\"",
-        text.replace('\\', "\\\\")
-            .replace('"', "\\\"")
-            .replace('\n', "\r\n")
-    )
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\r\n"))
 }
 
 /// Encodes a subject that clients would otherwise decode. `vacation` itself encodes all that are not ASCII.

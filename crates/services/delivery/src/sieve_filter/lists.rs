@@ -17,9 +17,7 @@ impl List {
         let content = String::from_utf8_lossy(content);
         let lines = content.lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
-        Self {
-            lines: lines.map(|line| (line.to_lowercase(), line.to_owned())).collect(),
-        }
+        Self { lines: lines.map(|line| (line.to_lowercase(), line.to_owned())).collect() }
     }
 
     /// Returns the line that matches a value, or the domain of an address.
@@ -52,14 +50,7 @@ mod tests {
         check("ada@example.org", Some("example.org"));
         check("example.org", Some("example.org"));
         check("2026-01-01", Some("2026-01-01"));
-        for value in [
-            "",
-            "# partners",
-            "ada@example.net",
-            "example.net",
-            "ada@a.example.org",
-            "<>",
-        ] {
+        for value in ["", "# partners", "ada@example.net", "example.net", "ada@a.example.org", "<>"] {
             check(value, None);
         }
         assert_eq!(list.lines().count(), 3);

@@ -23,25 +23,17 @@ impl Prefetched {
     /// Reads a consistent snapshot of everything that the scripts may query. Scripts that only file messages query no
     /// mailboxes; the few that they choose are looked up after the run.
     pub(super) async fn read(incoming: &Incoming<'_>, scripts: &[NamedScript]) -> Result<Self, StoreError> {
-        let required = scripts
-            .iter()
-            .fold(Extensions::NONE, |all, named| all.and(named.script.extensions()));
+        let required = scripts.iter().fold(Extensions::NONE, |all, named| all.and(named.script.extensions()));
         // Included scripts, and extensions enabled at run time, may query anything.
         let is_open = required.has(Extension::Include) || required.has(Extension::Ihave);
         let may = |any: &[Extension]| is_open || any.iter().any(|extension| required.has(*extension));
         let annotations = annotation_queries(may(&[Extension::Mboxmetadata, Extension::Servermetadata]));
-        let asks_for_mailboxes = may(&[
-            Extension::Mailbox,
-            Extension::Mailboxid,
-            Extension::Mboxmetadata,
-            Extension::SpecialUse,
-        ]);
+        let asks_for_mailboxes =
+            may(&[Extension::Mailbox, Extension::Mailboxid, Extension::Mboxmetadata, Extension::SpecialUse]);
         let account = incoming.account;
         let detail_names = incoming.detail_names.clone();
         let known = incoming.query(move |rows| {
-            let found = annotations
-                .iter()
-                .map(|query| tables::annotations(rows, account, query));
+            let found = annotations.iter().map(|query| tables::annotations(rows, account, query));
             let annotations = found.collect::<Result<Vec<_>, _>>()?.concat();
             let inbox = MailboxName::inbox();
             if detail_names.is_empty() && !asks_for_mailboxes {
@@ -66,10 +58,7 @@ impl Prefetched {
 fn annotation_queries(all: bool) -> Vec<AnnotationQuery> {
     let query = |scope, entries: &[&str], depth| AnnotationQuery {
         scope,
-        entries: entries
-            .iter()
-            .filter_map(|entry| EntryName::parse(entry))
-            .collect(),
+        entries: entries.iter().filter_map(|entry| EntryName::parse(entry)).collect(),
         depth,
     };
     let everything = ["/private", "/shared"];

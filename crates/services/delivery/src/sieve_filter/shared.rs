@@ -29,10 +29,7 @@ pub struct SharedMailboxes {
 
 impl SharedMailboxes {
     pub(super) fn new(public_account: Option<Address>) -> Self {
-        Self {
-            public_account,
-            ..Self::default()
-        }
+        Self { public_account, ..Self::default() }
     }
 
     /// Returns whether the mailbox is known to take messages from the user's scripts (RFC 5490 §3.1).

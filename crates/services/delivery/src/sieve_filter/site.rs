@@ -81,11 +81,7 @@ impl SiteScripts {
     /// Creates a loader for the directory, if there is one. Nothing is read yet.
     #[must_use]
     pub fn new(directory: Option<PathBuf>, options: Options) -> Self {
-        Self {
-            directory,
-            options,
-            current: RwLock::default(),
-        }
+        Self { directory, options, current: RwLock::default() }
     }
 
     /// Reloads the files. An invalid script's last valid version stays in use. If anything changed, returns all errors,
@@ -150,11 +146,7 @@ impl Site {
             };
             scripts.extend(script.map(|script| (path.clone(), script)));
         }
-        let site = Self {
-            files,
-            scripts,
-            lists,
-        };
+        let site = Self { files, scripts, lists };
         (site, diagnostics)
     }
 
@@ -215,13 +207,11 @@ impl Site {
     fn folder(&self, folder: impl Into<PathBuf>) -> impl Iterator<Item = NamedScript> {
         let folder = folder.into();
         let files = self.scripts.range(folder.clone()..);
-        files
-            .take_while(move |(path, _)| path.starts_with(&folder))
-            .map(|(path, script)| NamedScript {
-                name: path.display().to_string(),
-                script: Arc::clone(script),
-                is_own: false,
-            })
+        files.take_while(move |(path, _)| path.starts_with(&folder)).map(|(path, script)| NamedScript {
+            name: path.display().to_string(),
+            script: Arc::clone(script),
+            is_own: false,
+        })
     }
 }
 
@@ -294,14 +284,8 @@ fn list_name(path: &Path) -> Option<&str> {
 /// Returns whether scripts are loaded from this path.
 fn runs(path: &Path) -> bool {
     let folder: Vec<_> = path.parent().into_iter().flat_map(Path::components).collect();
-    let names: Vec<_> = folder
-        .iter()
-        .filter_map(|name| name.as_os_str().to_str())
-        .collect();
-    matches!(
-        names[..],
-        [BEFORE | AFTER | GLOBAL] | [DOMAINS, _, BEFORE | AFTER] | [IMAP, ..]
-    )
+    let names: Vec<_> = folder.iter().filter_map(|name| name.as_os_str().to_str()).collect();
+    matches!(names[..], [BEFORE | AFTER | GLOBAL] | [DOMAINS, _, BEFORE | AFTER] | [IMAP, ..])
 }
 
 #[cfg(test)]
@@ -328,9 +312,7 @@ mod tests {
             fs::write(file, text).expect("written");
             let prefix = format!("{}/", directory.display());
             let diagnostics = self.scripts.reload().into_iter();
-            diagnostics
-                .map(|diagnostic| diagnostic.replace(&prefix, ""))
-                .collect()
+            diagnostics.map(|diagnostic| diagnostic.replace(&prefix, "")).collect()
         }
 
         fn chain(&self, domain: &str) -> Vec<String> {
@@ -386,10 +368,7 @@ mod tests {
         assert_eq!(fixture.write("before/a.sieve", "keep;"), [""; 0]);
         let diagnostics = fixture.write("before/a.sieve", "keep;\n  kept;");
         assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
-        assert!(
-            diagnostics[0].starts_with("before/a.sieve:2:3: "),
-            "{diagnostics:?}"
-        );
+        assert!(diagnostics[0].starts_with("before/a.sieve:2:3: "), "{diagnostics:?}");
         assert_eq!(fixture.scripts.reload(), [""; 0]);
         assert_eq!(fixture.chain(""), ["before/a.sieve", "own"]);
         // Other files, and those that editors and Kubernetes hide, are ignored.
@@ -416,12 +395,7 @@ mod tests {
         assert_eq!(count(&book("partners")), Some(1));
         assert_eq!(count("tag:example.org,2026-01-01:partners"), Some(1));
         assert_eq!(count(&book("default")), Some(0));
-        for unknown in [
-            "partners",
-            "tag:partners",
-            "tag:example.org,2026:default",
-            &book("none"),
-        ] {
+        for unknown in ["partners", "tag:partners", "tag:example.org,2026:default", &book("none")] {
             assert_eq!(count(unknown), None, "{unknown}");
         }
     }

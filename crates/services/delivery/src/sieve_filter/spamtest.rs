@@ -93,11 +93,7 @@ mod tests {
             ("Yes", None),
             ("", None),
         ] {
-            check(
-                &format!("x-spam-status: {text}"),
-                VerdictKind::SpamPercent,
-                percent,
-            );
+            check(&format!("x-spam-status: {text}"), VerdictKind::SpamPercent, percent);
         }
         check("X-Other: 3", VerdictKind::SpamPercent, None);
     }
@@ -105,25 +101,14 @@ mod tests {
     /// RFC 5235 §3.2.
     #[test]
     fn spam_has_ten_grades() {
-        for (score, grade) in [
-            ("-5", 1),
-            ("0", 1),
-            ("1.7", 2),
-            ("14.9", 9),
-            ("15", 10),
-            ("20", 10),
-        ] {
+        for (score, grade) in [("-5", 1), ("0", 1), ("1.7", 2), ("14.9", 9), ("15", 10), ("20", 10)] {
             check(&format!("X-Spam-Status: {score}"), VerdictKind::Spam, Some(grade));
         }
     }
 
     #[test]
     fn any_verdict_but_clean_is_infected() {
-        for (text, verdict) in [
-            ("Clean", 1),
-            ("No, nothing found", 1),
-            ("Eicar-Test-Signature", 5),
-        ] {
+        for (text, verdict) in [("Clean", 1), ("No, nothing found", 1), ("Eicar-Test-Signature", 5)] {
             check(&format!("X-Virus: {text}"), VerdictKind::Virus, Some(verdict));
         }
         check("X-Other: a", VerdictKind::Virus, None);

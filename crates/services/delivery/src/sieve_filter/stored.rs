@@ -157,11 +157,7 @@ impl SieveFilter {
                     return Ok(Err(format!("There is no global script \"{name}\".")));
                 };
                 let name = name.to_string();
-                let scripts = vec![NamedScript {
-                    name,
-                    script,
-                    is_own: false,
-                }];
+                let scripts = vec![NamedScript { name, script, is_own: false }];
                 return self.with_included(owner, scripts, account).await.map(Ok);
             }
             FilterSelection::Script(content) => Some(("script".to_owned(), content.clone())),
@@ -169,16 +165,9 @@ impl SieveFilter {
         let own = match own {
             Some((name, content)) => match self.compile(owner.store, content).await? {
                 Ok(script) if script.extensions().has(Extension::Imapsieve) => {
-                    return Ok(Err(unfit(
-                        Extension::Imapsieve,
-                        "changes by IMAP clients, not for FILTER",
-                    )));
+                    return Ok(Err(unfit(Extension::Imapsieve, "changes by IMAP clients, not for FILTER")));
                 }
-                Ok(script) => Some(NamedScript {
-                    name,
-                    script,
-                    is_own: true,
-                }),
+                Ok(script) => Some(NamedScript { name, script, is_own: true }),
                 Err(errors) => return Ok(Err(errors.to_string())),
             },
             None => None,
@@ -223,21 +212,15 @@ impl SieveFilter {
         let message = incoming.bytes(0, incoming.content.size).await?;
         let known = Prefetched::read(incoming, &script_set.scripts).await?;
         let envelope = envelope_of(&message, &incoming.envelope.recipient);
-        let mut context = self
-            .context(incoming, message, &script_set.account, known)
-            .await?;
+        let mut context = self.context(incoming, message, &script_set.account, known).await?;
         context.included.clone_from(&script_set.included);
         context.envelope = envelope;
         if let ScriptTrigger::Changed(event) = &mut trigger {
             event.mailbox = context.name_style.show(&event.mailbox).into_owned();
         }
         context.trigger = Some(trigger);
-        let RunResult {
-            outcome,
-            context,
-            fault,
-            spent,
-        } = self.run(incoming.owner(), &script_set.scripts, context).await?;
+        let RunResult { outcome, context, fault, spent } =
+            self.run(incoming.owner(), &script_set.scripts, context).await?;
         let decision = match fault {
             Some(fault) => {
                 if matches!(context.trigger, Some(ScriptTrigger::Changed(_))) {
@@ -245,11 +228,9 @@ impl SieveFilter {
                 }
                 Err(fault.text)
             }
-            None => Ok(
-                DecisionBuilder::new(self, incoming, &script_set.scripts, &context, here.clone())
-                    .decide(outcome)
-                    .await?,
-            ),
+            None => Ok(DecisionBuilder::new(self, incoming, &script_set.scripts, &context, here.clone())
+                .decide(outcome)
+                .await?),
         };
         Ok(ScriptResult { decision, spent })
     }
@@ -274,11 +255,7 @@ fn envelope_of(message: &[u8], owner: &str) -> Envelope {
         Some(text.to_owned())
     };
     let author = || {
-        let author = fields_named(message, "From")
-            .next()?
-            .addresses()
-            .into_iter()
-            .next()?;
+        let author = fields_named(message, "From").next()?.addresses().into_iter().next()?;
         Some(format!("{}@{}", author.local, author.domain))
     };
     Envelope {

@@ -40,16 +40,12 @@ impl SieveFilter {
             } else {
                 self.site.current().included(name.as_str())
             };
-            let found = script
-                .as_ref()
-                .map_or_else(|| vec![None], |script| script.targets());
+            let found = script.as_ref().map_or_else(|| vec![None], |script| script.targets());
             targets.extend(found.into_iter().map(|target| target.as_deref().map(clipped)));
             replies |= script.as_ref().is_some_and(|script| script.replies());
             let includes = script.iter().flat_map(|script| script.includes());
             open.extend(
-                includes
-                    .filter(|(location, _)| follows_own || *location != Location::Personal)
-                    .cloned(),
+                includes.filter(|(location, _)| follows_own || *location != Location::Personal).cloned(),
             );
         }
         let has_unknown_targets = targets.remove(&None) || targets.len() > TARGETS_MAX;

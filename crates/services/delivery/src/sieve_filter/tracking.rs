@@ -21,10 +21,7 @@ pub struct TrackingLookup {
 impl TrackingLookup {
     /// Returns the records of an account whose group this node leads.
     pub(super) fn of(store: &AccountStore, account: AccountId) -> Self {
-        Self {
-            source: Some((store.clone(), account)),
-            results: BTreeMap::new(),
-        }
+        Self { source: Some((store.clone(), account)), results: BTreeMap::new() }
     }
 
     /// Returns whether a record exists, with the same result on every call. Blocks.
@@ -40,11 +37,9 @@ impl TrackingLookup {
             let group = store.group_of(*account);
             let now = store.steady_now();
             let subject = Subject::Account(*account);
-            store
-                .replication()
-                .query_rows_blocking(group, &subject, &mut |rows| {
-                    is_known = read::is_tracked(rows, StoredKey(key.0), now);
-                })?;
+            store.replication().query_rows_blocking(group, &subject, &mut |rows| {
+                is_known = read::is_tracked(rows, StoredKey(key.0), now);
+            })?;
         }
         let is_known = is_known.map_err(StoreError::from)?;
         self.results.insert(key, is_known);

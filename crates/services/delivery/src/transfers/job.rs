@@ -61,13 +61,9 @@ impl Transfers {
         notice: SharingNotice,
     ) -> Result<(), StoreError> {
         let SharingNotice { account, number, .. } = notice;
-        let outgoing_notice = SharingNotice {
-            account: queue.account,
-            ..notice
-        };
+        let outgoing_notice = SharingNotice { account: queue.account, ..notice };
         router.notify_sharing(account, outgoing_notice).await?;
-        self.commit_transfer_command(queue, TransferCommand::SharingAcknowledged { account, number })
-            .await
+        self.commit_transfer_command(queue, TransferCommand::SharingAcknowledged { account, number }).await
     }
 
     /// Executes all steps of a transfer. Any of them may already have been executed, by this node or another.
@@ -83,10 +79,7 @@ impl Transfers {
     ) -> Result<(), StoreError> {
         let to = transfer.to;
         let number = transfer.number;
-        let id = TransferId {
-            from: queue.account,
-            number,
-        };
+        let id = TransferId { from: queue.account, number };
         let is_move = transfer.kind == TransferKind::Move;
         let fallback = transfer.fallback.clone();
         let mailbox = transfer.payload.mailbox.clone();
@@ -104,14 +97,10 @@ impl Transfers {
         };
         // Content must always arrive before the reference to it.
         let command = match copied {
-            Ok(payload) => TransferCommand::Receive {
-                transfer: id,
-                payload,
-            },
-            Err(error) if gives_up(&error) => TransferCommand::Refuse {
-                transfer: id,
-                reason: Rejection::ContentLost,
-            },
+            Ok(payload) => TransferCommand::Receive { transfer: id, payload },
+            Err(error) if gives_up(&error) => {
+                TransferCommand::Refuse { transfer: id, reason: Rejection::ContentLost }
+            }
             Err(error) => return Err(error),
         };
         let outcome = router.deliver_transfer(to, command).await?;
@@ -123,10 +112,8 @@ impl Transfers {
             }
             (Err(rejection), Some(fallback)) => {
                 let owner = router.account_show(&AccountSelector::Id(to)).await;
-                let owner = owner.map_or_else(
-                    |_| to.to_string(),
-                    |info| info.account.address.as_str().to_owned(),
-                );
+                let owner =
+                    owner.map_or_else(|_| to.to_string(), |info| info.account.address.as_str().to_owned());
                 let cause = format!(
                     "Cannot file into the shared mailbox \"{mailbox}\" of {owner}: {}.",
                     public_reason(rejection)
@@ -161,15 +148,11 @@ impl Transfers {
     }
 
     async fn has_members(&self, queue: AccountQueue) -> Result<bool, StoreError> {
-        self.store
-            .read_account(queue.account, |rows| Ok(!read::members(rows)?.is_empty()))
-            .await
+        self.store.read_account(queue.account, |rows| Ok(!read::members(rows)?.is_empty())).await
     }
 
     async fn has_later_transfers(&self, queue: AccountQueue) -> Result<bool, StoreError> {
-        self.store
-            .read_account(queue.account, |rows| Ok(read::transfer_count(rows)? > 1))
-            .await
+        self.store.read_account(queue.account, |rows| Ok(read::transfer_count(rows)? > 1)).await
     }
 
     /// Copies the content to the target account's group, decrypted from the source account's key. Returns the payload
@@ -184,9 +167,7 @@ impl Transfers {
         let blobs: BTreeSet<BlobId> = payload.messages.iter().map(|message| message.blob).collect();
         let copied = stream::iter(blobs).map(|blob| async move {
             // No body is offloaded while a transfer is queued.
-            self.store
-                .store_offloaded_again(queue.group, queue.account, blob)
-                .await?;
+            self.store.store_offloaded_again(queue.group, queue.account, blob).await?;
             let plain = self.store.content_store().decrypt(queue.group, blob).await?;
             router.bring_content(to, plain, queue.group).await?;
             Ok::<_, StoreError>((blob, plain))
@@ -206,18 +187,8 @@ impl Transfers {
         outcome: TransferOutcome,
         undelete: Option<SelfServicePolicy>,
     ) -> Result<(), StoreError> {
-        let reason = outcome
-            .as_ref()
-            .map_or_else(ToString::to_string, |_| "it has arrived".to_owned());
-        self.commit_transfer_command(
-            queue,
-            TransferCommand::Settle {
-                number,
-                outcome,
-                undelete,
-            },
-        )
-        .await?;
+        let reason = outcome.as_ref().map_or_else(ToString::to_string, |_| "it has arrived".to_owned());
+        self.commit_transfer_command(queue, TransferCommand::Settle { number, outcome, undelete }).await?;
         tracing::info!(account = %queue.account, number = number.0, reason, "removed a transfer from its queue");
         Ok(())
     }
@@ -256,15 +227,10 @@ fn describe(transfer: &Transfer) -> MailEvent {
 
 fn with_outcome(event: MailEvent, outcome: &TransferOutcome) -> MailEvent {
     match outcome {
-        Ok(copied) => MailEvent {
-            to_mailbox_id: Some(copied.target),
-            to_uids: Some(copied.uids.clone()),
-            ..event
-        },
-        Err(_) => MailEvent {
-            event: "transfer_refused",
-            ..event
-        },
+        Ok(copied) => {
+            MailEvent { to_mailbox_id: Some(copied.target), to_uids: Some(copied.uids.clone()), ..event }
+        }
+        Err(_) => MailEvent { event: "transfer_refused", ..event },
     }
 }
 

@@ -44,10 +44,7 @@ struct Counts {
 
 impl Default for Attempts {
     fn default() -> Self {
-        Self {
-            counts: Mutex::default(),
-            logged: LogThrottle::new(1),
-        }
+        Self { counts: Mutex::default(), logged: LogThrottle::new(1) }
     }
 }
 
@@ -101,9 +98,7 @@ impl Webhooks {
     }
 
     fn backlog(&self) -> WebhookHealth {
-        let (waiting, oldest) = self
-            .schedule
-            .waiting(|group| self.store.replication().leads(group));
+        let (waiting, oldest) = self.schedule.waiting(|group| self.store.replication().leads(group));
         let now = self.store.steady_now();
         let counts = self.attempts.counts.lock();
         let since = |time: Timestamp| Duration::from_millis(now.0.saturating_sub(time.0));

@@ -67,10 +67,7 @@ impl ContentKeys {
 impl Findings {
     pub(super) fn of(query: &EmailQuery) -> Self {
         Self {
-            searches: searches(&query.filter)
-                .into_iter()
-                .map(|key| (key, HashSet::default()))
-                .collect(),
+            searches: searches(&query.filter).into_iter().map(|key| (key, HashSet::default())).collect(),
             keys: query
                 .sort
                 .iter()
@@ -84,9 +81,7 @@ impl Findings {
 
     /// Takes over the keys that a view has kept, if they are for the same order.
     pub(super) fn reuse(&mut self, view: &mut View) {
-        if let Some(kept) = view
-            .sort_keys
-            .take_if(|kept| self.searches.is_empty() && kept.sort == self.sort)
+        if let Some(kept) = view.sort_keys.take_if(|kept| self.searches.is_empty() && kept.sort == self.sort)
         {
             *self = kept;
         }
@@ -99,10 +94,7 @@ impl Findings {
             return None;
         }
         let Listing { ids, total } = &last.listing;
-        Some(Listing {
-            ids: ids.get(..wanted.min(*total))?.to_vec(),
-            total: *total,
-        })
+        Some(Listing { ids: ids.get(..wanted.min(*total))?.to_vec(), total: *total })
     }
 
     /// Returns at least the first `wanted` Emails of the result. Leaves it and the keys with the view, unless most keys are of Emails
@@ -113,21 +105,13 @@ impl Findings {
             return list(view, &query, &self, wanted);
         }
         let listing = list(view, &query, &self, wanted.saturating_add(SORTED_AHEAD));
-        self.last = view.version().map(|version| LastListing {
-            query,
-            version,
-            listing: listing.clone(),
-        });
+        self.last = view.version().map(|version| LastListing { query, version, listing: listing.clone() });
         view.sort_keys = Some(self);
         listing
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.read.len() * KEY_BYTES
-            + self
-                .last
-                .as_ref()
-                .map_or(0, |last| size_of_val(&last.listing.ids[..]))
+        self.read.len() * KEY_BYTES + self.last.as_ref().map_or(0, |last| size_of_val(&last.listing.ids[..]))
     }
 
     pub(super) fn needs_content(&self) -> bool {
@@ -178,11 +162,7 @@ struct Tests<'a> {
 impl<'a> Tests<'a> {
     fn new(view: &'a View, findings: Option<&'a Findings>) -> Self {
         let threads = HashMap::default();
-        Self {
-            view,
-            findings,
-            threads,
-        }
+        Self { view, findings, threads }
     }
 
     /// Returns `None` if that depends on a search, and there are no findings.
@@ -198,11 +178,9 @@ impl<'a> Tests<'a> {
             Filter::SmallerThan(size) => u64::from(entry.size) < *size,
             Filter::Keyword(test) => self.passes(test, entry),
             Filter::HasAttachment => entry.stamp().is_some_and(|stamp| stamp.has_attachment),
-            Filter::Found(key) => self
-                .findings?
-                .searches
-                .iter()
-                .any(|(own, found)| found.contains(&id) && own == key),
+            Filter::Found(key) => {
+                self.findings?.searches.iter().any(|(own, found)| found.contains(&id) && own == key)
+            }
         })
     }
 
@@ -231,10 +209,7 @@ impl<'a> Tests<'a> {
         };
         match members.len() {
             1 => scan(),
-            _ => *self
-                .threads
-                .entry((thread, keyword, needs_all))
-                .or_insert_with(scan),
+            _ => *self.threads.entry((thread, keyword, needs_all)).or_insert_with(scan),
         }
     }
 }
@@ -293,14 +268,10 @@ fn matching_rows<'a>(view: &'a View, query: &'a EmailQuery, findings: &'a Findin
     for (id, entry) in candidates(view, &query.filter) {
         if tests.holds(&query.filter, id, entry) == Some(true) {
             let passed =
-                query
-                    .sort
-                    .iter()
-                    .zip(0..u64::BITS)
-                    .map(|(comparator, bit)| match &comparator.property {
-                        SortProperty::Keyword(test) => u64::from(tests.passes(test, entry)) << bit,
-                        _ => 0,
-                    });
+                query.sort.iter().zip(0..u64::BITS).map(|(comparator, bit)| match &comparator.property {
+                    SortProperty::Keyword(test) => u64::from(tests.passes(test, entry)) << bit,
+                    _ => 0,
+                });
             rows.push(Row {
                 id,
                 received: entry.received,
@@ -326,9 +297,5 @@ fn compare(comparator: &Comparator, bit: u32, one: &Row<'_>, other: &Row<'_>) ->
         SortProperty::Subject => by_text(|keys| &keys.subject),
         SortProperty::Keyword(_) => (one.tests >> bit & 1).cmp(&(other.tests >> bit & 1)),
     };
-    if comparator.is_descending {
-        order.reverse()
-    } else {
-        order
-    }
+    if comparator.is_descending { order.reverse() } else { order }
 }

@@ -48,10 +48,7 @@ impl View {
         let is_shown = |mailbox: &Mailbox| {
             !mailbox.is_virtual && scope.is_none_or(|scope| scope.0.contains_key(&mailbox.id))
         };
-        let present = tree
-            .entries
-            .into_iter()
-            .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
+        let present = tree.entries.into_iter().filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
         let present: Vec<_> = present.filter(|(mailbox, _)| is_shown(mailbox)).collect();
         let trash = present
             .iter()
@@ -63,14 +60,10 @@ impl View {
             }
             self.trash = trash;
         }
-        let valid: BTreeSet<_> = present
-            .iter()
-            .map(|(mailbox, _)| (mailbox.id, mailbox.uid_validity))
-            .collect();
-        let gone = self
-            .mailboxes
-            .iter()
-            .filter(|(id, entry)| !valid.contains(&(**id, entry.stored.uid_validity)));
+        let valid: BTreeSet<_> =
+            present.iter().map(|(mailbox, _)| (mailbox.id, mailbox.uid_validity)).collect();
+        let gone =
+            self.mailboxes.iter().filter(|(id, entry)| !valid.contains(&(**id, entry.stored.uid_validity)));
         for id in gone.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.remove_copies(id, |_| true);
             self.mailboxes.remove(&id);
@@ -91,17 +84,8 @@ impl View {
         let mut changed = Vec::new();
         read::indexed_emails(rows, &mut |email| {
             let indexed = Some((email.stamp, email.digest));
-            self.emails.insert(
-                email.id,
-                Entry {
-                    indexed,
-                    ..Entry::default()
-                },
-            );
-            self.threads
-                .entry(email.stamp.thread)
-                .or_insert_with(|| Vec::with_capacity(1))
-                .push(email.id);
+            self.emails.insert(email.id, Entry { indexed, ..Entry::default() });
+            self.threads.entry(email.stamp.thread).or_insert_with(|| Vec::with_capacity(1)).push(email.id);
             changed.push((email.id, None));
         })?;
         self.changed = changed.into_iter().collect();
@@ -117,10 +101,7 @@ impl View {
     ) -> Result<(), StoreError> {
         let id = stored.id;
         let newest = stored.highest_modseq;
-        let since = self
-            .mailboxes
-            .get(&id)
-            .map_or(ModSeq::ZERO, |entry| entry.stored.highest_modseq);
+        let since = self.mailboxes.get(&id).map_or(ModSeq::ZERO, |entry| entry.stored.highest_modseq);
         match self.mailboxes.get_mut(&id) {
             Some(entry) => entry.stored = stored,
             None => drop(self.mailboxes.insert(id, MailboxEntry::of(stored))),
@@ -133,14 +114,10 @@ impl View {
             Vanished::Exactly(gone) => gone.iter().for_each(|uid| self.remove_copy(id, uid)),
             Vanished::AllBut { present } => self.remove_copies(id, |uid| !present.contains(uid)),
         }
-        let (deleted, visible): (Vec<_>, Vec<_>) = changes
-            .changed
-            .into_iter()
-            .partition(|state| state.flags.has(SystemFlag::Deleted));
+        let (deleted, visible): (Vec<_>, Vec<_>) =
+            changes.changed.into_iter().partition(|state| state.flags.has(SystemFlag::Deleted));
         deleted.iter().for_each(|state| self.remove_copy(id, state.uid));
-        Ok(read::with_records(rows, id, &visible, &mut |state, record| {
-            self.set_copy(id, state, &record)
-        })?)
+        Ok(read::with_records(rows, id, &visible, &mut |state, record| self.set_copy(id, state, &record))?)
     }
 
     fn set_copy(&mut self, mailbox: MailboxId, state: &MessageState, record: &MessageRecord) {
@@ -150,10 +127,7 @@ impl View {
         let entry = self.changing(id);
         entry.size = record.size;
         entry.received = record.internal_date.seconds;
-        match entry
-            .copies
-            .binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid))
-        {
+        match entry.copies.binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid)) {
             Ok(index) => entry.copies[index].flags = flags,
             Err(index) => {
                 entry.copies.reserve_exact(usize::from(entry.copies.is_empty()));
@@ -176,22 +150,14 @@ impl View {
     }
 
     fn remove_copies(&mut self, mailbox: MailboxId, is_gone: impl Fn(Uid) -> bool) {
-        let known = self
-            .mailboxes
-            .get(&mailbox)
-            .into_iter()
-            .flat_map(|entry| entry.messages.keys().copied());
+        let known = self.mailboxes.get(&mailbox).into_iter().flat_map(|entry| entry.messages.keys().copied());
         for uid in known.filter(|uid| is_gone(*uid)).collect::<Vec<_>>() {
             self.remove_copy(mailbox, uid);
         }
     }
 
     fn remove_copy(&mut self, mailbox: MailboxId, uid: Uid) {
-        if let Some(id) = self
-            .mailboxes
-            .get_mut(&mailbox)
-            .and_then(|entry| entry.messages.remove(&uid))
-        {
+        if let Some(id) = self.mailboxes.get_mut(&mailbox).and_then(|entry| entry.messages.remove(&uid)) {
             let copies = &mut self.changing(id).copies;
             if let Ok(index) = copies.binary_search_by_key(&(mailbox, uid), |copy| (copy.mailbox, copy.uid)) {
                 copies.remove(index);
@@ -229,11 +195,7 @@ fn sort_orders(rows: &dyn ReadRows, account: AccountId) -> Result<BTreeMap<Mailb
         depth: EntryDepth::Entry,
     };
     let orders = tables::annotations(rows, account, &query)?.into_iter();
-    let orders = orders.filter_map(|found| {
-        Some((
-            found.mailbox?,
-            std::str::from_utf8(&found.value).ok()?.parse().ok()?,
-        ))
-    });
+    let orders = orders
+        .filter_map(|found| Some((found.mailbox?, std::str::from_utf8(&found.value).ok()?.parse().ok()?)));
     Ok(orders.collect())
 }

@@ -32,11 +32,7 @@ pub(crate) struct SharedIndex {
 
 impl SharedIndex {
     pub(super) fn of(scope: Arc<Scope>) -> Self {
-        Self {
-            scope,
-            hashes: HashMap::new(),
-            log: VecDeque::new(),
-        }
+        Self { scope, hashes: HashMap::new(), log: VecDeque::new() }
     }
 
     pub(super) fn bytes(&self, emails: usize) -> usize {
@@ -104,19 +100,13 @@ impl View {
             };
             let state = self.header.states.of_mut(change.of);
             let before = *state;
-            state.0 = before
-                .0
-                .wrapping_sub(earlier.unwrap_or(0))
-                .wrapping_add(hash.unwrap_or(0));
+            state.0 = before.0.wrapping_sub(earlier.unwrap_or(0)).wrapping_add(hash.unwrap_or(0));
             if shared.log.len() == CHANGES_MAX {
                 shared.log.pop_front();
             }
             shared.log.push_back((before, *change, *state));
         }
-        let readable = self
-            .mailboxes
-            .iter()
-            .filter(|(id, _)| shared.scope.shows_messages(**id));
+        let readable = self.mailboxes.iter().filter(|(id, _)| shared.scope.shows_messages(**id));
         // A new mailbox adds nothing.
         let next_uids = readable.filter_map(|(_, entry)| entry.stored.uid_next);
         self.header.states.delivery = State(next_uids.map(|uid| u64::from(uid.get() - 1)).sum());
@@ -126,17 +116,12 @@ impl View {
     fn hash(&self, change: &Change, update: &IndexUpdate, scope: &Scope) -> u64 {
         let content = match change.of {
             ObjectType::Email => {
-                let indexed = self
-                    .emails
-                    .get(&EmailId(change.id.0))
-                    .and_then(|entry| entry.indexed);
+                let indexed = self.emails.get(&EmailId(change.id.0)).and_then(|entry| entry.indexed);
                 indexed.map_or(0, |(_, digest)| digest)
             }
             ObjectType::Thread => {
                 let members = self.threads.get(&ThreadId(change.id.0)).into_iter().flatten();
-                members
-                    .map(|id| xxh3_64_with_seed(&id.0, 0))
-                    .fold(0, u64::wrapping_add)
+                members.map(|id| xxh3_64_with_seed(&id.0, 0)).fold(0, u64::wrapping_add)
             }
             ObjectType::Mailbox => {
                 let id = change.id.mailbox();
@@ -161,8 +146,7 @@ impl View {
             log.len()
         } else {
             // The same content may have been there before, and any of those moments will do.
-            log.iter()
-                .rposition(|(before, change, _)| (change.of, *before) == (of, since))?
+            log.iter().rposition(|(before, change, _)| (change.of, *before) == (of, since))?
         };
         Some(log.range(start..).map(|(_, change, after)| (*after, *change)))
     }

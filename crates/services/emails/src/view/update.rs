@@ -19,25 +19,18 @@ impl View {
     pub(crate) fn unstamped(&self) -> Vec<(EmailId, Unstamped)> {
         let next = self.changed.iter().take(UPDATE_EMAILS_MAX);
         let is_visible = |id: &EmailId| self.emails.get(id).is_some_and(|entry| !entry.copies.is_empty());
-        next.filter(|(id, _)| is_visible(id))
-            .filter_map(|(id, email)| Some((*id, (*email)?)))
-            .collect()
+        next.filter(|(id, _)| is_visible(id)).filter_map(|(id, email)| Some((*id, (*email)?))).collect()
     }
 
     /// Returns the next differences, up to the first new Email without a stamp. The view then counts them as indexed, and is void
     /// unless it is [confirmed](Self::confirm). That of a scope has nothing to commit.
     pub(crate) fn next_update(&mut self, stamps: HashMap<EmailId, Stamp>) -> Option<IndexUpdate> {
-        let mut update = IndexUpdate {
-            version: self.header.version,
-            ..IndexUpdate::default()
-        };
+        let mut update = IndexUpdate { version: self.header.version, ..IndexUpdate::default() };
         // Whether each thread that gains or loses an Email has existed before.
         let mut threads = BTreeMap::new();
         while update.changes.len() < UPDATE_EMAILS_MAX
             && let Some((&id, _)) = self.changed.first_key_value()
-            && self
-                .index_email(id, stamps.get(&id).copied(), &mut update, &mut threads)
-                .is_some()
+            && self.index_email(id, stamps.get(&id).copied(), &mut update, &mut threads).is_some()
         {
             self.changed.pop_first();
         }
@@ -81,16 +74,11 @@ impl View {
             (Some((stamp, _)), None) => (stamp, ChangeKind::Destroyed),
         };
         if kind != ChangeKind::Updated {
-            threads
-                .entry(stamp.thread)
-                .or_insert_with(|| self.threads.contains_key(&stamp.thread));
+            threads.entry(stamp.thread).or_insert_with(|| self.threads.contains_key(&stamp.thread));
         }
         if kind == ChangeKind::Created {
             self.uncount(stamp.thread);
-            self.threads
-                .entry(stamp.thread)
-                .or_insert_with(|| Vec::with_capacity(1))
-                .push(id);
+            self.threads.entry(stamp.thread).or_insert_with(|| Vec::with_capacity(1)).push(id);
         }
         match digest {
             Some(digest) => {
@@ -102,9 +90,7 @@ impl View {
                 update.removed.push(id);
             }
         }
-        update
-            .changes
-            .push(change(ObjectType::Email, kind, ObjectId(id.0)));
+        update.changes.push(change(ObjectType::Email, kind, ObjectId(id.0)));
         Some(())
     }
 
@@ -115,12 +101,8 @@ impl View {
             keywords.remove(SEEN);
         }
         // No mailbox has the ID zero, and no keyword a space.
-        let mut text: Vec<_> = mailboxes
-            .into_iter()
-            .map(|id| id.0)
-            .chain([0])
-            .flat_map(u32::to_le_bytes)
-            .collect();
+        let mut text: Vec<_> =
+            mailboxes.into_iter().map(|id| id.0).chain([0]).flat_map(u32::to_le_bytes).collect();
         text.extend(keywords.iter().flat_map(|keyword| keyword.bytes().chain(*b" ")));
         xxh3_64(&text)
     }
@@ -133,17 +115,13 @@ impl View {
                 members.retain(|id| !removed.contains(id));
             }
             let kind = if members.is_empty() {
-                self.threads
-                    .remove(&thread)
-                    .map_or(ChangeKind::Updated, |_| ChangeKind::Destroyed)
+                self.threads.remove(&thread).map_or(ChangeKind::Updated, |_| ChangeKind::Destroyed)
             } else if has_existed {
                 ChangeKind::Updated
             } else {
                 ChangeKind::Created
             };
-            update
-                .changes
-                .push(change(ObjectType::Thread, kind, ObjectId(thread.0)));
+            update.changes.push(change(ObjectType::Thread, kind, ObjectId(thread.0)));
         }
     }
 
@@ -152,18 +130,14 @@ impl View {
             self.count(thread, 1);
         }
         let counted = self.counted_mailboxes();
-        let names: HashMap<_, _> = counted
-            .iter()
-            .map(|mailbox| (mailbox.id, mailbox.name.as_str()))
-            .collect();
+        let names: HashMap<_, _> =
+            counted.iter().map(|mailbox| (mailbox.id, mailbox.name.as_str())).collect();
         update.mailboxes = counted
             .iter()
             .map(|mailbox| {
                 // A mailbox keeps its own name if an ancestor is renamed.
-                let parent = mailbox
-                    .parent
-                    .and_then(|parent| names.get(&parent))
-                    .map_or(0, |name| name.len());
+                let parent =
+                    mailbox.parent.and_then(|parent| names.get(&parent)).map_or(0, |name| name.len());
                 indexed(mailbox, mailbox.name.as_str().get(parent..).unwrap_or_default())
             })
             .collect::<Vec<_>>();
@@ -178,9 +152,7 @@ impl View {
                 Some(_) => {}
             }
         }
-        let changes = changes
-            .into_iter()
-            .chain(before.into_keys().map(|id| (id, ChangeKind::Destroyed)));
+        let changes = changes.into_iter().chain(before.into_keys().map(|id| (id, ChangeKind::Destroyed)));
         update
             .changes
             .extend(changes.map(|(id, kind)| change(ObjectType::Mailbox, kind, ObjectId::of_mailbox(id))));
@@ -196,12 +168,8 @@ fn indexed(mailbox: &CountedMailbox, own_name: &str) -> IndexedMailbox {
     let bytes = |numbers: [u32; 4]| numbers.map(u32::to_le_bytes).concat();
     let parent = mailbox.parent.map_or(0, |parent| parent.0);
     let counts = mailbox.counts;
-    let properties = bytes([
-        parent,
-        mailbox.special_use.0.into(),
-        mailbox.is_subscribed.into(),
-        mailbox.sort_order,
-    ]);
+    let properties =
+        bytes([parent, mailbox.special_use.0.into(), mailbox.is_subscribed.into(), mailbox.sort_order]);
     IndexedMailbox {
         id: mailbox.id,
         digest: xxh3_64(&[&properties[..], own_name.as_bytes()].concat()),

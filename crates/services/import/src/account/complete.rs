@@ -89,10 +89,7 @@ impl CompleteExport {
             ledger: Ledger::default(),
             deleted: BTreeMap::new(),
             queued: BTreeMap::new(),
-            report: Report {
-                findings,
-                ..Report::default()
-            },
+            report: Report { findings, ..Report::default() },
         })
     }
 
@@ -127,8 +124,7 @@ impl CompleteExport {
         self.spool.remove().await?;
         self.report.record(self.ledger.findings());
         let extras = self.catalog.maildir_extras();
-        self.report
-            .record(self.maildir.extras(extras, Mode::Write).await?);
+        self.report.record(self.maildir.extras(extras, Mode::Write).await?);
         self.report.mailboxes = self.catalog.maildirs().len();
 
         description.extend(record::sections(&self.catalog, &self.report));
@@ -157,8 +153,7 @@ impl CompleteExport {
         self.ledger.begin_pass();
         self.catalog.add(items);
         let maildirs = self.catalog.maildirs();
-        self.report
-            .record(self.maildir.prepare(&maildirs, Mode::Write).await?);
+        self.report.record(self.maildir.prepare(&maildirs, Mode::Write).await?);
         let mut mailboxes: Vec<&Mailbox> = Vec::new();
         let mut contents: BTreeMap<MailboxId, Vec<(Uid, EmailId)>> = BTreeMap::new();
         for item in items {
@@ -277,9 +272,7 @@ impl CompleteExport {
             let batch = self.account.read(mailbox, uids, offset as usize).await?;
             Ok(find(&batch, uid, id)?.message.content.clone())
         };
-        self.spool
-            .fill(first.size, first.message.content.clone(), read)
-            .await
+        self.spool.fill(first.size, first.message.content.clone(), read).await
     }
 
     async fn copy_queued(&mut self, entry: &ExportedQueueEntry) {
@@ -299,9 +292,7 @@ impl CompleteExport {
             self.queued.insert(entry.number, record::queued(&file, entry));
         }
         let place = format!("queued message {}", entry.number.0);
-        let identity = entry
-            .email_id
-            .map_or(Identity::Outgoing(entry.number), Identity::Email);
+        let identity = entry.email_id.map_or(Identity::Outgoing(entry.number), Identity::Email);
         self.record(&place, None, identity, copied);
     }
 

@@ -26,15 +26,8 @@ impl Candidates {
                 Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => continue,
                 contents => contents?,
             };
-            for (uid, held) in contents
-                .into_iter()
-                .filter(|(_, held)| with_imported || !held.is_imported)
-            {
-                candidates
-                    .0
-                    .entry(held.size as usize)
-                    .or_default()
-                    .push((id, uid));
+            for (uid, held) in contents.into_iter().filter(|(_, held)| with_imported || !held.is_imported) {
+                candidates.0.entry(held.size as usize).or_default().push((id, uid));
             }
         }
         Ok(candidates)
@@ -59,26 +52,16 @@ impl Departed {
     ) -> Result<UidSet, ImportError> {
         let mut unread = BTreeMap::<MailboxId, Vec<Uid>>::new();
         let sizes = messages.iter().map(|message| message.content.len());
-        let found = sizes
-            .filter(|size| self.sizes.insert(*size))
-            .filter_map(|size| candidates.0.get(&size));
+        let found = sizes.filter(|size| self.sizes.insert(*size)).filter_map(|size| candidates.0.get(&size));
         for (id, uid) in found.flatten().filter(|(id, _)| Some(*id) != mailbox) {
             unread.entry(*id).or_default().push(*uid);
         }
         for (id, uids) in unread {
-            self.digests.extend(
-                digests(account, id, uids.into_iter().collect())
-                    .await?
-                    .into_values(),
-            );
+            self.digests.extend(digests(account, id, uids.into_iter().collect()).await?.into_values());
         }
         let has_copy = |message: &&MessageWithContent| {
             !self.digests.is_empty() && self.digests.contains(&BlobId::of(&message.content))
         };
-        Ok(messages
-            .iter()
-            .filter(has_copy)
-            .filter_map(|message| message.uid)
-            .collect())
+        Ok(messages.iter().filter(has_copy).filter_map(|message| message.uid).collect())
     }
 }

@@ -25,17 +25,9 @@ impl Context {
         let mut findings = Vec::new();
         if let Some(obstacle) = self.change_obstacle() {
             if !self.state.are_extras_pending() {
-                let notice = || {
-                    Finding::notice(
-                        "scripts, rights and annotations",
-                        format!("not updated: {obstacle}"),
-                    )
-                };
-                return Ok(extras::subjects(&extras)
-                    .next()
-                    .map(|_| notice())
-                    .into_iter()
-                    .collect());
+                let notice =
+                    || Finding::notice("scripts, rights and annotations", format!("not updated: {obstacle}"));
+                return Ok(extras::subjects(&extras).next().map(|_| notice()).into_iter().collect());
             }
             findings = self.keep_additions(&mut extras, obstacle).await?;
         }
@@ -43,38 +35,22 @@ impl Context {
         let mut parts = Vec::new();
         for name in extras.subscriptions {
             let subject = format!("subscription {name}");
-            parts.push((
-                subject,
-                None,
-                AccountExtras {
-                    subscriptions: vec![name],
-                    ..empty()
-                },
-            ));
+            parts.push((subject, None, AccountExtras { subscriptions: vec![name], ..empty() }));
         }
-        findings.extend(
-            self.store_scripts(extras.scripts, extras.active_script, mode)
-                .await?,
-        );
+        findings.extend(self.store_scripts(extras.scripts, extras.active_script, mode).await?);
         for annotation in extras.annotations {
             let subject = extras::annotation(&annotation);
             parts.push((
                 subject,
                 Some(Part::Annotations),
-                AccountExtras {
-                    annotations: vec![annotation],
-                    ..empty()
-                },
+                AccountExtras { annotations: vec![annotation], ..empty() },
             ));
         }
         for grant in extras.rights {
             parts.push((
                 extras::grant(&grant),
                 Some(Part::Rights),
-                AccountExtras {
-                    rights: vec![grant],
-                    ..empty()
-                },
+                AccountExtras { rights: vec![grant], ..empty() },
             ));
         }
         for (subject, part, extras) in parts {
@@ -95,12 +71,7 @@ impl Context {
         mode: Mode,
     ) -> Result<Vec<Finding>, ImportError> {
         let mut findings = Vec::new();
-        let mut active = self
-            .account
-            .storage
-            .script_list(&self.account.selector)
-            .await?
-            .active;
+        let mut active = self.account.storage.script_list(&self.account.selector).await?.active;
         scripts.sort_by_key(|(name, _)| Some(name) != wanted.as_ref());
         for script in scripts {
             let switches = wanted.as_ref().is_none_or(|wanted| *wanted == script.0);
@@ -131,18 +102,12 @@ impl Context {
         let grantee = extras.rights.first().and_then(|grant| grant.to.clone());
         let stored = match (mode, grantee) {
             (Mode::Write, _) => storage.import_extras(selector, extras).await,
-            (Mode::DryRun, Some(to)) => storage
-                .account_show(&AccountSelector::Address(to))
-                .await
-                .map(drop),
+            (Mode::DryRun, Some(to)) => storage.account_show(&AccountSelector::Address(to)).await.map(drop),
             (Mode::DryRun, None) => Ok(()),
         };
         match stored.map_err(ImportError::from) {
             Err(error) if error.is_retryable() => Err(error),
-            stored => Ok(stored.err().map(|error| Finding {
-                part,
-                ..Finding::failed(subject, &error)
-            })),
+            stored => Ok(stored.err().map(|error| Finding { part, ..Finding::failed(subject, &error) })),
         }
     }
 
@@ -154,15 +119,11 @@ impl Context {
     ) -> Result<Vec<Finding>, StoreError> {
         let Account { storage, selector } = &self.account;
         let existed = |name: &MailboxName| self.mailboxes.contains_key(name);
-        let annotations = extras
-            .annotations
-            .extract_if(.., |annotation| annotation.mailbox.as_ref().is_none_or(existed));
+        let annotations =
+            extras.annotations.extract_if(.., |annotation| annotation.mailbox.as_ref().is_none_or(existed));
         let mut skipped = AccountExtras {
             annotations: annotations.collect(),
-            rights: extras
-                .rights
-                .extract_if(.., |grant| existed(&grant.mailbox))
-                .collect(),
+            rights: extras.rights.extract_if(.., |grant| existed(&grant.mailbox)).collect(),
             ..AccountExtras::default()
         };
         let own = storage.script_list(selector).await?;

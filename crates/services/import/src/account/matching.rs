@@ -36,10 +36,7 @@ impl Copies {
         messages: &[MessageWithContent],
     ) -> Result<(), ImportError> {
         let sizes = messages.iter().map(|message| message.content.len());
-        let uids = sizes
-            .filter_map(|size| self.unread.remove(&size))
-            .flatten()
-            .collect();
+        let uids = sizes.filter_map(|size| self.unread.remove(&size)).flatten().collect();
         for (uid, digest) in digests(account, mailbox, uids).await? {
             self.read.entry(digest).or_default().push_back(uid);
         }
@@ -88,11 +85,7 @@ impl Untracked<'_> {
         mailbox: MailboxId,
         source: &mut dyn Reader,
     ) -> Result<Option<UidMap>, ImportError> {
-        let existing = || {
-            self.uids
-                .iter()
-                .filter(|(_, local)| self.contents.contains_key(local))
-        };
+        let existing = || self.uids.iter().filter(|(_, local)| self.contents.contains_key(local));
         let samples = samples(&comparable(&self.uids, self.listed, self.contents));
         let is_same_source = if samples.is_empty() {
             self.seen.is_some()
@@ -108,15 +101,13 @@ impl Untracked<'_> {
             !samples.is_empty() && known.count() <= seen.messages as usize
         });
         let mut uids = self.uids.clone();
-        uids.retain(
-            |uid, local| match (self.listed.contains(*uid), self.contents.contains_key(local)) {
-                (true, true) => true,
-                // Unless the user deleted it, an import did, so it must be copied again.
-                (true, false) => self.is_in_use,
-                (false, true) => seen.is_some_and(|seen| uid.get() < seen.uid_next),
-                (false, false) => false,
-            },
-        );
+        uids.retain(|uid, local| match (self.listed.contains(*uid), self.contents.contains_key(local)) {
+            (true, true) => true,
+            // Unless the user deleted it, an import did, so it must be copied again.
+            (true, false) => self.is_in_use,
+            (false, true) => seen.is_some_and(|seen| uid.get() < seen.uid_next),
+            (false, false) => false,
+        });
         Ok(Some(uids))
     }
 }
@@ -130,16 +121,8 @@ fn comparable(uids: &UidMap, listed: &UidSet, contents: &Contents) -> UidMap {
 
 /// Returns the first, middle and last entry.
 fn samples(uids: &UidMap) -> UidMap {
-    let samples = [
-        uids.first_key_value(),
-        uids.iter().nth(uids.len() / 2),
-        uids.last_key_value(),
-    ];
-    samples
-        .into_iter()
-        .flatten()
-        .map(|(uid, local)| (*uid, *local))
-        .collect()
+    let samples = [uids.first_key_value(), uids.iter().nth(uids.len() / 2), uids.last_key_value()];
+    samples.into_iter().flatten().map(|(uid, local)| (*uid, *local)).collect()
 }
 
 /// Returns the recorded UIDs that no longer name the same messages at a source without reliable UIDs. Compares all messages
@@ -154,12 +137,7 @@ pub(super) async fn stale(
     has_state: bool,
 ) -> Result<UidSet, ImportError> {
     let common = comparable(uids, listed, contents);
-    if has_state
-        && compare(account, mailbox, source, &samples(&common))
-            .await?
-            .different
-            .is_empty()
-    {
+    if has_state && compare(account, mailbox, source, &samples(&common)).await?.different.is_empty() {
         return Ok(UidSet::new());
     }
     let mut stale = compare(account, mailbox, source, &common).await?.different;

@@ -55,27 +55,22 @@ impl Context {
         for item in items.into_iter().filter(|item| !local.edited.contains(item)) {
             let record = records.get(&item).copied();
             let here = after.get(&item).copied();
-            let written_digest = record
-                .and_then(|record| record.written_digest)
-                .filter(|value| Some(*value) == here);
+            let written_digest =
+                record.and_then(|record| record.written_digest).filter(|value| Some(*value) == here);
             if let Some(value) = found.get(&item).copied() {
                 let is_written = here == Some(value) && before.get(&item) != Some(&value);
                 let written_digest = is_written.then_some(value).or(written_digest);
                 let is_outdated =
                     matches!(item, Item::Grant(..)) && written_digest.is_some_and(|old| old != value);
                 if let Some(why) = self.change_obstacle().filter(|_| is_outdated) {
-                    findings.push(item.finding(
-                        FindingKind::Changed,
-                        format!("changed at the source; not updated: {why}"),
-                    ));
+                    findings.push(
+                        item.finding(
+                            FindingKind::Changed,
+                            format!("changed at the source; not updated: {why}"),
+                        ),
+                    );
                 }
-                records.insert(
-                    item,
-                    ItemRecord {
-                        written_digest,
-                        is_from_sieve,
-                    },
-                );
+                records.insert(item, ItemRecord { written_digest, is_from_sieve });
             } else if here.is_none() {
                 records.remove(&item);
             } else if record.is_some_and(|record| coverage.includes(&item, record)) {
@@ -154,16 +149,11 @@ impl Context {
         }
         let Account { storage, selector } = &self.account;
         let scripts = storage.script_list(selector).await?.sizes.into_keys();
-        let names = coverage
-            .mailboxes
-            .iter()
-            .map(|found| found.name.clone())
-            .chain(self.state.names());
+        let names = coverage.mailboxes.iter().map(|found| found.name.clone()).chain(self.state.names());
         // Any grant makes `values` read all grants of its mailbox.
         let wanted = names.map(|name| Item::Grant(name.to_string(), None));
-        let wanted: BTreeSet<Item> = wanted
-            .chain(scripts.map(|name| Item::Script(name.to_string())))
-            .collect();
+        let wanted: BTreeSet<Item> =
+            wanted.chain(scripts.map(|name| Item::Script(name.to_string()))).collect();
         let record = ItemRecord {
             written_digest: None,
             // A source that shows no scripts may have them behind ManageSieve.
@@ -196,12 +186,7 @@ impl Context {
             let kind = item.part().map_or(FindingKind::Notice, |_| FindingKind::Changed);
             let mut effect = "still in force here";
             if let Item::Script(name) = item {
-                let active = self
-                    .account
-                    .storage
-                    .script_list(&self.account.selector)
-                    .await?
-                    .active;
+                let active = self.account.storage.script_list(&self.account.selector).await?.active;
                 if active.is_none_or(|active| active.as_str() != name) {
                     effect = "still stored here, but not active";
                 }
@@ -242,10 +227,7 @@ impl Context {
                     rights: Rights::NONE,
                     denied: Rights::NONE,
                 };
-                let extras = AccountExtras {
-                    rights: vec![grant],
-                    ..AccountExtras::default()
-                };
+                let extras = AccountExtras { rights: vec![grant], ..AccountExtras::default() };
                 storage.import_extras(selector, extras).await
             }
             Item::Annotation(..) | Item::Subscription(_) => Ok(()),
@@ -264,11 +246,7 @@ impl Context {
         let mut values = Values::new();
         let mut ids = BTreeMap::new();
         for entry in storage.mailbox_list(selector).await?.entries {
-            values.extend(
-                entry
-                    .subscribed
-                    .then(|| (Item::Subscription(entry.name.to_string()), 0)),
-            );
+            values.extend(entry.subscribed.then(|| (Item::Subscription(entry.name.to_string()), 0)));
             ids.extend(entry.mailbox.map(|mailbox| (entry.name, mailbox.id)));
         }
         for name in storage.script_list(selector).await?.sizes.into_keys() {
@@ -277,9 +255,7 @@ impl Context {
                 values.insert(item, digest(&storage.script_get(selector, &name).await?));
             }
         }
-        let in_status = items
-            .iter()
-            .filter(|item| matches!(item, Item::Grant(..) | Item::Annotation(..)));
+        let in_status = items.iter().filter(|item| matches!(item, Item::Grant(..) | Item::Annotation(..)));
         for mailbox in in_status.map(Item::mailbox).collect::<BTreeSet<_>>() {
             let id = mailbox.and_then(|name| ids.get(&self.local_name(name)?)).copied();
             if id.is_none() && mailbox.is_some() {
@@ -289,10 +265,7 @@ impl Context {
             let mailbox = mailbox.map(str::to_owned);
             for grant in &status.rights {
                 let to = grant.to.as_ref().map(Address::to_string);
-                values.insert(
-                    Item::Grant(mailbox.clone().unwrap_or_default(), to),
-                    grant_value(grant),
-                );
+                values.insert(Item::Grant(mailbox.clone().unwrap_or_default(), to), grant_value(grant));
             }
             let entries = status.annotations.iter();
             values.extend(
@@ -309,14 +282,10 @@ fn keep_local_scripts(
     edited: &BTreeSet<Item>,
     active: Option<&ScriptName>,
 ) -> Vec<Finding> {
-    extras
-        .scripts
-        .retain(|(name, _)| !edited.contains(&Item::Script(name.to_string())));
+    extras.scripts.retain(|(name, _)| !edited.contains(&Item::Script(name.to_string())));
     let reason = "not replaced: it was edited here; --force overrides this";
-    let mut findings: Vec<_> = edited
-        .iter()
-        .map(|item| item.finding(FindingKind::Skipped, reason.to_owned()))
-        .collect();
+    let mut findings: Vec<_> =
+        edited.iter().map(|item| item.finding(FindingKind::Skipped, reason.to_owned())).collect();
     if let Some(active) = active
         && let Some(wanted) = extras.active_script.replace(active.clone())
         && wanted != *active

@@ -34,9 +34,7 @@ impl AccountSource {
         let name = mailbox.map(|(_, found)| &found.name);
         if mailbox.is_none() && status.is_in_use.is_none() {
             let reason = "not checked: the account's leader runs an older version";
-            inventory
-                .findings
-                .push(Finding::notice("rights and annotations", reason));
+            inventory.findings.push(Finding::notice("rights and annotations", reason));
         }
         inventory.extras.rights.extend(status.rights);
         let findings = status.annotations.iter().map(|entry| {
@@ -67,10 +65,7 @@ impl AccountSource {
 impl Source for AccountSource {
     async fn inventory(&self) -> Result<AccountInventory, ImportError> {
         let tree = self.account.storage.mailbox_list(&self.account.selector).await?;
-        let mut inventory = AccountInventory {
-            has_exact_subscriptions: true,
-            ..AccountInventory::default()
-        };
+        let mut inventory = AccountInventory { has_exact_subscriptions: true, ..AccountInventory::default() };
         for entry in tree.entries {
             match entry.mailbox {
                 Some(mailbox) if mailbox.id == MailboxId::DELETED => {}
@@ -97,15 +92,9 @@ impl Source for AccountSource {
             }
         }
         let added = self.add_status(&mut inventory, None).await;
-        inventory.findings.extend(failure(
-            "server annotations".to_owned(),
-            Part::Annotations,
-            added,
-        )?);
+        inventory.findings.extend(failure("server annotations".to_owned(), Part::Annotations, added)?);
         let added = self.add_scripts(&mut inventory.extras).await;
-        inventory
-            .findings
-            .extend(failure("Sieve scripts".to_owned(), Part::Scripts, added)?);
+        inventory.findings.extend(failure("Sieve scripts".to_owned(), Part::Scripts, added)?);
         Ok(inventory)
     }
 
@@ -123,11 +112,7 @@ impl Source for AccountSource {
                 uid_validity: Some(mailbox.uid_validity),
                 uid_next: mailbox.uid_next,
                 // A partial export must not be mistaken for an up-to-date one.
-                highest_modseq: if self.without_imported {
-                    ModSeq::ZERO
-                } else {
-                    mailbox.highest_modseq
-                },
+                highest_modseq: if self.without_imported { ModSeq::ZERO } else { mailbox.highest_modseq },
                 messages: mailbox.messages,
             },
         }))
@@ -142,9 +127,7 @@ fn failure(
 ) -> Result<Option<Finding>, ImportError> {
     match result {
         Err(error) if error.is_retryable() => Err(error),
-        result => Ok(result
-            .err()
-            .map(|error| Finding::failed(subject, &error).about(part))),
+        result => Ok(result.err().map(|error| Finding::failed(subject, &error).about(part))),
     }
 }
 
@@ -176,10 +159,7 @@ impl Reader for AccountReader {
                 .with_messages((all - messages.len()) as u64)
         });
         Ok(Listing {
-            messages: messages
-                .into_iter()
-                .map(|(uid, held)| (uid, held.flags))
-                .collect(),
+            messages: messages.into_iter().map(|(uid, held)| (uid, held.flags)).collect(),
             findings: excluded.into_iter().collect(),
             ..Listing::default()
         })

@@ -82,27 +82,17 @@ impl AccountTarget {
         let load = async || {
             let status = self.account.status(None).await?;
             let tree = self.account.storage.mailbox_list(&self.account.selector).await?;
-            let mailboxes = tree
-                .entries
-                .into_iter()
-                .filter_map(|entry| Some((entry.name, entry.mailbox?)));
+            let mailboxes = tree.entries.into_iter().filter_map(|entry| Some((entry.name, entry.mailbox?)));
             let mailboxes: BTreeMap<_, _> = mailboxes.collect();
             let mut origins = BTreeMap::<_, Vec<_>>::new();
-            for record in status
-                .origins
-                .iter()
-                .filter(|record| record.origin.source == self.source)
-            {
+            for record in status.origins.iter().filter(|record| record.origin.source == self.source) {
                 let known = origins.entry(record.origin.mailbox.clone()).or_default();
                 known.push((record.origin.clone(), record.mailbox));
             }
             Ok(Arc::new(Context {
                 account: self.account.clone(),
                 status,
-                names: mailboxes
-                    .iter()
-                    .map(|(name, mailbox)| (mailbox.id, name.clone()))
-                    .collect(),
+                names: mailboxes.iter().map(|(name, mailbox)| (mailbox.id, name.clone())).collect(),
                 mailboxes,
                 has_imported: !origins.is_empty() || !self.state.names().is_empty(),
                 candidates: OnceCell::new(),
@@ -124,12 +114,7 @@ impl Target for AccountTarget {
             return Ok(false);
         };
         self.is_supplement.store(true, Ordering::Relaxed);
-        let account = self
-            .account
-            .storage
-            .account_show(&self.account.selector)
-            .await?
-            .account;
+        let account = self.account.storage.account_show(&self.account.selector).await?.account;
         let conflict = AccountIdentity::new(&account, None).conflict(Some(owner), path);
         conflict.map_or(Ok(false), |accounts| Err(ImportError::OtherAccount {
             path: path.clone(),
@@ -180,19 +165,13 @@ impl Target for AccountTarget {
 
     fn earlier_mailboxes(&self) -> Vec<MailboxName> {
         let context = self.context.get().into_iter();
-        context
-            .flat_map(|context| context.origins.keys().cloned())
-            .collect()
+        context.flat_map(|context| context.origins.keys().cloned()).collect()
     }
 
     async fn retire(&self, name: &MailboxName, mode: Mode) -> Result<Outcome, ImportError> {
         let context = self.context().await?;
-        let kept = |why| {
-            Outcome::deferred(Finding::notice(
-                name,
-                format!("no longer at the source; kept: {why}"),
-            ))
-        };
+        let kept =
+            |why| Outcome::deferred(Finding::notice(name, format!("no longer at the source; kept: {why}")));
         let Some(origins) = context.origins.get(name) else {
             return Ok(if context.mailboxes.contains_key(name) {
                 kept("there is no record of which messages this source brought")
@@ -210,28 +189,20 @@ impl Target for AccountTarget {
             let records = self.account.status(Some(id)).await?.origins.into_iter();
             let is_own = |record: &OriginRecord| origins.iter().any(|(origin, _)| *origin == record.origin);
             let (own, others): (Vec<_>, Vec<_>) = records.partition(is_own);
-            let removable = context
-                .existing(id, &local_uids(&own).difference(&local_uids(&others)))
-                .await?;
+            let removable = context.existing(id, &local_uids(&own).difference(&local_uids(&others))).await?;
             if mode == Mode::Write && !context.retire(id, &own).await? {
                 return Ok(kept(IN_USE));
             }
             outcome.removed += removable;
         }
-        let held_uses = context
-            .mailboxes
-            .get(name)
-            .map_or(0, |mailbox| mailbox.special_use.0);
+        let held_uses = context.mailboxes.get(name).map_or(0, |mailbox| mailbox.special_use.0);
         let special = self.special.lock().clone();
         for (origin, mailbox) in special {
             if mode == Mode::Write && mailbox.special_use.0 & held_uses != 0 {
                 context.step(&origin, ImportStep::Open(mailbox)).await?;
             }
         }
-        let reason = format!(
-            "no longer at the source; removed its {}",
-            counted(outcome.removed, "message")
-        );
+        let reason = format!("no longer at the source; removed its {}", counted(outcome.removed, "message"));
         outcome.findings.push(Finding::notice(name, reason));
         Ok(outcome)
     }
@@ -239,10 +210,7 @@ impl Target for AccountTarget {
 
 /// Returns the local UIDs of all messages of these origins.
 pub(super) fn local_uids(records: &[OriginRecord]) -> UidSet {
-    records
-        .iter()
-        .flat_map(|record| record.uids.values().copied())
-        .collect()
+    records.iter().flat_map(|record| record.uids.values().copied()).collect()
 }
 
 impl Context {
@@ -250,10 +218,7 @@ impl Context {
     /// `origin`.
     pub(super) fn renamed(&self, name: &MailboxName, origin: Option<&ImportOrigin>) -> Option<&MailboxName> {
         let known = self.origins.get(name)?;
-        let (_, id) = known
-            .iter()
-            .find(|(known, _)| Some(known) == origin)
-            .or(known.last())?;
+        let (_, id) = known.iter().find(|(known, _)| Some(known) == origin).or(known.last())?;
         self.names.get(id)
     }
 
@@ -261,9 +226,7 @@ impl Context {
     pub(super) async fn candidates(&self) -> Result<&Candidates, StoreError> {
         let real = self.mailboxes.values().filter(|mailbox| !mailbox.is_virtual);
         let ids = real.map(|mailbox| mailbox.id).collect();
-        self.candidates
-            .get_or_try_init(|| Candidates::list(&self.account, ids, self.is_supplement))
-            .await
+        self.candidates.get_or_try_init(|| Candidates::list(&self.account, ids, self.is_supplement)).await
     }
 
     /// Returns whether the account is or may be in use; an older leader does not report it.
@@ -286,8 +249,7 @@ impl Context {
             return Some("imports remove nothing before `facteur cluster finalize-upgrade`");
         }
         let is_final = !self.status.has_undelete && !self.force;
-        self.change_obstacle()
-            .or(is_final.then_some("undelete is off; --force removes them permanently"))
+        self.change_obstacle().or(is_final.then_some("undelete is off; --force removes them permanently"))
     }
 
     pub(super) async fn step(
@@ -295,14 +257,8 @@ impl Context {
         origin: &ImportOrigin,
         step: ImportStep<MessageWithContent>,
     ) -> Result<ImportReply, StoreError> {
-        let import = TrackedImport {
-            force: self.force,
-            ..TrackedImport::new(origin.clone(), step)
-        };
-        self.account
-            .storage
-            .import_step(&self.account.selector, import)
-            .await
+        let import = TrackedImport { force: self.force, ..TrackedImport::new(origin.clone(), step) };
+        self.account.storage.import_step(&self.account.selector, import).await
     }
 
     /// Runs a step that changes messages. Returns false if the account came into use during the run.
@@ -324,10 +280,7 @@ impl Context {
         records: &[OriginRecord],
     ) -> Result<bool, StoreError> {
         for record in records {
-            if !self
-                .change(&record.origin, ImportStep::Retire { mailbox })
-                .await?
-            {
+            if !self.change(&record.origin, ImportStep::Retire { mailbox }).await? {
                 return Ok(false);
             }
         }
@@ -336,10 +289,7 @@ impl Context {
 
     /// Counts the messages in `uids` that exist.
     pub(super) async fn existing(&self, mailbox: MailboxId, uids: &UidSet) -> Result<u64, StoreError> {
-        let contents = self
-            .account
-            .list(mailbox, uids.first().unwrap_or(Uid::MAX))
-            .await?;
+        let contents = self.account.list(mailbox, uids.first().unwrap_or(Uid::MAX)).await?;
         Ok(contents.keys().filter(|uid| uids.contains(**uid)).count() as u64)
     }
 }

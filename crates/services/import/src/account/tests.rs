@@ -58,12 +58,7 @@ fn text(subject: &str) -> String {
 
 /// Returns stored, present and removed.
 fn counts(report: &Report) -> [u64; 3] {
-    let Balance {
-        stored,
-        present,
-        removed,
-        ..
-    } = report.balance;
+    let Balance { stored, present, removed, .. } = report.balance;
     assert!(report.is_complete(), "{report:?}");
     assert_eq!(report.balance.found, stored + present);
     [stored, present, removed]
@@ -71,17 +66,11 @@ fn counts(report: &Report) -> [u64; 3] {
 
 /// Returns each finding as `kind subject`.
 fn listed(findings: &[Finding]) -> Vec<String> {
-    findings
-        .iter()
-        .map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject))
-        .collect()
+    findings.iter().map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject)).collect()
 }
 
 fn follow() -> MoveOptions {
-    MoveOptions {
-        follow_source: true,
-        ..MoveOptions::default()
-    }
+    MoveOptions { follow_source: true, ..MoveOptions::default() }
 }
 
 impl Fixture {
@@ -95,10 +84,7 @@ impl Fixture {
         let id = world.add_account(USER, "password").await.expect("an account");
         Self {
             session: world.session(USER, "password").await.expect("a login"),
-            account: Account {
-                storage: Arc::new(world.router()),
-                selector: AccountSelector::Id(id),
-            },
+            account: Account { storage: Arc::new(world.router()), selector: AccountSelector::Id(id) },
             world,
             folder: tempfile::tempdir().expect("a directory"),
         }
@@ -126,36 +112,20 @@ impl Fixture {
     }
 
     fn state(&self, source: &str, mode: Mode) -> State {
-        State::open_for(
-            &self.path(&format!("{source}.state").replace('/', "-")),
-            source,
-            mode,
-        )
-        .expect("a state")
+        State::open_for(&self.path(&format!("{source}.state").replace('/', "-")), source, mode)
+            .expect("a state")
     }
 
     fn target(&self, source: &str, options: &MoveOptions, state: &State) -> AccountTarget {
-        let location: MailLocation = format!("maildir:{}", self.path(source).display())
-            .parse()
-            .expect("a place");
-        AccountTarget::new(
-            self.account.clone(),
-            location.source_id(USER, None),
-            options,
-            state.clone(),
-        )
+        let location: MailLocation =
+            format!("maildir:{}", self.path(source).display()).parse().expect("a place");
+        AccountTarget::new(self.account.clone(), location.source_id(USER, None), options, state.clone())
     }
 
     /// Imports a Maildir, after a dry run that must predict the balance and change nothing.
     async fn import_with(&self, source: &str, options: MoveOptions) -> Report {
         let run = async |mode| {
-            let (options, state) = (
-                MoveOptions {
-                    mode,
-                    ..options.clone()
-                },
-                self.state(source, mode),
-            );
+            let (options, state) = (MoveOptions { mode, ..options.clone() }, self.state(source, mode));
             let maildir = StableNames {
                 source: Box::new(MaildirSource::new(self.path(source), state.clone())),
                 state: state.clone(),
@@ -167,10 +137,7 @@ impl Fixture {
         let predicted = run(Mode::DryRun).await;
         assert_eq!(tree().await, before);
         let report = run(Mode::Write).await;
-        assert_eq!(
-            (predicted.balance, predicted.is_complete()),
-            (report.balance, report.is_complete())
-        );
+        assert_eq!((predicted.balance, predicted.is_complete()), (report.balance, report.is_complete()));
         report
     }
 
@@ -189,26 +156,16 @@ impl Fixture {
             uid_next: Uid::new(uid_next),
             highest_modseq: ModSeq::ZERO,
         };
-        let id = storage
-            .import_mailbox(selector, mailbox)
-            .await
-            .expect("a mailbox")
-            .mailbox;
+        let id = storage.import_mailbox(selector, mailbox).await.expect("a mailbox").mailbox;
         let messages = messages.iter().map(|(uid, subject)| MessageWithContent {
             content: text(subject).into(),
             flags: NamedFlags::default(),
-            internal_date: InternalDate {
-                seconds: 0,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
             saved: None,
             uid: Uid::new(*uid),
             uidl: None,
         });
-        storage
-            .import_messages(selector, id, messages.collect())
-            .await
-            .expect("stored");
+        storage.import_messages(selector, id, messages.collect()).await.expect("stored");
     }
 
     async fn mailbox(&self, text: &str) -> Option<Mailbox> {
@@ -220,13 +177,7 @@ impl Fixture {
     /// Returns the UIDs, subjects and flags of a mailbox.
     async fn describe(&self, mailbox: &str) -> String {
         let id = self.mailbox(mailbox).await.expect("a mailbox").id;
-        let mut uids = self
-            .account
-            .list(id, Uid::MIN)
-            .await
-            .expect("a list")
-            .into_keys()
-            .collect();
+        let mut uids = self.account.list(id, Uid::MIN).await.expect("a list").into_keys().collect();
         let messages = self.account.read_batch(id, &mut uids).await.expect("messages");
         let describe = messages.into_iter().map(|(uid, message)| {
             let message = message.expect("content");
@@ -244,19 +195,12 @@ impl Fixture {
 
     async fn undeletable(&self) -> u64 {
         let Account { storage, selector } = &self.account;
-        storage
-            .deleted_list(selector, &DeletedQuery::default())
-            .await
-            .expect("a list")
-            .messages
+        storage.deleted_list(selector, &DeletedQuery::default()).await.expect("a list").messages
     }
 
     async fn append(&mut self, subject: &str) {
         let (inbox, text) = (MailboxName::inbox(), text(subject));
-        self.session
-            .append(&inbox, text.as_bytes(), NamedFlags::default())
-            .await
-            .expect("appended");
+        self.session.append(&inbox, text.as_bytes(), NamedFlags::default()).await.expect("appended");
     }
 
     async fn flag(&mut self, uid: u32, flag: &str) {
@@ -275,14 +219,8 @@ impl Fixture {
 }
 
 async fn copy(source: &dyn Source, target: &dyn Target, state: &State, options: &MoveOptions) -> Report {
-    let mover = Mover {
-        source,
-        target,
-        state,
-        options,
-        progress: &Progress::default(),
-        permits: &Semaphore::new(2),
-    };
+    let mover =
+        Mover { source, target, state, options, progress: &Progress::default(), permits: &Semaphore::new(2) };
     mover.run().await.expect("a report")
 }
 

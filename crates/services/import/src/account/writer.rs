@@ -82,14 +82,9 @@ impl Protocol {
             return Ok((reply.mailbox, Self::Tracked(origin.clone()), UidMap::new()));
         }
         let Account { storage, selector } = &context.account;
-        let begin = ImportedMailbox {
-            uid_next: None,
-            ..mailbox.clone()
-        };
+        let begin = ImportedMailbox { uid_next: None, ..mailbox.clone() };
         let reply = storage.import_mailbox(selector, begin).await?;
-        let numbered_from = reply
-            .uid_next
-            .filter(|_| reply.preserves_uids && origin.is_some());
+        let numbered_from = reply.uid_next.filter(|_| reply.preserves_uids && origin.is_some());
         let mut untracked = UidMap::new();
         if numbered_from.is_some() && context.status.is_in_use.is_none() {
             untracked.extend(reply.imported.iter().map(|uid| (uid, uid)));
@@ -110,11 +105,7 @@ impl AccountWriter {
             return Err(StoreError::from(Rejection::VirtualMailbox).into());
         }
         let (id, protocol, mut untracked) = match mode {
-            Mode::DryRun => (
-                existing.map(|existing| existing.id),
-                Protocol::DryRun,
-                UidMap::new(),
-            ),
+            Mode::DryRun => (existing.map(|existing| existing.id), Protocol::DryRun, UidMap::new()),
             Mode::Write => {
                 let (id, protocol, untracked) = Protocol::begin(&context, origin.as_ref(), &mailbox).await?;
                 (Some(id), protocol, untracked)
@@ -137,22 +128,15 @@ impl AccountWriter {
             }
         }
         let foreign = local_uids(&others);
-        let same = status
-            .untracked
-            .into_iter()
-            .filter(|(validity, _)| Some(*validity) == mailbox.uid_validity);
+        let same =
+            status.untracked.into_iter().filter(|(validity, _)| Some(*validity) == mailbox.uid_validity);
         untracked.extend(same.flat_map(|(_, uids)| uids));
         untracked.retain(|_, local| uids.is_empty() && !foreign.contains(*local));
-        let was_deleted = existing.is_none()
-            && context
-                .state
-                .seen(&mailbox.name)
-                .is_some_and(|seen| seen.messages > 0);
+        let was_deleted =
+            existing.is_none() && context.state.seen(&mailbox.name).is_some_and(|seen| seen.messages > 0);
         let returning = Returning::new(was_deleted);
         Ok(Self {
-            keywords: existing
-                .map(|existing| existing.keywords.clone())
-                .unwrap_or_default(),
+            keywords: existing.map(|existing| existing.keywords.clone()).unwrap_or_default(),
             context: Arc::clone(&context),
             mailbox,
             id,
@@ -190,9 +174,7 @@ impl AccountWriter {
             let pairs: Vec<_> = uids.iter().map(|(uid, local)| (*uid, *local)).collect();
             for pairs in pairs.chunks(IMPORT_MESSAGES_MAX) {
                 let uids = pairs.iter().copied().collect();
-                self.context
-                    .step(origin, ImportStep::Link { mailbox, uids })
-                    .await?;
+                self.context.step(origin, ImportStep::Link { mailbox, uids }).await?;
             }
         }
         self.uids.extend(uids);
@@ -208,16 +190,7 @@ impl AccountWriter {
         let known = self.uids.clone();
         let has_state = self.seen.is_some();
         let contents = self.contents().await?;
-        let uids = stale(
-            &context.account,
-            mailbox,
-            source,
-            &known,
-            listed,
-            contents,
-            has_state,
-        )
-        .await?;
+        let uids = stale(&context.account, mailbox, source, &known, listed, contents, has_state).await?;
         let unlinked = self.uids.extract_if(.., |uid, _| uids.contains(*uid));
         self.returning.unlinked = unlinked.map(|(_, local)| local).collect();
         if let (Protocol::Tracked(origin), false) = (&self.protocol, uids.is_empty()) {
@@ -232,11 +205,7 @@ impl AccountWriter {
             return Ok(UidSet::new());
         };
         if self.copies.is_none() {
-            let mut claimed = if self.context.is_supplement {
-                UidSet::new()
-            } else {
-                self.foreign.clone()
-            };
+            let mut claimed = if self.context.is_supplement { UidSet::new() } else { self.foreign.clone() };
             claimed.extend(self.uids.values().copied());
             self.copies = Some(Copies::among(self.contents().await?, &claimed));
         }
@@ -265,9 +234,7 @@ impl AccountWriter {
             is_new && !fits
         });
         let why = format!("a mailbox has at most {KEYWORDS_MAX} keywords");
-        dropped
-            .map(|keyword| Alteration::flag_dropped(keyword.as_str(), &why))
-            .collect()
+        dropped.map(|keyword| Alteration::flag_dropped(keyword.as_str(), &why)).collect()
     }
 
     /// Stores messages in one log entry, as soon as the disks have room.
@@ -290,9 +257,7 @@ impl AccountWriter {
         let reply: ImportReply = match &mut self.protocol {
             Protocol::DryRun => return Ok(()),
             Protocol::Tracked(origin) => {
-                self.context
-                    .step(origin, ImportStep::Messages { mailbox, messages })
-                    .await?
+                self.context.step(origin, ImportStep::Messages { mailbox, messages }).await?
             }
             Protocol::Untracked { numbered_from } => {
                 let from =
@@ -353,16 +318,11 @@ impl AccountWriter {
         };
         let contents = self.context.account.list(id, first).await?;
         if self.context.is_in_use() {
-            self.expected
-                .retain(|expected| contents.contains_key(&expected.uid));
-            self.expected
-                .iter_mut()
-                .for_each(|expected| expected.flags = None);
+            self.expected.retain(|expected| contents.contains_key(&expected.uid));
+            self.expected.iter_mut().for_each(|expected| expected.flags = None);
         }
         let wrong = compare(&self.expected, &contents).into_iter();
-        Ok(wrong
-            .map(|error| Finding::failed(&self.mailbox.name, &error))
-            .collect())
+        Ok(wrong.map(|error| Finding::failed(&self.mailbox.name, &error)).collect())
     }
 }
 
@@ -401,10 +361,7 @@ impl Writer for AccountWriter {
     }
 
     async fn add(&mut self, mut messages: Vec<MessageWithContent>) -> Result<Added, ImportError> {
-        let mut added = Added {
-            present: self.take_copies(&mut messages).await?,
-            ..Added::default()
-        };
+        let mut added = Added { present: self.take_copies(&mut messages).await?, ..Added::default() };
         self.withhold(&mut messages, &mut added).await?;
         let max = self.context.status.message_bytes_max.unwrap_or(u64::MAX);
         let large = messages.extract_if(.., |message| message.content.len() as u64 > max);
@@ -412,9 +369,7 @@ impl Writer for AccountWriter {
         added.refused.extend(large);
         for message in &mut messages {
             let dropped = self.limit_keywords(&mut message.flags).into_iter();
-            added
-                .altered
-                .extend(dropped.filter_map(|alteration| Some((message.uid?, alteration))));
+            added.altered.extend(dropped.filter_map(|alteration| Some((message.uid?, alteration))));
         }
         for batch in in_batches(messages).iter().filter(|batch| !batch.is_empty()) {
             added.refused.extend(self.store_each(batch).await?);
@@ -445,32 +400,20 @@ impl Writer for AccountWriter {
         let highest_modseq = numbers.highest_modseq;
         match &self.protocol {
             Protocol::Tracked(origin) => {
-                let finish = ImportStep::Finish {
-                    mailbox: id,
-                    uid_next,
-                    highest_modseq,
-                };
+                let finish = ImportStep::Finish { mailbox: id, uid_next, highest_modseq };
                 self.context.step(origin, finish).await?;
             }
-            Protocol::Untracked {
-                numbered_from: Some(_),
-            } => {
+            Protocol::Untracked { numbered_from: Some(_) } => {
                 let Account { storage, selector } = &self.context.account;
-                let mailbox = ImportedMailbox {
-                    uid_next,
-                    highest_modseq,
-                    ..self.mailbox.clone()
-                };
+                let mailbox = ImportedMailbox { uid_next, highest_modseq, ..self.mailbox.clone() };
                 storage.import_mailbox(selector, mailbox).await?;
             }
             Protocol::Untracked { numbered_from: None } | Protocol::DryRun => {}
         }
         outcome.findings.extend(self.verify(id).await?);
         if self.renumbered > 0 {
-            let reason = format!(
-                "new UIDs for {}, which clients download again",
-                counted(self.renumbered, "message")
-            );
+            let reason =
+                format!("new UIDs for {}, which clients download again", counted(self.renumbered, "message"));
             outcome.findings.push(Finding::notice(&self.mailbox.name, reason));
         }
         Ok(outcome)

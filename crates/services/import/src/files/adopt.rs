@@ -70,10 +70,7 @@ pub(super) async fn adopt(
         let (same, different) = compare(&exported, &mut *reader).await?;
         if !different.is_empty() {
             let uids = uids::written(&different);
-            return Err(refusal(format!(
-                "{} UID {uids} differs from the account's",
-                found.name
-            )));
+            return Err(refusal(format!("{} UID {uids} differs from the account's", found.name)));
         }
         let listed = reader.list(None).await?.messages;
         current += listed.iter().filter(|(uid, _)| same.contains(*uid)).count();
@@ -87,9 +84,7 @@ pub(super) async fn adopt(
         manifest.mailboxes.insert(key, record);
     }
     if current > 0 && equal < all {
-        return Err(refusal(format!(
-            "the account has only {equal} of its {all} messages"
-        )));
+        return Err(refusal(format!("the account has only {equal} of its {all} messages")));
     }
     // Scripts cannot be verified, so they are claimed only along with mail.
     let extras = (current > 0).then(|| inventory.extras.clone());
@@ -106,16 +101,11 @@ fn claim(
     extras: Option<&AccountExtras>,
 ) -> io::Result<Result<Manifest, String>> {
     if manifest.mailboxes.is_empty() || (extras.is_none() && !holds_no_mail(root)?) {
-        return Ok(Err(
-            "it has no exported message in common with the account".to_owned()
-        ));
+        return Ok(Err("it has no exported message in common with the account".to_owned()));
     }
     for path in leftovers(root, root, &manifest) {
         if path.is_file() || !holds_no_mail(&path)? {
-            return Ok(Err(format!(
-                "{} is no exported mailbox of the account",
-                path.display()
-            )));
+            return Ok(Err(format!("{} is no exported mailbox of the account", path.display())));
         }
     }
     manifest.extras = extras_record(root, manifest.layout, extras);
@@ -130,9 +120,7 @@ fn read(layout: Layout, path: &Path) -> io::Result<Option<Exported>> {
             return Ok(None);
         };
         exported.uid_validity = legacy::read(&mut BufReader::new(File::open(path)?), |message, _, _| {
-            exported
-                .messages
-                .extend(message.uid.map(|uid| (uid, fingerprint(&message.content))));
+            exported.messages.extend(message.uid.map(|uid| (uid, fingerprint(&message.content))));
         })?;
         return Ok((exported.uid_validity.is_some() || found.len() == 0).then_some(exported));
     }
@@ -153,10 +141,7 @@ fn fingerprint(message: &[u8]) -> BlobId {
 /// Returns the UIDs of equal messages, and those that name other messages in the account or were never assigned there.
 async fn compare(exported: &Exported, reader: &mut dyn Reader) -> Result<(UidSet, UidSet), ImportError> {
     let uids: UidSet = exported.messages.keys().copied().collect();
-    let unassigned = reader
-        .numbers()
-        .uid_next
-        .map(|next| UidSet::range(next, Uid::MAX));
+    let unassigned = reader.numbers().uid_next.map(|next| UidSet::range(next, Uid::MAX));
     let mut equal = UidSet::new();
     let mut different = uids.intersection(&unassigned.unwrap_or_default());
     read_each(reader, &uids, |uid, bytes| {
@@ -228,12 +213,7 @@ fn extras_record(root: &Path, layout: Layout, extras: Option<&AccountExtras>) ->
     // The account may have deleted the script that was active then.
     let active = fs::read_link(root.join(ACTIVE_LINK)).ok();
     let active = active.and_then(|target| Some(target.file_stem()?.to_str()?.to_owned()));
-    for name in extras
-        .scripts
-        .iter()
-        .map(|(name, _)| name.to_string())
-        .chain(active)
-    {
+    for name in extras.scripts.iter().map(|(name, _)| name.to_string()).chain(active) {
         let digest = digest_of(&Path::new(layout.scripts_directory()).join(script_file(&name)));
         record.scripts.extend(digest.map(|digest| (name, digest)));
     }

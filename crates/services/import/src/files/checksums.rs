@@ -16,9 +16,7 @@ pub(crate) fn write(root: &Path) -> io::Result<String> {
     let files = files_below(root)?;
     let path = root.join(CHECKSUMS);
     replace_with(&path, |list| {
-        files
-            .iter()
-            .try_for_each(|file| writeln!(list, "{}  {}", digest(&root.join(file))?, file.display()))
+        files.iter().try_for_each(|file| writeln!(list, "{}  {}", digest(&root.join(file))?, file.display()))
     })?;
     rustix::fs::syncfs(File::open(root)?)?;
     digest(&path)

@@ -91,11 +91,7 @@ impl ExtrasWriter<'_> {
     fn subscriptions(&mut self, extras: &AccountExtras) -> Option<u64> {
         let layout = self.manifest.layout;
         let earlier = self.manifest.extras.subscriptions_digest;
-        let mailboxes = self
-            .manifest
-            .mailboxes
-            .values()
-            .filter(|record| record.subscribed);
+        let mailboxes = self.manifest.mailboxes.values().filter(|record| record.subscribed);
         let names = mailboxes.filter_map(|record| MailboxName::parse(&record.name).ok());
         let names = names.chain(extras.subscriptions.iter().cloned());
         let text: String = names.map(|name| layout.storage_name(&name) + "\n").collect();
@@ -121,22 +117,12 @@ impl ExtrasWriter<'_> {
         }
         let mut wanted: BTreeMap<String, Option<&[u8]>> =
             recorded.keys().map(|name| (name.clone(), None)).collect();
-        wanted.extend(
-            extras
-                .scripts
-                .iter()
-                .map(|(name, content)| (name.to_string(), Some(content.as_ref()))),
-        );
-        let targets: Vec<_> = wanted
-            .keys()
-            .map(|name| directory.join(script_file(name)))
-            .collect();
+        wanted
+            .extend(extras.scripts.iter().map(|(name, content)| (name.to_string(), Some(content.as_ref()))));
+        let targets: Vec<_> = wanted.keys().map(|name| directory.join(script_file(name))).collect();
         for ((name, content), target) in wanted.into_iter().zip(&targets) {
             let path = self.root.join(target);
-            match (
-                self.replace_own(&path, recorded.get(&name).copied(), content),
-                content,
-            ) {
+            match (self.replace_own(&path, recorded.get(&name).copied(), content), content) {
                 (Ok(()), Some(content)) => drop(recorded.insert(name, digest(content))),
                 (Ok(()), None) => {
                     recorded.remove(&name);
@@ -145,17 +131,16 @@ impl ExtrasWriter<'_> {
                         "removed: the account no longer has this script",
                     ));
                 }
-                (Err(error), _) => self
-                    .findings
-                    .push(Finding::failed(path.display(), &error).about(Part::Scripts)),
+                (Err(error), _) => {
+                    self.findings.push(Finding::failed(path.display(), &error).about(Part::Scripts))
+                }
             }
         }
         let link = self.root.join(ACTIVE_LINK);
         let active = extras.active_script.as_ref();
         let active = active.map(|name| directory.join(script_file(name.as_str())));
         if let Err(error) = self.link(&link, active, &targets) {
-            self.findings
-                .push(Finding::failed(link.display(), &error).about(Part::Scripts));
+            self.findings.push(Finding::failed(link.display(), &error).about(Part::Scripts));
         }
         recorded
     }
@@ -201,28 +186,18 @@ impl ExtrasRecord {
         extras.rights.extend(self.rights.iter().filter_map(|grant| {
             Some(ImportedGrant {
                 mailbox: MailboxName::parse(&grant.mailbox).ok()?,
-                to: grant
-                    .to
-                    .as_deref()
-                    .map_or(Some(None), |to| Address::parse(to).map(Some))?,
+                to: grant.to.as_deref().map_or(Some(None), |to| Address::parse(to).map(Some))?,
                 rights: Rights(grant.rights),
                 denied: Rights(grant.denied),
             })
         }));
-        extras
-            .annotations
-            .extend(self.annotations.iter().filter_map(|annotation| {
-                Some(ImportedAnnotation {
-                    mailbox: annotation
-                        .mailbox
-                        .as_deref()
-                        .map(MailboxName::parse)
-                        .transpose()
-                        .ok()?,
-                    entry: EntryName::parse(&annotation.entry)?,
-                    value: STANDARD.decode(&annotation.base64).ok()?.into(),
-                })
-            }));
+        extras.annotations.extend(self.annotations.iter().filter_map(|annotation| {
+            Some(ImportedAnnotation {
+                mailbox: annotation.mailbox.as_deref().map(MailboxName::parse).transpose().ok()?,
+                entry: EntryName::parse(&annotation.entry)?,
+                value: STANDARD.decode(&annotation.base64).ok()?.into(),
+            })
+        }));
         extras.rights.len() == self.rights.len() && extras.annotations.len() == self.annotations.len()
     }
 }

@@ -52,9 +52,7 @@ impl InventoryBuilder {
         let script_directories = scripts::find(root, manifest.as_ref(), &mut walk, &mut inventory.extras);
         let records = manifest.iter().flat_map(|manifest| &manifest.mailboxes);
         Self {
-            records: records
-                .map(|(path, record)| (root.join(path), record.clone()))
-                .collect(),
+            records: records.map(|(path, record)| (root.join(path), record.clone())).collect(),
             root: root.to_owned(),
             candidates: Vec::new(),
             walk,
@@ -71,11 +69,7 @@ impl InventoryBuilder {
 
     pub(crate) fn add(&mut self, levels: Vec<String>, path: &Path) {
         self.walk.handle(path);
-        self.candidates.push(Candidate {
-            levels,
-            path: path.to_owned(),
-            special_use: SpecialUse::NONE,
-        });
+        self.candidates.push(Candidate { levels, path: path.to_owned(), special_use: SpecialUse::NONE });
     }
 
     /// Completes the inventory. `subscriptions` are the levels of the subscribed names; `None` subscribes to every
@@ -85,8 +79,7 @@ impl InventoryBuilder {
         subscriptions: Option<Vec<Vec<String>>>,
     ) -> Result<(AccountInventory, Records), ImportError> {
         for directory in std::mem::take(&mut self.script_directories) {
-            self.walk
-                .skip_rest(&directory, "not a Sieve script: the name does not end in .sieve");
+            self.walk.skip_rest(&directory, "not a Sieve script: the name does not end in .sieve");
         }
         let subscriptions = match self.recorded_subscriptions() {
             Some(recorded) => Some(recorded),
@@ -95,11 +88,8 @@ impl InventoryBuilder {
         self.inventory.has_exact_subscriptions = self.manifest.is_some();
         // An export already has the names that mailboxes have here.
         self.inventory.naming.shared = self.manifest.as_ref().map(|_| Vec::new());
-        let owner = self
-            .manifest
-            .as_ref()
-            .map(|manifest| &manifest.owner)
-            .filter(|owner| owner.is_supplement);
+        let owner =
+            self.manifest.as_ref().map(|manifest| &manifest.owner).filter(|owner| owner.is_supplement);
         self.inventory.supplement = owner.and_then(|owner| Some((self.root.clone(), owner.id.clone()?)));
         self.check_manifest();
         self.name_mailboxes(subscriptions);
@@ -126,9 +116,7 @@ impl InventoryBuilder {
             return None;
         }
         let mailboxes = manifest.mailboxes.values().filter(|record| record.subscribed);
-        let names = mailboxes
-            .map(|record| &record.name)
-            .chain(&manifest.extras.subscriptions);
+        let names = mailboxes.map(|record| &record.name).chain(&manifest.extras.subscriptions);
         Some(names.filter_map(|name| MailboxName::parse(name).ok()).collect())
     }
 
@@ -137,8 +125,7 @@ impl InventoryBuilder {
             let name = Names::default().assign(levels.iter().map(String::as_str));
             if name.is_none() {
                 let subject = format!("subscription {}", levels.join("/"));
-                self.walk
-                    .report(Finding::skipped(subject, ImportError::InvalidName));
+                self.walk.report(Finding::skipped(subject, ImportError::InvalidName));
             }
             name
         });
@@ -149,26 +136,15 @@ impl InventoryBuilder {
         let Some(manifest) = &self.manifest else { return };
         if !manifest.extras.restore(&mut self.inventory.extras) || manifest.damaged_lines > 0 {
             let reason = "the manifest is damaged; names, subscriptions and rights may be incomplete";
-            self.walk.report(Finding::new(
-                FindingKind::Failed,
-                self.root.join(MANIFEST).display(),
-                reason,
-            ));
+            self.walk.report(Finding::new(FindingKind::Failed, self.root.join(MANIFEST).display(), reason));
         }
-        let found: BTreeSet<&Path> = self
-            .candidates
-            .iter()
-            .map(|candidate| candidate.path.as_path())
-            .collect();
+        let found: BTreeSet<&Path> =
+            self.candidates.iter().map(|candidate| candidate.path.as_path()).collect();
         for (path, record) in &manifest.mailboxes {
             if !found.contains(self.root.join(path).as_path()) {
-                let finding = Finding::new(
-                    FindingKind::Failed,
-                    &record.name,
-                    "the mailbox is missing from the export",
-                );
-                self.walk
-                    .report(finding.with_messages(record.messages.unwrap_or(0)));
+                let finding =
+                    Finding::new(FindingKind::Failed, &record.name, "the mailbox is missing from the export");
+                self.walk.report(finding.with_messages(record.messages.unwrap_or(0)));
             }
         }
     }
@@ -189,8 +165,7 @@ impl InventoryBuilder {
             };
             if MailboxName::parse(&candidate.levels.join("/")).as_ref() != Ok(&name) {
                 let reason = renamed_reason(&name);
-                self.walk
-                    .report(Finding::changed(candidate.path.display(), reason));
+                self.walk.report(Finding::changed(candidate.path.display(), reason));
             }
             unmatched.remove(&wanted);
             self.inventory.mailboxes.push(FoundMailbox {
@@ -216,18 +191,12 @@ pub(crate) fn read_subscriptions(
     separators: &[u8],
     walk: &mut Walk,
 ) -> Option<Vec<Vec<Vec<u8>>>> {
-    let text = walk::read_text(path)
-        .inspect_err(|error| walk.fail(path, error))
-        .ok()??;
+    let text = walk::read_text(path).inspect_err(|error| walk.fail(path, error)).ok()??;
     let (text, separators) = match text.strip_prefix(b"V\t2\n") {
         Some(text) => (text, b"\t".as_slice()),
         None => (text.as_slice(), separators),
     };
     let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
-    let levels = |line: &[u8]| {
-        line.split(|byte| separators.contains(byte))
-            .map(<[u8]>::to_vec)
-            .collect()
-    };
+    let levels = |line: &[u8]| line.split(|byte| separators.contains(byte)).map(<[u8]>::to_vec).collect();
     Some(lines.map(levels).collect())
 }

@@ -30,10 +30,7 @@ impl Layout {
         let escaped = |reserved: &str| -> Vec<String> {
             let is_reserved =
                 |level: &str| matches(level.as_bytes(), reserved) || is_metadata(level.as_bytes());
-            levels
-                .clone()
-                .map(|level| file_name_unless(level, is_reserved(level)))
-                .collect()
+            levels.clone().map(|level| file_name_unless(level, is_reserved(level))).collect()
         };
         match self {
             Self::Maildir if name.is_inbox() => String::new(),
@@ -58,11 +55,7 @@ impl Layout {
             Self::Maildir => {
                 // Dovecot's listescape plugin writes the separator in this way.
                 let level = |level: &str| mutf7::encode(&level.replace('\\', "\\5c").replace('.', "\\2e"));
-                name.as_str()
-                    .split(SEPARATOR)
-                    .map(level)
-                    .collect::<Vec<_>>()
-                    .join(".")
+                name.as_str().split(SEPARATOR).map(level).collect::<Vec<_>>().join(".")
             }
             Self::NestedMaildir | Self::Mbox => self.path(name),
         }
@@ -86,11 +79,7 @@ impl Layout {
     }
 
     pub(crate) fn subscriptions_file(self) -> &'static str {
-        if self == Self::Mbox {
-            ".subscriptions"
-        } else {
-            "subscriptions"
-        }
+        if self == Self::Mbox { ".subscriptions" } else { "subscriptions" }
     }
 }
 

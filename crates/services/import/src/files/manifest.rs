@@ -120,22 +120,12 @@ impl Manifest {
             return Ok(None);
         };
         let mut lines = text.split_inclusive(|byte| *byte == b'\n');
-        let Some(Ok(Line::Export {
-            account,
-            layout,
-            owner,
-            absent,
-        })) = lines.next().map(serde_json::from_slice)
+        let Some(Ok(Line::Export { account, layout, owner, absent })) =
+            lines.next().map(serde_json::from_slice)
         else {
-            return Err(io::Error::other(
-                "the manifest is damaged or was written by a newer version",
-            ));
+            return Err(io::Error::other("the manifest is damaged or was written by a newer version"));
         };
-        let mut manifest = Self {
-            owner,
-            absent,
-            ..Self::new(account, layout)
-        };
+        let mut manifest = Self { owner, absent, ..Self::new(account, layout) };
         for line in lines {
             match serde_json::from_slice(line) {
                 Ok(line) => manifest.apply(line),
@@ -155,11 +145,7 @@ impl Manifest {
     ) -> Result<(), ImportError> {
         let conflict = account.conflict(self.owner.id.as_deref(), &root.join(MANIFEST));
         match conflict.filter(|_| self.account == account.address.as_str()) {
-            Some(accounts) => Err(ImportError::OtherAccount {
-                path: root.to_owned(),
-                accounts,
-                remedy,
-            }),
+            Some(accounts) => Err(ImportError::OtherAccount { path: root.to_owned(), accounts, remedy }),
             None => Ok(()),
         }
     }
@@ -187,19 +173,11 @@ impl Manifest {
         let mailboxes = self.mailboxes.iter();
         let mailboxes = mailboxes.map(|(path, record)| Line::Mailbox(path.clone(), Some(record.clone())));
         let lines = [
-            Line::Export {
-                account,
-                layout,
-                owner: self.owner.clone(),
-                absent: self.absent.clone(),
-            },
+            Line::Export { account, layout, owner: self.owner.clone(), absent: self.absent.clone() },
             Line::Extras(self.extras.clone()),
         ];
         write::replace_with(&root.join(MANIFEST), |file| {
-            lines
-                .into_iter()
-                .chain(mailboxes)
-                .try_for_each(|line| file.write_all(&line.encode()?))
+            lines.into_iter().chain(mailboxes).try_for_each(|line| file.write_all(&line.encode()?))
         })
     }
 

@@ -19,25 +19,13 @@ pub(crate) fn file_name_unless(name: &str, is_reserved: bool) -> String {
     let is_plain = (1..=NAME_BYTES_MAX).contains(&name.len())
         && !name.starts_with('.')
         && !name.contains(|c: char| c == '/' || c.is_control());
-    if is_plain && !is_reserved && !is_substitute(name) {
-        name.to_owned()
-    } else {
-        substitute(name)
-    }
+    if is_plain && !is_reserved && !is_substitute(name) { name.to_owned() } else { substitute(name) }
 }
 
 /// Returns the start of a name without its special characters, followed by `~` and a digest of the whole name.
 pub(crate) fn substitute(name: &str) -> String {
     let hint = name.chars().take(HINT_BYTES_MAX);
-    let hint: String = hint
-        .map(|c| {
-            if c.is_ascii_alphanumeric() || c == '@' {
-                c
-            } else {
-                '_'
-            }
-        })
-        .collect();
+    let hint: String = hint.map(|c| if c.is_ascii_alphanumeric() || c == '@' { c } else { '_' }).collect();
     format!("{hint}~{:0DIGEST_DIGITS$x}", digest(name.as_bytes()))
 }
 
@@ -60,20 +48,9 @@ mod tests {
     fn every_name_becomes_one_distinct_component() {
         assert_eq!(file_name("zoë@example.org"), "zoë@example.org");
         let long = "é".repeat(400);
-        let mut names = [
-            "",
-            ".",
-            "..",
-            "./../../up@one.example",
-            "/etc",
-            "a/b",
-            "a%b",
-            "a_b",
-            "a\0b",
-            &long,
-        ]
-        .map(str::to_owned)
-        .to_vec();
+        let mut names = ["", ".", "..", "./../../up@one.example", "/etc", "a/b", "a%b", "a_b", "a\0b", &long]
+            .map(str::to_owned)
+            .to_vec();
         names.extend([format!("{long}x"), substitute("a/b")]);
         let files: BTreeSet<String> = names.iter().map(|name| file_name(name)).collect();
         assert_eq!(files.len(), names.len());

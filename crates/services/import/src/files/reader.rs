@@ -109,18 +109,12 @@ impl<L: Location> MailboxInventory<L> {
             self.uid_validity = record.uid_validity.and_then(UidValidity::new);
             self.uid_next = record.uid_next.and_then(Uid::new);
         }
-        self.findings
-            .extend(record.shortfall(&self.key, self.messages.len() as u64));
+        self.findings.extend(record.shortfall(&self.key, self.messages.len() as u64));
     }
 
     /// Discards the source's UIDs if too few are left for the messages that have none.
     fn check_uid_space(&mut self) {
-        let last = self
-            .messages
-            .iter()
-            .filter_map(|one| one.uid)
-            .max()
-            .max(self.uid_next);
+        let last = self.messages.iter().filter_map(|one| one.uid).max().max(self.uid_next);
         let missing = self.messages.iter().filter(|one| one.uid.is_none()).count() as u64;
         if missing > 0 && last.is_some_and(|last| u64::from(last.get()) + missing >= u64::from(u32::MAX)) {
             self.uid_validity = None;
@@ -135,10 +129,7 @@ impl<L: Location> MailboxInventory<L> {
 impl<L: Location> FileReader<L> {
     /// Returns the UIDLs that the old server computed. It has never listed a message to which it gave no UID.
     fn computed_uidls(&self, form: UidlForm) -> (BTreeMap<Uid, Uidl>, Option<Finding>) {
-        let open = self
-            .messages
-            .iter()
-            .filter(|(_, one)| !one.location.has_recorded_uidl());
+        let open = self.messages.iter().filter(|(_, one)| !one.location.has_recorded_uidl());
         let Some(validity) = self.own_validity else {
             return (
                 BTreeMap::new(),
@@ -218,11 +209,7 @@ fn read_chunk<L: Location>(wanted: &mut impl Iterator<Item = (Uid, Listed<L>)>) 
         && let Some((uid, listed)) = wanted.next()
     {
         let content = listed.location.read();
-        bytes += content
-            .iter()
-            .flatten()
-            .map(|content| content.bytes.len())
-            .sum::<usize>();
+        bytes += content.iter().flatten().map(|content| content.bytes.len()).sum::<usize>();
         chunk.push((uid, listed.flags, content));
     }
     chunk

@@ -18,13 +18,8 @@ use crate::report::{Finding, FindingKind, Part};
 /// Pigeonhole's default for the active script: a link to one of the others, or a file of its own.
 pub(crate) const ACTIVE_LINK: &str = ".dovecot.sieve";
 /// Common values of Dovecot's `sieve` setting, relative to the home directory. The first that exists counts.
-const ACTIVE_PATHS: [&str; 5] = [
-    ACTIVE_LINK,
-    "dovecot.sieve",
-    ".sieve",
-    "sieve/.dovecot.sieve",
-    "sieve/dovecot.sieve",
-];
+const ACTIVE_PATHS: [&str; 5] =
+    [ACTIVE_LINK, "dovecot.sieve", ".sieve", "sieve/.dovecot.sieve", "sieve/dovecot.sieve"];
 const DIRECTORIES: [&str; 2] = ["sieve", ".sieve"];
 /// Names of mail directories whose parent is the home directory.
 const MAIL_DIRECTORIES: &str = "Maildir maildir .maildir mail Mail";
@@ -40,23 +35,15 @@ pub(super) fn find(
 ) -> Vec<PathBuf> {
     let homes = homes(root, manifest);
     let below = |names: &[&str]| -> Vec<PathBuf> {
-        homes
-            .iter()
-            .flat_map(|home| names.iter().map(|name| home.join(name)))
-            .collect()
+        homes.iter().flat_map(|home| names.iter().map(|name| home.join(name))).collect()
     };
     let (mut directories, mut active) = match manifest {
-        Some(manifest) => (
-            below(&[manifest.layout.scripts_directory()]),
-            below(&[ACTIVE_LINK]),
-        ),
+        Some(manifest) => (below(&[manifest.layout.scripts_directory()]), below(&[ACTIVE_LINK])),
         None => (below(&DIRECTORIES), below(&ACTIVE_PATHS)),
     };
     active.retain(|path| path.symlink_metadata().is_ok() && !path.is_dir());
     directories.retain(|path| !active.contains(path) && is_directory(path, walk));
-    let recorded = manifest
-        .iter()
-        .flat_map(|manifest| manifest.extras.scripts.keys());
+    let recorded = manifest.iter().flat_map(|manifest| manifest.extras.scripts.keys());
     let mut finder = Finder {
         recorded: recorded.map(|name| (script_file(name), name.clone())).collect(),
         scripts: BTreeMap::new(),
@@ -69,11 +56,8 @@ pub(super) fn find(
     }
     let active: Vec<_> = active.iter().filter_map(|path| finder.resolve(path)).collect();
     for name in finder.recorded.values() {
-        let finding = Finding::new(
-            FindingKind::Failed,
-            format!("script {name}"),
-            "it is missing from the export",
-        );
+        let finding =
+            Finding::new(FindingKind::Failed, format!("script {name}"), "it is missing from the export");
         finder.walk.report(finding.about(Part::Scripts));
     }
     extras.active_script = active.into_iter().next();
@@ -82,10 +66,7 @@ pub(super) fn find(
         && extras.active_script.is_none()
         && !finder.scripts.is_empty()
     {
-        let reason = format!(
-            "no script is active: none of {} was found",
-            ACTIVE_PATHS.join(", ")
-        );
+        let reason = format!("no script is active: none of {} was found", ACTIVE_PATHS.join(", "));
         finder.walk.report(Finding::notice(directory.display(), reason));
     }
     extras.scripts = finder.scripts.into_iter().collect();
@@ -111,17 +92,10 @@ fn is_directory(path: &Path, walk: &mut Walk) -> bool {
 fn homes(root: &Path, manifest: Option<&Manifest>) -> Vec<PathBuf> {
     let mut homes = vec![root.to_owned()];
     if manifest.is_none() {
-        let is_below_home = root
-            .file_name()
-            .is_some_and(|name| matches(name.as_encoded_bytes(), MAIL_DIRECTORIES));
+        let is_below_home =
+            root.file_name().is_some_and(|name| matches(name.as_encoded_bytes(), MAIL_DIRECTORIES));
         let parent = root.parent().filter(|_| is_below_home);
-        let parent = parent.map(|parent| {
-            if parent == Path::new("") {
-                Path::new(".")
-            } else {
-                parent
-            }
-        });
+        let parent = parent.map(|parent| if parent == Path::new("") { Path::new(".") } else { parent });
         homes.splice(..0, parent.map(Path::to_owned));
         // docker-mailserver has the home directory inside the Maildir.
         homes.extend(Some(root.join("home")).filter(|home| walk::metadata(home).is_ok()));
@@ -153,16 +127,9 @@ struct Finder<'w> {
 
 impl Finder<'_> {
     fn read_directory(&mut self, directory: &Path, active: &[PathBuf]) {
-        let own_files = active
-            .iter()
-            .filter(|path| path.parent() == Some(directory) && !path.is_symlink());
+        let own_files = active.iter().filter(|path| path.parent() == Some(directory) && !path.is_symlink());
         let mut paths: Vec<PathBuf> = own_files.cloned().collect();
-        for entry in self
-            .walk
-            .list(directory)
-            .into_iter()
-            .filter(|entry| !entry.is_dir)
-        {
+        for entry in self.walk.list(directory).into_iter().filter(|entry| !entry.is_dir) {
             if matches(&entry.name, "*.sieve") {
                 paths.push(entry.path);
             } else if matches(&entry.name, GENERATED) {
@@ -183,24 +150,16 @@ impl Finder<'_> {
             // An absolute link breaks when the home directory is copied to another machine.
             None => file.file_name() == target.file_name(),
         });
-        known
-            .map(|(_, name)| name.clone())
-            .or_else(|| self.read(path, &target))
+        known.map(|(_, name)| name.clone()).or_else(|| self.read(path, &target))
     }
 
     /// Reads a script that is named after the file `named`.
     fn read(&mut self, path: &Path, named: &Path) -> Option<ScriptName> {
         self.walk.handle(path);
         let file = named.file_name().unwrap_or_default().to_string_lossy();
-        let stem = file
-            .strip_suffix(".sieve")
-            .unwrap_or(&file)
-            .trim_start_matches('.');
+        let stem = file.strip_suffix(".sieve").unwrap_or(&file).trim_start_matches('.');
         let stem = if stem.is_empty() { "dovecot" } else { stem };
-        let wanted = self
-            .recorded
-            .remove(file.as_ref())
-            .unwrap_or_else(|| stem.to_owned());
+        let wanted = self.recorded.remove(file.as_ref()).unwrap_or_else(|| stem.to_owned());
         let added = read_script(path).and_then(|content| self.add(&wanted, content));
         let finding = match &added {
             Ok(name) if Some(name) == ScriptName::parse(&wanted).as_ref() => None,
@@ -210,9 +169,7 @@ impl Finder<'_> {
             )),
             Err(error) => Some(Finding::failed(path.display(), error)),
         };
-        finding
-            .into_iter()
-            .for_each(|finding| self.walk.report(finding.about(Part::Scripts)));
+        finding.into_iter().for_each(|finding| self.walk.report(finding.about(Part::Scripts)));
         let name = added.ok()?;
         self.files.push((path.to_owned(), name.clone()));
         Some(name)
@@ -220,9 +177,8 @@ impl Finder<'_> {
 
     fn add(&mut self, wanted: &str, content: Bytes) -> io::Result<ScriptName> {
         let numbered = (2_u32..).map(|number| format!("{wanted} ({number})"));
-        let mut names = std::iter::once(wanted.to_owned())
-            .chain(numbered)
-            .map_while(|name| ScriptName::parse(&name));
+        let mut names =
+            std::iter::once(wanted.to_owned()).chain(numbered).map_while(|name| ScriptName::parse(&name));
         let name = names.find(|name| self.scripts.get(name).is_none_or(|known| *known == content));
         let name = name.ok_or_else(|| io::Error::other("the name is not valid for a script"))?;
         self.scripts.insert(name.clone(), content);
@@ -232,9 +188,7 @@ impl Finder<'_> {
 
 fn read_script(path: &Path) -> io::Result<Bytes> {
     if walk::metadata(path)?.len() > SCRIPT_BYTES_MAX {
-        Err(io::Error::other(format!(
-            "the script is larger than {SCRIPT_BYTES_MAX} bytes"
-        )))
+        Err(io::Error::other(format!("the script is larger than {SCRIPT_BYTES_MAX} bytes")))
     } else {
         walk::read(path).map(Bytes::from)
     }

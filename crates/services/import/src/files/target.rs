@@ -112,23 +112,13 @@ impl Target for FileTarget {
     }
 
     async fn extras(&self, extras: AccountExtras, mode: Mode) -> Result<Vec<Finding>, ImportError> {
-        self.with(move |export| {
-            export
-                .extras(&extras, mode)
-                .map_err(ImportError::file(&export.root))
-        })
-        .await
+        self.with(move |export| export.extras(&extras, mode).map_err(ImportError::file(&export.root))).await
     }
 
     fn earlier_mailboxes(&self) -> Vec<MailboxName> {
         let manifest = self.0.manifest.lock();
-        let created = manifest
-            .mailboxes
-            .values()
-            .filter(|record| record.uid_validity.is_some());
-        created
-            .filter_map(|record| MailboxName::parse(&record.name).ok())
-            .collect()
+        let created = manifest.mailboxes.values().filter(|record| record.uid_validity.is_some());
+        created.filter_map(|record| MailboxName::parse(&record.name).ok()).collect()
     }
 
     async fn retire(&self, name: &MailboxName, mode: Mode) -> Result<Outcome, ImportError> {
@@ -146,10 +136,7 @@ impl Export {
         }
         let mut manifest = self.read_manifest()?;
         manifest.set_owner(&self.account);
-        let paths: BTreeSet<_> = mailboxes
-            .iter()
-            .map(|found| self.layout.path(&found.name))
-            .collect();
+        let paths: BTreeSet<_> = mailboxes.iter().map(|found| self.layout.path(&found.name)).collect();
         manifest.set_absent(|path| !paths.contains(path) && !self.layout.is_occupied(&self.root.join(path)));
         manifest.mailboxes.retain(|path, record| {
             MailboxName::parse(&record.name).is_ok_and(|name| self.layout.path(&name) == *path)
@@ -164,16 +151,12 @@ impl Export {
             record.subscribed = found.subscribed;
         }
         if mode == Mode::Write {
-            manifest
-                .rewrite(&self.root)
-                .map_err(ImportError::file(&self.root))?;
+            manifest.rewrite(&self.root).map_err(ImportError::file(&self.root))?;
         }
         let mut findings = Vec::new();
         if self.adopted.lock().is_some() {
-            let reason = format!(
-                "has no {MANIFEST} file; adopted as an earlier export of {}",
-                self.account.address
-            );
+            let reason =
+                format!("has no {MANIFEST} file; adopted as an earlier export of {}", self.account.address);
             findings.push(Finding::notice(self.root.display(), reason));
         }
         if manifest.mailboxes.values().any(|record| record.is_adopted) {
@@ -196,16 +179,10 @@ impl Export {
     /// Refuses a directory inside another export: importing the outer export would mistake the inner one for mailboxes.
     fn check_ancestors(&self) -> Result<(), ImportError> {
         let root = std::path::absolute(&self.root).map_err(ImportError::file(&self.root))?;
-        let existing = root
-            .ancestors()
-            .find_map(|path| path.canonicalize().ok())
-            .unwrap_or_default();
+        let existing = root.ancestors().find_map(|path| path.canonicalize().ok()).unwrap_or_default();
         let mut ancestors = existing.ancestors().skip(usize::from(root.exists()));
         match ancestors.find(|ancestor| ancestor.join(MANIFEST).exists()) {
-            Some(outer) => Err(refuse(
-                &self.root,
-                format!("it is inside the export in {}", outer.display()),
-            )),
+            Some(outer) => Err(refuse(&self.root, format!("it is inside the export in {}", outer.display()))),
             None => Ok(()),
         }
     }
@@ -279,10 +256,7 @@ impl Export {
         let mut manifest = self.manifest.lock();
         let is_occupied = self.layout.is_occupied(&path);
         if is_occupied && earlier.is_none() {
-            return Err(refuse(
-                &path,
-                "it exists and was not written by an export of this mailbox",
-            ));
+            return Err(refuse(&path, "it exists and was not written by an export of this mailbox"));
         }
         if mode == Mode::Write {
             if !is_occupied || earlier != Some(validity) {
@@ -294,9 +268,7 @@ impl Export {
                     ..record
                 };
                 let line = Line::Mailbox(key, Some(record));
-                manifest
-                    .append(&self.root, line)
-                    .map_err(ImportError::file(&self.root))?;
+                manifest.append(&self.root, line).map_err(ImportError::file(&self.root))?;
             }
             files.create().map_err(ImportError::file(&path))?;
         }
@@ -307,18 +279,11 @@ impl Export {
     fn files(&self, name: &MailboxName, validity: UidValidity) -> Result<Box<dyn MailboxFiles>, ImportError> {
         let key = self.layout.path(name);
         let path = self.root.join(&key);
-        let mut components = Path::new(&key)
-            .ancestors()
-            .filter(|part| !part.as_os_str().is_empty());
+        let mut components = Path::new(&key).ancestors().filter(|part| !part.as_os_str().is_empty());
         if components.any(|part| self.root.join(part).is_symlink()) {
             return Err(refuse(&path, "it is a symbolic link, or below one"));
         }
-        let is_adopted = self
-            .manifest
-            .lock()
-            .mailboxes
-            .get(&key)
-            .is_some_and(|record| record.is_adopted);
+        let is_adopted = self.manifest.lock().mailboxes.get(&key).is_some_and(|record| record.is_adopted);
         let files: io::Result<Option<Box<dyn MailboxFiles>>> = match self.layout {
             Layout::Mbox => {
                 MboxFile::open(&path, validity, is_adopted).map(|file| Some(Box::new(file?) as _))
@@ -330,9 +295,7 @@ impl Export {
             }
         };
         let reason = "it holds messages that no export of this mailbox wrote; move it away and run again";
-        files
-            .map_err(ImportError::file(&path))?
-            .ok_or_else(|| refuse(&path, reason))
+        files.map_err(ImportError::file(&path))?.ok_or_else(|| refuse(&path, reason))
     }
 
     fn retire(&self, name: &MailboxName, mode: Mode) -> Result<Outcome, ImportError> {
@@ -354,22 +317,14 @@ impl Export {
         }
         Ok(Outcome {
             removed,
-            findings: vec![Finding::notice(
-                name,
-                "no longer at the source; removed from the export",
-            )],
+            findings: vec![Finding::notice(name, "no longer at the source; removed from the export")],
             ..Outcome::default()
         })
     }
 
     fn extras(&self, extras: &AccountExtras, mode: Mode) -> io::Result<Vec<Finding>> {
         let mut manifest = self.manifest.lock();
-        let mut writer = ExtrasWriter {
-            root: &self.root,
-            manifest: &manifest,
-            mode,
-            findings: Vec::new(),
-        };
+        let mut writer = ExtrasWriter { root: &self.root, manifest: &manifest, mode, findings: Vec::new() };
         let record = writer.write(extras);
         let findings = writer.findings;
         if mode == Mode::Write {
@@ -382,10 +337,7 @@ impl Export {
 }
 
 pub(crate) fn refuse(path: &Path, reason: impl Into<String>) -> ImportError {
-    ImportError::Occupied {
-        path: path.to_owned(),
-        reason: reason.into(),
-    }
+    ImportError::Occupied { path: path.to_owned(), reason: reason.into() }
 }
 
 pub(crate) fn is_empty(directory: &Path) -> io::Result<bool> {

@@ -32,13 +32,8 @@ const LAYOUTS: [Layout; 3] = [Layout::Maildir, Layout::NestedMaildir, Layout::Mb
 
 #[test]
 fn fuzz_corpora_pass_their_checks() {
-    for (target, check) in [
-        ("mbox", crate::check_mbox as fn(&[u8])),
-        ("uidlist", crate::check_uidlist),
-    ] {
-        let corpus = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../../fuzz/corpus")
-            .join(target);
+    for (target, check) in [("mbox", crate::check_mbox as fn(&[u8])), ("uidlist", crate::check_uidlist)] {
+        let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../fuzz/corpus").join(target);
         let files: Vec<_> = fs::read_dir(corpus).expect("a corpus").collect();
         assert!(!files.is_empty());
         for file in files {
@@ -70,10 +65,7 @@ impl Model {
         let message = |(subject, uid): (&&str, u32)| MessageWithContent {
             content: format!("Subject: {subject}\r\n\r\nx\r\n").into(),
             flags: named([""; 0]),
-            internal_date: InternalDate {
-                seconds: 5,
-                zone_minutes: 0,
-            },
+            internal_date: InternalDate { seconds: 5, zone_minutes: 0 },
             saved: None,
             uid: Uid::new(uid),
             uidl: None,
@@ -88,10 +80,7 @@ impl Model {
             };
             (MailboxName::parse(name).expect("a name"), mailbox)
         });
-        Self {
-            mailboxes: mailboxes.collect(),
-            extras: AccountExtras::default(),
-        }
+        Self { mailboxes: mailboxes.collect(), extras: AccountExtras::default() }
     }
 
     fn inbox(&mut self) -> &mut ModelMailbox {
@@ -133,21 +122,13 @@ impl Reader for ModelMailbox {
     }
 
     async fn list(&mut self, _: Option<ModSeq>) -> Result<Listing, ImportError> {
-        let messages = self
-            .messages
-            .iter()
-            .filter_map(|message| Some((message.uid?, message.flags.clone())));
-        Ok(Listing {
-            messages: messages.collect(),
-            ..Listing::default()
-        })
+        let messages = self.messages.iter().filter_map(|message| Some((message.uid?, message.flags.clone())));
+        Ok(Listing { messages: messages.collect(), ..Listing::default() })
     }
 
     async fn read(&mut self, uids: &UidSet, batches: &mut Batches) -> Result<(), ImportError> {
-        for message in self
-            .messages
-            .iter()
-            .filter(|message| message.uid.is_some_and(|uid| uids.contains(uid)))
+        for message in
+            self.messages.iter().filter(|message| message.uid.is_some_and(|uid| uids.contains(uid)))
         {
             batches.add(message.clone()).await;
         }
@@ -194,10 +175,7 @@ impl Tree {
         let (mut found, mut pending) = (BTreeMap::new(), vec![self.path("")]);
         while let Some(path) = pending.pop() {
             pending.extend(
-                fs::read_dir(&path)
-                    .into_iter()
-                    .flatten()
-                    .map(|entry| entry.expect("an entry").path()),
+                fs::read_dir(&path).into_iter().flatten().map(|entry| entry.expect("an entry").path()),
             );
             found.insert(path.clone(), fs::read(path).ok());
         }
@@ -210,29 +188,18 @@ impl Tree {
             Layout::Mbox => Box::new(MboxSource::new(root, None, state)),
             Layout::Maildir | Layout::NestedMaildir => Box::new(MaildirSource::new(root, state)),
         };
-        let report = self
-            .run(&*source, &memory, &MoveOptions::default())
-            .await
-            .expect("a report");
-        let findings = report
-            .findings
-            .iter()
-            .map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject));
+        let report = self.run(&*source, &memory, &MoveOptions::default()).await.expect("a report");
+        let findings =
+            report.findings.iter().map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject));
         let mut findings =
             Vec::from_iter(findings.map(|text| text.replace(&*self.path("").to_string_lossy(), "")));
         findings.sort();
-        Imported {
-            memory,
-            report,
-            findings,
-        }
+        Imported { memory, report, findings }
     }
 
     /// Exports to `out`.
     async fn export(&self, model: &Model, layout: Layout) -> Report {
-        self.export_with(model, layout, "a@one.example", &MoveOptions::default())
-            .await
-            .expect("a report")
+        self.export_with(model, layout, "a@one.example", &MoveOptions::default()).await.expect("a report")
     }
 
     async fn export_with(
@@ -290,9 +257,6 @@ impl Imported {
 
     fn names_where(&self, test: impl Fn(&ModelMailbox) -> bool) -> Vec<String> {
         let mailboxes = self.model().mailboxes.into_iter();
-        mailboxes
-            .filter(|(_, mailbox)| test(mailbox))
-            .map(|(name, _)| name.to_string())
-            .collect()
+        mailboxes.filter(|(_, mailbox)| test(mailbox)).map(|(name, _)| name.to_string()).collect()
     }
 }

@@ -29,16 +29,8 @@ const UNCONVERTED: [(&str, Part, &str); 4] = [
         Part::Rights,
         "access rights in files are not read; import over IMAP to keep them",
     ),
-    (
-        "dovecot-attributes",
-        Part::Annotations,
-        "annotations in files are not read",
-    ),
-    (
-        "dovecot-virtual",
-        Part::Annotations,
-        "the definition of a virtual mailbox is not converted",
-    ),
+    ("dovecot-attributes", Part::Annotations, "annotations in files are not read"),
+    ("dovecot-virtual", Part::Annotations, "the definition of a virtual mailbox is not converted"),
     (
         ".procmailrc .mailfilter .forward .qmail* msgFilterRules.dat",
         Part::Scripts,
@@ -165,10 +157,7 @@ impl Walk {
     pub(crate) fn leave_out(&mut self, path: &Path, kind: FindingKind, reason: &'static str) {
         self.handle(path);
         let directory = path.parent().unwrap_or(path).to_owned();
-        self.left_out
-            .entry((directory, kind, reason))
-            .or_default()
-            .push(path.to_owned());
+        self.left_out.entry((directory, kind, reason)).or_default().push(path.to_owned());
     }
 
     /// Reports an entry that cannot be read.
@@ -184,14 +173,9 @@ impl Walk {
     pub(crate) fn finish(mut self) -> Vec<Finding> {
         for ((directory, kind, reason), paths) in self.left_out {
             let listed = paths.iter().take(LISTED_MAX);
-            self.findings
-                .extend(listed.map(|path| Finding::new(kind, path.display(), reason)));
+            self.findings.extend(listed.map(|path| Finding::new(kind, path.display(), reason)));
             if paths.len() > LISTED_MAX {
-                let subject = format!(
-                    "{} more entries of {}",
-                    paths.len() - LISTED_MAX,
-                    directory.display()
-                );
+                let subject = format!("{} more entries of {}", paths.len() - LISTED_MAX, directory.display());
                 self.findings.push(Finding::new(kind, subject, reason));
             }
         }
@@ -211,9 +195,7 @@ pub(crate) fn metadata(path: &Path) -> io::Result<Metadata> {
     if link.uid() == 0 || link.uid() == target.uid() {
         Ok(target)
     } else {
-        Err(io::Error::other(
-            "the symbolic link was not followed: its target belongs to another user",
-        ))
+        Err(io::Error::other("the symbolic link was not followed: its target belongs to another user"))
     }
 }
 
@@ -224,30 +206,21 @@ pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
         return Err(io::Error::other("not a regular file"));
     }
     let mut bytes = Vec::with_capacity(usize::try_from(found.len().min(MESSAGE_BYTES_MAX)).unwrap_or(0));
-    File::open(path)?
-        .take(MESSAGE_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)?;
+    File::open(path)?.take(MESSAGE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
 /// Reads a text file of a mail server without a byte order mark and with LF line endings; `None` if it does not exist.
 pub(crate) fn read_text(path: &Path) -> io::Result<Option<Vec<u8>>> {
     let text = match read(path) {
-        Err(error)
-            if matches!(
-                error.kind(),
-                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
-            ) =>
-        {
+        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
             return Ok(None);
         }
         text => text?,
     };
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
     let lines = text.split(|byte| *byte == b'\n');
-    let lines: Vec<_> = lines
-        .map(|line| line.strip_suffix(b"\r").unwrap_or(line))
-        .collect();
+    let lines: Vec<_> = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).collect();
     Ok(Some(lines.join(&b'\n')))
 }
 

@@ -49,14 +49,7 @@ pub fn make_private(directory: &Path) -> io::Result<()> {
 
 /// Creates a file that only its owner can read. It replaces the leftover of an interrupted run, and never follows a link.
 pub(crate) fn create_private(path: &Path) -> io::Result<File> {
-    let create = || {
-        OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)
-    };
+    let create = || OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path);
     match create() {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             fs::remove_file(path).and_then(|()| create())
@@ -73,9 +66,8 @@ pub(crate) fn replace_with(
     let temporary = temporary(path);
     let mut file = BufWriter::new(create_private(&temporary)?);
     let written = write(&mut file).and_then(|()| file.flush());
-    let replaced = written
-        .and_then(|()| file.get_ref().sync_all())
-        .and_then(|()| fs::rename(&temporary, path));
+    let replaced =
+        written.and_then(|()| file.get_ref().sync_all()).and_then(|()| fs::rename(&temporary, path));
     // The first error is the one to report.
     replaced.inspect_err(|_| drop(fs::remove_file(&temporary)))
 }

@@ -29,23 +29,14 @@ pub(super) async fn fetch_annotations(
     inventory: &mut AccountInventory,
 ) -> Result<(), ImportError> {
     let mailboxes = inventory.mailboxes.iter();
-    let mailboxes = mailboxes.map(|found| {
-        (
-            Some(found.name.clone()),
-            found.location.clone(),
-            "(/private /shared)",
-        )
-    });
-    let targets: Vec<_> = mailboxes
-        .chain([(None, bytes::Bytes::new(), "(/private)")])
-        .collect();
+    let mailboxes =
+        mailboxes.map(|found| (Some(found.name.clone()), found.location.clone(), "(/private /shared)"));
+    let targets: Vec<_> = mailboxes.chain([(None, bytes::Bytes::new(), "(/private)")]).collect();
     for chunk in targets.chunks(PIPELINE_DEPTH) {
         let mut tags = Vec::with_capacity(chunk.len());
         for (name, mailbox, entries) in chunk {
-            let command = Command::new("GETMETADATA")
-                .words("(DEPTH infinity)")
-                .string(mailbox)
-                .words(entries);
+            let command =
+                Command::new("GETMETADATA").words("(DEPTH infinity)").string(mailbox).words(entries);
             tags.push((name.as_ref(), connection.begin(command).await?));
         }
         for (name, tag) in tags {
@@ -69,10 +60,7 @@ fn add(inventory: &mut AccountInventory, mailbox: Option<&MailboxName>, entries:
         let [entry, Value::Text(value)] = pair else {
             continue;
         };
-        let text = entry
-            .bytes()
-            .map(|name| String::from_utf8_lossy(name).to_lowercase())
-            .unwrap_or_default();
+        let text = entry.bytes().map(|name| String::from_utf8_lossy(name).to_lowercase()).unwrap_or_default();
         if COMPUTED.iter().any(|prefix| text.starts_with(prefix)) {
             continue;
         }
@@ -82,17 +70,13 @@ fn add(inventory: &mut AccountInventory, mailbox: Option<&MailboxName>, entries:
                 entry,
                 value: value.clone(),
             }),
-            None => inventory
-                .findings
-                .push(skipped(mailbox, &format!("invalid entry name {text}"))),
+            None => inventory.findings.push(skipped(mailbox, &format!("invalid entry name {text}"))),
         }
     }
 }
 
 fn skipped(mailbox: Option<&MailboxName>, reason: &str) -> Finding {
-    let subject = mailbox.map_or_else(
-        || "server annotations".to_owned(),
-        |name| format!("{name}: annotations"),
-    );
+    let subject =
+        mailbox.map_or_else(|| "server annotations".to_owned(), |name| format!("{name}: annotations"));
     Finding::skipped(subject, reason).about(Part::Annotations)
 }

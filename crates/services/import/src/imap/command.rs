@@ -19,11 +19,7 @@ pub(crate) struct Command {
 
 impl Command {
     pub(crate) fn new(name: &'static str) -> Self {
-        Self {
-            name,
-            literals: Vec::new(),
-            text: name.as_bytes().to_vec(),
-        }
+        Self { name, literals: Vec::new(), text: name.as_bytes().to_vec() }
     }
 
     /// Appends `words` verbatim.
@@ -58,17 +54,11 @@ mod tests {
 
     #[test]
     fn unquotable_string_is_sent_as_literal() {
-        let command = Command::new("LOGIN")
-            .string(b"a \"b\"")
-            .string("é".as_bytes())
-            .words("x");
+        let command = Command::new("LOGIN").string(b"a \"b\"").string("é".as_bytes()).words("x");
         let [(before, literal)] = command.literals.as_slice() else {
             panic!("{command:?}");
         };
         assert_eq!(String::from_utf8_lossy(before), "LOGIN \"a \\\"b\\\"\" ");
-        assert_eq!(
-            (literal.as_ref(), command.text.as_slice()),
-            ("é".as_bytes(), b" x".as_slice())
-        );
+        assert_eq!((literal.as_ref(), command.text.as_slice()), ("é".as_bytes(), b" x".as_slice()));
     }
 }

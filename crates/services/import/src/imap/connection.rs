@@ -36,9 +36,7 @@ impl Completion {
     /// Returns the arguments of each untagged response called `name`.
     pub(crate) fn named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [Value]> {
         let split = self.values.iter().filter_map(|values| values.split_first());
-        split
-            .filter(move |(first, _)| first.is(name))
-            .map(|(_, rest)| rest)
+        split.filter(move |(first, _)| first.is(name)).map(|(_, rest)| rest)
     }
 }
 

@@ -39,12 +39,9 @@ impl Fetched {
             pairs.find_map(|[key, value]| key.is(name).then_some(value))
         };
         let bytes = |name: &str| item(name).and_then(Value::bytes);
-        let uid = item("UID")
-            .and_then(Value::number)
-            .filter(|_| fetch.is("FETCH"))?;
-        let (flags, dropped) = item("FLAGS")
-            .map(|flags| parse(flags.items().iter().filter_map(Value::bytes)))
-            .unzip();
+        let uid = item("UID").and_then(Value::number).filter(|_| fetch.is("FETCH"))?;
+        let (flags, dropped) =
+            item("FLAGS").map(|flags| parse(flags.items().iter().filter_map(Value::bytes))).unzip();
         let saved = bytes("SAVEDATE").and_then(|text| date(text));
         let labels = item("X-GM-LABELS").map(Value::items).unwrap_or_default();
         Some(Self {

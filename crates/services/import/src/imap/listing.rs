@@ -33,9 +33,7 @@ impl Listed {
         };
         let attributes = attributes.items().iter().filter_map(Value::bytes);
         Some(Self {
-            attributes: attributes
-                .map(|name| String::from_utf8_lossy(name).into_owned())
-                .collect(),
+            attributes: attributes.map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
             delimiter: delimiter.bytes().and_then(|bytes| bytes.first().copied()),
             // A mailbox may be called NIL.
             name: match name {
@@ -46,9 +44,7 @@ impl Listed {
     }
 
     fn has(&self, attribute: &str) -> bool {
-        self.attributes
-            .iter()
-            .any(|other| other.eq_ignore_ascii_case(attribute))
+        self.attributes.iter().any(|other| other.eq_ignore_ascii_case(attribute))
     }
 
     fn is_inbox(&self) -> bool {
@@ -79,26 +75,17 @@ impl Namespaces {
         };
         let mut kinds = values.iter().map(prefixes);
         let [own, users, public] = [(); 3].map(|()| kinds.next().unwrap_or_default());
-        Self {
-            own,
-            others: [users, public.clone()].concat(),
-            public,
-        }
+        Self { own, others: [users, public.clone()].concat(), public }
     }
 
     /// Returns the shared namespaces, longest prefix first.
     fn roots(&self, separator: char) -> Roots {
         let root = |prefix| {
-            if self.public.contains(prefix) {
-                PUBLIC_FOLDERS
-            } else {
-                OTHER_USERS
-            }
+            if self.public.contains(prefix) { PUBLIC_FOLDERS } else { OTHER_USERS }
         };
         let roots = self.others.iter();
-        let mut roots: Roots = roots
-            .map(|prefix| (decoded(prefix).replace(separator, "/"), root(prefix)))
-            .collect();
+        let mut roots: Roots =
+            roots.map(|prefix| (decoded(prefix).replace(separator, "/"), root(prefix))).collect();
         roots.sort_by_key(|(prefix, _)| std::cmp::Reverse(prefix.len()));
         roots
     }
@@ -109,17 +96,12 @@ impl Namespaces {
         let prefix = [b"INBOX".as_slice(), &[delimiter]].concat();
         let mut others = listed.iter().filter(|one| !one.is_inbox()).peekable();
         let is_below = others.peek().is_some() && others.all(|one| has_prefix(&one.name, &prefix));
-        Self {
-            own: is_below.then(|| prefix.into()).into_iter().collect(),
-            ..Self::default()
-        }
+        Self { own: is_below.then(|| prefix.into()).into_iter().collect(), ..Self::default() }
     }
 
     /// Adds personal namespace prefixes.
     pub(crate) fn with(mut self, prefixes: &[&'static str]) -> Self {
-        let prefixes = prefixes
-            .iter()
-            .map(|prefix| Bytes::from_static(prefix.as_bytes()));
+        let prefixes = prefixes.iter().map(|prefix| Bytes::from_static(prefix.as_bytes()));
         self.own.extend(prefixes);
         self
     }
@@ -173,10 +155,7 @@ impl Tree {
         let subscriptions: BTreeSet<&Bytes> = subscribed.iter().map(|one| &one.name).collect();
         let separator = listed.iter().find_map(|one| one.delimiter).map(char::from);
         let mut roots = namespaces.roots(separator.unwrap_or('/'));
-        for one in subscribed
-            .iter()
-            .filter(|one| !one.is_inbox() && !one.has("\\Noselect"))
-        {
+        for one in subscribed.iter().filter(|one| !one.is_inbox() && !one.has("\\Noselect")) {
             if namespaces.own_name(&one.name).is_none() {
                 let name = decoded(&one.name).replace(separator.unwrap_or('/'), "/");
                 // Without a prefix, as in Cyrus, a public name would look like a personal one.
@@ -189,11 +168,7 @@ impl Tree {
         for (prefix, root) in roots.iter_mut().filter(|(prefix, _)| prefix.is_empty()) {
             *prefix = format!("{root}/");
         }
-        tree.naming = Naming {
-            prefix: decoded(namespaces.prefix()),
-            separator,
-            shared: Some(roots),
-        };
+        tree.naming = Naming { prefix: decoded(namespaces.prefix()), separator, shared: Some(roots) };
         // INBOX goes first, so that no other mailbox takes its name.
         let (inbox, others): (Vec<_>, Vec<_>) = listed.into_iter().partition(Listed::is_inbox);
         for listed in inbox.into_iter().chain(others) {
@@ -217,8 +192,7 @@ impl Tree {
             }
         }
         for subscribed in subscribed.iter().filter(|one| !known.contains(&one.name)) {
-            tree.subscriptions
-                .extend(named(&mut names, namespaces, subscribed).flatten());
+            tree.subscriptions.extend(named(&mut names, namespaces, subscribed).flatten());
         }
         tree
     }
@@ -267,42 +241,20 @@ mod tests {
     }
 
     fn namespaces(own: &[&'static str], others: &[&'static str]) -> Namespaces {
-        let prefixes = |texts: &[&'static str]| {
-            texts
-                .iter()
-                .map(|text| Bytes::from_static(text.as_bytes()))
-                .collect()
-        };
-        Namespaces {
-            own: prefixes(own),
-            others: prefixes(others),
-            public: Vec::new(),
-        }
+        let prefixes =
+            |texts: &[&'static str]| texts.iter().map(|text| Bytes::from_static(text.as_bytes())).collect();
+        Namespaces { own: prefixes(own), others: prefixes(others), public: Vec::new() }
     }
 
     #[test]
     fn personal_prefix_is_stripped_and_other_namespaces_are_skipped() {
         let cyrus = namespaces(&["INBOX."], &["user.", ""]);
-        let lines = [
-            "- . INBOX",
-            "- . INBOX.Sent",
-            "- . Inbox.Old.2024",
-            "- . user.bob",
-            "- . Everybody",
-        ];
+        let lines = ["- . INBOX", "- . INBOX.Sent", "- . Inbox.Old.2024", "- . user.bob", "- . Everybody"];
         check(&cyrus, &lines, &["INBOX", "Sent", "Old/2024"]);
         let uw = namespaces(&["", "mail/"], &["~"]);
-        check(
-            &uw,
-            &["- / mail/Sent", "- / ~bob/Sent", "- / INBOX"],
-            &["INBOX", "Sent"],
-        );
+        check(&uw, &["- / mail/Sent", "- / ~bob/Sent", "- / INBOX"], &["INBOX", "Sent"]);
         let dovecot = namespaces(&[""], &["shared/"]);
-        check(
-            &dovecot,
-            &["- / INBOX/Old", "- / INBOX", "- / shared/bob/x"],
-            &["INBOX", "INBOX/Old"],
-        );
+        check(&dovecot, &["- / INBOX/Old", "- / INBOX", "- / shared/bob/x"], &["INBOX", "INBOX/Old"]);
     }
 
     #[test]
@@ -317,50 +269,23 @@ mod tests {
     /// `A&-B` decodes to `A&B` but must be requested as listed; otherwise Gmail's localized mailboxes are missed.
     #[test]
     fn names_are_decoded_and_raw_bytes_are_kept() {
-        let lines = [
-            "- / A&-B",
-            "\\Sent / [Gmail]/Entw&APw-rfe",
-            "\\Noselect / [Gmail]",
-            "- / A&-B",
-        ];
+        let lines = ["- / A&-B", "\\Sent / [Gmail]/Entw&APw-rfe", "\\Noselect / [Gmail]", "- / A&-B"];
         let subscribed = listed(&["- / A&-B", "- / Gone"]);
-        let tree = Tree::of(
-            &Namespaces::default().with(&["[Gmail]/"]),
-            listed(&lines),
-            &subscribed,
-        );
-        let found: Vec<_> = tree
-            .mailboxes
-            .iter()
-            .map(|one| (one.name.as_str(), one.location.as_ref()))
-            .collect();
+        let tree = Tree::of(&Namespaces::default().with(&["[Gmail]/"]), listed(&lines), &subscribed);
+        let found: Vec<_> =
+            tree.mailboxes.iter().map(|one| (one.name.as_str(), one.location.as_ref())).collect();
         let expected: [(&str, &[u8]); 2] = [("A&B", b"A&-B"), ("Entwürfe", b"[Gmail]/Entw&APw-rfe")];
         assert_eq!(found, expected);
-        assert_eq!(
-            tree.mailboxes
-                .iter()
-                .map(|one| one.subscribed)
-                .collect::<Vec<_>>(),
-            [true, false]
-        );
+        assert_eq!(tree.mailboxes.iter().map(|one| one.subscribed).collect::<Vec<_>>(), [true, false]);
         assert_eq!(tree.mailboxes[1].special_use, SpecialUse::SENT);
-        assert_eq!(
-            tree.subscriptions
-                .iter()
-                .map(MailboxName::as_str)
-                .collect::<Vec<_>>(),
-            ["Gone"]
-        );
+        assert_eq!(tree.subscriptions.iter().map(MailboxName::as_str).collect::<Vec<_>>(), ["Gone"]);
     }
 
     /// A local separator inside a remote name does not create a hierarchy level.
     #[test]
     fn colliding_names_are_reported() {
-        let mailbox = |name: &'static str| Listed {
-            attributes: Vec::new(),
-            delimiter: Some(b'.'),
-            name: name.into(),
-        };
+        let mailbox =
+            |name: &'static str| Listed { attributes: Vec::new(), delimiter: Some(b'.'), name: name.into() };
         let listed = ["INBOX", "a.b", "&AOk-", "e&AwE-"].map(mailbox).into();
         let renamed = Tree::of(&Namespaces::default(), listed, &[]).renamed;
         let names: Vec<&str> = renamed.iter().map(|(_, name)| name.as_str()).collect();

@@ -50,11 +50,7 @@ impl Login {
     pub(crate) fn plain_message(&self) -> Option<Secret<String>> {
         match self {
             Self::Password { name, password } => Some(plain("", name, password)),
-            Self::Master {
-                user,
-                master,
-                password,
-            } => Some(plain(user, master, password)),
+            Self::Master { user, master, password } => Some(plain(user, master, password)),
             Self::ProxyAuth { .. } | Self::Token { .. } => None,
         }
     }
@@ -63,16 +59,10 @@ impl Login {
     pub(crate) async fn log_in(&self, connection: &mut Connection) -> Result<(), ImportError> {
         let done = match self {
             Self::Password { name, password } => with_password(connection, name, password).await,
-            Self::Master {
-                user,
-                master,
-                password,
-            } => authenticate(connection, "PLAIN", &plain(user, master, password)).await,
-            Self::ProxyAuth {
-                user,
-                master,
-                password,
-            } => {
+            Self::Master { user, master, password } => {
+                authenticate(connection, "PLAIN", &plain(user, master, password)).await
+            }
+            Self::ProxyAuth { user, master, password } => {
                 with_password(connection, master, password).await?;
                 let become_user = Command::new("PROXYAUTH").string(user.as_bytes());
                 connection.run(become_user).await.map(drop)
@@ -99,10 +89,7 @@ async fn with_password(
     let is_ascii = name.is_ascii() && password.expose().is_ascii();
     if is_ascii && !connection.offers("LOGINDISABLED") {
         let login = Command::new("LOGIN").string(name.as_bytes());
-        return connection
-            .run(login.string(password.expose().as_bytes()))
-            .await
-            .map(drop);
+        return connection.run(login.string(password.expose().as_bytes())).await.map(drop);
     }
     authenticate(connection, "PLAIN", &plain("", name, password)).await
 }

@@ -17,10 +17,7 @@ pub(super) struct Pool {
 
 impl std::fmt::Debug for Pool {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter
-            .debug_struct("Pool")
-            .field("server", &self.server.host)
-            .finish_non_exhaustive()
+        formatter.debug_struct("Pool").field("server", &self.server.host).finish_non_exhaustive()
     }
 }
 

@@ -135,9 +135,8 @@ impl MailboxReader {
                 let sizes = Command::new("UID FETCH").words("1:* (RFC822.SIZE)");
                 let response = self.run(sizes).await?;
                 let fetched = response.values.iter().filter_map(|values| Fetched::of(values));
-                let mut sizes: Vec<_> = fetched
-                    .filter_map(|message| Some((message.uid, message.size?)))
-                    .collect();
+                let mut sizes: Vec<_> =
+                    fetched.filter_map(|message| Some((message.uid, message.size?))).collect();
                 sizes.sort_unstable();
                 let found;
                 (found, self.lost_uidls) = uidl::matched(&listed, &sizes);
@@ -156,33 +155,20 @@ impl MailboxReader {
     }
 
     fn fetch(&self, uids: &UidSet) -> Result<Command, ImportError> {
-        let connection = self
-            .connection
-            .as_ref()
-            .ok_or(ImportError::Malformed("an open mailbox"))?;
-        let saved = if connection.offers("SAVEDATE") {
-            " SAVEDATE"
-        } else {
-            ""
-        };
+        let connection = self.connection.as_ref().ok_or(ImportError::Malformed("an open mailbox"))?;
+        let saved = if connection.offers("SAVEDATE") { " SAVEDATE" } else { "" };
         let id = match self.uidls {
             KnownUidls::Gmail => " X-GM-MSGID",
             KnownUidls::None | KnownUidls::Form(..) | KnownUidls::Listed(_) => "",
         };
-        let items = format!(
-            "{} (UID FLAGS INTERNALDATE{saved}{id} BODY.PEEK[])",
-            uids::written(uids)
-        );
+        let items = format!("{} (UID FLAGS INTERNALDATE{saved}{id} BODY.PEEK[])", uids::written(uids));
         Ok(Command::new("UID FETCH").words(&items))
     }
 
     /// Converts a FETCH response to a message; `None` if it has no content.
     fn message(&self, fetched: &Fetched) -> Option<Arrival> {
         let bytes = fetched.bytes.clone().filter(|bytes| !bytes.is_empty())?;
-        let epoch = InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        };
+        let epoch = InternalDate { seconds: 0, zone_minutes: 0 };
         let mut alterations = fetched.dropped.clone();
         if fetched.has_invalid_date {
             alterations.push(Alteration::new(
@@ -225,19 +211,15 @@ impl MailboxReader {
             match self.connection()?.next().await? {
                 Response::Untagged(values) => {
                     if let Some(fetched) = Fetched::of(&values)
-                        && let Some(arrival) = self
-                            .message(&fetched)
-                            .filter(|(message, _)| has_header(&message.content))
+                        && let Some(arrival) =
+                            self.message(&fetched).filter(|(message, _)| has_header(&message.content))
                     {
                         order.put(fetched.uid, Some(arrival)).await;
                     }
                 }
                 Response::Tagged { status, .. } => {
                     has_gap |= open.pop_front().is_some_and(|last| order.missing(last).is_some());
-                    let refused = ImportError::Refused {
-                        command: "UID FETCH",
-                        text: status.text,
-                    };
+                    let refused = ImportError::Refused { command: "UID FETCH", text: status.text };
                     if status.condition != Condition::Ok && refused.is_retryable() {
                         return Err(refused);
                     }
@@ -316,8 +298,7 @@ impl Reader for MailboxReader {
             let fetched = fetched.filter(|message| !is_gmail_archive || message.is_archived());
             messages.extend(fetched.and_then(|message| Some((message.uid, message.flags?))));
         };
-        self.run_each(Command::new("UID FETCH").words(&words), read)
-            .await?;
+        self.run_each(Command::new("UID FETCH").words(&words), read).await?;
         let unlisted =
             u64::from(self.numbers.messages).saturating_sub(answered.len() + expunged + gone.len());
         let finding = (is_complete && unlisted > 0).then(|| {
@@ -352,20 +333,14 @@ impl Reader for MailboxReader {
 fn numbers(response: &Completion) -> SourceCounters {
     let number = |name: &str| response.code(name)?.trim().parse::<u64>().ok();
     let short = |name: &str| number(name).and_then(|value| u32::try_from(value).ok());
-    let exists = response
-        .values
-        .iter()
-        .rev()
-        .find_map(|values| match values.as_slice() {
-            [count, name] if name.is("EXISTS") => count.number(),
-            _ => None,
-        });
+    let exists = response.values.iter().rev().find_map(|values| match values.as_slice() {
+        [count, name] if name.is("EXISTS") => count.number(),
+        _ => None,
+    });
     // RFC 4315 §2: the mailbox's UIDs are not persistent.
     let is_sticky = response.code("UIDNOTSTICKY").is_none();
     SourceCounters {
-        uid_validity: short("UIDVALIDITY")
-            .and_then(UidValidity::new)
-            .filter(|_| is_sticky),
+        uid_validity: short("UIDVALIDITY").and_then(UidValidity::new).filter(|_| is_sticky),
         uid_next: short("UIDNEXT").and_then(Uid::new),
         highest_modseq: ModSeq(number("HIGHESTMODSEQ").unwrap_or(0)),
         messages: exists.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),

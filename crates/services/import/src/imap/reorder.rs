@@ -23,12 +23,7 @@ pub(super) struct ReorderBuffer<'a> {
 
 impl<'a> ReorderBuffer<'a> {
     pub(super) fn new(uids: &UidSet, batches: &'a mut Batches) -> Self {
-        Self {
-            batches,
-            pending: uids.iter().collect(),
-            early: BTreeMap::new(),
-            early_bytes: 0,
-        }
+        Self { batches, pending: uids.iter().collect(), early: BTreeMap::new(), early_bytes: 0 }
     }
 
     /// Returns the first message up to `last` that has not arrived.

@@ -231,10 +231,7 @@ fn quoted(text: &Bytes, start: usize) -> (Bytes, usize) {
     let rest = text.get(start..).unwrap_or_default();
     let first = memchr::memchr2(b'"', b'\\', rest).unwrap_or(rest.len());
     if rest.get(first) != Some(&b'\\') {
-        return (
-            text.slice(start..start + first),
-            (start + first + 1).min(text.len()),
-        );
+        return (text.slice(start..start + first), (start + first + 1).min(text.len()));
     }
     let mut value = Vec::with_capacity(rest.len());
     let mut bytes = rest.iter().enumerate();
@@ -308,12 +305,7 @@ mod tests {
 
     #[tokio::test]
     async fn malformed_response_is_an_error() {
-        for wire in [
-            "SSH-2.0-OpenSSH\r\n",
-            "* 1 FETCH (BODY[] {9}\r\nshort",
-            "garbage here\r\n",
-            "* OK",
-        ] {
+        for wire in ["SSH-2.0-OpenSSH\r\n", "* 1 FETCH (BODY[] {9}\r\nshort", "garbage here\r\n", "* OK"] {
             assert!(read(wire.as_bytes()).await.is_err(), "{wire}");
         }
     }

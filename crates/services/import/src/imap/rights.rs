@@ -58,28 +58,21 @@ pub(super) async fn fetch_acls(
             for entries in response.named("ACL").filter_map(|values| values.get(1..)) {
                 list.read(entries, user_map, user);
             }
-            let grants = list
-                .entries
-                .into_iter()
-                .map(|(to, (rights, denied))| ImportedGrant {
-                    mailbox: name.clone(),
-                    to,
-                    rights,
-                    denied,
-                });
+            let grants = list.entries.into_iter().map(|(to, (rights, denied))| ImportedGrant {
+                mailbox: name.clone(),
+                to,
+                rights,
+                denied,
+            });
             inventory.extras.rights.extend(grants);
-            inventory
-                .findings
-                .extend(list.unknown.iter().map(|(user, letters)| {
-                    let reason = format!("dropped the nonstandard rights `{letters}`");
-                    Finding::changed(format!("{name}: rights of {user}"), reason).about(Part::Rights)
-                }));
-            inventory
-                .findings
-                .extend(list.unmapped.into_iter().map(|identifier| {
-                    let reason = ImportError::NoSuchUser(identifier);
-                    Finding::skipped(format!("{name}: rights"), reason).about(Part::Rights)
-                }));
+            inventory.findings.extend(list.unknown.iter().map(|(user, letters)| {
+                let reason = format!("dropped the nonstandard rights `{letters}`");
+                Finding::changed(format!("{name}: rights of {user}"), reason).about(Part::Rights)
+            }));
+            inventory.findings.extend(list.unmapped.into_iter().map(|identifier| {
+                let reason = ImportError::NoSuchUser(identifier);
+                Finding::skipped(format!("{name}: rights"), reason).about(Part::Rights)
+            }));
         }
     }
     Ok(())
@@ -90,9 +83,7 @@ impl Acl {
     fn read(&mut self, entries: &[Value], user_map: &UserMap, user: &str) {
         let text = |value: Option<&Value>| {
             let bytes = value.and_then(Value::bytes);
-            bytes
-                .map(|bytes| String::from_utf8_lossy(bytes).into_owned())
-                .unwrap_or_default()
+            bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned()).unwrap_or_default()
         };
         for entry in entries.chunks(2) {
             let name = text(entry.first());
@@ -109,22 +100,13 @@ impl Acl {
                 continue;
             }
             let entry = self.entries.entry(to).or_default();
-            let rights = if denied.is_some() {
-                &mut entry.1
-            } else {
-                &mut entry.0
-            };
+            let rights = if denied.is_some() { &mut entry.1 } else { &mut entry.0 };
             // Servers define additional rights, such as Cyrus's digits.
-            let known = letters
-                .chars()
-                .filter_map(|letter| Rights::parse(&letter.to_string()));
+            let known = letters.chars().filter_map(|letter| Rights::parse(&letter.to_string()));
             *rights = known.fold(*rights, Rights::with);
-            let unknown: String = letters
-                .chars()
-                .filter(|letter| Rights::parse(&letter.to_string()).is_none())
-                .collect();
-            self.unknown
-                .extend((!unknown.is_empty()).then(|| (name.to_owned(), unknown)));
+            let unknown: String =
+                letters.chars().filter(|letter| Rights::parse(&letter.to_string()).is_none()).collect();
+            self.unknown.extend((!unknown.is_empty()).then(|| (name.to_owned(), unknown)));
         }
     }
 }
@@ -138,9 +120,7 @@ mod tests {
     #[test]
     fn grantees_are_mapped_from_remote_names() {
         let address = |text| Address::parse(text).expect("an address");
-        let user_map: UserMap = [("Bob".to_owned(), address("bob@example.org"))]
-            .into_iter()
-            .collect();
+        let user_map: UserMap = [("Bob".to_owned(), address("bob@example.org"))].into_iter().collect();
         let words = [
             "anna",
             "lrswipkxtea",

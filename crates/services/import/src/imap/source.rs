@@ -61,10 +61,7 @@ impl ImapSource {
     /// Creates a source for the account that `login` authenticates to.
     #[must_use]
     pub fn new(server: Server, login: Login, options: ImapOptions) -> Self {
-        Self {
-            pool: Arc::new(Pool::new(server, login)),
-            options,
-        }
+        Self { pool: Arc::new(Pool::new(server, login)), options }
     }
 }
 
@@ -82,18 +79,11 @@ impl Source for ImapSource {
             ..AccountInventory::default()
         };
         inventory.extras.subscriptions = tree.subscriptions;
-        let nameless = tree
-            .invalid_names
-            .iter()
-            .map(|name| String::from_utf8_lossy(name));
-        inventory.findings = nameless
-            .map(|name| Finding::failed(name, &ImportError::InvalidName))
-            .collect();
-        inventory.findings.extend(
-            tree.renamed
-                .iter()
-                .map(|(old, new)| Finding::changed(old, renamed_reason(new))),
-        );
+        let nameless = tree.invalid_names.iter().map(|name| String::from_utf8_lossy(name));
+        inventory.findings = nameless.map(|name| Finding::failed(name, &ImportError::InvalidName)).collect();
+        inventory
+            .findings
+            .extend(tree.renamed.iter().map(|(old, new)| Finding::changed(old, renamed_reason(new))));
         if connection.offers("X-GM-EXT-1") {
             without_views(&mut inventory.mailboxes, &mut inventory.findings);
         }
@@ -116,11 +106,7 @@ impl Source for ImapSource {
     }
 
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
-        let uidls = if mailbox.name.is_inbox() {
-            &self.options.uidls
-        } else {
-            &Uidls::Discarded
-        };
+        let uidls = if mailbox.name.is_inbox() { &self.options.uidls } else { &Uidls::Discarded };
         let reader = MailboxReader::open(Arc::clone(&self.pool), mailbox, uidls).await?;
         Ok(Box::new(reader))
     }
@@ -129,30 +115,18 @@ impl Source for ImapSource {
 /// Lists the mailboxes and subscriptions.
 async fn tree(connection: &mut Connection) -> Result<Tree, ImportError> {
     let has_special_use = connection.offers("SPECIAL-USE") && connection.offers("LIST-EXTENDED");
-    let words = if has_special_use {
-        "\"\" \"*\" RETURN (SPECIAL-USE)"
-    } else {
-        "\"\" \"*\""
-    };
+    let words = if has_special_use { "\"\" \"*\" RETURN (SPECIAL-USE)" } else { "\"\" \"*\"" };
     let response = connection.run(Command::new("LIST").words(words)).await?;
     let listed: Vec<Listed> = response.named("LIST").filter_map(Listed::of).collect();
     let response = connection.run(Command::new("LSUB").words("\"\" \"*\"")).await?;
     let subscribed: Vec<Listed> = response.named("LSUB").filter_map(Listed::of).collect();
     let namespaces = if connection.offers("NAMESPACE") {
         let response = connection.run(Command::new("NAMESPACE")).await?;
-        response
-            .named("NAMESPACE")
-            .next()
-            .map(Namespaces::of)
-            .unwrap_or_default()
+        response.named("NAMESPACE").next().map(Namespaces::of).unwrap_or_default()
     } else {
         Namespaces::guessed(&listed)
     };
-    let namespaces = if connection.offers("X-GM-EXT-1") {
-        namespaces.with(&GMAIL)
-    } else {
-        namespaces
-    };
+    let namespaces = if connection.offers("X-GM-EXT-1") { namespaces.with(&GMAIL) } else { namespaces };
     Ok(Tree::of(&namespaces, listed, &subscribed))
 }
 
@@ -163,18 +137,14 @@ fn without_views(mailboxes: &mut Vec<FoundMailbox>, findings: &mut Vec<Finding>)
         found.special_use.contains(SpecialUse::FLAGGED) || found.special_use.contains(SpecialUse::IMPORTANT)
     };
     let views = mailboxes.extract_if(.., |found| is_view(found));
-    findings.extend(views.map(|view| {
-        Finding::notice(
-            view.name,
-            "a Gmail view; its messages come with their own mailboxes",
-        )
-    }));
+    findings.extend(
+        views.map(|view| {
+            Finding::notice(view.name, "a Gmail view; its messages come with their own mailboxes")
+        }),
+    );
     let archive = MailboxName::parse("Archive").ok();
     let archive = archive.filter(|name| mailboxes.iter().all(|found| found.name != *name));
-    for found in mailboxes
-        .iter_mut()
-        .filter(|found| found.special_use.contains(SpecialUse::ALL))
-    {
+    for found in mailboxes.iter_mut().filter(|found| found.special_use.contains(SpecialUse::ALL)) {
         found.special_use = SpecialUse::ARCHIVE;
         found.name = archive.clone().unwrap_or_else(|| found.name.clone());
     }

@@ -70,10 +70,7 @@ impl ImapTarget {
         if name.is_inbox() {
             return Ok((b"INBOX".to_vec(), None));
         }
-        let namespace = self
-            .namespace
-            .get_or_try_init(|| PersonalNamespace::query(connection))
-            .await?;
+        let namespace = self.namespace.get_or_try_init(|| PersonalNamespace::query(connection)).await?;
         let delimiter = namespace.delimiter.map_or(SEPARATOR, char::from);
         let alias = self.alias(name, delimiter)?;
         let why = if delimiter != SEPARATOR && name.as_str().contains(delimiter) {
@@ -84,10 +81,7 @@ impl ImapTarget {
         let finding =
             (alias != name.as_str()).then(|| Finding::changed(name, format!("exported as {alias}: {why}")));
         let encoded = mutf7::encode(&alias.replace(SEPARATOR, &delimiter.to_string()));
-        Ok((
-            [namespace.prefix.as_slice(), encoded.as_bytes()].concat(),
-            finding,
-        ))
+        Ok(([namespace.prefix.as_slice(), encoded.as_bytes()].concat(), finding))
     }
 
     /// Returns a name without the server's delimiter that no other exported mailbox has or had. Later runs reuse it.
@@ -97,11 +91,8 @@ impl ImapTarget {
         if let Some(alias) = self.state.alias(name.as_str()) {
             return Ok(alias);
         }
-        let levels: Vec<_> = name
-            .as_str()
-            .split(SEPARATOR)
-            .map(|level| level.replace(delimiter, "_"))
-            .collect();
+        let levels: Vec<_> =
+            name.as_str().split(SEPARATOR).map(|level| level.replace(delimiter, "_")).collect();
         let is_free = |alias: &String| {
             !self.state.has_alias(alias) && (alias == name.as_str() || !own_names.contains(alias))
         };
@@ -115,17 +106,11 @@ impl ImapTarget {
 impl PersonalNamespace {
     async fn query(connection: &mut Connection) -> Result<Self, ImportError> {
         let response = connection.run(Command::new("LIST").words("\"\" \"\"")).await?;
-        let delimiter = response
-            .named("LIST")
-            .find_map(|values| Listed::of(values)?.delimiter);
+        let delimiter = response.named("LIST").find_map(|values| Listed::of(values)?.delimiter);
         let mut prefix = Vec::new();
         if connection.offers("NAMESPACE") {
             let response = connection.run(Command::new("NAMESPACE")).await?;
-            let namespaces = response
-                .named("NAMESPACE")
-                .next()
-                .map(Namespaces::of)
-                .unwrap_or_default();
+            let namespaces = response.named("NAMESPACE").next().map(Namespaces::of).unwrap_or_default();
             prefix.extend_from_slice(namespaces.prefix());
         }
         Ok(Self { prefix, delimiter })
@@ -141,9 +126,7 @@ fn append(mailbox: &[u8], message: &MessageWithContent, flags: &NamedFlags) -> C
         date.encode(&mut text);
         String::from_utf8_lossy(&text).into_owned()
     });
-    let command = Command::new("APPEND")
-        .string(mailbox)
-        .words(&format!("({})", flags.join(" ")));
+    let command = Command::new("APPEND").string(mailbox).words(&format!("({})", flags.join(" ")));
     let command = match date {
         Some(date) => command.words(&date),
         None => command,
@@ -162,10 +145,7 @@ async fn append_one(
         Err(error @ ImportError::Refused { .. }) if !error.is_retryable() && !keywords.is_empty() => {}
         appended => return appended.map(|response| (response, Vec::new())),
     }
-    let flags = NamedFlags {
-        keywords: Vec::new(),
-        ..message.flags.clone()
-    };
+    let flags = NamedFlags { keywords: Vec::new(), ..message.flags.clone() };
     let response = connection.run(append(mailbox, message, &flags)).await?;
     let dropped = keywords.iter();
     let dropped = dropped.map(|keyword| Alteration::flag_dropped(keyword.as_str(), "the server refused it"));
@@ -182,14 +162,8 @@ impl Target for ImapTarget {
     async fn open(&self, mailbox: &ImportedMailbox, mode: Mode) -> Result<Box<dyn Writer>, ImportError> {
         let mut connection = self.pool.take().await?;
         let (name, renamed) = self.remote_name(&mut connection, &mailbox.name).await?;
-        let commands = [
-            ("CREATE", !mailbox.name.is_inbox()),
-            ("SUBSCRIBE", mailbox.subscribed),
-        ];
-        for (command, _) in commands
-            .into_iter()
-            .filter(|(_, is_wanted)| *is_wanted && mode == Mode::Write)
-        {
+        let commands = [("CREATE", !mailbox.name.is_inbox()), ("SUBSCRIBE", mailbox.subscribed)];
+        for (command, _) in commands.into_iter().filter(|(_, is_wanted)| *is_wanted && mode == Mode::Write) {
             match connection.run(Command::new(command).string(&name)).await {
                 // The mailbox did not exist, so anything sent earlier was deleted with it.
                 Ok(_) if command == "CREATE" => self.state.forget_sent(&mailbox.name)?,
@@ -250,10 +224,7 @@ impl ImapWriter {
             for uid in uids.into_iter().rev() {
                 let fetch = Command::new("UID FETCH").words(&format!("{uid} (BODY.PEEK[])"));
                 let response = connection.run(fetch).await?;
-                let mut contents = response
-                    .values
-                    .iter()
-                    .filter_map(|values| Fetched::of(values)?.bytes);
+                let mut contents = response.values.iter().filter_map(|values| Fetched::of(values)?.bytes);
                 if contents.any(|content| content == wanted || content == message.content) {
                     return Ok(true);
                 }
@@ -280,8 +251,7 @@ impl Writer for ImapWriter {
             if let Some(floor) = self.state.in_flight(&self.mailbox.name, uid)
                 && self.has_arrived(message, floor).await?
             {
-                self.state
-                    .record_sent(&self.mailbox.name, &UidSet::range(uid, uid))?;
+                self.state.record_sent(&self.mailbox.name, &UidSet::range(uid, uid))?;
                 added.present.insert(uid);
             }
         }
@@ -302,11 +272,8 @@ impl Writer for ImapWriter {
                         .code("APPENDUID")
                         .and_then(|code| code.split(' ').nth(1)?.parse::<u32>().ok());
                     self.uid_floor = assigned.unwrap_or(self.uid_floor).saturating_add(1);
-                    self.state
-                        .record_sent(&self.mailbox.name, &UidSet::range(uid, uid))?;
-                    added
-                        .altered
-                        .extend(dropped.into_iter().map(|dropped| (uid, dropped)));
+                    self.state.record_sent(&self.mailbox.name, &UidSet::range(uid, uid))?;
+                    added.altered.extend(dropped.into_iter().map(|dropped| (uid, dropped)));
                 }
                 Err(error @ ImportError::Refused { .. }) if !error.is_retryable() => {
                     added.refused.push((uid, error))
@@ -324,10 +291,7 @@ impl Writer for ImapWriter {
     }
 
     async fn finish(&mut self, _: SourceCounters, _: bool) -> Result<Outcome, ImportError> {
-        Ok(Outcome {
-            findings: self.renamed.take().into_iter().collect(),
-            ..Outcome::default()
-        })
+        Ok(Outcome { findings: self.renamed.take().into_iter().collect(), ..Outcome::default() })
     }
 
     async fn remove(&mut self, _: &UidSet) -> Result<Outcome, ImportError> {

@@ -40,10 +40,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        Self {
-            memory: MemoryTarget::default(),
-            folder: tempfile::tempdir().expect("a directory"),
-        }
+        Self { memory: MemoryTarget::default(), folder: tempfile::tempdir().expect("a directory") }
     }
 
     /// Imports an account from a server that follows these transcripts.
@@ -54,20 +51,14 @@ impl Fixture {
         only_new: bool,
     ) -> Result<Report, ImportError> {
         let (server, script) = Script::server(dialogues);
-        let login = Login::Password {
-            name: "anna".to_owned(),
-            password: Secret::new("secret".to_owned()),
-        };
+        let login = Login::Password { name: "anna".to_owned(), password: Secret::new("secret".to_owned()) };
         let source = ImapSource::new(server, login, options);
         let state = State::open(&self.folder.path().join("anna")).expect("a state");
         let mover = Mover {
             source: &source,
             target: &self.memory,
             state: &state,
-            options: &MoveOptions {
-                only_new,
-                ..MoveOptions::default()
-            },
+            options: &MoveOptions { only_new, ..MoveOptions::default() },
             progress: &Progress::default(),
             permits: &Semaphore::new(1),
         };
@@ -80,25 +71,17 @@ impl Fixture {
 
 fn losses(report: &Report) -> Vec<String> {
     let losses = report.findings.iter().filter(|finding| finding.kind.is_loss());
-    losses
-        .map(|loss| format!("{}: {}", loss.subject, loss.reason))
-        .collect()
+    losses.map(|loss| format!("{}: {}", loss.subject, loss.reason)).collect()
 }
 
 async fn check(dialogue: &str, expected: &[&str], expected_losses: &[&str]) {
     let fixture = Fixture::new();
     let dialogue = format!("{INBOX}{dialogue}");
-    let report = fixture
-        .run(&[&dialogue], ImapOptions::default(), false)
-        .await
-        .expect("a report");
+    let report = fixture.run(&[&dialogue], ImapOptions::default(), false).await.expect("a report");
     assert_eq!(fixture.memory.shown(), expected, "{dialogue}");
     assert_eq!(losses(&report), expected_losses, "{dialogue}");
     let balance = report.balance;
-    assert!(
-        dialogue.contains(&format!("* {} EXISTS", balance.found)),
-        "{balance:?}"
-    );
+    assert!(dialogue.contains(&format!("* {} EXISTS", balance.found)), "{balance:?}");
     assert_eq!(balance.found, balance.stored + balance.skipped + balance.failed);
 }
 
@@ -227,10 +210,8 @@ async fn import_resumes_after_a_disconnect() {
     );
     let fixture = Fixture::new();
     let begun = tokio::time::Instant::now();
-    let report = fixture
-        .run(&[&first, &second, &third], ImapOptions::default(), false)
-        .await
-        .expect("a report");
+    let report =
+        fixture.run(&[&first, &second, &third], ImapOptions::default(), false).await.expect("a report");
     assert_eq!(fixture.memory.shown(), ["INBOX: 1 () a: b, 2 () c: d"]);
     assert_eq!((losses(&report), report.balance.stored), (vec![], 2));
     assert!(begun.elapsed().as_secs() >= 299, "{:?}", begun.elapsed());
@@ -273,10 +254,7 @@ async fn message_that_ends_the_connection_does_not_block_the_others() {
     let report = fixture.run(&dialogues, ImapOptions::default(), false).await;
     let losses = losses(&report.expect("a report"));
     assert_eq!(fixture.memory.shown(), ["INBOX: 2 () c: d"]);
-    assert!(
-        matches!(&losses[..], [one] if one.starts_with("INBOX UID 1:")),
-        "{losses:?}"
-    );
+    assert!(matches!(&losses[..], [one] if one.starts_with("INBOX UID 1:")), "{losses:?}");
 }
 
 /// RFC 7162: a second run fetches only changes, and nothing if the mailbox is unchanged.
@@ -326,23 +304,13 @@ async fn qresync_fetches_only_changes() {
     let run = async |dialogue: String| {
         let report = fixture.run(&[&dialogue], ImapOptions::default(), false).await;
         let report = report.expect("a report");
-        (
-            fixture.memory.shown().join("; "),
-            report.balance.stored,
-            losses(&report).join("; "),
-        )
+        (fixture.memory.shown().join("; "), report.balance.stored, losses(&report).join("; "))
     };
     let begun = "INBOX: 1 () a: b, 2 () c: d".to_owned();
-    assert_eq!(
-        run(dialogue(7, 3, 50, first)).await,
-        (begun.clone(), 2, String::new())
-    );
+    assert_eq!(run(dialogue(7, 3, 50, first)).await, (begun.clone(), 2, String::new()));
     assert_eq!(run(dialogue(7, 3, 50, "")).await, (begun, 0, String::new()));
     let changed = "INBOX: 1 (\\Seen) a: b, 3 () e: f".to_owned();
-    assert_eq!(
-        run(dialogue(7, 4, 60, later)).await,
-        (changed.clone(), 1, String::new())
-    );
+    assert_eq!(run(dialogue(7, 4, 60, later)).await, (changed.clone(), 1, String::new()));
     let (shown, _, loss) = run(dialogue(8, 4, 60, "")).await;
     assert_eq!(shown, changed);
     assert!(loss.contains("from 7 to 8"), "{loss}");
@@ -393,21 +361,13 @@ async fn archived_gmail_messages_are_imported_once() {
         message(9, 173)
     );
     let fixture = Fixture::new();
-    let options = ImapOptions {
-        uidls: Uidls::Gmail,
-        ..ImapOptions::default()
-    };
+    let options = ImapOptions { uidls: Uidls::Gmail, ..ImapOptions::default() };
     let report = fixture.run(&[&dialogue], options, false).await.expect("a report");
     assert_eq!(losses(&report), [""; 0]);
-    assert_eq!(
-        fixture.memory.shown(),
-        ["Archive: 8 () a: 172, 9 () a: 173", "INBOX: 3 () a: 171"]
-    );
+    assert_eq!(fixture.memory.shown(), ["Archive: 8 () a: 172, 9 () a: 173", "INBOX: 3 () a: 171"]);
     let mailboxes = fixture.memory.mailboxes.lock();
-    let uidl = mailboxes
-        .iter()
-        .flat_map(|kept| kept.messages.values())
-        .find_map(|message| message.uidl.clone());
+    let uidl =
+        mailboxes.iter().flat_map(|kept| kept.messages.values()).find_map(|message| message.uidl.clone());
     assert_eq!(uidl.map(|uidl| uidl.to_string()).as_deref(), Some("GmailIdab"));
 }
 
@@ -416,9 +376,7 @@ async fn archived_gmail_messages_are_imported_once() {
 async fn account_without_inbox_is_not_mistaken_for_empty() {
     let dialogue = INBOX.replace("S: * LIST () \"/\" INBOX\n", "");
     let dialogue = dialogue.split("C: f5").next().expect("a part");
-    let report = Fixture::new()
-        .run(&[dialogue], ImapOptions::default(), false)
-        .await;
+    let report = Fixture::new().run(&[dialogue], ImapOptions::default(), false).await;
     assert!(matches!(report, Err(ImportError::NothingListed)), "{report:?}");
 }
 
@@ -427,10 +385,7 @@ async fn check_login(login: Login, dialogue: &str, expected: Result<(), &str>) {
     let (server, script) = Script::server(&[&dialogue]);
     let taken = Pool::new(server, login).take().await.map(drop);
     script.check().await;
-    assert_eq!(
-        taken.map_err(|error| error.to_string()),
-        expected.map_err(str::to_owned)
-    );
+    assert_eq!(taken.map_err(|error| error.to_string()), expected.map_err(str::to_owned));
 }
 
 #[tokio::test(start_paused = true)]
@@ -439,34 +394,14 @@ async fn master_and_token_logins_work() {
     let password = Secret::new("p\u{e4}ss".to_owned());
     let offers = "C: f2 CAPABILITY\nS: * CAPABILITY IMAP4rev1\nS: f2 OK";
     let plain = "C: f1 AUTHENTICATE PLAIN\nS: +\nC: YW5uYQByb290AHDDpHNz\n";
-    let authorized = || Login::Master {
-        user: user.clone(),
-        master: master.clone(),
-        password: password.clone(),
-    };
+    let authorized =
+        || Login::Master { user: user.clone(), master: master.clone(), password: password.clone() };
     check_login(authorized(), &format!("{plain}S: f1 OK\n{offers}"), Ok(())).await;
-    check_login(
-        authorized(),
-        &format!("{plain}S: f1 NO no"),
-        Err("login refused: no"),
-    )
-    .await;
-    let proxied = Login::ProxyAuth {
-        user: user.clone(),
-        master,
-        password: Secret::new("pass".to_owned()),
-    };
+    check_login(authorized(), &format!("{plain}S: f1 NO no"), Err("login refused: no")).await;
+    let proxied = Login::ProxyAuth { user: user.clone(), master, password: Secret::new("pass".to_owned()) };
     let dialogue = "C: f1 LOGIN \"root\" \"pass\"\nS: f1 OK\nC: f2 PROXYAUTH \"anna\"\nS: f2 OK\n";
-    check_login(
-        proxied,
-        &format!("{dialogue}{}", offers.replace("f2", "f3")),
-        Ok(()),
-    )
-    .await;
-    let token = Login::Token {
-        user,
-        token: Secret::new("t".to_owned()),
-    };
+    check_login(proxied, &format!("{dialogue}{}", offers.replace("f2", "f3")), Ok(())).await;
+    let token = Login::Token { user, token: Secret::new("t".to_owned()) };
     // RFC 7628 §3.2.3: the server sends the error as a challenge, and waits for a response before it fails the command.
     let dialogue = "C: f1 AUTHENTICATE XOAUTH2\nS: +\nC: dXNlcj1hbm5hAWF1dGg9QmVhcmVyIHQBAQ==\nS: + eyJ9\nC: *\nS: f1 BAD over";
     check_login(token, dialogue, Err("login refused: over")).await;

@@ -132,9 +132,7 @@ impl MaildirMetadata {
         let (names, files) = text.split_once("\n\n").unwrap_or((&text, ""));
         let names: Vec<&str> = names.lines().collect();
         for (file, numbers) in files.lines().filter_map(|line| line.rsplit_once(':')) {
-            let keywords = numbers
-                .split(' ')
-                .filter_map(|number| names.get(number.parse::<usize>().ok()?));
+            let keywords = numbers.split(' ').filter_map(|number| names.get(number.parse::<usize>().ok()?));
             self.entry_mut(file.as_bytes()).keywords = keywords.map(|name| (*name).to_owned()).collect();
         }
     }
@@ -143,11 +141,7 @@ impl MaildirMetadata {
     fn add_courier_changes(&mut self, folder: &Path) -> Result<(), ImportError> {
         let entries = fs::read_dir(folder).map_err(ImportError::file(folder))?;
         let files = entries.flatten().filter_map(|entry| {
-            let name = entry
-                .file_name()
-                .into_string()
-                .ok()
-                .filter(|name| name != ":list")?;
+            let name = entry.file_name().into_string().ok().filter(|name| name != ":list")?;
             let numbered = name.strip_prefix('.').and_then(|rest| rest.split_once('.'));
             let numbered =
                 numbered.and_then(|(number, file)| Some((file.to_owned(), number.parse::<u64>().ok()?)));
@@ -167,25 +161,17 @@ impl MaildirMetadata {
 
 /// Reads a file, treating a missing one as empty.
 fn read(path: &Path) -> Result<Vec<u8>, ImportError> {
-    Ok(walk::read_text(path)
-        .map_err(ImportError::file(path))?
-        .unwrap_or_default())
+    Ok(walk::read_text(path).map_err(ImportError::file(path))?.unwrap_or_default())
 }
 
 /// Parses a UID list line: `7 W2481 PUID7-1 O3 :17.M1P2.host:2,S`, or `7 17.M1P2.host`.
 fn listed(line: &[u8]) -> Option<(Uid, &[u8], Option<Uidl>)> {
     let space = line.iter().position(|byte| *byte == b' ')?;
-    let uid = std::str::from_utf8(line.get(..space)?)
-        .ok()?
-        .parse()
-        .ok()
-        .and_then(Uid::new)?;
+    let uid = std::str::from_utf8(line.get(..space)?).ok()?.parse().ok().and_then(Uid::new)?;
     let mut rest = line.get(space + 1..)?;
     let mut uidl = None;
     let mut position = None;
-    while let Some((letter, word)) = rest
-        .split_first()
-        .filter(|(letter, _)| letter.is_ascii_uppercase())
+    while let Some((letter, word)) = rest.split_first().filter(|(letter, _)| letter.is_ascii_uppercase())
         && let Some(end) = word.iter().position(|byte| *byte == b' ')
     {
         let value = std::str::from_utf8(word.get(..end)?).unwrap_or_default();
@@ -219,11 +205,7 @@ fn letters(text: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(text);
     let mut letters = Vec::new();
     for (number, keyword) in text.lines().filter_map(|line| line.split_once(' ')) {
-        let Some(number) = number
-            .parse::<usize>()
-            .ok()
-            .filter(|number| *number < LETTERS_MAX)
-        else {
+        let Some(number) = number.parse::<usize>().ok().filter(|number| *number < LETTERS_MAX) else {
             continue;
         };
         letters.resize(letters.len().max(number + 1), String::new());
@@ -248,15 +230,8 @@ mod tests {
             .messages
             .iter()
             .filter_map(|(name, stored)| {
-                let uidl = stored
-                    .uidl
-                    .as_ref()
-                    .map(|uidl| (uidl.to_string(), uidl.position()));
-                Some((
-                    stored.uid?.get(),
-                    String::from_utf8_lossy(name).into_owned(),
-                    uidl,
-                ))
+                let uidl = stored.uidl.as_ref().map(|uidl| (uidl.to_string(), uidl.position()));
+                Some((stored.uid?.get(), String::from_utf8_lossy(name).into_owned(), uidl))
             })
             .collect();
         uids.sort();
@@ -303,16 +278,9 @@ mod tests {
         write("3.c", "");
         fs::write(folder.path().join("dovecot-keywords"), "0 $Junk\n2 Work\n77 x\n").expect("written");
         let metadata = MaildirMetadata::read(folder.path()).expect("readable");
-        let of = |name: &str| {
-            metadata
-                .of(name.as_bytes())
-                .map(|stored| stored.keywords.join(" "))
-        };
+        let of = |name: &str| metadata.of(name.as_bytes()).map(|stored| stored.keywords.join(" "));
         assert_eq!(of("1.a:2,S").as_deref(), Some("Work $Junk"));
-        assert_eq!(
-            (of("2.b").as_deref(), of("3.c").as_deref()),
-            (Some("New Work"), Some(""))
-        );
+        assert_eq!((of("2.b").as_deref(), of("3.c").as_deref()), (Some("New Work"), Some("")));
         assert_eq!(
             b"abcdA".map(|letter| metadata.keyword(letter)),
             [Some("$Junk"), None, Some("Work"), None, None]

@@ -27,10 +27,7 @@ pub(super) fn field<T: std::str::FromStr>(name: &[u8], key: &str) -> Option<T> {
 /// Returns the UID and size in a name of the versions that wrote no manifest: `seconds.uid.facteur,S=size`.
 pub(super) fn legacy(name: &[u8]) -> Option<(Uid, u64)> {
     let (unique, size) = std::str::from_utf8(base(name)).ok()?.split_once(".facteur,S=")?;
-    Some((
-        Uid::new(unique.split_once('.')?.1.parse().ok()?)?,
-        size.parse().ok()?,
-    ))
+    Some((Uid::new(unique.split_once('.')?.1.parse().ok()?)?, size.parse().ok()?))
 }
 
 /// What an export records in the name of a file.
@@ -48,9 +45,7 @@ impl Exported {
     pub(super) fn parse(name: &[u8]) -> Option<Self> {
         let unique = std::str::from_utf8(base(name)).ok()?.split(',').next()?;
         let (seconds, rest) = unique.split_once('.')?;
-        let (uid, owner) = rest
-            .split_once(".facteur-")
-            .filter(|(_, owner)| owner.len() == 16)?;
+        let (uid, owner) = rest.split_once(".facteur-").filter(|(_, owner)| owner.len() == 16)?;
         Some(Self {
             uid: Uid::new(uid.parse().ok()?)?,
             owner: u64::from_str_radix(owner, 16).ok()?,
@@ -64,17 +59,9 @@ impl Exported {
 
     /// Returns the name without flags.
     pub(super) fn base(self) -> String {
-        let InternalDate {
-            seconds,
-            zone_minutes,
-        } = self.date;
-        let mut name = format!(
-            "{}.{}.facteur-{:016x},S={}",
-            seconds.max(0),
-            self.uid.get(),
-            self.owner,
-            self.size
-        );
+        let InternalDate { seconds, zone_minutes } = self.date;
+        let mut name =
+            format!("{}.{}.facteur-{:016x},S={}", seconds.max(0), self.uid.get(), self.owner, self.size);
         name.extend((seconds < 0).then(|| format!(",T={seconds}")));
         name.extend((zone_minutes != 0).then(|| format!(",Z={zone_minutes}")));
         name

@@ -90,11 +90,7 @@ fn inventory(folder: &Path) -> Result<MailboxInventory<MessageFile>, ImportError
             let (flags, dropped_flags) = flags(&metadata, &path);
             let relative = path.strip_prefix(folder).unwrap_or(&path).as_os_str();
             messages.push(Listed {
-                digest: digest(if is_first {
-                    &base
-                } else {
-                    relative.as_encoded_bytes()
-                }),
+                digest: digest(if is_first { &base } else { relative.as_encoded_bytes() }),
                 uid: stored.and_then(|stored| stored.uid),
                 flags,
                 location: MessageFile {
@@ -129,18 +125,12 @@ fn check_directories(
 ) -> Option<String> {
     let directories = ["cur", "new"].map(|part| folder.join(part));
     let missing = directories.iter().find(|directory| !directory.is_dir())?;
-    let mut listed = metadata
-        .messages
-        .iter()
-        .filter(|(_, stored)| stored.uid.is_some());
+    let mut listed = metadata.messages.iter().filter(|(_, stored)| stored.uid.is_some());
     if missing.ends_with("cur") && listed.any(|(base, _)| !files.contains_key(base)) {
         let reason = "the directory is missing, and the UID list names messages that were not found";
         walk.report(Finding::new(FindingKind::Failed, missing.display(), reason));
     }
-    Some(format!(
-        "{} is missing; create it if it was empty",
-        missing.display()
-    ))
+    Some(format!("{} is missing; create it if it was empty", missing.display()))
 }
 
 /// Returns the files of a Maildir by their base names. A file that is renamed while its directory is read may be missed under
@@ -157,10 +147,7 @@ fn files(folder: &Path, walk: &mut Walk) -> Result<Files, ImportError> {
             if entry.is_dir {
                 walk.skip(&entry.path, "a directory among the messages of a Maildir");
             } else if !entry.name.starts_with(b".") && !walk::matches(&entry.name, "Thumbs.db desktop.ini") {
-                files
-                    .entry(base(&entry.name).to_owned())
-                    .or_default()
-                    .insert(entry.path);
+                files.entry(base(&entry.name).to_owned()).or_default().insert(entry.path);
             } else if !walk.recognize(&entry) {
                 walk.skip(&entry.path, "a hidden file, which Maildir readers ignore");
             }
@@ -175,11 +162,8 @@ fn distinct(paths: BTreeSet<PathBuf>, walk: &mut Walk) -> Vec<PathBuf> {
     if paths.len() == 1 {
         return paths.into_iter().collect();
     }
-    let changed = |path: PathBuf| {
-        fs::metadata(&path)
-            .map(|found| ((found.ctime(), found.ctime_nsec()), path))
-            .ok()
-    };
+    let changed =
+        |path: PathBuf| fs::metadata(&path).map(|found| ((found.ctime(), found.ctime_nsec()), path)).ok();
     let mut paths: Vec<_> = paths.into_iter().filter_map(changed).collect();
     paths.sort_by(|(one, _), (other, _)| other.cmp(one));
     let mut by_content = BTreeMap::new();
@@ -187,10 +171,7 @@ fn distinct(paths: BTreeSet<PathBuf>, walk: &mut Walk) -> Vec<PathBuf> {
         let content = walk::read(&path).unwrap_or_else(|_| path.as_os_str().as_encoded_bytes().to_vec());
         let first: &PathBuf = by_content.entry(digest(&content)).or_insert_with(|| path.clone());
         if *first != path {
-            walk.report(Finding::notice(
-                path.display(),
-                format!("an identical copy of {}", first.display()),
-            ));
+            walk.report(Finding::notice(path.display(), format!("an identical copy of {}", first.display())));
         }
     }
     let mut paths: Vec<PathBuf> = by_content.into_values().collect();
@@ -223,8 +204,7 @@ fn flags(metadata: &MaildirMetadata, path: &Path) -> (NamedFlags, Vec<Alteration
         names.extend(name);
         let why = || format!("this letter of the file name is not defined in {KEYWORDS}");
         unknown.extend(
-            name.is_none()
-                .then(|| Alteration::flag_dropped(&char::from(*letter).to_string(), &why())),
+            name.is_none().then(|| Alteration::flag_dropped(&char::from(*letter).to_string(), &why())),
         );
     }
     let recorded = metadata.of(file).into_iter().flat_map(|stored| &stored.keywords);
@@ -254,21 +234,15 @@ impl Location for MessageFile {
             bytes.into()
         } else {
             let bytes = plain(bytes)?;
-            let status = is_thunderbird(&self.path)
-                .then(|| Status::of_thunderbird(&bytes))
-                .flatten();
+            let status = is_thunderbird(&self.path).then(|| Status::of_thunderbird(&bytes)).flatten();
             let bytes = with_crlf(status.map(|status| status.strip(&bytes)).unwrap_or(bytes));
             if name::field(name, "S=").is_some_and(|size: usize| bytes.len() < size) {
-                alterations.push(Alteration::new(
-                    "the file is shorter than its name states; it may be truncated",
-                ));
+                alterations
+                    .push(Alteration::new("the file is shorter than its name states; it may be truncated"));
             }
             bytes
         };
-        let modified = InternalDate {
-            seconds,
-            zone_minutes: 0,
-        };
+        let modified = InternalDate { seconds, zone_minutes: 0 };
         Ok(Some(Content {
             date: exported.map_or(modified, |exported| exported.date),
             uidl: self.uidl.clone(),

@@ -42,11 +42,7 @@ pub(super) fn inventory(named: &Path) -> Result<(AccountInventory, Records), Imp
     if is_maildir(&root) && !root.join(MANIFEST).exists() {
         inventory.naming.separator = Some('.');
         // Below the prefix `INBOX.`, mailboxes are stored without it.
-        if inventory
-            .mailboxes
-            .iter()
-            .all(|found| !found.name.as_str().starts_with("INBOX/"))
-        {
+        if inventory.mailboxes.iter().all(|found| !found.name.as_str().starts_with("INBOX/")) {
             "INBOX.".clone_into(&mut inventory.naming.prefix);
         }
     }
@@ -66,11 +62,7 @@ fn mail_root(named: &Path) -> Result<PathBuf, ImportError> {
 /// Adds the Maildirs in and below a directory, whose own name has these levels.
 fn visit(builder: &mut InventoryBuilder, directory: &Path, levels: &[String]) {
     if is_maildir(directory) {
-        let own = if levels.is_empty() {
-            vec!["INBOX".to_owned()]
-        } else {
-            levels.to_vec()
-        };
+        let own = if levels.is_empty() { vec!["INBOX".to_owned()] } else { levels.to_vec() };
         builder.add(own, directory);
     }
     for entry in builder.walk.list(directory) {
@@ -91,11 +83,7 @@ fn visit(builder: &mut InventoryBuilder, directory: &Path, levels: &[String]) {
             let levels: Vec<String> = dotted.split(|byte| *byte == b'.').map(level).collect();
             visit(builder, &entry.path, &levels);
         } else {
-            visit(
-                builder,
-                &entry.path,
-                &[levels, &[nested_level(&entry.name)]].concat(),
-            );
+            visit(builder, &entry.path, &[levels, &[nested_level(&entry.name)]].concat());
         }
     }
 }
@@ -103,19 +91,13 @@ fn visit(builder: &mut InventoryBuilder, directory: &Path, levels: &[String]) {
 /// Decodes one level of a name. Dovecot's listescape plugin writes characters that a layout reserves as `\2e`.
 fn level(name: &[u8]) -> String {
     let escapes = [("\\2e", "."), ("\\2f", "/"), ("\\7e", "~"), ("\\5c", "\\")];
-    escapes.iter().fold(decoded(name), |text, (escaped, character)| {
-        text.replace(escaped, character)
-    })
+    escapes.iter().fold(decoded(name), |text, (escaped, character)| text.replace(escaped, character))
 }
 
 /// Thunderbird keeps the children of `Work` in `Work.sbd`. Earlier versions of `facteur salvage` put `%` before a reserved name.
 fn nested_level(name: &[u8]) -> String {
     let name = name.strip_suffix(b".sbd").unwrap_or(name);
-    level(
-        name.strip_prefix(b"%")
-            .filter(|rest| matches(rest, "cur new tmp .*"))
-            .unwrap_or(name),
-    )
+    level(name.strip_prefix(b"%").filter(|rest| matches(rest, "cur new tmp .*")).unwrap_or(name))
 }
 
 /// Returns the subscribed names, from Dovecot's file or else Courier's.
@@ -133,8 +115,5 @@ fn subscriptions(root: &Path, walk: &mut Walk) -> Vec<Vec<String>> {
         }
         names
     });
-    names
-        .iter()
-        .map(|levels| levels.iter().map(|name| level(name)).collect())
-        .collect()
+    names.iter().map(|levels| levels.iter().map(|name| level(name)).collect()).collect()
 }

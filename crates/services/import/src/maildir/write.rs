@@ -57,20 +57,13 @@ impl MaildirFiles {
         owner: u64,
         is_adopted: bool,
     ) -> io::Result<Option<Self>> {
-        if PARTS
-            .iter()
-            .chain(&[COURIER_KEYWORDS, UIDLIST])
-            .any(|part| folder.join(part).is_symlink())
-        {
+        if PARTS.iter().chain(&[COURIER_KEYWORDS, UIDLIST]).any(|part| folder.join(part).is_symlink()) {
             return Ok(None);
         }
         let metadata = MaildirMetadata::read(folder).map_err(io::Error::other)?;
         let mut messages = BTreeMap::new();
         let mut incomplete = Vec::new();
-        for entry in list(&folder.join("cur"))?
-            .into_iter()
-            .chain(list(&folder.join("new"))?)
-        {
+        for entry in list(&folder.join("cur"))?.into_iter().chain(list(&folder.join("new"))?) {
             let name = entry.file_name();
             let name = name.as_encoded_bytes();
             let own = Exported::parse(name).filter(|exported| exported.owner == owner);
@@ -110,12 +103,7 @@ impl MaildirFiles {
         size: u64,
         create: impl FnOnce(&Path) -> io::Result<File>,
     ) -> io::Result<()> {
-        let exported = Exported {
-            uid,
-            owner: self.owner,
-            date: message.internal_date,
-            size,
-        };
+        let exported = Exported { uid, owner: self.owner, date: message.internal_date, size };
         let mut added = Message {
             path: self.folder.join("tmp").join(exported.base()),
             base: exported.base(),
@@ -162,22 +150,12 @@ impl MaildirFiles {
 
     /// Returns the letter of a keyword, and assigns one if any is left.
     fn letter(&mut self, keyword: &Keyword) -> io::Result<Option<char>> {
-        let known = self
-            .letters
-            .iter()
-            .position(|known| known.eq_ignore_ascii_case(keyword.as_str()));
+        let known = self.letters.iter().position(|known| known.eq_ignore_ascii_case(keyword.as_str()));
         let index = known.unwrap_or(self.letters.len());
         if known.is_none() && index < LETTERS_MAX {
-            let keywords = self
-                .letters
-                .iter()
-                .map(String::as_str)
-                .chain([keyword.as_str()])
-                .enumerate();
+            let keywords = self.letters.iter().map(String::as_str).chain([keyword.as_str()]).enumerate();
             let keywords = keywords.filter(|(_, keyword)| !keyword.is_empty());
-            let lines: String = keywords
-                .map(|(index, keyword)| format!("{index} {keyword}\n"))
-                .collect();
+            let lines: String = keywords.map(|(index, keyword)| format!("{index} {keyword}\n")).collect();
             replace(&self.folder.join(KEYWORDS), lines.as_bytes())?;
             self.letters.push(keyword.to_string());
         }
@@ -203,9 +181,7 @@ impl MaildirFiles {
         let after_last = self.messages.last_key_value().and_then(|(uid, _)| uid.next());
         let uid_next = uid_next.max(after_last).unwrap_or(Uid::MIN);
         let header = format!("3 V{} N{}\n", self.uid_validity.get(), uid_next.get());
-        self.messages
-            .iter()
-            .fold(header, |text, (uid, message)| text + &message.uidlist_line(*uid))
+        self.messages.iter().fold(header, |text, (uid, message)| text + &message.uidlist_line(*uid))
     }
 }
 
@@ -215,9 +191,7 @@ impl MailboxFiles for MaildirFiles {
     }
 
     fn create(&mut self) -> io::Result<()> {
-        PARTS
-            .iter()
-            .try_for_each(|part| make_private(&self.folder.join(part)))?;
+        PARTS.iter().try_for_each(|part| make_private(&self.folder.join(part)))?;
         self.incomplete.drain(..).try_for_each(fs::remove_file)?;
         let path = self.folder.join(UIDLIST);
         if self.messages.is_empty() || !path.exists() {
@@ -238,9 +212,7 @@ impl MailboxFiles for MaildirFiles {
     fn add_file(&mut self, uid: Uid, message: &MessageWithContent, file: &Path) -> io::Result<()> {
         let content = OpenOptions::new().write(true).open(file)?;
         let size = content.metadata()?.len();
-        self.add_with(uid, message, size, |path| {
-            fs::rename(file, path).map(|()| content)
-        })
+        self.add_with(uid, message, size, |path| fs::rename(file, path).map(|()| content))
     }
 
     fn update(&mut self, flags: &[(Uid, NamedFlags)], gone: &UidSet) -> io::Result<()> {
@@ -263,19 +235,13 @@ impl MailboxFiles for MaildirFiles {
         let path = self.folder.join(UIDLIST);
         let text = self.uidlist_text(uid_next);
         self.uidlist = None;
-        if fs::read(&path)? == text.as_bytes() {
-            Ok(())
-        } else {
-            replace(&path, text.as_bytes())
-        }
+        if fs::read(&path)? == text.as_bytes() { Ok(()) } else { replace(&path, text.as_bytes()) }
     }
 
     fn remove(&mut self) -> io::Result<()> {
         self.update(&[], &self.present())?;
         self.incomplete.drain(..).try_for_each(fs::remove_file)?;
-        [UIDLIST, KEYWORDS]
-            .iter()
-            .try_for_each(|name| remove_if_present(&self.folder.join(name)))?;
+        [UIDLIST, KEYWORDS].iter().try_for_each(|name| remove_if_present(&self.folder.join(name)))?;
         // A directory stays if it holds anything else, such as a child mailbox.
         for part in PARTS.iter().chain(&[COURIER_KEYWORDS, ""]) {
             drop(fs::remove_dir(self.folder.join(part)));
@@ -288,29 +254,18 @@ impl Message {
     fn uidlist_line(&self, uid: Uid) -> String {
         let mut line = format!("{} ", uid.get());
         line.extend(self.uidl.as_ref().map(|uidl| format!("P{uidl} ")));
-        line.extend(
-            self.uidl
-                .as_ref()
-                .and_then(Uidl::position)
-                .map(|position| format!("O{position} ")),
-        );
+        line.extend(self.uidl.as_ref().and_then(Uidl::position).map(|position| format!("O{position} ")));
         line + ":" + &self.base + "\n"
     }
 }
 
 /// Returns the UIDVALIDITY and the messages of a Maildir, if only a version without a manifest has written to it.
 pub(crate) fn legacy_files(folder: &Path) -> io::Result<Option<(UidValidity, BTreeMap<Uid, PathBuf>)>> {
-    let Some(validity) = MaildirMetadata::read(folder)
-        .map_err(io::Error::other)?
-        .uid_validity
-    else {
+    let Some(validity) = MaildirMetadata::read(folder).map_err(io::Error::other)?.uid_validity else {
         return Ok(None);
     };
     let mut files = BTreeMap::new();
-    for entry in list(&folder.join("cur"))?
-        .into_iter()
-        .chain(list(&folder.join("new"))?)
-    {
+    for entry in list(&folder.join("cur"))?.into_iter().chain(list(&folder.join("new"))?) {
         let name = entry.file_name();
         match name::legacy(name.as_encoded_bytes()) {
             None if is_metadata(name.as_encoded_bytes()) => {}

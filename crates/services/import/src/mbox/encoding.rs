@@ -49,11 +49,7 @@ pub(super) fn encode(
 ) -> io::Result<()> {
     let encoding = Encoding::of(message);
     let time = Timestamp::from_second(message.internal_date.seconds.max(0)).unwrap_or_default();
-    writeln!(
-        out,
-        "From MAILER-DAEMON {}",
-        time.strftime("%a %b %e %H:%M:%S %Y")
-    )?;
+    writeln!(out, "From MAILER-DAEMON {}", time.strftime("%a %b %e %H:%M:%S %Y"))?;
     if let Some(base) = base {
         writeln!(out, "X-IMAPbase: {base}")?;
     }
@@ -88,10 +84,8 @@ impl Encoding {
         Self {
             date: message.internal_date,
             uidl: message.uidl.clone(),
-            lines: bytes
-                .split_inclusive(|byte| *byte == b'\n')
-                .skip_while(|line| !is_blank(line))
-                .count() as u64,
+            lines: bytes.split_inclusive(|byte| *byte == b'\n').skip_while(|line| !is_blank(line)).count()
+                as u64,
             is_raw: !memchr::memchr_iter(b'\n', bytes).all(is_plain),
             is_unterminated: bytes.last().is_some_and(|last| *last != b'\n'),
         }
@@ -99,10 +93,7 @@ impl Encoding {
 
     /// Parses the first line of a field; `None` if it is not the marker.
     pub(super) fn parse(field: &[u8]) -> Option<Self> {
-        let line = field
-            .strip_prefix(MARKER.as_bytes())?
-            .split(|byte| *byte == b'\n')
-            .next()?;
+        let line = field.strip_prefix(MARKER.as_bytes())?.split(|byte| *byte == b'\n').next()?;
         let words: Vec<&str> = std::str::from_utf8(line).ok()?.split_ascii_whitespace().collect();
         let value = |key: &str| words.iter().find_map(|word| word.strip_prefix(key));
         let position = value("order=").and_then(|position| position.parse().ok());
@@ -127,17 +118,11 @@ impl Encoding {
         )?;
         let words = [
             self.uidl.as_ref().map(|uidl| format!("uidl={uidl}")),
-            self.uidl
-                .as_ref()
-                .and_then(Uidl::position)
-                .map(|position| format!("order={position}")),
+            self.uidl.as_ref().and_then(Uidl::position).map(|position| format!("order={position}")),
             self.is_raw.then(|| "raw".to_owned()),
             self.is_unterminated.then(|| "unterminated".to_owned()),
         ];
-        words
-            .iter()
-            .flatten()
-            .try_for_each(|word| write!(out, " {word}"))?;
+        words.iter().flatten().try_for_each(|word| write!(out, " {word}"))?;
         writeln!(out)
     }
 
@@ -157,11 +142,7 @@ impl Encoding {
             message.extend_from_slice(field.unwrap_or_else(|| unquoted(line)));
         }
         message.pop_if(|last| self.is_unterminated && *last == b'\n');
-        if self.is_raw {
-            message.into()
-        } else {
-            with_crlf(message)
-        }
+        if self.is_raw { message.into() } else { with_crlf(message) }
     }
 }
 
@@ -172,26 +153,16 @@ fn write_flags(out: &mut impl Write, flags: &NamedFlags) -> io::Result<()> {
         (SystemFlag::Deleted, 'D'),
         (SystemFlag::Draft, 'T'),
     ];
-    let status = if flags.system.has(SystemFlag::Seen) {
-        "RO"
-    } else {
-        "O"
-    };
+    let status = if flags.system.has(SystemFlag::Seen) { "RO" } else { "O" };
     let letters = LETTERS.iter().filter(|(flag, _)| flags.system.has(*flag));
     let letters: String = letters.map(|(_, letter)| *letter).collect();
     let keywords: Vec<&str> = flags.keywords.iter().map(|keyword| keyword.as_str()).collect();
-    writeln!(
-        out,
-        "Status: {status}\nX-Status: {letters}\nX-Keywords: {}",
-        keywords.join(" ")
-    )
+    writeln!(out, "Status: {status}\nX-Status: {letters}\nX-Keywords: {}", keywords.join(" "))
 }
 
 /// Removes one level of mboxrd quoting from a line.
 pub(super) fn unquoted(line: &[u8]) -> &[u8] {
-    line.strip_prefix(b">")
-        .filter(|rest| needs_quote(rest))
-        .unwrap_or(line)
+    line.strip_prefix(b">").filter(|rest| needs_quote(rest)).unwrap_or(line)
 }
 
 fn needs_quote(line: &[u8]) -> bool {

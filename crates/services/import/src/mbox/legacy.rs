@@ -15,13 +15,7 @@ use crate::mbox::status::Status;
 
 const SEPARATOR: &[u8] = b"From MAILER-DAEMON ";
 /// The last fields of a header. Only the first message has the first one.
-const ADDED: [&str; 5] = [
-    "X-IMAPbase: ",
-    "X-UID: ",
-    "Status: ",
-    "X-Status: ",
-    "X-Keywords: ",
-];
+const ADDED: [&str; 5] = ["X-IMAPbase: ", "X-UID: ", "Status: ", "X-Status: ", "X-Keywords: "];
 
 /// The location and flags of a message.
 pub(super) struct LegacyEntry {
@@ -64,23 +58,14 @@ pub(crate) fn read(
 
 /// Decodes a message with its separator. The first message of a file also states UIDVALIDITY.
 pub(super) fn decode(text: &[u8], is_first: bool) -> Option<(MessageWithContent, Option<UidValidity>)> {
-    let text = text
-        .strip_suffix(b"\n")
-        .filter(|text| text.starts_with(SEPARATOR))?;
+    let text = text.strip_suffix(b"\n").filter(|text| text.starts_with(SEPARATOR))?;
     let mut lines = text.split_inclusive(|byte| *byte == b'\n');
     let internal_date = FromLine::parse(lines.next()?)?.date?;
     let mut lines: Vec<&[u8]> = lines.collect();
-    let end = lines
-        .iter()
-        .position(|line| *line == b"\n")
-        .unwrap_or(lines.len());
+    let end = lines.iter().position(|line| *line == b"\n").unwrap_or(lines.len());
     let names = ADDED.get(usize::from(!is_first)..)?;
     let added: Vec<_> = lines.drain(end.checked_sub(names.len())?..end).collect();
-    if !added
-        .iter()
-        .zip(names)
-        .all(|(line, name)| line.starts_with(name.as_bytes()))
-    {
+    if !added.iter().zip(names).all(|(line, name)| line.starts_with(name.as_bytes())) {
         return None;
     }
     let status = Status::parse(&added.concat(), Sender::Other);

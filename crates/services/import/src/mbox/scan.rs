@@ -22,23 +22,10 @@ const DIGEST_BYTES_MAX: usize = 256 * 1024;
 /// Bytes of a header that are searched for status fields.
 const HEADER_BYTES_MAX: usize = 1024 * 1024;
 /// Fields of which nearly every message has two.
-const COMMON_FIELDS: [&str; 8] = [
-    "from",
-    "to",
-    "date",
-    "subject",
-    "message-id",
-    "received",
-    "return-path",
-    "delivered-to",
-];
+const COMMON_FIELDS: [&str; 8] =
+    ["from", "to", "date", "subject", "message-id", "received", "return-path", "delivered-to"];
 /// Fields that mbox writers put directly after their separator.
-const LEADING_FIELDS: [&str; 4] = [
-    "x-mozilla-status",
-    "x-account-key",
-    "x-gm-thrid",
-    "x-gmail-labels",
-];
+const LEADING_FIELDS: [&str; 4] = ["x-mozilla-status", "x-account-key", "x-gm-thrid", "x-gmail-labels"];
 
 /// A message of an mbox file.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -117,10 +104,7 @@ pub(super) fn is_takeout(file: &mut (impl BufRead + Seek)) -> io::Result<bool> {
     let Some(from) = scanner.first()? else {
         return Ok(false);
     };
-    Ok(matches!(
-        Status::parse(&scanner.header()?, from.sender).writer,
-        Writer::Takeout(_)
-    ))
+    Ok(matches!(Status::parse(&scanner.header()?, from.sender).writer, Writer::Takeout(_)))
 }
 
 /// Scans a whole file.
@@ -147,12 +131,7 @@ pub(super) fn scan(file: &mut (impl BufRead + Seek)) -> io::Result<Contents> {
         *copy += 1;
         identity.extend(copy.to_be_bytes());
         // A later run must not mistake the complete message for this part of it.
-        identity.extend(
-            body.is_truncated
-                .then(|| (body.end - start).to_be_bytes())
-                .iter()
-                .flatten(),
-        );
+        identity.extend(body.is_truncated.then(|| (body.end - start).to_be_bytes()).iter().flatten());
         contents.entries.push(Entry {
             start,
             end: body.end,
@@ -304,20 +283,14 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
     }
 
     fn record_ambiguity(&mut self, ambiguity: Ambiguity) {
-        self.ambiguities
-            .entry(ambiguity)
-            .or_default()
-            .push(self.position.lines);
+        self.ambiguities.entry(ambiguity).or_default().push(self.position.lines);
     }
 
     /// Advances past the first separator.
     fn first(&mut self) -> io::Result<Option<FromLine>> {
         let mut is_start = true;
         while self.next_line()?.is_some() {
-            let line = self
-                .line
-                .strip_prefix("\u{feff}".as_bytes())
-                .unwrap_or(&self.line);
+            let line = self.line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.line);
             let from = FromLine::parse(line);
             let is_empty = line.trim_ascii().is_empty();
             if let Some(from) = from {
@@ -391,11 +364,7 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
             if next.is_some() {
                 break;
             }
-            end = if follows_blank {
-                before.offset
-            } else {
-                self.position.offset
-            };
+            end = if follows_blank { before.offset } else { self.position.offset };
         }
         let is_short = match &status.writer {
             Writer::Facteur(encoding) => !follows_blank || self.position.lines - start.lines < encoding.lines,
@@ -407,12 +376,7 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
         if is_truncated {
             self.record_ambiguity(Ambiguity::Truncated);
         }
-        Ok(Body {
-            end: counted.unwrap_or(end),
-            is_counted: counted.is_some(),
-            is_truncated,
-            next,
-        })
+        Ok(Body { end: counted.unwrap_or(end), is_counted: counted.is_some(), is_truncated, next })
     }
 
     /// Decides whether the current line, which no `Content-Length` covers, starts a message.
@@ -471,10 +435,7 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
             return Ok(false);
         }
         let here = self.position;
-        self.go_to(Position {
-            offset: offset - 1,
-            ..here
-        })?;
+        self.go_to(Position { offset: offset - 1, ..here })?;
         // The rest of the body's last line, and the blank line if there is one.
         self.next_line()?;
         let is_line_end = self.line.len() == 1 || self.line.get(1..).is_some_and(is_blank);

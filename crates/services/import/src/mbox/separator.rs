@@ -98,10 +98,7 @@ mod tests {
         ];
         for (line, zone_minutes) in lines {
             let parsed = FromLine::parse(format!("From {line}").as_bytes()).expect("a From line");
-            let expected = InternalDate {
-                seconds: NOON,
-                zone_minutes,
-            };
+            let expected = InternalDate { seconds: NOON, zone_minutes };
             assert_eq!(parsed.date, Some(expected), "{line}");
         }
     }

@@ -60,12 +60,7 @@ impl MboxSource {
     #[must_use]
     pub fn new(root: PathBuf, inbox: Option<PathBuf>, state: State) -> Self {
         let catalog = Arc::default();
-        Self {
-            root,
-            inbox,
-            state,
-            catalog,
-        }
+        Self { root, inbox, state, catalog }
     }
 
     fn inventory_files(&self) -> Result<AccountInventory, ImportError> {
@@ -84,25 +79,16 @@ impl MboxSource {
         if is_dir {
             let package =
                 root.join("mbox").is_file() && root.extension().is_some_and(|extension| extension == "mbox");
-            let levels: Vec<_> = package
-                .then(|| decoded(tree::directory_level(root)))
-                .into_iter()
-                .collect();
+            let levels: Vec<_> = package.then(|| decoded(tree::directory_level(root))).into_iter().collect();
             tree::visit(&mut builder, root, &levels);
             subscriptions = read_subscriptions(&root.join(".subscriptions"), b"/", &mut builder.walk);
         }
         // No other file may take the name INBOX.
-        builder
-            .candidates
-            .sort_by_key(|candidate| candidate.levels != ["INBOX"]);
+        builder.candidates.sort_by_key(|candidate| candidate.levels != ["INBOX"]);
         let labels = split_takeout(root, &mut builder);
         let level = |level: &Vec<u8>| decoded(level.strip_suffix(b".sbd").unwrap_or(level));
-        let subscriptions = subscriptions.map(|names| {
-            names
-                .iter()
-                .map(|name| name.iter().map(level).collect())
-                .collect()
-        });
+        let subscriptions =
+            subscriptions.map(|names| names.iter().map(|name| name.iter().map(level).collect()).collect());
         let (inventory, records) = builder.finish(subscriptions)?;
         *self.catalog.lock() = Catalog { records, labels };
         Ok(inventory)
@@ -111,10 +97,7 @@ impl MboxSource {
     fn open_file(&self, path: &Path) -> Result<Box<dyn Reader>, ImportError> {
         let (record, labelled) = {
             let catalog = self.catalog.lock();
-            (
-                catalog.records.get(path).cloned(),
-                catalog.labels.get(path).cloned(),
-            )
+            (catalog.records.get(path).cloned(), catalog.labels.get(path).cloned())
         };
         let mut inventory = MailboxInventory {
             key: path.to_string_lossy().into_owned(),
@@ -174,10 +157,7 @@ fn listed(path: &Path, contents: Contents) -> impl Iterator<Item = Listed<InFile
         digest: entry.digest,
         uid: entry.uid,
         flags: entry.flags.clone(),
-        location: InFile {
-            path: Arc::clone(&path),
-            entry: Arc::new(entry),
-        },
+        location: InFile { path: Arc::clone(&path), entry: Arc::new(entry) },
     })
 }
 
@@ -188,11 +168,7 @@ fn findings(path: &Path, contents: &Contents) -> Vec<Finding> {
         if lines.len() > listed.len() {
             subject += &format!(" and {} more", lines.len() - listed.len());
         }
-        let kind = if ambiguity.may_hide_mail() {
-            FindingKind::Failed
-        } else {
-            FindingKind::Changed
-        };
+        let kind = if ambiguity.may_hide_mail() { FindingKind::Failed } else { FindingKind::Changed };
         Finding::new(kind, subject, ambiguity.description())
     });
     let expunged = (contents.expunged > 0).then(|| {
@@ -209,18 +185,13 @@ fn split_takeout(root: &Path, builder: &mut InventoryBuilder) -> Labels {
     for candidate in std::mem::take(&mut builder.candidates) {
         // A file that cannot be read fails when its mailbox is opened.
         let is_takeout = File::open(&candidate.path).and_then(|file| is_takeout(&mut BufReader::new(file)));
-        let contents = is_takeout
-            .unwrap_or(false)
-            .then(|| scan_file(&candidate.path).ok())
-            .flatten();
+        let contents = is_takeout.unwrap_or(false).then(|| scan_file(&candidate.path).ok()).flatten();
         let has_labels = |entry: &Entry| matches!(entry.writer, Writer::Takeout(Some(_)));
         let Some(contents) = contents.filter(|contents| contents.entries.iter().any(has_labels)) else {
             builder.candidates.push(candidate);
             continue;
         };
-        findings(&candidate.path, &contents)
-            .into_iter()
-            .for_each(|finding| builder.walk.report(finding));
+        findings(&candidate.path, &contents).into_iter().for_each(|finding| builder.walk.report(finding));
         for mut message in listed(&candidate.path, contents) {
             // An export of selected labels has a file for each, and a message in every file that it belongs to.
             if let Sender::Gmail(id) = message.location.entry.from.sender {
@@ -260,11 +231,7 @@ fn file_by_labels(root: &Path, mut messages: Vec<Listed<InFile>>, builder: &mut 
     let filed = mailboxes.into_iter().map(|(name, (special_use, messages))| {
         let path = PathBuf::from(format!("{} (label {name:?})", root.display()));
         let levels = name.split('/').map(str::to_owned).collect();
-        builder.candidates.push(Candidate {
-            levels,
-            path: path.clone(),
-            special_use,
-        });
+        builder.candidates.push(Candidate { levels, path: path.clone(), special_use });
         (path, messages)
     });
     filed.collect()
@@ -293,10 +260,7 @@ impl Location for InFile {
         if bytes.is_empty() && !matches!(entry.writer, Writer::Facteur(_)) {
             return Err(ImportError::Unreadable("empty"));
         }
-        let epoch = InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        };
+        let epoch = InternalDate { seconds: 0, zone_minutes: 0 };
         Ok(Some(Content {
             date: entry.date().or_else(|| sent(&bytes)).unwrap_or(epoch),
             alterations: status.alterations(),

@@ -16,13 +16,8 @@ use crate::mbox::separator::Sender;
 use crate::source::Alteration;
 
 /// Fields that Thunderbird puts before a message's own.
-const THUNDERBIRD_FIELDS: [&str; 5] = [
-    "x-account-key",
-    "x-uidl",
-    "x-mozilla-status",
-    "x-mozilla-status2",
-    "x-mozilla-keys",
-];
+const THUNDERBIRD_FIELDS: [&str; 5] =
+    ["x-account-key", "x-uidl", "x-mozilla-status", "x-mozilla-status2", "x-mozilla-keys"];
 /// Bits of `X-Mozilla-Status` (low half) and `X-Mozilla-Status2` (high half).
 const MOZILLA_FLAGS: [(u32, &str); 6] = [
     (0x1, "\\Seen"),
@@ -76,10 +71,7 @@ impl Status {
     /// Interprets the header at the start of `message`.
     pub(super) fn parse(message: &[u8], sender: Sender) -> Self {
         let fields = Fields::of(message);
-        let mut status = Self {
-            writer: fields.writer(sender),
-            ..Self::default()
-        };
+        let mut status = Self { writer: fields.writer(sender), ..Self::default() };
         let envelope = fields.0.iter().take_while(|(_, field)| is_envelope(field.raw()));
         status.added.extend(envelope.map(|(range, _)| range.clone()));
         match status.writer.clone() {
@@ -88,11 +80,7 @@ impl Status {
                 // mutt's labels are free text and visible to the user, so the field stays in the message.
                 let labels = fields.first("x-label").unwrap_or_default();
                 let labels = labels.split(',').map(str::trim);
-                status.add_flags(
-                    labels
-                        .filter(|label| Keyword::new(label).is_some())
-                        .take(KEYWORDS_MAX),
-                );
+                status.add_flags(labels.filter(|label| Keyword::new(label).is_some()).take(KEYWORDS_MAX));
             }
             Writer::Facteur(encoding) => {
                 status.read_unix(&fields);
@@ -114,9 +102,7 @@ impl Status {
     pub(crate) fn alterations(&self) -> Vec<Alteration> {
         let why = "not a valid IMAP keyword, or one too many";
         let keywords = self.invalid_keywords.iter().take(KEYWORDS_MAX);
-        keywords
-            .map(|keyword| Alteration::flag_dropped(keyword, why))
-            .collect()
+        keywords.map(|keyword| Alteration::flag_dropped(keyword, why)).collect()
     }
 
     /// Returns the message without the fields that its writer added.
@@ -166,10 +152,7 @@ impl Status {
         // Every program that writes `X-Status: D` also writes `Status`.
         let is_deleted = |status: &String| status.contains('D') || extended.contains('D');
         let flags = [
-            (
-                status.as_ref().is_some_and(|status| status.contains('R')),
-                "\\Seen",
-            ),
+            (status.as_ref().is_some_and(|status| status.contains('R')), "\\Seen"),
             (status.as_ref().is_some_and(is_deleted), "\\Deleted"),
             (extended.contains('A'), "\\Answered"),
             (extended.contains('F'), "\\Flagged"),
@@ -205,8 +188,7 @@ impl Status {
             keywords.partition(|keyword| Keyword::new(keyword).is_some());
         invalid.extend(valid.drain(valid.len().min(KEYWORDS_MAX)..));
         self.add_flags(valid.into_iter());
-        self.invalid_keywords
-            .extend(invalid.into_iter().map(str::to_owned));
+        self.invalid_keywords.extend(invalid.into_iter().map(str::to_owned));
     }
 
     fn add_flags<'f>(&mut self, flags: impl Iterator<Item = &'f str>) {
@@ -227,9 +209,7 @@ impl<'h> Fields<'h> {
     }
 
     fn named(&self, name: &str) -> impl Iterator<Item = &(Range<usize>, HeaderField<'h>)> {
-        self.0
-            .iter()
-            .filter(move |(_, field)| is_one_of(field.name(), &[name]))
+        self.0.iter().filter(move |(_, field)| is_one_of(field.name(), &[name]))
     }
 
     fn first(&self, name: &str) -> Option<String> {
@@ -265,9 +245,7 @@ impl<'h> Fields<'h> {
 
 /// Returns whether a field name is in a list, ignoring case.
 pub(super) fn is_one_of(name: &[u8], names: &[&str]) -> bool {
-    names
-        .iter()
-        .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
+    names.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
 }
 
 /// Returns whether a line is the separator of an mbox file that the message passed through earlier.

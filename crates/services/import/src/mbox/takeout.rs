@@ -31,9 +31,7 @@ pub(super) struct Language {
 
 const SYSTEM_LABELS: [SystemLabel; 10] = {
     use SystemLabel::{Archived, Drafts, Important, Inbox, Opened, Sent, Spam, Starred, Trash, Unread};
-    [
-        Inbox, Sent, Drafts, Spam, Trash, Archived, Opened, Unread, Starred, Important,
-    ]
+    [Inbox, Sent, Drafts, Spam, Trash, Archived, Opened, Unread, Starred, Important]
 };
 
 #[rustfmt::skip]
@@ -98,15 +96,10 @@ impl Language {
         let is_distinctive =
             |label: &SystemLabel| !matches!(label, SystemLabel::Spam | SystemLabel::Important);
         let scores = LANGUAGES.iter().rev().map(|language| {
-            let known = labels
-                .iter()
-                .flatten()
-                .filter_map(|label| language.system_label(label));
+            let known = labels.iter().flatten().filter_map(|label| language.system_label(label));
             (known.filter(is_distinctive).count(), language)
         });
-        let best = scores
-            .filter(|(score, _)| *score > 0)
-            .max_by_key(|(score, _)| *score);
+        let best = scores.filter(|(score, _)| *score > 0).max_by_key(|(score, _)| *score);
         best.map(|(_, language)| language)
     }
 
@@ -132,9 +125,7 @@ pub(super) fn file(labels: &[String], language: Option<&Language>) -> Filing {
     let mut flags = Vec::new();
     let mut is_seen = language.is_some();
     for label in labels {
-        let keyword = label
-            .strip_prefix("IMAP_")
-            .filter(|keyword| Keyword::new(keyword).is_some());
+        let keyword = label.strip_prefix("IMAP_").filter(|keyword| Keyword::new(keyword).is_some());
         let mut add = |special_use| mailboxes.push((label.clone(), special_use));
         match languages().find_map(|language| language.system_label(label)) {
             Some(SystemLabel::Inbox) => mailboxes.push(("INBOX".to_owned(), SpecialUse::NONE)),
@@ -164,10 +155,7 @@ pub(super) fn file(labels: &[String], language: Option<&Language>) -> Filing {
         mailboxes.push(("Archive".to_owned(), SpecialUse::ARCHIVE));
     }
     flags.extend(is_seen.then_some("\\Seen"));
-    Filing {
-        mailboxes,
-        flags: named(flags),
-    }
+    Filing { mailboxes, flags: named(flags) }
 }
 
 #[cfg(test)]
@@ -185,30 +173,18 @@ mod tests {
 
     #[test]
     fn labels_become_mailboxes_and_flags() {
-        check(
-            "Inbox,Important,Opened,Category Updates",
-            "INBOX (\\Seen $Important)",
-        );
+        check("Inbox,Important,Opened,Category Updates", "INBOX (\\Seen $Important)");
         check("Inbox,Opened,Unread,Work/2024", "INBOX|Work/2024 ()");
-        check(
-            "Archived,Starred,IMAP_$Forwarded",
-            "Archive (\\Flagged \\Seen $Forwarded)",
-        );
+        check("Archived,Starred,IMAP_$Forwarded", "Archive (\\Flagged \\Seen $Forwarded)");
         check("Trash,Sent,Work", "Trash (\\Seen)");
         check("Spam,Unread,Inbox", "Spam ()");
         check("Drafts", "Drafts (\\Seen \\Draft)");
-        check(
-            r#"Sent,"Trips, 2023","a ""b""", 5" disk"#,
-            r#"5" disk|Sent|Trips, 2023|a "b" (\Seen)"#,
-        );
+        check(r#"Sent,"Trips, 2023","a ""b""", 5" disk"#, r#"5" disk|Sent|Trips, 2023|a "b" (\Seen)"#);
     }
 
     #[test]
     fn system_labels_follow_the_language_of_the_account() {
-        check(
-            "Posteingang,Ungelesen,Wichtig,Kategorie: Foren",
-            "INBOX ($Important)",
-        );
+        check("Posteingang,Ungelesen,Wichtig,Kategorie: Foren", "INBOX ($Important)");
         check("Boîte de réception,Ouvert", "INBOX (\\Seen)");
         check("Inbox,Opened,Wichtig", "INBOX|Wichtig (\\Seen)");
         check("Innboks,Ulest", "Innboks|Ulest ()");

@@ -21,10 +21,7 @@ const SIGNATURES: [(&[u8], &str); 8] = [
     (b"\xfd7zXZ\0", COMPRESSED),
     (b"\x28\xb5\x2f\xfd", COMPRESSED),
     (b"PK\x03\x04", COMPRESSED),
-    (
-        b"\x01\x01\x01\x01",
-        "the mailbox is in MMDF format; convert it to mbox, for example with mutt",
-    ),
+    (b"\x01\x01\x01\x01", "the mailbox is in MMDF format; convert it to mbox, for example with mutt"),
     (b"\xff\xfeF\0", UTF_16),
     (b"\xfe\xff\0F", UTF_16),
 ];
@@ -49,12 +46,8 @@ pub(super) fn sniff(path: &Path) -> io::Result<Kind> {
     let mut file = BufReader::new(File::open(path)?);
     let head = file.fill_buf()?;
     let first_line = head.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    let is_tar = head
-        .get(TAR_SIGNATURE.0..)
-        .is_some_and(|rest| rest.starts_with(TAR_SIGNATURE.1));
-    let signature = SIGNATURES
-        .iter()
-        .find(|(signature, _)| head.starts_with(signature));
+    let is_tar = head.get(TAR_SIGNATURE.0..).is_some_and(|rest| rest.starts_with(TAR_SIGNATURE.1));
+    let signature = SIGNATURES.iter().find(|(signature, _)| head.starts_with(signature));
     let is_zeroed = head.starts_with(&[0; 16]);
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
     Ok(if head.trim_ascii().is_empty() && head.len() < 16 {
@@ -87,15 +80,7 @@ pub(super) fn visit(builder: &mut InventoryBuilder, directory: &Path, levels: &[
         let with = |name: &[u8]| [levels, &[decoded(name)]].concat();
         if !entry.is_dir {
             let is_content = is_package && entry.name == b"mbox" && !levels.is_empty();
-            visit_file(
-                builder,
-                &entry,
-                if is_content {
-                    levels.to_vec()
-                } else {
-                    with(&entry.name)
-                },
-            );
+            visit_file(builder, &entry, if is_content { levels.to_vec() } else { with(&entry.name) });
         } else if builder.walk.recognize(&entry) {
             continue;
         } else if entry.name.starts_with(b".") {

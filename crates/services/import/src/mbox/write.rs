@@ -62,11 +62,7 @@ impl MboxFile {
         let mut messages = BTreeMap::new();
         let add = |message: MessageWithContent, offset, length| {
             let flags = message.flags;
-            let entry = Message::Legacy(LegacyEntry {
-                offset,
-                length,
-                flags,
-            });
+            let entry = Message::Legacy(LegacyEntry { offset, length, flags });
             messages.extend(message.uid.map(|uid| (uid, entry)));
         };
         if is_adopted && legacy::read(&mut BufReader::new(&file), add)? == Some(uid_validity) {
@@ -86,9 +82,7 @@ impl MboxFile {
             return Ok(None);
         }
         let entries = contents.entries.into_iter();
-        mbox.messages = entries
-            .filter_map(|entry| Some((entry.uid?, Message::Old(entry))))
-            .collect();
+        mbox.messages = entries.filter_map(|entry| Some((entry.uid?, Message::Old(entry)))).collect();
         mbox.old = Some((file, size));
         mbox.uid_next = contents.uid_next;
         Ok(Some(mbox))
@@ -141,9 +135,7 @@ impl MboxFile {
         let last = self.messages.last_key_value().map_or(0, |(uid, _)| uid.get());
         let last = last.max(uid_next.map_or(0, |next| next.get() - 1));
         let numbers = format!("{} {last:010}", self.uid_validity.get());
-        keywords
-            .into_iter()
-            .fold(numbers, |base, keyword| base + " " + keyword)
+        keywords.into_iter().fold(numbers, |base, keyword| base + " " + keyword)
     }
 }
 
@@ -153,10 +145,7 @@ impl MailboxFiles for MboxFile {
     }
 
     fn outdated(&self) -> UidSet {
-        let outdated = self
-            .messages
-            .iter()
-            .filter(|(_, message)| matches!(message, Message::Legacy(_)));
+        let outdated = self.messages.iter().filter(|(_, message)| matches!(message, Message::Legacy(_)));
         outdated.map(|(uid, _)| *uid).collect()
     }
 
@@ -179,12 +168,8 @@ impl MailboxFiles for MboxFile {
             }
         };
         file.write_all_at(&message.content, *size)?;
-        let rest = MessageWithContent {
-            content: Bytes::new(),
-            ..message.clone()
-        };
-        self.messages
-            .insert(uid, Message::Spooled(rest, *size, message.content.len()));
+        let rest = MessageWithContent { content: Bytes::new(), ..message.clone() };
+        self.messages.insert(uid, Message::Spooled(rest, *size, message.content.len()));
         *size += message.content.len() as u64;
         self.is_changed = true;
         Ok(())

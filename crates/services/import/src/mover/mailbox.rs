@@ -71,8 +71,7 @@ impl Mover<'_> {
         let mut findings = stats.findings.iter();
         let is_pending = count > 0 || findings.any(|finding| finding.kind == FindingKind::Changed);
         stats.pending.seen = (is_current && is_pending).then(|| Seen::of(&numbers, true));
-        self.state
-            .set_seen(&found.name, Seen::of(&numbers, is_current && !is_pending))
+        self.state.set_seen(&found.name, Seen::of(&numbers, is_current && !is_pending))
     }
 
     /// Reports the messages in INBOX that an earlier run copied with other UIDLs. A message keeps its first one.
@@ -95,13 +94,7 @@ impl Mover<'_> {
             return Ok(seen);
         };
         // A target that matches by UID alone would mistake new messages for ones that it has.
-        if !self
-            .target
-            .open(mailbox, Mode::DryRun)
-            .await?
-            .present()
-            .is_empty()
-        {
+        if !self.target.open(mailbox, Mode::DryRun).await?.present().is_empty() {
             return Err(error);
         }
         self.state.forget(&mailbox.name)?;
@@ -145,9 +138,8 @@ impl Mover<'_> {
     ) -> Result<(), ImportError> {
         stats.fail(batch.lost);
         let sizes = batch.messages.iter();
-        let mut sizes: Vec<_> = sizes
-            .filter_map(|message| Some((message.uid?, message.content.len())))
-            .collect();
+        let mut sizes: Vec<_> =
+            sizes.filter_map(|message| Some((message.uid?, message.content.len()))).collect();
         if !sizes.is_empty() {
             writer.report_waits_to(&self.progress.is_waiting);
             let added = writer.add(batch.messages).await?;
@@ -214,9 +206,7 @@ async fn list(
     seen: Option<Seen>,
     present: &UidSet,
 ) -> Result<(Listing, UidSet), ImportError> {
-    let mut since = seen
-        .map(|seen| ModSeq(seen.highest_modseq))
-        .filter(|since| *since != ModSeq::ZERO);
+    let mut since = seen.map(|seen| ModSeq(seen.highest_modseq)).filter(|since| *since != ModSeq::ZERO);
     loop {
         let listing = reader.list(since).await?;
         let mut listed: UidSet = listing.messages.iter().map(|(uid, _)| *uid).collect();

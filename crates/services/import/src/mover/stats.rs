@@ -49,9 +49,7 @@ impl MailboxStats {
     /// Returns the messages that are still to be read.
     pub(super) fn wanted(&self) -> UidSet {
         let listed = self.listed.clone().unwrap_or_default();
-        listed
-            .difference(&self.present)
-            .difference(&self.unreadable.keys().copied().collect())
+        listed.difference(&self.present).difference(&self.unreadable.keys().copied().collect())
     }
 
     /// Counts the messages that no further attempt has to read.
@@ -65,10 +63,7 @@ impl MailboxStats {
         let Some(uid) = self.missing().iter().find(|uid| !self.failed.contains_key(uid)) else {
             return;
         };
-        let stalls = 1 + self
-            .stall
-            .filter(|(last, _)| *last == uid)
-            .map_or(0, |(_, stalls)| stalls);
+        let stalls = 1 + self.stall.filter(|(last, _)| *last == uid).map_or(0, |(_, stalls)| stalls);
         self.stall = Some((uid, stalls));
         if stalls >= STALLS_MAX && self.unreadable.len() < UNREADABLE_MAX {
             self.unreadable.insert(uid, log_lines::with_causes(error));
@@ -76,9 +71,7 @@ impl MailboxStats {
     }
 
     pub(super) fn fail(&mut self, messages: Vec<(Uid, ImportError)>) {
-        let reasons = messages
-            .iter()
-            .map(|(uid, error)| (*uid, log_lines::with_causes(error)));
+        let reasons = messages.iter().map(|(uid, error)| (*uid, log_lines::with_causes(error)));
         self.failed.extend(reasons);
     }
 

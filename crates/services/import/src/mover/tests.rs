@@ -21,14 +21,8 @@ fn state(folder: &Path, name: &str) -> State {
 }
 
 async fn run(source: &dyn Source, target: &dyn Target, state: &State, options: &MoveOptions) -> Report {
-    let mover = Mover {
-        source,
-        target,
-        state,
-        options,
-        progress: &Progress::default(),
-        permits: &Semaphore::new(2),
-    };
+    let mover =
+        Mover { source, target, state, options, progress: &Progress::default(), permits: &Semaphore::new(2) };
     let report = mover.run().await.expect("a report");
     assert!(report.is_complete(), "{report:?}");
     report
@@ -51,10 +45,7 @@ const DOVECOT: [(&str, &str); 9] = [
     ("cur/17.M1.host:2,Sa", "Subject: one\n\nx\n"),
     ("cur/18.M2.host:2,F", "Subject: two\n\nx\n"),
     ("new/19.M3.host", "Subject: new\n\nx\n"),
-    (
-        "dovecot-uidlist",
-        "3 V7 N30 Gx\n3 :17.M1.host:2,\n9 :18.M2.host\n12 :gone\n",
-    ),
+    ("dovecot-uidlist", "3 V7 N30 Gx\n3 :17.M1.host:2,\n9 :18.M2.host\n12 :gone\n"),
     ("dovecot-keywords", "0 $Work\n"),
     ("subscriptions", "Old.2024\nGone\n"),
     (".Old.2024/cur/5.x:2,RS", "Subject: old\n\nx\n"),
@@ -77,13 +68,7 @@ async fn maildir_survives_conversion_through_all_formats() {
     let old = MaildirSource::new(root.join("old"), state(root, "a"));
     let account = crate::AccountIdentity::example("anna@example.org", 1);
     let maildir = FileTarget::new(root.join("maildir"), Layout::Maildir, account.clone());
-    assert_eq!(
-        run(&old, &maildir, &state(root, "b"), &options)
-            .await
-            .balance
-            .stored,
-        5
-    );
+    assert_eq!(run(&old, &maildir, &state(root, "b"), &options).await.balance.stored, 5);
     let maildir = MaildirSource::new(root.join("maildir"), state(root, "c"));
     let mbox = FileTarget::new(root.join("mbox"), Layout::Mbox, account);
     run(&maildir, &mbox, &state(root, "d"), &options).await;
@@ -96,18 +81,10 @@ async fn maildir_survives_conversion_through_all_formats() {
     assert_eq!(direct.shown(), MOVED);
     let extras = direct.extras.lock();
     let subscriptions = extras.iter().flat_map(|extras| &extras.subscriptions);
-    assert_eq!(
-        subscriptions.map(MailboxName::as_str).collect::<Vec<_>>(),
-        ["Gone"]
-    );
+    assert_eq!(subscriptions.map(MailboxName::as_str).collect::<Vec<_>>(), ["Gone"]);
     let mailboxes = direct.mailboxes.lock();
     let subscribed = mailboxes.iter().filter(|kept| kept.mailbox.subscribed);
-    assert_eq!(
-        subscribed
-            .map(|kept| kept.mailbox.name.as_str())
-            .collect::<Vec<_>>(),
-        ["Old/2024"]
-    );
+    assert_eq!(subscribed.map(|kept| kept.mailbox.name.as_str()).collect::<Vec<_>>(), ["Old/2024"]);
 }
 
 #[tokio::test]
@@ -126,10 +103,7 @@ async fn second_run_copies_changes_and_never_empties_a_mailbox() {
     write(&root.join("old"), &[("new/20.M4.host", "Subject: newer\n\nx\n")]);
     options.only_new = true;
     assert_eq!(run(&old, &memory, &states, &options).await.balance.stored, 1);
-    let [inbox, ..] = memory
-        .shown()
-        .try_into()
-        .unwrap_or(["", "", ""].map(str::to_owned));
+    let [inbox, ..] = memory.shown().try_into().unwrap_or(["", "", ""].map(str::to_owned));
     assert_eq!(
         inbox,
         format!("{}, 31 () Subject: newer", MOVED[0]),
@@ -137,17 +111,10 @@ async fn second_run_copies_changes_and_never_empties_a_mailbox() {
     );
     options.only_new = false;
     let report = run(&old, &memory, &states, &options).await;
-    let notices: Vec<_> = report
-        .findings
-        .iter()
-        .map(|finding| finding.subject.as_str())
-        .collect();
+    let notices: Vec<_> = report.findings.iter().map(|finding| finding.subject.as_str()).collect();
     assert_eq!((notices, report.balance.removed), (vec!["Sent"], 1));
-    let expected = [
-        "INBOX: 3 (\\Deleted) Subject: one, 30 () Subject: new, 31 () Subject: newer",
-        MOVED[1],
-        MOVED[2],
-    ];
+    let expected =
+        ["INBOX: 3 (\\Deleted) Subject: one, 30 () Subject: new, 31 () Subject: newer", MOVED[1], MOVED[2]];
     assert_eq!(memory.shown(), expected);
 }
 
@@ -158,10 +125,7 @@ async fn exclude_and_into_select_and_rename_mailboxes() {
     write(&root.join("old"), &DOVECOT);
     let old = MaildirSource::new(root.join("old"), state(root, "a"));
     let options = MoveOptions {
-        excluded: ["Old*"]
-            .into_iter()
-            .filter_map(|name| crate::Pattern::new(name).ok())
-            .collect(),
+        excluded: ["Old*"].into_iter().filter_map(|name| crate::Pattern::new(name).ok()).collect(),
         into: MailboxName::parse("Before").ok(),
         ..MoveOptions::default()
     };
@@ -184,9 +148,5 @@ async fn target_that_removes_nothing_does_not_suggest_follow_source() {
     fs::remove_file(root.join("old/.Sent/cur/1.y:2,")).expect("removed");
     let findings = run(&old, &memory, &states, &options).await.findings;
     assert_eq!(findings.len(), 2, "{findings:?}");
-    assert!(
-        findings
-            .iter()
-            .all(|finding| !finding.reason.contains("--follow-source"))
-    );
+    assert!(findings.iter().all(|finding| !finding.reason.contains("--follow-source")));
 }

@@ -34,10 +34,7 @@ impl State {
         let known = lines.numberings.get(name).cloned();
         let known =
             known.filter(|known| validity.is_none_or(|validity| validity.get() == known.uid_validity));
-        let mut numbering = known.clone().unwrap_or(Numbering {
-            uid_validity,
-            given: BTreeMap::new(),
-        });
+        let mut numbering = known.clone().unwrap_or(Numbering { uid_validity, given: BTreeMap::new() });
         let uids = numbering.number(next, messages);
         let has_changed = match &known {
             Some(known) => *known != numbering,

@@ -25,10 +25,7 @@ pub(crate) struct Attachment {
 impl Attachment {
     /// Returns `None` for a part that consists of other parts.
     pub(crate) fn of(part: &PartRef<'_>) -> Option<Self> {
-        (part.kind() == PartKind::Leaf).then(|| Self {
-            span: part.body(),
-            encoding: part.encoding(),
-        })
+        (part.kind() == PartKind::Leaf).then(|| Self { span: part.body(), encoding: part.encoding() })
     }
 
     pub(crate) fn is_document(self, content: &mut Content<'_>) -> Result<bool, StoreError> {
@@ -37,10 +34,7 @@ impl Attachment {
         let mut head = Vec::new();
         TransferDecoder::new(self.encoding).push(&encoded, &mut head);
         // Web applications often write a byte order mark or empty lines before a PDF.
-        let head = head
-            .strip_prefix("\u{feff}".as_bytes())
-            .unwrap_or(&head)
-            .trim_ascii_start();
+        let head = head.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&head).trim_ascii_start();
         Ok(SIGNATURES.iter().any(|signature| head.starts_with(signature)))
     }
 

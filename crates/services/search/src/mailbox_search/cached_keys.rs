@@ -48,9 +48,7 @@ impl MailboxSearch<'_> {
         let keys = Arc::new(self.service.store.search_pool().run(self.account, join).await?);
         cache.insert(key, &keys);
         let mut positions = UidCursor::among(keys.uids());
-        found
-            .messages
-            .retain(|message| positions.find(message.uid).is_some());
+        found.messages.retain(|message| positions.find(message.uid).is_some());
         Ok(keys)
     }
 
@@ -59,9 +57,7 @@ impl MailboxSearch<'_> {
         let batches = messages.chunks(BATCH_SUMMARIES);
         let batches: Vec<UidSet> = batches.map(|batch| batch.iter().copied().collect()).collect();
         let read_batch_keys = |batch| self.read_batch_keys(batch, blank);
-        let mut batch_keys = futures::stream::iter(batches)
-            .map(read_batch_keys)
-            .buffered(CONCURRENT_BATCHES);
+        let mut batch_keys = futures::stream::iter(batches).map(read_batch_keys).buffered(CONCURRENT_BATCHES);
         let mut keys = blank.clone();
         while let Some(later) = batch_keys.try_next().await? {
             keys.append(later);
@@ -72,12 +68,9 @@ impl MailboxSearch<'_> {
 
     async fn read_batch_keys<N: MessageKeys>(&self, batch: UidSet, blank: &N) -> Result<N, StoreError> {
         let mailbox = self.mailbox;
-        let lookup = self
-            .service
-            .store
-            .read_messages(self.account, batch.len(), move |rows| {
-                read::messages(rows, mailbox, &batch, usize::MAX).map_err(StoreError::from)
-            });
+        let lookup = self.service.store.read_messages(self.account, batch.len(), move |rows| {
+            read::messages(rows, mailbox, &batch, usize::MAX).map_err(StoreError::from)
+        });
         let records = lookup.await?;
         let store = &self.service.store;
         let owner = (self.group, self.account);

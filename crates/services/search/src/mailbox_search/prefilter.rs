@@ -28,10 +28,7 @@ impl MailboxSearch<'_> {
     ) -> Result<Prefiltered, StoreError> {
         let is_known = |state: &MessageState| !with_relevancy && matcher.includes(state);
         let (matching, others): (Vec<_>, Vec<_>) = messages.into_iter().partition(is_known);
-        let mut prefiltered = Prefiltered {
-            matching,
-            open: Vec::new(),
-        };
+        let mut prefiltered = Prefiltered { matching, open: Vec::new() };
         if others.is_empty() {
             return Ok(prefiltered);
         }
@@ -39,23 +36,20 @@ impl MailboxSearch<'_> {
         let count = others.len() as u64;
         let matcher = Arc::clone(matcher);
         let budget = self.budget.clone();
-        let lookup = self
-            .service
-            .store
-            .read_messages(self.account, count, move |rows| {
-                let mut classify = |state: &MessageState, record: MessageRecord| {
-                    let matches = matcher.decide(state, &record);
-                    match matches {
-                        Some(false) => {}
-                        Some(true) if !with_relevancy => prefiltered.matching.push(*state),
-                        Some(true) | None => prefiltered.open.push((*state, record)),
-                    }
-                };
-                budget.spend(|| Ok(read::with_records(rows, mailbox, &others, &mut classify)?))?;
-                // Messages expunged in the meantime were visited last.
-                prefiltered.open.sort_unstable_by_key(|(state, _)| state.uid);
-                Ok(prefiltered)
-            });
+        let lookup = self.service.store.read_messages(self.account, count, move |rows| {
+            let mut classify = |state: &MessageState, record: MessageRecord| {
+                let matches = matcher.decide(state, &record);
+                match matches {
+                    Some(false) => {}
+                    Some(true) if !with_relevancy => prefiltered.matching.push(*state),
+                    Some(true) | None => prefiltered.open.push((*state, record)),
+                }
+            };
+            budget.spend(|| Ok(read::with_records(rows, mailbox, &others, &mut classify)?))?;
+            // Messages expunged in the meantime were visited last.
+            prefiltered.open.sort_unstable_by_key(|(state, _)| state.uid);
+            Ok(prefiltered)
+        });
         lookup.await
     }
 }

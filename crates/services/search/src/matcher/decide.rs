@@ -18,11 +18,7 @@ pub(super) struct Facts<'a> {
 impl<'a> Facts<'a> {
     /// Returns what is known of a message whose record was not read.
     pub(super) fn of(state: &'a MessageState) -> Self {
-        Self {
-            state,
-            record: None,
-            hint: Hint::default(),
-        }
+        Self { state, record: None, hint: Hint::default() }
     }
 }
 
@@ -78,11 +74,7 @@ fn plain(key: &SearchKey, facts: &Facts<'_>) -> Option<bool> {
         SearchKey::Size(Comparison::Above, size) => facts.record?.size > *size,
         SearchKey::Date(DateField::Saved, comparison, day) => {
             let saved = facts.record?.saved.seconds() / 86_400;
-            compare(
-                *comparison,
-                i64::try_from(saved).unwrap_or(i64::MAX),
-                i64::from(*day),
-            )
+            compare(*comparison, i64::try_from(saved).unwrap_or(i64::MAX), i64::from(*day))
         }
         // "Disregarding time and timezone" (RFC 9051 §6.4.4): the day in the zone that was given.
         SearchKey::Date(_, comparison, day) => {

@@ -76,15 +76,7 @@ impl VisibleCondition {
             // The index does not know a word's field, and drops the voicing marks of Japanese.
             let is_sufficient = in_body && text == folded && !text.chars().any(is_unspaced);
             let name = format!("containing {text} {is_sufficient}");
-            IndexQuery::word(
-                Arc::new(Containing {
-                    text,
-                    is_sufficient,
-                    name,
-                }),
-                in_header,
-                in_body,
-            )
+            IndexQuery::word(Arc::new(Containing { text, is_sufficient, name }), in_header, in_body)
         }));
         let words = first..queries.len();
         let needle = Needle::new(text);
@@ -95,20 +87,12 @@ impl VisibleCondition {
         };
         let [truncated, literal] =
             [IndexQuery::word(Arc::new(Truncated), in_header, in_body), literal].map(|query| {
-                queries
-                    .iter()
-                    .position(|known| *known == query)
-                    .unwrap_or_else(|| {
-                        queries.push(query);
-                        queries.len() - 1
-                    })
+                queries.iter().position(|known| *known == query).unwrap_or_else(|| {
+                    queries.push(query);
+                    queries.len() - 1
+                })
             });
-        Some(Self {
-            folded,
-            words,
-            truncated,
-            literal,
-        })
+        Some(Self { folded, words, truncated, literal })
     }
 
     /// Returns whether a message matches, if the index is certain.
@@ -130,9 +114,8 @@ impl VisibleCondition {
         let is_shown = |header: &[u8]| header_contains(header, None, &self.folded);
         match scope {
             TextScope::Header(name) => {
-                return content.with_field(name, |header| {
-                    header_contains(header, Some(name.as_str()), &self.folded)
-                });
+                return content
+                    .with_field(name, |header| header_contains(header, Some(name.as_str()), &self.folded));
             }
             TextScope::Text if content.with_header(is_shown)? => return Ok(true),
             TextScope::Text | TextScope::Body => {}

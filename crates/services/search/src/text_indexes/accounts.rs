@@ -57,8 +57,7 @@ impl CompleteAccounts {
 
     /// Forgets the accounts of a group that no longer exist.
     pub(super) fn retain(&mut self, group: GroupId, is_there: impl Fn(AccountId) -> bool) {
-        self.accounts
-            .retain(|(of, account), _| *of != group || is_there(*account));
+        self.accounts.retain(|(of, account), _| *of != group || is_there(*account));
     }
 }
 

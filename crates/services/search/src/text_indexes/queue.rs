@@ -26,10 +26,7 @@ impl Batch {
         let by_account = messages.chunk_by(|one, next| one.account == next.account);
         let blobs =
             |some: &[MessageBody]| (some[0].account, some.iter().map(|message| message.blob).collect());
-        Some(Self {
-            group: messages.first()?.group,
-            messages: by_account.map(blobs).collect(),
-        })
+        Some(Self { group: messages.first()?.group, messages: by_account.map(blobs).collect() })
     }
 }
 
@@ -45,12 +42,7 @@ pub(super) struct Queue {
 impl Queue {
     /// Creates an empty queue with the given capacity.
     pub(super) fn new(count_max: usize) -> Self {
-        Self {
-            messages: BTreeMap::new(),
-            count: 0,
-            count_max,
-            served: GroupId(0),
-        }
+        Self { messages: BTreeMap::new(), count: 0, count_max, served: GroupId(0) }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -103,10 +95,7 @@ impl Queue {
             self.count -= messages.len();
             taken.push((key.1, messages.into_iter().collect()));
         }
-        Some(Batch {
-            group,
-            messages: taken,
-        })
+        Some(Batch { group, messages: taken })
     }
 
     fn group_after(&self, group: GroupId) -> Option<GroupId> {
@@ -155,11 +144,7 @@ mod tests {
         while let Some(batch) = queue.take(&BTreeSet::new()) {
             taken.push(sizes(&batch));
         }
-        let expected = [
-            (1, vec![(1, BATCH_MESSAGES_MAX)]),
-            (2, vec![(0, 5)]),
-            (1, vec![(1, 10), (2, 20)]),
-        ];
+        let expected = [(1, vec![(1, BATCH_MESSAGES_MAX)]), (2, vec![(0, 5)]), (1, vec![(1, 10), (2, 20)])];
         assert_eq!(taken, expected);
         assert_eq!(queue.len(), 0);
     }
@@ -171,10 +156,7 @@ mod tests {
         queue.add(GroupId(1), account(1), &messages(0..20));
         queue.add(GroupId(1), account(2), &messages(0..1));
         assert!(queue.len() == 10 && !queue.has_capacity());
-        assert_eq!(
-            queue.take(&BTreeSet::new()).as_ref().map(sizes),
-            Some((1, vec![(1, 10)]))
-        );
+        assert_eq!(queue.take(&BTreeSet::new()).as_ref().map(sizes), Some((1, vec![(1, 10)])));
         assert_eq!(queue.take(&BTreeSet::new()), None);
     }
 }

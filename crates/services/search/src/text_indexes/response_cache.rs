@@ -52,11 +52,7 @@ impl ResponseCache {
         let is_meant = |cached: &&CachedResponse| {
             cached.of == of && cached.since.elapsed() < RESPONSE_TTL && cached.queries.as_slice() == queries
         };
-        self.0
-            .iter()
-            .rev()
-            .find(is_meant)
-            .map(|cached| Arc::clone(&cached.lookup))
+        self.0.iter().rev().find(is_meant).map(|cached| Arc::clone(&cached.lookup))
     }
 
     /// Returns the last response for an account, regardless of its queries.

@@ -103,11 +103,8 @@ impl TextIndexes {
     /// Returns the state of the index of a group on a node. Blocks.
     pub(crate) fn status(&self, group: GroupId, node: &str, now: Timestamp) -> TextIndexStatus {
         // An unreadable index is discarded, and then holds no messages.
-        let messages = if self.has(group) {
-            self.with(group, |index| Ok(index.len())).unwrap_or(0)
-        } else {
-            0
-        };
+        let messages =
+            if self.has(group) { self.with(group, |index| Ok(index.len())).unwrap_or(0) } else { 0 };
         let usage = TextIndex::usage(&self.index_directory(group));
         let waiting = {
             let waiting = self.waiting.lock();

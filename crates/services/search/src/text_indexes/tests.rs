@@ -65,31 +65,21 @@ fn record(blob: BlobId) -> MessageRecord {
         uid: Uid::MIN,
         blob,
         size: 0,
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         saved: Timestamp(0),
         email_id: EmailId([0; 12]),
     }
 }
 
 fn matches(matcher: &Matcher, messages: &Messages, blob: BlobId) -> bool {
-    let state = MessageState {
-        uid: Uid::MIN,
-        flags: FlagBits::default(),
-        modseq: ModSeq::ZERO,
-    };
+    let state = MessageState { uid: Uid::MIN, flags: FlagBits::default(), modseq: ModSeq::ZERO };
     let mut candidate = Candidate::new(state, record(blob), messages);
     matcher.matches(&mut candidate).expect("the query succeeds")
 }
 
 /// Returns search terms sampled from the messages.
 fn search_terms(messages: &Messages) -> BTreeSet<String> {
-    let texts = messages
-        .0
-        .values()
-        .map(|message| String::from_utf8_lossy(message));
+    let texts = messages.0.values().map(|message| String::from_utf8_lossy(message));
     let words = texts.flat_map(|text| {
         let words = text.split_inclusive([' ', '<', ';']).map(str::trim_end);
         let words = words.filter(|word| word.len() > 2 && !word.contains(['\r', '\n', '\0']));
@@ -108,10 +98,7 @@ fn search_results_are_the_same_with_and_without_index() {
         let keys = [
             SearchKey::Text(text.clone()),
             SearchKey::Not(Box::new(SearchKey::Body(text.clone()))),
-            SearchKey::Header {
-                name: "Subject".to_owned(),
-                value: text.clone(),
-            },
+            SearchKey::Header { name: "Subject".to_owned(), value: text.clone() },
         ];
         // Fuzzy words are folded the same way for every comparator.
         let words = [
@@ -119,9 +106,7 @@ fn search_results_are_the_same_with_and_without_index() {
             SearchKey::Fuzzy(TextScope::Header("From".to_owned()), text.clone()),
         ];
         let comparators = [Comparator::UnicodeCasemap, Comparator::AsciiCasemap];
-        let conditions = keys
-            .iter()
-            .flat_map(|key| comparators.map(|comparator| (key, comparator)));
+        let conditions = keys.iter().flat_map(|key| comparators.map(|comparator| (key, comparator)));
         let of_words = words.iter().map(|key| (key, Comparator::default()));
         for (key, comparator) in conditions.chain(of_words) {
             let matcher = || Matcher::new(key, comparator, &[]);
@@ -180,10 +165,7 @@ fn indexed_text_matches_declared_version() {
         hasher.update(format!("{:?}", text.expect("a text")).as_bytes());
     }
     let hash = hasher.finalize().to_hex();
-    assert_eq!(
-        (text_version().as_str(), &hash[..16]),
-        ("3-18.0", "fc1b44bfff9c545e")
-    );
+    assert_eq!((text_version().as_str(), &hash[..16]), ("3-18.0", "fc1b44bfff9c545e"));
 }
 
 #[test]
@@ -213,21 +195,14 @@ fn compaction_drops_departed_accounts_and_deleted_messages() {
         let lookup = indexes.lookup(GROUP, account, &[]).expect("the query succeeds");
         lookup.messages().count()
     };
-    indexes
-        .compact(GROUP, |_, indexed| indexed.len())
-        .expect("compacted");
+    indexes.compact(GROUP, |_, indexed| indexed.len()).expect("compacted");
     assert_eq!((known(ACCOUNT), known(other)), (10, 10));
     let is_there = |account| account == ACCOUNT;
     indexes
-        .compact(
-            GROUP,
-            |account, indexed| if is_there(account) { indexed.len() } else { 0 },
-        )
+        .compact(GROUP, |account, indexed| if is_there(account) { indexed.len() } else { 0 })
         .expect("compacted");
     assert_eq!((known(ACCOUNT), known(other)), (10, 0));
-    indexes
-        .compact(GROUP, |_, indexed| indexed.len() / 2 - 1)
-        .expect("compacted");
+    indexes.compact(GROUP, |_, indexed| indexed.len() / 2 - 1).expect("compacted");
     assert_eq!(known(ACCOUNT), 0);
     indexes.retain(&[GROUP]);
     assert!(indexes.has(GROUP));
@@ -257,10 +232,7 @@ async fn small_compactions_run_once_a_day() {
     let tidy = |gone: &[u8]| {
         let is_there = |account: AccountId| !gone.contains(&account.0[0]);
         indexes
-            .compact(
-                GROUP,
-                |account, indexed| if is_there(account) { indexed.len() } else { 0 },
-            )
+            .compact(GROUP, |account, indexed| if is_there(account) { indexed.len() } else { 0 })
             .expect("compacted");
     };
     tidy(&[1]);
@@ -320,11 +292,7 @@ fn searched_account_is_fully_indexed() {
     complete(&indexes, &all);
     assert_eq!(indexes.waiting(), 0, "nothing is missing");
     let may_be_incomplete = [1, 2].map(|modseq| indexes.may_be_incomplete(GROUP, ACCOUNT, ModSeq(modseq)));
-    assert_eq!(
-        may_be_incomplete,
-        [false, true],
-        "only changed accounts are scanned"
-    );
+    assert_eq!(may_be_incomplete, [false, true], "only changed accounts are scanned");
     let accounts = indexes.accounts(GROUP).expect("a list");
     assert_eq!(accounts, BTreeSet::from([ACCOUNT]));
     indexes.discard_largest();
@@ -357,9 +325,7 @@ fn recent_query_is_cached_until_index_grows() {
     let indexes = TextIndexes::new(directory.path().to_owned());
     let queries = [IndexQuery::body(b"HELLO")];
     assert!(indexes.cached_response(GROUP, ACCOUNT, &queries).is_none());
-    indexes
-        .lookup(GROUP, ACCOUNT, &queries)
-        .expect("the query succeeds");
+    indexes.lookup(GROUP, ACCOUNT, &queries).expect("the query succeeds");
     assert!(!indexes.has(GROUP), "a query creates no index");
     assert!(indexes.cached_response(GROUP, ACCOUNT, &queries).is_some());
     let some: Vec<BlobId> = messages.0.keys().copied().take(5).collect();

@@ -24,14 +24,8 @@ async fn greet(server: &MailServer, stream: DuplexStream, begin: &str) {
 /// RFC 8314 §3.3.
 #[tokio::test(start_paused = true)]
 async fn implicit_tls_connects() {
-    let TlsPair {
-        server,
-        client: trusting,
-    } = TlsPair::default();
-    let client = SmtpClient {
-        security: Security::Implicit(trusting),
-        ..client()
-    };
+    let TlsPair { server, client: trusting } = TlsPair::default();
+    let client = SmtpClient { security: Security::Implicit(trusting), ..client() };
     let (near, far) = tokio::io::duplex(64 * 1024);
     let (opened, ()) = tokio::join!(client.open(Box::new(near)), greet(&server, far, "220 mx\r\n"));
     assert!(opened.is_ok());
@@ -40,19 +34,11 @@ async fn implicit_tls_connects() {
 /// RFC 3207 §4.
 #[tokio::test(start_paused = true)]
 async fn starttls_upgrades_the_connection() {
-    let TlsPair {
-        server,
-        client: trusting,
-    } = TlsPair::default();
-    let client = SmtpClient {
-        security: Security::StartTls(trusting),
-        ..client()
-    };
+    let TlsPair { server, client: trusting } = TlsPair::default();
+    let client = SmtpClient { security: Security::StartTls(trusting), ..client() };
     let (near, mut far) = tokio::io::duplex(64 * 1024);
     let serve = async {
-        far.write_all(b"220 mx\r\n250-mx\r\n250 STARTTLS\r\n220 go on\r\n")
-            .await
-            .expect("a client");
+        far.write_all(b"220 mx\r\n250-mx\r\n250 STARTTLS\r\n220 go on\r\n").await.expect("a client");
         let mut received = [0; 33];
         far.read_exact(&mut received).await.expect("commands");
         assert_eq!(&received, b"EHLO mail.example.org\r\nSTARTTLS\r\n");
@@ -65,10 +51,7 @@ async fn starttls_upgrades_the_connection() {
 /// RFC 3207 §4.2: plaintext injected after the STARTTLS reply must not be treated as protected.
 #[tokio::test(start_paused = true)]
 async fn nothing_is_sent_without_required_tls() {
-    let client = SmtpClient {
-        security: Security::StartTls(TlsPair::default().client),
-        ..client()
-    };
+    let client = SmtpClient { security: Security::StartTls(TlsPair::default().client), ..client() };
     let check = async |dialogue: &str, reason: &str| {
         let opened = with(&client, &format!("{GREETING}{dialogue}"), async |_| {}).await;
         let error = opened.expect_err("no connection");

@@ -37,27 +37,18 @@ pub(super) fn stream(
     store: AccountStore,
     wanted: MessageSelection,
 ) -> BoxStream<Result<Vec<FetchedMessage>, StoreError>> {
-    let MessageSelection {
-        group,
-        mailbox,
-        parts,
-        ..
-    } = wanted;
+    let MessageSelection { group, mailbox, parts, .. } = wanted;
     let caller = wanted.caller.clone();
     let records = records_of(store.clone(), wanted);
     let batches = if parts.summary {
         let form = SummaryForm::slim_if(parts.accepts_slim);
         with_summaries(store.clone(), (group, caller.owner), mailbox, form, records).boxed()
     } else {
-        records
-            .map_ok(|batch| batch.into_iter().map(without_summary).collect())
-            .boxed()
+        records.map_ok(|batch| batch.into_iter().map(without_summary).collect()).boxed()
     };
     let batches = if parts.uidl {
         let store = store.clone();
-        batches
-            .and_then(move |batch| with_uidls(store.clone(), caller.owner, mailbox, batch))
-            .boxed()
+        batches.and_then(move |batch| with_uidls(store.clone(), caller.owner, mailbox, batch)).boxed()
     } else {
         batches
     };
@@ -100,18 +91,11 @@ fn records_of(
 
 /// Returns the UIDs of the set that are greater than `last`.
 fn uids_after(uids: &UidSet, last: Uid) -> UidSet {
-    last.next().map_or_else(UidSet::new, |next| {
-        uids.intersection(&UidSet::range(next, Uid::MAX))
-    })
+    last.next().map_or_else(UidSet::new, |next| uids.intersection(&UidSet::range(next, Uid::MAX)))
 }
 
 pub(super) fn without_summary(record: MessageRecord) -> FetchedMessage {
-    FetchedMessage {
-        record,
-        summary: None,
-        permit: None,
-        uidl: None,
-    }
+    FetchedMessage { record, summary: None, permit: None, uidl: None }
 }
 
 /// Adds the POP3 UIDLs that imported messages had on their source servers.
@@ -169,10 +153,7 @@ pub(super) async fn describe(
     let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
     let wanted = Arc::clone(&records);
     let describe = move |range: Range<usize>, content: &GroupContent| read_summaries(content, &wanted[range]);
-    let steps = store
-        .scan_in_form(owner, ScanKind::Listing, form, listed, describe)
-        .first()
-        .await?;
+    let steps = store.scan_in_form(owner, ScanKind::Listing, form, listed, describe).first().await?;
     // A step that has ended early fills the batch by itself, so no message is skipped.
     let mut bytes = 0;
     let messages: Vec<_> = steps
@@ -203,10 +184,7 @@ fn read_summaries(
             Err(error) => return Err(error),
         };
         bytes += summary.as_ref().map_or(0, Bytes::len);
-        messages.push(FetchedMessage {
-            summary,
-            ..without_summary(*record)
-        });
+        messages.push(FetchedMessage { summary, ..without_summary(*record) });
         if bytes >= BATCH_BYTES {
             break;
         }

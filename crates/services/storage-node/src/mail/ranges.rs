@@ -53,24 +53,13 @@ pub(super) async fn content(
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
     let records = records(&store, location, &ranges).await?;
-    let located = ranges
-        .into_iter()
-        .zip(0_u32..)
-        .map(move |(range, index)| LocatedRange {
-            index,
-            message: records.get(&range.uid).map(PermittedMessage::of),
-            range,
-        });
-    let policy = Policy {
-        on_missing: OnMissing::Fetch,
-        accepts_packed: false,
-    };
-    Ok(read_all(
-        store,
-        (location.group, location.account),
-        located.collect(),
-        policy,
-    ))
+    let located = ranges.into_iter().zip(0_u32..).map(move |(range, index)| LocatedRange {
+        index,
+        message: records.get(&range.uid).map(PermittedMessage::of),
+        range,
+    });
+    let policy = Policy { on_missing: OnMissing::Fetch, accepts_packed: false };
+    Ok(read_all(store, (location.group, location.account), located.collect(), policy))
 }
 
 /// Streams byte ranges of the messages of a permit, as far as this replica has them.
@@ -83,26 +72,15 @@ pub(super) fn content_of(
     permit: &ReadPermit,
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
-    let messages: HashMap<Uid, PermittedMessage> = permit
-        .messages
-        .iter()
-        .map(|message| (message.uid, *message))
-        .collect();
+    let messages: HashMap<Uid, PermittedMessage> =
+        permit.messages.iter().map(|message| (message.uid, *message)).collect();
     let located = ranges.into_iter().zip(0_u32..).map(|(range, index)| {
         let message = messages.get(&range.uid).copied();
-        Ok(LocatedRange {
-            index,
-            message: Some(message.ok_or(StoreError::Unauthorized)?),
-            range,
-        })
+        Ok(LocatedRange { index, message: Some(message.ok_or(StoreError::Unauthorized)?), range })
     });
     let located = located.collect::<Result<_, StoreError>>()?;
     let policy = Policy {
-        on_missing: if permit.reads_bucket {
-            OnMissing::ReadBucket
-        } else {
-            OnMissing::Report
-        },
+        on_missing: if permit.reads_bucket { OnMissing::ReadBucket } else { OnMissing::Report },
         accepts_packed: permit.accepts_packed,
     };
     Ok(read_all(store, owner, located, policy))
@@ -117,44 +95,27 @@ pub(super) async fn local_content(
     if ranges.is_empty() {
         return Vec::new();
     }
-    let located = ranges
-        .into_iter()
-        .zip(0_u32..)
-        .map(|((record, range), index)| LocatedRange {
-            index,
-            message: Some(PermittedMessage::of(&record)),
-            range,
-        });
+    let located = ranges.into_iter().zip(0_u32..).map(|((record, range), index)| LocatedRange {
+        index,
+        message: Some(PermittedMessage::of(&record)),
+        range,
+    });
     let located = located.collect();
     let reader = store.clone();
     let effort = cost_of(&located);
-    let policy = Policy {
-        on_missing: OnMissing::Report,
-        accepts_packed: true,
-    };
+    let policy = Policy { on_missing: OnMissing::Report, accepts_packed: true };
     let parts: Vec<Part> = Portions(located).flatten().collect();
-    let read = store
-        .content_pool()
-        .run_as(effort, move || read_one_slice(&reader, group, &parts, policy).0);
+    let read = store.content_pool().run_as(effort, move || read_one_slice(&reader, group, &parts, policy).0);
     let mut chunks = store.read_waits().watch(read).await.unwrap_or_default();
     // The content must end with a whole range. IMAP cannot report a failure within a message, except by disconnecting.
-    chunks.truncate(
-        chunks
-            .iter()
-            .rposition(|chunk| chunk.last)
-            .map_or(0, |last| last + 1),
-    );
+    chunks.truncate(chunks.iter().rposition(|chunk| chunk.last).map_or(0, |last| last + 1));
     chunks
 }
 
 /// Returns whether reading the ranges is short or long work. A single chunk counts as short, and is read without changing threads.
 fn cost_of(located: &VecDeque<LocatedRange>) -> CallCost {
     let total_bytes: u64 = located.iter().map(|located| u64::from(located.left())).sum();
-    if total_bytes <= u64::from(CHUNK_BYTES) {
-        CallCost::Short
-    } else {
-        CallCost::Long
-    }
+    if total_bytes <= u64::from(CHUNK_BYTES) { CallCost::Short } else { CallCost::Long }
 }
 
 /// Where the reads of a request run.
@@ -224,23 +185,16 @@ fn read_all(
     let again = move |(parts, chunks): (Arc<Vec<Part>>, Vec<Result<ContentChunk, StoreError>>)| {
         // This portion was read ahead, and the previous one may have fetched the missing body since. Reading again avoids an
         // error within a message, which IMAP can report only by disconnecting.
-        let failed = parts
-            .get(chunks.len().saturating_sub(1))
-            .and_then(|part| part.message);
+        let failed = parts.get(chunks.len().saturating_sub(1)).and_then(|part| part.message);
         let is_outdated = chunks.last() == Some(&Err(StoreError::OffloadUnavailable))
             && failed.is_some_and(|message| store.content_store().is_cached(message.blob));
         if is_outdated {
-            read_portion(store.clone(), owner, parts, policy, scheduling)
-                .boxed()
-                .left_future()
+            read_portion(store.clone(), owner, parts, policy, scheduling).boxed().left_future()
         } else {
             std::future::ready(chunks).right_future()
         }
     };
-    let read = ahead
-        .buffered(CONCURRENT_PORTIONS)
-        .then(again)
-        .flat_map(futures::stream::iter);
+    let read = ahead.buffered(CONCURRENT_PORTIONS).then(again).flat_map(futures::stream::iter);
     let until_error = read.scan(false, |failed, chunk| {
         let over = std::mem::replace(failed, chunk.is_err());
         std::future::ready((!over).then_some(chunk))
@@ -286,10 +240,7 @@ impl LocatedRange {
     fn left(&self) -> u32 {
         let offset = self.range.offset;
         let size = self.message.map_or(0, |message| message.size);
-        offset
-            .saturating_add(self.range.length)
-            .min(size)
-            .saturating_sub(offset)
+        offset.saturating_add(self.range.length).min(size).saturating_sub(offset)
     }
 
     /// Cuts the next piece off the range. It lies within one stored chunk.
@@ -299,13 +250,7 @@ impl LocatedRange {
         let length = left.min(CHUNK_BYTES - offset % CHUNK_BYTES);
         self.range.offset += length;
         self.range.length -= length;
-        Part {
-            index: self.index,
-            message: self.message,
-            offset,
-            length,
-            last: length == left,
-        }
+        Part { index: self.index, message: self.message, offset, length, last: length == left }
     }
 }
 
@@ -329,10 +274,7 @@ async fn read_portion(
             return chunks;
         };
         let missing = parts.get(chunks.len()).and_then(|part| part.message);
-        let outcome = match (
-            missing.filter(|_| failure == StoreError::ContentUnavailable),
-            fetched,
-        ) {
+        let outcome = match (missing.filter(|_| failure == StoreError::ContentUnavailable), fetched) {
             // It was evicted before it could be read, which must not look like a loss.
             (Some(_), Some((at, Fetched::FromBucket))) if at == chunks.len() => {
                 Err(StoreError::OffloadUnavailable)
@@ -378,10 +320,7 @@ async fn read_in_slices(
     let others = independently(Box::pin(async move {
         let reader = store.clone();
         let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
-        store
-            .read_waits()
-            .watch(store.disk_pool().run_each(owner.1, rest, read))
-            .await
+        store.read_waits().watch(store.disk_pool().run_each(owner.1, rest, read)).await
     }));
     for read in others.await? {
         match read {

@@ -35,26 +35,20 @@ impl Node {
         let mut states = 0;
         if request.since == ModSeq::ZERO {
             let named = reference.clone();
-            let found = self
-                .store
-                .read_account(caller.owner, move |rows| Ok(read::mailbox(rows, &named)?));
+            let found = self.store.read_account(caller.owner, move |rows| Ok(read::mailbox(rows, &named)?));
             states = found.await?.ok_or(Rejection::NoSuchMailbox)?.messages;
         }
         let mailbox = if states > STATES_MAX {
             response.summary = self.current_summary(caller, reference).await?;
             response.summary.as_ref().map(|summary| summary.mailbox.id)
         } else {
-            let changes = self
-                .current_changes(caller, reference, request.since, states.into())
-                .await?;
+            let changes = self.current_changes(caller, reference, request.since, states.into()).await?;
             let mailbox = changes.mailbox.id;
             response.changes = Some(changes).filter(is_small);
             Some(mailbox)
         };
         if let Some(mailbox) = mailbox.filter(|_| (1..=MESSAGES_MAX).contains(&request.messages.uids.len())) {
-            response.messages = self
-                .find_messages(group, caller, mailbox, &request.messages)
-                .await?;
+            response.messages = self.find_messages(group, caller, mailbox, &request.messages).await?;
         }
         Ok(response)
     }
@@ -75,9 +69,7 @@ impl Node {
         let mut batch = self.with_parts(group, caller, mailbox, records, wanted).await;
         let answered = match batch.last() {
             _ if batch.len() == count => wanted.uids.clone(),
-            Some(last) => wanted
-                .uids
-                .intersection(&UidSet::range(Uid::MIN, last.record.uid)),
+            Some(last) => wanted.uids.intersection(&UidSet::range(Uid::MIN, last.record.uid)),
             None => UidSet::new(),
         };
         let mut room = wanted.content_bytes_max.min(BYTES_MAX);
@@ -93,11 +85,7 @@ impl Node {
         if wanted.parts.permit && content.iter().filter(|chunk| chunk.last).count() < batch.len() {
             self.store.sign_permit(caller, &mut batch);
         }
-        Ok(FoundMessages {
-            answered,
-            batch,
-            content,
-        })
+        Ok(FoundMessages { answered, batch, content })
     }
 
     /// Returns as many of the first messages as have a small summary at hand, if that is wanted.

@@ -23,14 +23,9 @@ pub(super) async fn sign(
     if let Some(key) = access_key(store, account, url).await? {
         return Ok(urlauth_token(&key, url));
     }
-    let provide = AccessKeyChange::Ensure {
-        mailbox: url.mailbox.clone(),
-        key: AccessKey::default(),
-    };
+    let provide = AccessKeyChange::Ensure { mailbox: url.mailbox.clone(), key: AccessKey::default() };
     let provide = Command::Mailbox(MailboxCommand::ChangeAccessKey(provide));
-    store
-        .propose_for(Subject::Account(account), None, provide)
-        .await?;
+    store.propose_for(Subject::Account(account), None, provide).await?;
     let key = access_key(store, account, url).await?;
     let key = key.ok_or(StoreError::unavailable("the access key was reset concurrently"))?;
     Ok(urlauth_token(&key, url))
@@ -43,9 +38,7 @@ async fn access_key(
 ) -> Result<Option<AccessKey>, StoreError> {
     let mailbox = url.mailbox.clone();
     store
-        .read_account(account, move |rows| {
-            read::access_key_of(rows, &mailbox).map_err(StoreError::from)
-        })
+        .read_account(account, move |rows| read::access_key_of(rows, &mailbox).map_err(StoreError::from))
         .await
 }
 
@@ -77,14 +70,9 @@ pub(super) async fn open(
         return Ok(None);
     };
     let group = store.group_of(caller.owner);
-    let (mut fetched, _) = messages::describe(
-        store.clone(),
-        (group, caller.owner),
-        mailbox,
-        SummaryForm::Whole,
-        vec![record],
-    )
-    .await?;
+    let (mut fetched, _) =
+        messages::describe(store.clone(), (group, caller.owner), mailbox, SummaryForm::Whole, vec![record])
+            .await?;
     store.sign_permit(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))
 }

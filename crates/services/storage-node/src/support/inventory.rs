@@ -27,10 +27,7 @@ impl Node {
                     let targets = match known.remove(&item.name) {
                         Some(targets) => targets,
                         None => {
-                            self.delivery
-                                .inbound
-                                .script_targets(account, &item.name, follows_own)
-                                .await?
+                            self.delivery.inbound.script_targets(account, &item.name, follows_own).await?
                         }
                     };
                     known.insert(item.name.clone(), targets.clone());
@@ -64,15 +61,11 @@ fn identities(annotation: &str) -> Vec<InventoryItem> {
     let describe = |identity: &Value| {
         let [email, name, text, html] = ["email", "name", "textSignature", "htmlSignature"]
             .map(|field| identity[field].as_str().unwrap_or_default());
-        let addresses = ["replyTo", "bcc"]
-            .into_iter()
-            .filter_map(|field| identity[field].as_array())
-            .flatten();
+        let addresses =
+            ["replyTo", "bcc"].into_iter().filter_map(|field| identity[field].as_array()).flatten();
         let item = InventoryItem {
             name: format!("{name} <{email}>").trim().to_owned(),
-            targets: addresses
-                .filter_map(|to| to["email"].as_str().map(str::to_owned))
-                .collect(),
+            targets: addresses.filter_map(|to| to["email"].as_str().map(str::to_owned)).collect(),
             detail: [text, html].join("\n").trim().to_owned(),
             ..InventoryKind::Identity.into()
         };

@@ -62,10 +62,7 @@ impl<'a> Remover<'a> {
         };
         let failure = self.remove_all(expected).await?;
         let id = self.request.id.clone();
-        let removal = self
-            .node
-            .store
-            .read_account(self.account, move |rows| Ok(read::removal(rows, &id)?));
+        let removal = self.node.store.read_account(self.account, move |rows| Ok(read::removal(rows, &id)?));
         let removal = removal.await?.unwrap_or_default();
         tracing::info!(
             account = %self.account,
@@ -86,11 +83,7 @@ impl<'a> Remover<'a> {
     async fn count(&self) -> Result<RemovalStep, StoreError> {
         let found = self.search().await?;
         let obstacle = self.obstacle(&found).await?;
-        let evicted = if self.may_evict() {
-            self.surplus(&found).await?
-        } else {
-            QuotaUsage::default()
-        };
+        let evicted = if self.may_evict() { self.surplus(&found).await? } else { QuotaUsage::default() };
         Ok(RemovalStep {
             is_count: true,
             messages: found.usage.messages,
@@ -115,9 +108,7 @@ impl<'a> Remover<'a> {
 
     async fn search(&self) -> Result<SelectedMail, StoreError> {
         let mut found = self.node.search.select(self.account, &self.selection).await?;
-        found
-            .deleted
-            .take_if(|(_, uids)| uids.is_empty() || !self.is_finalized());
+        found.deleted.take_if(|(_, uids)| uids.is_empty() || !self.is_finalized());
         Ok(found)
     }
 
@@ -127,10 +118,7 @@ impl<'a> Remover<'a> {
         if usage.messages == 0 {
             return Ok(QuotaUsage::default());
         }
-        self.node
-            .store
-            .read_account(self.account, move |rows| Ok(read::deleted_surplus(rows, usage)?))
-            .await
+        self.node.store.read_account(self.account, move |rows| Ok(read::deleted_surplus(rows, usage)?)).await
     }
 
     /// Returns why the account has to be skipped.
@@ -203,11 +191,7 @@ impl<'a> Remover<'a> {
         }
         let remove = RemoveMail {
             originals: originals().map(|(uid, _)| uid).collect(),
-            inherited: if self.is_finalized() {
-                inherited
-            } else {
-                Vec::new()
-            },
+            inherited: if self.is_finalized() { inherited } else { Vec::new() },
             ..self.removal(mailbox, messages.iter().map(|message| message.uid).collect())
         };
         let Reply::Expunged(gone) = self.commit(command(remove)).await? else {
@@ -284,10 +268,7 @@ async fn commit(
     command: Command,
     by: &Attribution,
 ) -> Result<Reply, StoreError> {
-    let proposal = Proposal {
-        by: by.clone(),
-        ..Proposal::new(Subject::Account(account), command)
-    };
+    let proposal = Proposal { by: by.clone(), ..Proposal::new(Subject::Account(account), command) };
     node.store.propose(proposal).await
 }
 

@@ -47,14 +47,8 @@ async fn selected(world: &World) -> ImapClient {
 }
 
 async fn set_quota(world: &World, account: &str, bytes: usize) {
-    let limits = QuotaLimits {
-        storage_bytes: Some(bytes as u64),
-        ..QuotaLimits::default()
-    };
-    let set = world
-        .router()
-        .account_set_limits(&by_address(account), limits.into())
-        .await;
+    let limits = QuotaLimits { storage_bytes: Some(bytes as u64), ..QuotaLimits::default() };
+    let set = world.router().account_set_limits(&by_address(account), limits.into()).await;
     set.expect("a quota");
 }
 
@@ -72,26 +66,14 @@ fn reached(world: &World, limit: AccountLimit) -> u64 {
 async fn append(client: &mut ImapClient, mailbox: &str, number: usize, size: usize) -> String {
     let head = format!("Subject: {number}\r\n\r\n");
     let message = format!("{head}{}", "x".repeat(size - head.len()));
-    client
-        .ask(&format!("APPEND {mailbox} (\\Deleted) {{{size}+}}\r\n{message}"))
-        .await
-        .1
+    client.ask(&format!("APPEND {mailbox} (\\Deleted) {{{size}+}}\r\n{message}")).await.1
 }
 
 /// Returns how many messages FILTER reports as done, and the errors of the others.
 async fn filtered(client: &mut ImapClient, command: &str) -> (usize, Vec<String>) {
     let lines = client.ok(command).await;
-    let done = lines
-        .iter()
-        .filter(|line| line.contains(" FILTERED ") && line.ends_with(" OK"))
-        .count();
-    (
-        done,
-        lines
-            .into_iter()
-            .filter(|line| line.contains("was not sent"))
-            .collect(),
-    )
+    let done = lines.iter().filter(|line| line.contains(" FILTERED ") && line.ends_with(" OK")).count();
+    (done, lines.into_iter().filter(|line| line.contains("was not sent")).collect())
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,10 +88,7 @@ async fn expunged_mail_counts_until_it_can_be_collected() {
             client.ok("EXPUNGE").await;
         }
         let answer = append(&mut client, "INBOX", 99, size).await;
-        assert!(
-            answer.starts_with("NO [LIMIT] Too much mail was uploaded"),
-            "{answer}"
-        );
+        assert!(answer.starts_with("NO [LIMIT] Too much mail was uploaded"), "{answer}");
         assert_eq!(reached(&site.world, AccountLimit::StoredBytes), 1);
         let delivered = deliver_to(&site.world, DEMO, 1, &mail("news", "text")).await;
         assert_eq!(delivered, DeliveryOutcome::Done);
@@ -178,15 +157,9 @@ async fn abandoned_uploads_count() {
     let too_large = session.upload(&vec![b'x'; 1000 * KIB]).await;
     assert_eq!(too_large, Err(Rejection::OverQuota.into()));
     for number in 0..3 {
-        session
-            .upload(&vec![number; 100 * KIB])
-            .await
-            .expect("within the budget");
+        session.upload(&vec![number; 100 * KIB]).await.expect("within the budget");
     }
-    assert_eq!(
-        session.upload(&vec![9; 100 * KIB]).await,
-        Err(ReachedLimit::UploadBudget.into())
-    );
+    assert_eq!(session.upload(&vec![9; 100 * KIB]).await, Err(ReachedLimit::UploadBudget.into()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -198,9 +171,7 @@ async fn content_that_filters_generate_counts() {
         let script = format!(
             r#"require [\"editheader\", \"fileinto\"]; addheader \"X\" \"{number}\"; fileinto \"Sent\";"#
         );
-        client
-            .ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" ALL"))
-            .await;
+        client.ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" ALL")).await;
     }
     assert_eq!(reached(&site.world, AccountLimit::StoredBytes), 3);
 }
@@ -216,11 +187,7 @@ async fn other_users_cannot_use_up_the_owners_upload_budget() {
         assert_eq!(answer.starts_with("NO [LIMIT] "), number == 4, "{answer}");
         users.bob.ok("EXPUNGE").await;
     }
-    assert!(
-        append(&mut users.ada, "Work", 9, 10 * KIB)
-            .await
-            .starts_with("OK ")
-    );
+    assert!(append(&mut users.ada, "Work", 9, 10 * KIB).await.starts_with("OK "));
 }
 
 #[tokio::test(start_paused = true)]
@@ -233,9 +200,7 @@ async fn copies_of_a_tiny_message_are_bounded_and_mail_still_arrives() {
             client.ok("COPY 1:* INBOX").await;
         }
         client.refused("COPY 1:* INBOX", "OVERQUOTA").await;
-        client
-            .ok(&format!("COPY 1:{} INBOX", IMPLIED_MESSAGES_MIN - 8192))
-            .await;
+        client.ok(&format!("COPY 1:{} INBOX", IMPLIED_MESSAGES_MIN - 8192)).await;
     };
     for _ in 0..3 {
         fill(&mut client).await;
@@ -262,17 +227,8 @@ async fn each_user_has_an_annotation_budget_of_their_own() {
     };
     for kind in ["private", "shared"] {
         for number in 0..5 {
-            let answer = annotate(
-                &mut users.bob,
-                &adas("Work"),
-                format!("/{kind}/vendor/x/{number}"),
-            )
-            .await;
-            assert_eq!(
-                answer.starts_with("NO [METADATA TOOMANY]"),
-                number == 4,
-                "{answer}"
-            );
+            let answer = annotate(&mut users.bob, &adas("Work"), format!("/{kind}/vendor/x/{number}")).await;
+            assert_eq!(answer.starts_with("NO [METADATA TOOMANY]"), number == 4, "{answer}");
         }
         let replaced = annotate(&mut users.bob, &adas("Work"), format!("/{kind}/vendor/x/0")).await;
         assert!(replaced.starts_with("OK "), "{replaced}");
@@ -310,38 +266,20 @@ async fn login_that_may_not_submit_sends_nothing_by_script() {
     let (site, mut session, mut client) = site(1).await;
     let (router, demo) = (site.world.router(), by_address(DEMO));
     let imap_only = Protocols::named(["imap"]).expect("a protocol");
-    put(
-        &mut session,
-        "send",
-        "require \"copy\"; redirect :copy \"eve@example.net\";",
-    )
-    .await;
+    put(&mut session, "send", "require \"copy\"; redirect :copy \"eve@example.net\";").await;
     client.append("INBOX", &[""]).await;
-    client
-        .ok("SETMETADATA INBOX (/shared/imapsieve/script \"send\")")
-        .await;
+    client.ok("SETMETADATA INBOX (/shared/imapsieve/script \"send\")").await;
     let name = AppPasswordName::parse("phone").expect("a name");
-    let password = router
-        .app_password_add(&demo, name, imap_only)
-        .await
-        .expect("added");
+    let password = router.app_password_add(&demo, name, imap_only).await.expect("added");
     let mut phone = ImapClient::log_in_with(&site.world, DEMO, &password).await;
     phone.ok("SELECT INBOX").await;
     assert_eq!(filtered(&mut phone, REDIRECT).await.1.len(), 1);
-    let rules = LoginRules {
-        protocols: imap_only,
-        ..LoginRules::default()
-    };
-    router
-        .account_allow(&demo, rules.into())
-        .await
-        .expect("restricted");
+    let rules = LoginRules { protocols: imap_only, ..LoginRules::default() };
+    router.account_allow(&demo, rules.into()).await.expect("restricted");
     let mut client = selected(&site.world).await;
     assert_eq!(filtered(&mut client, REDIRECT).await.1.len(), 1);
     client.ok("STORE 1 +FLAGS (\\Seen)").await;
-    site.world
-        .with_maintenance(tokio::time::sleep(Duration::from_secs(60)))
-        .await;
+    site.world.with_maintenance(tokio::time::sleep(Duration::from_secs(60))).await;
     assert_eq!(site.smarthost.recipients(), [""; 0]);
     assert_eq!(client.flags("1").await, ["\\Seen"]);
 }
@@ -374,13 +312,9 @@ async fn removed_account_sends_nothing_and_is_purged_with_its_queue() {
     let (site, _, _) = site(1).await;
     site.enqueue_one(short(&["eve"])).await;
     let router = site.world.router();
-    let removed = router
-        .account_remove(&by_address(DEMO), Some(Duration::from_secs(30)))
-        .await;
+    let removed = router.account_remove(&by_address(DEMO), Some(Duration::from_secs(30))).await;
     removed.expect("removed");
-    site.world
-        .with_maintenance(tokio::time::sleep(Duration::from_secs(60)))
-        .await;
+    site.world.with_maintenance(tokio::time::sleep(Duration::from_secs(60))).await;
     let node = &site.world.first_running().node;
     assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
     assert_eq!(site.smarthost.recipients(), [""; 0]);
@@ -392,19 +326,12 @@ async fn slow_scripts_on_stored_messages_pause_and_stop_with_the_account() {
     put(&mut session, "slow", "require \"imap4flags\"; addflag \"done\";").await;
     activate(&mut session, "require \"fileinto\"; fileinto \"Sent\";").await;
     client.append("INBOX", &[""; 12]).await;
-    client
-        .ok("SETMETADATA INBOX (/shared/imapsieve/script \"slow\")")
-        .await;
+    client.ok("SETMETADATA INBOX (/shared/imapsieve/script \"slow\")").await;
     SimEnvironment::set_cpu_time(Duration::from_secs(70));
     client.ok("STORE 1:* +FLAGS (\\Seen)").await;
     let done = async |client: &mut ImapClient| {
         client.ok("NOOP").await;
-        client
-            .flags("1:*")
-            .await
-            .iter()
-            .filter(|flags| flags.contains("done"))
-            .count()
+        client.flags("1:*").await.iter().filter(|flags| flags.contains("done")).count()
     };
     let work = async {
         tokio::time::sleep(Duration::from_secs(60)).await;
@@ -412,31 +339,16 @@ async fn slow_scripts_on_stored_messages_pause_and_stop_with_the_account() {
         assert!(reached(&site.world, AccountLimit::ScriptCpu) > 0);
         client.refused("UID FILTER SIEVE DELIVERY ALL", "LIMIT").await;
         deliver_to(&site.world, DEMO, 1, &mail("filed", "text")).await;
-        assert_eq!(
-            uids_in(&session, "Sent").await,
-            [1],
-            "deliveries have their own budget"
-        );
+        assert_eq!(uids_in(&session, "Sent").await, [1], "deliveries have their own budget");
         suspend(&site.world, true).await;
         tokio::time::sleep(HOUR).await;
         SimEnvironment::set_cpu_time(Duration::ZERO);
-        let unchanged = site
-            .world
-            .router()
-            .account_show(&by_address(DEMO))
-            .await
-            .expect("shown");
+        let unchanged = site.world.router().account_show(&by_address(DEMO)).await.expect("shown");
         tokio::time::sleep(HOUR / 2).await;
-        assert_eq!(
-            site.world.router().account_show(&by_address(DEMO)).await,
-            Ok(unchanged)
-        );
+        assert_eq!(site.world.router().account_show(&by_address(DEMO)).await, Ok(unchanged));
         suspend(&site.world, false).await;
         let mut client = selected(&site.world).await;
-        until("the scripts have resumed", async || {
-            (done(&mut client).await == 12).then_some(())
-        })
-        .await;
+        until("the scripts have resumed", async || (done(&mut client).await == 12).then_some(())).await;
     };
     site.world.with_maintenance(work).await;
 }

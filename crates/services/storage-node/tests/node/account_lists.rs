@@ -21,12 +21,7 @@ pub(crate) async fn listed(
     order: ListOrder,
     limit: u16,
 ) -> Option<Vec<String>> {
-    let mut query = ListQuery {
-        order,
-        after: None,
-        limit,
-        may_be_partial: false,
-    };
+    let mut query = ListQuery { order, after: None, limit, may_be_partial: false };
     let mut addresses = Vec::new();
     loop {
         let page = lists.account_page(&domain(name), &query).await.expect("a page")?;
@@ -44,10 +39,7 @@ fn beginning(prefix: &str) -> ListOrder {
 
 /// Returns a node at the previous feature level, and its accounts in order. Two have mail, and two are suspended.
 async fn large_domain() -> (World, Vec<String>) {
-    let mut world = World::new(&WorldOptions {
-        groups: 3,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 3, ..WorldOptions::single(1) });
     world.machine_mut("node-1").options.feature_level = FeatureLevel::VERSION_0_2;
     world.boot_all().await.expect("the node boots");
     let users =
@@ -60,15 +52,9 @@ async fn large_domain() -> (World, Vec<String>) {
         deliver_to(&world, user, number, &mail("News", "text")).await;
     }
     let limits = messages_at_most(1).into();
-    router
-        .account_set_limits(&by_address(&users[7]), limits)
-        .await
-        .expect("set");
+    router.account_set_limits(&by_address(&users[7]), limits).await.expect("set");
     for user in &users[10..12] {
-        router
-            .account_suspend(&by_address(user), true)
-            .await
-            .expect("suspended");
+        router.account_suspend(&by_address(user), true).await.expect("suspended");
     }
     (world, users)
 }
@@ -86,54 +72,23 @@ async fn large_domain_of_an_earlier_version_gets_its_lists_after_the_upgrade() {
     let router = world.router();
     let later = format!("user@{ORG}");
     world.add_account(&later, PASSWORD).await.expect("added");
-    assert_eq!(
-        listed(&router, ORG, beginning(""), 50).await,
-        None,
-        "a part must not look like the whole"
-    );
-    world
-        .with_maintenance(Box::pin(tokio::time::sleep(Duration::from_mins(11))))
-        .await;
+    assert_eq!(listed(&router, ORG, beginning(""), 50).await, None, "a part must not look like the whole");
+    world.with_maintenance(Box::pin(tokio::time::sleep(Duration::from_mins(11)))).await;
 
     let all = [&[later][..], &users].concat();
     assert_eq!(listed(&router, ORG, beginning(""), 50).await, Some(all));
-    assert_eq!(
-        listed(&router, ORG, beginning("user01"), 3).await.as_deref(),
-        Some(&users[10..20])
-    );
+    assert_eq!(listed(&router, ORG, beginning("user01"), 3).await.as_deref(), Some(&users[10..20]));
     let containing = ListOrder::Containing(vec!["19".to_owned(), "ser".to_owned()]);
+    assert_eq!(listed(&router, ORG, containing, 1).await, Some(vec![users[19].clone(), users[119].clone()]));
+    let survey = router.domain_summary(&domain(ORG)).await.expect("read").expect("a survey");
     assert_eq!(
-        listed(&router, ORG, containing, 1).await,
-        Some(vec![users[19].clone(), users[119].clone()])
-    );
-    let survey = router
-        .domain_summary(&domain(ORG))
-        .await
-        .expect("read")
-        .expect("a survey");
-    assert_eq!(
-        (
-            survey.accounts,
-            survey.messages,
-            survey.fullest.count,
-            survey.suspended.count
-        ),
+        (survey.accounts, survey.messages, survey.fullest.count, survey.suspended.count),
         (121, 3, 1, 2)
     );
-    let ranked = async |ranking| {
-        listed(&router, ORG, ListOrder::Ranked(ranking), 1)
-            .await
-            .expect("a list")
-    };
+    let ranked = async |ranking| listed(&router, ORG, ListOrder::Ranked(ranking), 1).await.expect("a list");
     assert_eq!(ranked(Ranking::Fullest).await, [users[7].as_str(), &users[3]]);
-    router
-        .account_suspend(&by_address(&users[10]), false)
-        .await
-        .expect("resumed");
+    router.account_suspend(&by_address(&users[10]), false).await.expect("resumed");
     assert_eq!(ranked(Ranking::Suspended).await, users[11..12]);
-    let by_id = router
-        .domain_accounts(&domain(ORG), AccountPage::default())
-        .await
-        .expect("a list");
+    let by_id = router.domain_accounts(&domain(ORG), AccountPage::default()).await.expect("a list");
     assert_eq!(by_id.try_collect::<Vec<_>>().await.expect("all").len(), 121);
 }

@@ -27,18 +27,8 @@ enum Step {
 
 /// The steps of a rename in the current order, and in that of the first release.
 const RENAMES: [[Step; 4]; 2] = [
-    [
-        Step::Reserve(NEW),
-        Step::Activate(NEW),
-        Step::SetAddress(NEW),
-        Step::Release(DEMO),
-    ],
-    [
-        Step::Reserve(NEW),
-        Step::SetAddress(NEW),
-        Step::Activate(NEW),
-        Step::Release(DEMO),
-    ],
+    [Step::Reserve(NEW), Step::Activate(NEW), Step::SetAddress(NEW), Step::Release(DEMO)],
+    [Step::Reserve(NEW), Step::SetAddress(NEW), Step::Activate(NEW), Step::Release(DEMO)],
 ];
 
 async fn take(world: &World, account: AccountId, step: Step) {
@@ -61,10 +51,7 @@ async fn take(world: &World, account: AccountId, step: Step) {
 /// Returns an account with one message, after a change was interrupted following these steps.
 async fn changed_by(steps: &[Step]) -> (World, AccountId) {
     let (world, mut session) = world().await;
-    session
-        .append(&inbox(), &mail("one", "text"), no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
     let shown = world.router().account_show(&by_address(DEMO)).await;
     let account = shown.expect("the account").account.id;
     for step in steps {
@@ -97,10 +84,7 @@ async fn check_settled(world: &World, account: AccountId, case: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn interrupted_rename_is_completed_or_rolled_back() {
-    for (rename, count) in RENAMES
-        .iter()
-        .flat_map(|steps| (0..=4).map(move |count| (steps, count)))
-    {
+    for (rename, count) in RENAMES.iter().flat_map(|steps| (0..=4).map(move |count| (steps, count))) {
         let (world, account) = changed_by(&rename[..count]).await;
         let (router, case) = (world.router(), format!("{count} of {rename:?}"));
         // Until then, adding the address does not take over the account.
@@ -113,26 +97,16 @@ async fn interrupted_rename_is_completed_or_rolled_back() {
         let first = node.settle_addresses(&router, &mut unsettled, &groups).await;
         assert_eq!(first, Ok(0), "{case}: the rename may still be in progress");
         let settled = node.settle_addresses(&router, &mut unsettled, &groups).await;
-        assert_eq!(
-            settled.is_ok_and(|count| count > 0),
-            (1..4).contains(&count),
-            "{case}"
-        );
+        assert_eq!(settled.is_ok_and(|count| count > 0), (1..4).contains(&count), "{case}");
         check_settled(&world, account, &case).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_rename_can_be_repeated() {
-    for (rename, count) in RENAMES
-        .iter()
-        .flat_map(|steps| (0..=3).map(move |count| (steps, count)))
-    {
+    for (rename, count) in RENAMES.iter().flat_map(|steps| (0..=3).map(move |count| (steps, count))) {
         let (world, account) = changed_by(&rename[..count]).await;
-        let renamed = world
-            .router()
-            .account_rename(&by_address(DEMO), address(NEW), false)
-            .await;
+        let renamed = world.router().account_rename(&by_address(DEMO), address(NEW), false).await;
         let case = format!("{count} of {rename:?}");
         assert_eq!(renamed, Ok(()), "{case}");
         let shown = world.router().account_show(&by_address(NEW)).await;
@@ -155,19 +129,12 @@ async fn interrupted_alias_change_is_completed_or_rolled_back() {
         let (router, mut unsettled) = (world.router(), UnsettledAddresses::default());
         let groups = router.groups();
         for _ in 0..2 {
-            let settled = world
-                .first_running()
-                .node
-                .settle_addresses(&router, &mut unsettled, &groups);
+            let settled = world.first_running().node.settle_addresses(&router, &mut unsettled, &groups);
             settled.await.expect("the groups answer");
         }
         let recipient = router.resolve(&address(NEW).into(), 0).await.ok();
         let is_alias = (2..4).contains(&count);
-        assert_eq!(
-            recipient.map(|to| to.account),
-            is_alias.then_some(account),
-            "{count}"
-        );
+        assert_eq!(recipient.map(|to| to.account), is_alias.then_some(account), "{count}");
         let other = router.account_add(add(NEW, "another")).await;
         assert_eq!(other.is_ok(), !is_alias, "{count}");
     }
@@ -176,12 +143,7 @@ async fn interrupted_alias_change_is_completed_or_rolled_back() {
 /// The account was renamed while the new address was being added as an alias.
 #[tokio::test(start_paused = true)]
 async fn login_address_is_not_removed_as_alias() {
-    let steps = [
-        Step::Reserve(NEW),
-        Step::SetAddress(NEW),
-        Step::ActivateAlias(NEW),
-        Step::Release(DEMO),
-    ];
+    let steps = [Step::Reserve(NEW), Step::SetAddress(NEW), Step::ActivateAlias(NEW), Step::Release(DEMO)];
     let (world, account) = changed_by(&steps).await;
     assert_eq!(world.router().alias_remove(&address(NEW)).await, Ok(()));
     check_settled(&world, account, "renamed").await;

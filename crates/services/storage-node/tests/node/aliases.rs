@@ -42,9 +42,7 @@ async fn alias_receives_mail_but_cannot_log_in() {
     assert!(!logs_in(&router, info).await);
     let shown = router.account_show(&by_address(info)).await;
     assert_eq!(shown, Err(Rejection::NoSuchAccount.into()));
-    let taken = router
-        .alias_add(&by_address("other@example.org"), address(info))
-        .await;
+    let taken = router.alias_add(&by_address("other@example.org"), address(info)).await;
     assert_eq!(taken, Err(Rejection::AddressTaken.into()));
     let own = router.alias_add(&by_address(DEMO), address(DEMO)).await;
     assert_eq!(own, Err(Rejection::AddressTaken.into()));
@@ -69,9 +67,7 @@ async fn aliases_are_removed_and_restored_with_account() {
     assert_eq!(recipient(&router, info).await, Err(RecipientRefusal::Unknown));
     assert_eq!(router.account_restore(&by_address(DEMO)).await, Ok(()));
     assert_eq!(recipient(&router, info).await, Ok((session.caller.owner, None)));
-    let removed = router
-        .account_remove(&by_address(DEMO), Some(Duration::ZERO))
-        .await;
+    let removed = router.account_remove(&by_address(DEMO), Some(Duration::ZERO)).await;
     removed.expect("removed");
     let other = world.add_account(info, PASSWORD).await.expect("it is free");
     assert_eq!(recipient(&router, info).await, Ok((other, None)));
@@ -114,14 +110,10 @@ async fn u_label_and_a_label_domains_are_equivalent() {
         let taken = router.alias_add(&by_address(DEMO), address(other)).await;
         assert_eq!(taken, Err(Rejection::AddressTaken.into()));
         // An account can be renamed from one form to the other.
-        let renamed = router
-            .account_rename(&by_address(own), address(other), false)
-            .await;
+        let renamed = router.account_rename(&by_address(own), address(other), false).await;
         assert_eq!(renamed, Ok(()));
         assert!(logs_in(&router, own).await);
-        let removed = router
-            .account_remove(&by_address(own), Some(Duration::ZERO))
-            .await;
+        let removed = router.account_remove(&by_address(own), Some(Duration::ZERO)).await;
         removed.expect("removed");
     }
 }

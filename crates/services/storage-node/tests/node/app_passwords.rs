@@ -17,9 +17,7 @@ fn named(name: &str) -> AppPasswordName {
 }
 
 async fn add(router: &AccountRouter, name: &str, protocols: Protocols) -> String {
-    let added = router
-        .app_password_add(&by_address(DEMO), named(name), protocols)
-        .await;
+    let added = router.app_password_add(&by_address(DEMO), named(name), protocols).await;
     added.expect("an app password").to_string()
 }
 
@@ -34,11 +32,8 @@ async fn attempt(
     protocol: &'static str,
     peer: &str,
 ) -> Result<(), LoginFailure> {
-    let request = LoginRequest {
-        protocol,
-        peer: peer.parse().expect("an address"),
-        ..login_request(DEMO, "PLAIN")
-    };
+    let request =
+        LoginRequest { protocol, peer: peer.parse().expect("an address"), ..login_request(DEMO, "PLAIN") };
     let mut exchange = router.begin_login(request).await.expect("an exchange");
     let message = format!("\0{DEMO}\0{password}");
     match exchange.respond(message.into()).await.expect("a response") {
@@ -95,14 +90,8 @@ async fn removing_an_app_password_ends_its_sessions_and_no_others() {
     let mut expected = [own.caller.session, kept.caller.session];
     expected.sort_unstable();
     assert_eq!(left, expected);
-    assert_eq!(
-        log_in(&router, DEMO, &phone).await.expect("a response"),
-        Err(LoginFailure::Credentials)
-    );
-    assert_eq!(
-        remove(&router, "phone").await,
-        Err(Rejection::from(AppPasswordError::Missing).into())
-    );
+    assert_eq!(log_in(&router, DEMO, &phone).await.expect("a response"), Err(LoginFailure::Credentials));
+    assert_eq!(remove(&router, "phone").await, Err(Rejection::from(AppPasswordError::Missing).into()));
     // As after a leader change: the node that now serves the account did not terminate its sessions itself.
     world.stop("node-1").await.expect("stopped");
     world.boot("node-1").await.expect("booted");
@@ -119,16 +108,12 @@ async fn app_password_use_is_recorded() {
     let router = world.router();
     let phone = add(&router, "phone", Protocols::ALL).await;
     add(&router, "laptop", Protocols::ALL).await;
-    let again = router
-        .app_password_add(&by_address(DEMO), named("phone"), Protocols::ALL)
-        .await;
+    let again = router.app_password_add(&by_address(DEMO), named("phone"), Protocols::ALL).await;
     assert_eq!(again, Err(Rejection::from(AppPasswordError::Exists).into()));
     assert!(scram_accepts(&router, DEMO, &phone).await);
     let info = router.account_show(&by_address(DEMO)).await.expect("an account");
     let used = info.app_passwords.iter();
-    let used: Vec<_> = used
-        .map(|password| (password.name.as_str(), password.used.is_some()))
-        .collect();
+    let used: Vec<_> = used.map(|password| (password.name.as_str(), password.used.is_some())).collect();
     assert_eq!(used, [("phone", true), ("laptop", false)]);
 }
 
@@ -147,10 +132,7 @@ async fn login_rules_restrict_protocols_and_networks() {
         protocols: Protocols::named(["imap"]).expect("a protocol"),
         networks: vec!["192.0.2.0/24".parse().expect("a network")],
     };
-    router
-        .account_allow(&by_address(DEMO), rules.into())
-        .await
-        .expect("rules");
+    router.account_allow(&by_address(DEMO), rules.into()).await.expect("rules");
     assert!(matches!(notices.next().await, Some(SessionNotice::Ended(_))));
     assert_eq!(attempt(&router, PASSWORD, "imap", near).await, Ok(()));
     assert_eq!(attempt(&router, PASSWORD, "pop3", near).await, by_protocol);
@@ -160,10 +142,7 @@ async fn login_rules_restrict_protocols_and_networks() {
         Err(LoginFailure::Forbidden(LoginRule::Network))
     );
     // The rules are not revealed without the correct password.
-    assert_eq!(
-        attempt(&router, "wrong", "pop3", near).await,
-        Err(LoginFailure::Credentials)
-    );
+    assert_eq!(attempt(&router, "wrong", "pop3", near).await, Err(LoginFailure::Credentials));
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,8 +154,5 @@ async fn imported_hash_supports_scram_after_plaintext_login() {
     assert!(!scram_accepts(&router, DEMO, PASSWORD).await);
     assert!(log_in(&router, DEMO, PASSWORD).await.expect("a response").is_ok());
     assert!(scram_accepts(&router, DEMO, PASSWORD).await);
-    assert_eq!(
-        set_hash(&router, "{SSHA512}x").await,
-        Err(Rejection::Secret.into())
-    );
+    assert_eq!(set_hash(&router, "{SSHA512}x").await, Err(Rejection::Secret.into()));
 }

@@ -38,20 +38,13 @@ impl TextExtractor for FakeExtractor {
         if self.is_broken.load(Ordering::Relaxed) {
             return Err(ExtractorError::Start(std::io::ErrorKind::NotFound.into()));
         }
-        self.documents
-            .fetch_add(usize::from(!document.is_empty()), Ordering::Relaxed);
+        self.documents.fetch_add(usize::from(!document.is_empty()), Ordering::Relaxed);
         let text = String::from_utf8_lossy(&document[..document.len().min(bytes_max)]).into_owned();
         if text.contains("endless") {
             sleep(SLOW).await;
-            return Ok(Extraction {
-                text: Err("it is endless".to_owned()),
-                cpu_time: SLOW,
-            });
+            return Ok(Extraction { text: Err("it is endless".to_owned()), cpu_time: SLOW });
         }
-        Ok(Extraction {
-            text: Ok(text),
-            cpu_time: Duration::ZERO,
-        })
+        Ok(Extraction { text: Ok(text), cpu_time: Duration::ZERO })
     }
 }
 
@@ -62,11 +55,8 @@ struct Site {
 
 impl Site {
     async fn new(adjust: impl FnOnce(&mut MachineOptions)) -> Self {
-        let mut world = World::new(&WorldOptions {
-            groups: 1,
-            has_topology: true,
-            ..WorldOptions::single(1)
-        });
+        let mut world =
+            World::new(&WorldOptions { groups: 1, has_topology: true, ..WorldOptions::single(1) });
         let extractor = Arc::new(FakeExtractor::default());
         let options = &mut world.machine_mut(NODE).options;
         options.node.attachments = Some(AttachmentOptions {
@@ -84,16 +74,10 @@ impl Site {
 
     /// Stores a message with one document for each text.
     async fn append(&self, user: &str, texts: &[&str]) {
-        let documents: Vec<_> = texts
-            .iter()
-            .map(|text| format!("%PDF- {text}").into_bytes())
-            .collect();
+        let documents: Vec<_> = texts.iter().map(|text| format!("%PDF- {text}").into_bytes()).collect();
         let message = documents::message("Documents", "application/octet-stream", &documents);
         let mut session = self.world.session(user, PASSWORD).await.expect("a login");
-        session
-            .append(&inbox(), &message, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &message, no_flags()).await.expect("appended");
     }
 
     async fn client(&self, user: &str) -> ImapClient {
@@ -118,12 +102,7 @@ impl Site {
     async fn extracts_after_sweep(&self) -> usize {
         let running = self.world.first_running();
         running.node.reconcile_content().await;
-        running
-            .content
-            .extracts(GroupId(1))
-            .list(None, usize::MAX)
-            .expect("listed")
-            .len()
+        running.content.extracts(GroupId(1)).list(None, usize::MAX).expect("listed").len()
     }
 }
 
@@ -132,10 +111,7 @@ async fn documents_are_read_once_and_only_for_a_search_that_needs_them() {
     let site = Site::new(|_| {}).await;
     site.append(DEMO, &["apple", "endless", "cherry"]).await;
     site.append(DEMO, &["banana"]).await;
-    assert_eq!(
-        site.search(DEMO, "SUBJECT documents BODY attachment").await,
-        "1 2"
-    );
+    assert_eq!(site.search(DEMO, "SUBJECT documents BODY attachment").await, "1 2");
     assert_eq!(site.extractions(), 0);
     for (key, expected) in [
         ("BODY cherry", "1"),
@@ -152,12 +128,9 @@ async fn documents_are_read_once_and_only_for_a_search_that_needs_them() {
 #[tokio::test(start_paused = true)]
 async fn one_message_is_limited_in_documents_time_and_text() {
     let site = Site::new(|options| options.node.search_budget = DAY).await;
-    site.append(DEMO, &[["early"; 10].as_slice(), &["late"]].concat())
-        .await;
-    site.append(DEMO, &["early", "endless 1", "endless 2", "late"])
-        .await;
-    site.append(DEMO, &[&format!("early {}", "filler ".repeat(30_000)), "late"])
-        .await;
+    site.append(DEMO, &[["early"; 10].as_slice(), &["late"]].concat()).await;
+    site.append(DEMO, &["early", "endless 1", "endless 2", "late"]).await;
+    site.append(DEMO, &[&format!("early {}", "filler ".repeat(30_000)), "late"]).await;
     assert_eq!(site.search(DEMO, "BODY early").await, "1 2 3");
     assert_eq!(site.search(DEMO, "BODY late").await, "");
 }
@@ -168,10 +141,7 @@ async fn search_at_its_limit_is_refused_and_the_next_one_goes_on() {
     for text in ["endless 1", "endless 2", "endless 3", "apple"] {
         site.append(DEMO, &[text]).await;
     }
-    site.client(DEMO)
-        .await
-        .refused("SEARCH BODY apple", "LIMIT")
-        .await;
+    site.client(DEMO).await.refused("SEARCH BODY apple", "LIMIT").await;
     assert_eq!(site.search(DEMO, "BODY apple").await, "4");
     assert_eq!(site.extractions(), 4);
 }
@@ -219,15 +189,10 @@ async fn broken_extractor_fails_searches_and_its_check_until_it_works_again() {
     site.extractor.is_broken.store(true, Ordering::Relaxed);
     let is_reported = || {
         let statuses = site.world.first_running().replicas.jobs().statuses();
-        statuses
-            .iter()
-            .any(|job| job.name == JobName::ExtractorCheck && job.error.is_some())
+        statuses.iter().any(|job| job.name == JobName::ExtractorCheck && job.error.is_some())
     };
     let scenario = async {
-        site.client(DEMO)
-            .await
-            .refused("SEARCH BODY apple", "UNAVAILABLE")
-            .await;
+        site.client(DEMO).await.refused("SEARCH BODY apple", "UNAVAILABLE").await;
         sleep(Duration::from_mins(2)).await;
         assert!(is_reported());
         site.extractor.is_broken.store(false, Ordering::Relaxed);
@@ -269,10 +234,7 @@ async fn extracts_outlast_offloading_but_not_their_mail() {
     assert_eq!(site.extracts_after_sweep().await, 2);
 
     let router = site.world.router();
-    router
-        .account_remove(&by_address(DEMO), Some(DAY))
-        .await
-        .expect("removed");
+    router.account_remove(&by_address(DEMO), Some(DAY)).await.expect("removed");
     site.world.skip(2 * DAY);
     let node = &site.world.first_running().node;
     assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
@@ -315,12 +277,7 @@ async fn extracts_are_ignored_and_erased_once_the_setting_is_off() {
     site.world.machine_mut(NODE).options.node.attachments = None;
     site.world.boot(NODE).await.expect("booted");
     assert_eq!(site.search(DEMO, "BODY apple").await, "");
-    let stored = site
-        .world
-        .first_running()
-        .content
-        .extracts(GroupId(1))
-        .list(None, 9);
+    let stored = site.world.first_running().content.extracts(GroupId(1)).list(None, 9);
     assert_eq!(stored.expect("listed").len(), 1);
     assert_eq!(site.extracts_after_sweep().await, 0);
 }

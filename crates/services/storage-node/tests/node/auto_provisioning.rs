@@ -98,10 +98,7 @@ impl IdentitySource for FakeSource {
 }
 
 async fn world(machines: usize, source: &Arc<FakeSource>) -> World {
-    let mut world = World::new(&WorldOptions {
-        machines,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines, ..WorldOptions::single(1) });
     for name in world.names().to_vec() {
         let machine = world.machine_mut(&name);
         machine.identities = Arc::clone(source) as _;
@@ -140,16 +137,11 @@ async fn history_has_failed_logins_under_every_name_of_the_source() {
     let logins = async {
         login(&router, "jdoe", PASSWORD).await.expect("a login");
         for name in ["jdoe", JOHN, "office@example.org"] {
-            assert_eq!(
-                login(&router, name, "wrong").await,
-                Err(LoginFailure::Credentials)
-            );
+            assert_eq!(login(&router, name, "wrong").await, Err(LoginFailure::Credentials));
         }
     };
     world.with_maintenance(logins).await;
-    let history = router
-        .account_history(&by_address(JOHN), &HistoryQuery::default())
-        .await;
+    let history = router.account_history(&by_address(JOHN), &HistoryQuery::default()).await;
     let mut items = history.expect("a history").items;
     items.retain(|item| item.kind() == HistoryKind::LoginFailed);
     assert_eq!(
@@ -166,10 +158,7 @@ async fn concurrent_first_logins_create_one_account() {
         let world = world(machines, &source).await;
         let router = world.router();
         let work = async {
-            assert_eq!(
-                login(&router, "jdoe", "wrong").await,
-                Err(LoginFailure::Credentials)
-            );
+            assert_eq!(login(&router, "jdoe", "wrong").await, Err(LoginFailure::Credentials));
             assert_eq!(accounts(&router).await, 1, "a failed login creates no account");
             let names = ["jdoe", JOHN, "jdoe", "office@example.org", JOHN, "jdoe"];
             let logins = names.map(|name| login(&router, name, PASSWORD));
@@ -203,19 +192,12 @@ async fn first_delivery_creates_account_which_outlives_user_removal() {
                 found.map(|recipient| recipient.account)
             };
             let john = resolve("john.doe+lists@example.org").await.expect("a recipient");
-            assert_eq!(
-                resolve("office@example.org").await,
-                Ok(john),
-                "the source knows this address"
-            );
+            assert_eq!(resolve("office@example.org").await, Ok(john), "the source knows this address");
             let unknown = Err(RecipientRefusal::Unknown);
             assert_eq!(resolve("nobody@example.org").await, unknown);
             source.users.lock().clear();
             assert_eq!(resolve(JOHN).await, unknown);
-            assert_eq!(
-                login(&router, JOHN, PASSWORD).await,
-                Err(LoginFailure::Credentials)
-            );
+            assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Credentials));
             assert_eq!(accounts(&router).await, 2);
             source.add_john(0);
             assert_eq!(resolve(JOHN).await, Ok(john));
@@ -238,10 +220,7 @@ async fn unreachable_source_is_a_temporary_failure() {
             let refused = login(&router, JOHN, PASSWORD).await;
             assert_eq!(refused, Err(LoginFailure::Unavailable));
         }
-        assert!(
-            router.resolve(&address(JOHN).into(), 0).await.is_ok(),
-            "the account exists"
-        );
+        assert!(router.resolve(&address(JOHN).into(), 0).await.is_ok(), "the account exists");
         let new = router.resolve(&address("office@example.org").into(), 0).await;
         assert_eq!(new, Err(RecipientRefusal::Temporary));
         assert_eq!(login(&router, DEMO, PASSWORD).await, Ok(DEMO.to_owned()));
@@ -285,34 +264,21 @@ async fn account_follows_its_source_under_a_login_name() {
         let work = async {
             assert_eq!(login(&router, NAME, PASSWORD).await, Ok(JOHN.to_owned()));
             let john = by_address(JOHN);
-            assert!(
-                router
-                    .account_show(&john)
-                    .await
-                    .expect("the account")
-                    .is_from_source
-            );
+            assert!(router.account_show(&john).await.expect("the account").is_from_source);
             let name = AppPasswordName::parse("Phone").expect("a name");
             let added = router.app_password_add(&john, name, Protocols::ALL);
             let app_password = added.await.expect("an app password");
             let works = async || {
                 let with_app_password = login(&router, JOHN, &app_password).await.is_ok();
                 let with_password = login(&router, JOHN, PASSWORD).await.is_ok();
-                [
-                    with_app_password,
-                    with_password,
-                    router.resolve(&address(JOHN).into(), 0).await.is_ok(),
-                ]
+                [with_app_password, with_password, router.resolve(&address(JOHN).into(), 0).await.is_ok()]
             };
             assert_eq!(works().await, [true; 3]);
             name_user("other@example.org");
             assert_eq!(works().await, [false; 3], "the name is somebody else's");
             source.users.lock().clear();
             assert_eq!(works().await, [false; 3]);
-            source
-                .users
-                .lock()
-                .insert("web13p1", UserProfile::new(address(JOHN)));
+            source.users.lock().insert("web13p1", UserProfile::new(address(JOHN)));
             assert_eq!(login(&router, "web13p1", PASSWORD).await, Ok(JOHN.to_owned()));
             assert_eq!(works().await, [true; 3]);
 
@@ -321,14 +287,8 @@ async fn account_follows_its_source_under_a_login_name() {
             let local = router.account_show(&by_address(DEMO)).await.expect("the account");
             assert!(!local.is_from_source, "it has a password of its own");
             let secret = mailstore::ports::SecretChange::password("another long password");
-            router
-                .account_secure(&by_address(DEMO), Some(secret))
-                .await
-                .expect("secured");
-            assert_eq!(
-                login(&router, NAME, PASSWORD).await,
-                Err(LoginFailure::Credentials)
-            );
+            router.account_secure(&by_address(DEMO), Some(secret)).await.expect("secured");
+            assert_eq!(login(&router, NAME, PASSWORD).await, Err(LoginFailure::Credentials));
         };
         world.with_maintenance(work).await;
     }
@@ -344,10 +304,7 @@ impl TokenIssuer for FakeIssuer {
         token: &Secret<String>,
     ) -> Result<Result<sasl::TokenUser, AccessTokenFault>, AuthError> {
         Ok(Address::prepared(token.expose())
-            .map(|address| sasl::TokenUser {
-                address,
-                authenticated: None,
-            })
+            .map(|address| sasl::TokenUser { address, authenticated: None })
             .ok_or(AccessTokenFault::Signature))
     }
 
@@ -372,11 +329,7 @@ async fn oauth_login_creates_account() {
             }
         };
         let work = async {
-            assert_eq!(
-                by_token(DEMO, "new@example.org").await,
-                None,
-                "the token is for another user"
-            );
+            assert_eq!(by_token(DEMO, "new@example.org").await, None, "the token is for another user");
             for named in ["new@example.org", ""] {
                 let user = by_token(named, "new@example.org").await;
                 assert_eq!(user.as_deref(), Some("new@example.org"));
@@ -385,12 +338,7 @@ async fn oauth_login_creates_account() {
             // The account has no password, but receives mail.
             let refused = login(&router, "new@example.org", "").await;
             assert!(refused.is_err());
-            assert!(
-                router
-                    .resolve(&address("new@example.org").into(), 0)
-                    .await
-                    .is_ok()
-            );
+            assert!(router.resolve(&address("new@example.org").into(), 0).await.is_ok());
         };
         world.with_maintenance(work).await;
     }
@@ -406,9 +354,7 @@ async fn name_in_a_token_gets_the_default_domain() {
         let request = login_request(if named.is_empty() { "" } else { DEMO }, "XOAUTH2");
         let login = async {
             let mut exchange = world.router().begin_login(request).await.expect("an exchange");
-            exchange
-                .respond(format!("user={named}\u{1}auth=Bearer {user}\u{1}\u{1}").into())
-                .await
+            exchange.respond(format!("user={named}\u{1}auth=Bearer {user}\u{1}\u{1}").into()).await
         };
         let outcome = world.with_maintenance(login).await;
         assert!(
@@ -426,17 +372,11 @@ async fn account_follows_its_user_and_not_its_address() {
         let world = world(machines, &source).await;
         let router = world.router();
         let only_user = |name: &'static str, id: &[u8]| {
-            let profile = UserProfile {
-                key: SourceKey::new("uuid", id),
-                ..UserProfile::new(address(name))
-            };
+            let profile = UserProfile { key: SourceKey::new("uuid", id), ..UserProfile::new(address(name)) };
             *source.users.lock() = BTreeMap::from([(name, profile)]);
         };
         let resolve = async |text: &str| {
-            router
-                .resolve(&address(text).into(), 0)
-                .await
-                .map(|recipient| recipient.account)
+            router.resolve(&address(text).into(), 0).await.map(|recipient| recipient.account)
         };
         let work = async {
             let john = log_in(&router, "jdoe", PASSWORD).await.unwrap().unwrap().account;
@@ -447,21 +387,12 @@ async fn account_follows_its_user_and_not_its_address() {
                 assert_eq!(resolve(old).await, Err(RecipientRefusal::Unknown));
             }
             only_user(JOHN, b"john");
-            assert_eq!(
-                log_in(&router, JOHN, PASSWORD).await.unwrap().unwrap().account,
-                john
-            );
+            assert_eq!(log_in(&router, JOHN, PASSWORD).await.unwrap().unwrap().account, john);
 
             only_user(JOHN, b"his successor");
-            assert_eq!(
-                login(&router, JOHN, PASSWORD).await,
-                Err(LoginFailure::Unavailable)
-            );
+            assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Unavailable));
             assert_eq!(resolve(JOHN).await, Err(RecipientRefusal::Temporary));
-            router
-                .account_rename(&by_address(JOHN), address("former@example.org"), false)
-                .await
-                .unwrap();
+            router.account_rename(&by_address(JOHN), address("former@example.org"), false).await.unwrap();
             assert!(resolve(JOHN).await.is_ok_and(|new| new != john));
         };
         world.with_maintenance(work).await;
@@ -479,9 +410,7 @@ async fn guesses_count_for_the_account_under_all_its_names() {
         login(&router, name, &format!("guess {number}")).await
     };
     let outcomes = join_all((0..20).map(guess)).await;
-    let checked = outcomes
-        .iter()
-        .filter(|outcome| **outcome == Err(LoginFailure::Credentials));
+    let checked = outcomes.iter().filter(|outcome| **outcome == Err(LoginFailure::Credentials));
     assert!((1..=10).contains(&checked.count()), "{outcomes:?}");
 }
 
@@ -493,20 +422,9 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
     let router = world.router();
     let put = |name: &'static str, id: Option<&str>| {
         let key = id.and_then(|id| SourceKey::new("uuid", id.as_bytes()));
-        source.users.lock().insert(
-            name,
-            UserProfile {
-                key,
-                ..UserProfile::new(address(name))
-            },
-        );
+        source.users.lock().insert(name, UserProfile { key, ..UserProfile::new(address(name)) });
     };
-    let account = async |name| {
-        log_in(&router, name, PASSWORD)
-            .await
-            .unwrap()
-            .map(|login| login.account)
-    };
+    let account = async |name| log_in(&router, name, PASSWORD).await.unwrap().map(|login| login.account);
     let work = async {
         let (john, alias) = (account(JOHN).await, "jd@example.org");
         for id in [None, Some("jane")] {
@@ -520,28 +438,14 @@ async fn reassigned_address_never_opens_the_former_owners_account() {
         put(JOHN, Some("jane"));
         put(alias, Some("john"));
         let from_source = mailstore::ports::SecretChange::Hash(sasl::FROM_SOURCE.to_owned());
-        assert!(
-            router
-                .account_set_secret(&by_address(JOHN), from_source)
-                .await
-                .is_err()
-        );
-        router
-            .account_rename(&by_address(JOHN), address("aside@example.org"), false)
-            .await
-            .unwrap();
+        assert!(router.account_set_secret(&by_address(JOHN), from_source).await.is_err());
+        router.account_rename(&by_address(JOHN), address("aside@example.org"), false).await.unwrap();
         assert_eq!((account(JOHN).await, account(alias).await), (jane, john));
         assert_eq!(login(&router, alias, PASSWORD).await, Ok(alias.to_owned()));
 
-        router
-            .account_remove(&by_address(JOHN), Some(std::time::Duration::from_secs(3_600)))
-            .await
-            .unwrap();
+        router.account_remove(&by_address(JOHN), Some(std::time::Duration::from_secs(3_600))).await.unwrap();
         put(JOHN, Some("successor"));
-        assert_eq!(
-            router.resolve(&address(JOHN).into(), 0).await,
-            Err(RecipientRefusal::Temporary)
-        );
+        assert_eq!(router.resolve(&address(JOHN).into(), 0).await, Err(RecipientRefusal::Temporary));
     };
     world.with_maintenance(work).await;
 }
@@ -556,10 +460,7 @@ async fn alias_does_not_open_an_account_to_an_external_user() {
         assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()));
         // A local account, and one whose owner has left the source.
         for (holder, alias) in [(DEMO, "one@example.org"), (JOHN, "two@example.org")] {
-            router
-                .alias_add(&by_address(holder), address(alias))
-                .await
-                .unwrap();
+            router.alias_add(&by_address(holder), address(alias)).await.unwrap();
             source.users.lock().clear();
             for named in [alias, ""] {
                 let mut exchange = router.begin_login(login_request(named, "XOAUTH2")).await.unwrap();
@@ -569,23 +470,11 @@ async fn alias_does_not_open_an_account_to_an_external_user() {
                     Ok(SaslOutcome::Failure(LoginFailure::Unavailable))
                 );
             }
-            source
-                .users
-                .lock()
-                .insert(alias, UserProfile::new(address(alias)));
-            assert_eq!(
-                login(&router, alias, PASSWORD).await,
-                Err(LoginFailure::Unavailable)
-            );
+            source.users.lock().insert(alias, UserProfile::new(address(alias)));
+            assert_eq!(login(&router, alias, PASSWORD).await, Err(LoginFailure::Unavailable));
         }
-        source
-            .users
-            .lock()
-            .insert(JOHN, UserProfile::new(address("two@example.org")));
-        assert_eq!(
-            login(&router, "two@example.org", PASSWORD).await,
-            Ok(JOHN.to_owned())
-        );
+        source.users.lock().insert(JOHN, UserProfile::new(address("two@example.org")));
+        assert_eq!(login(&router, "two@example.org", PASSWORD).await, Ok(JOHN.to_owned()));
     };
     world.with_maintenance(work).await;
 }
@@ -596,11 +485,7 @@ async fn source_that_ignores_the_domain_gets_no_mail_of_another() {
     source.add_john(0);
     let john = source.users.lock()[JOHN].clone();
     // The first two follow from a filter on the local part; the third is a forward.
-    for name in [
-        "john.doe@acme.example",
-        "john.doe@facteur.invalid",
-        "sales@acme.example",
-    ] {
+    for name in ["john.doe@acme.example", "john.doe@facteur.invalid", "sales@acme.example"] {
         source.users.lock().insert(name, john.clone());
     }
     let world = world(1, &source).await;
@@ -629,20 +514,9 @@ async fn change_that_the_source_would_revert_is_refused() {
             assert_eq!(router.account_set_limits(&john, limits.into()).await, Ok(()));
             limits.storage_bytes = Some(9);
             assert_eq!(router.account_set_limits(&john, limits.into()).await, refused);
-            assert_eq!(
-                router
-                    .account_rename(&john, address("john@example.org"), false)
-                    .await,
-                refused
-            );
+            assert_eq!(router.account_rename(&john, address("john@example.org"), false).await, refused);
             let secret = mailstore::ports::SecretChange::password("of the help desk".to_owned());
-            assert_eq!(
-                router
-                    .acting_for(Agent::HelpDesk)
-                    .account_set_secret(&john, secret)
-                    .await,
-                refused
-            );
+            assert_eq!(router.acting_for(Agent::HelpDesk).account_set_secret(&john, secret).await, refused);
         })
         .await;
 }
@@ -657,28 +531,14 @@ async fn mail_waits_while_an_account_cannot_follow_its_user() {
     let deliver = async || router.resolve(&address(MOVED).into(), 0).await.map(drop);
     let work = async {
         login(&router, JOHN, PASSWORD).await.expect("a login");
-        let moved = UserProfile {
-            key: SourceKey::new("uuid", b"john"),
-            ..UserProfile::new(address(MOVED))
-        };
+        let moved = UserProfile { key: SourceKey::new("uuid", b"john"), ..UserProfile::new(address(MOVED)) };
         *source.users.lock() = [(MOVED, moved)].into();
-        assert_eq!(
-            deliver().await,
-            Err(RecipientRefusal::Temporary),
-            "an alias would cross"
-        );
+        assert_eq!(deliver().await, Err(RecipientRefusal::Temporary), "an alias would cross");
         crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = true)
             .await
             .expect("suspended");
-        router
-            .alias_remove(&address("jd@example.org"))
-            .await
-            .expect("removed");
-        assert_eq!(
-            deliver().await,
-            Err(RecipientRefusal::Temporary),
-            "its domain is suspended"
-        );
+        router.alias_remove(&address("jd@example.org")).await.expect("removed");
+        assert_eq!(deliver().await, Err(RecipientRefusal::Temporary), "its domain is suspended");
         crate::domains::configure(&router, "example.org", |settings| settings.is_suspended = false)
             .await
             .expect("resumed");

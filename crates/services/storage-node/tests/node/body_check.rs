@@ -28,21 +28,14 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
-        let mut world = World::new(&WorldOptions {
-            groups: 1,
-            ..WorldOptions::single(3)
-        });
+        let mut world = World::new(&WorldOptions { groups: 1, ..WorldOptions::single(3) });
         // Keeps bodies out of the log, from which a start would restore them.
         world.machine_mut(NODE).options.node.inline_blob_bytes_max = 0;
         world.boot_all().await.expect("the node boots");
         for address in [DEMO, OTHER] {
             world.add_account(address, PASSWORD).await.expect("an account");
         }
-        let mut fixture = Self {
-            group: world.first_running().replicas.groups()[0],
-            world,
-            appended: 0,
-        };
+        let mut fixture = Self { group: world.first_running().replicas.groups()[0], world, appended: 0 };
         fixture.append(DEMO, MESSAGES).await;
         assert_eq!(fixture.check(MINUTE).await, (MESSAGES, 0));
         fixture
@@ -84,11 +77,7 @@ impl Fixture {
 
     async fn lose(&self, lost: BlobId) {
         let running = self.world.first_running();
-        let named = running
-            .replicas
-            .referenced_blobs(self.group, None, usize::MAX)
-            .await
-            .expect("rows");
+        let named = running.replicas.referenced_blobs(self.group, None, usize::MAX).await.expect("rows");
         let kept: ReferencedBlobs = named.iter().copied().filter(|blob| *blob != lost).collect();
         let removed = running.content.reconcile(self.group, &kept, Timestamp(u64::MAX));
         assert_eq!(removed.expect("the disk works").removed, 1);
@@ -101,10 +90,7 @@ fn files(disk: &SimDisk, part: &str) -> Vec<DiskPath> {
     let mut names = disk.list(&directory).expect("a directory");
     names.retain(|name| name.contains(part));
     names.sort();
-    names
-        .iter()
-        .map(|name| directory.join(name).expect("a path"))
-        .collect()
+    names.iter().map(|name| directory.join(name).expect("a path")).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,17 +111,9 @@ async fn position_before_the_log_scans_only_the_changed_accounts() {
     let checked = replicas.applied(fixture.group).expect("entries");
     let lost = fixture.append(OTHER, 1).await;
     let mut session = fixture.world.session(OTHER, PASSWORD).await.expect("a login");
-    while replicas
-        .applied_after(fixture.group, checked, 1)
-        .await
-        .expect("a log")
-        .is_some()
-    {
+    while replicas.applied_after(fixture.group, checked, 1).await.expect("a log").is_some() {
         let again = mail("the same body", "text");
-        session
-            .append(&inbox(), &again, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &again, no_flags()).await.expect("appended");
     }
     fixture.lose(lost).await;
     fixture.restart(|_| ()).await;
@@ -148,9 +126,7 @@ async fn position_before_the_log_scans_only_the_changed_accounts() {
 async fn missing_segment_invalidates_the_position_even_if_new_mail_outweighs_it() {
     let mut fixture = Fixture::new().await;
     fixture.append(OTHER, MESSAGES).await;
-    fixture
-        .restart(|disk| disk.remove(&files(disk, ".blobs")[0]).expect("removed"))
-        .await;
+    fixture.restart(|disk| disk.remove(&files(disk, ".blobs")[0]).expect("removed")).await;
     // The evidence must also outlive a crash before the first check.
     fixture.restart(|_| ()).await;
     let (lookups, missing) = fixture.check(MINUTE).await;
@@ -185,15 +161,11 @@ async fn restored_blob_directory_brings_its_own_position() {
         file.read_exact_at(&mut bytes, 0).expect("read");
         (path, bytes)
     };
-    fixture
-        .restart(|disk| copy.extend(files(disk, "").into_iter().map(|path| read(disk, path))))
-        .await;
+    fixture.restart(|disk| copy.extend(files(disk, "").into_iter().map(|path| read(disk, path)))).await;
     fixture.append(OTHER, 2).await;
     assert_eq!(fixture.check(MINUTE).await, (2, 0));
     let restore = |disk: &SimDisk| {
-        files(disk, "")
-            .iter()
-            .for_each(|path| disk.remove(path).expect("removed"));
+        files(disk, "").iter().for_each(|path| disk.remove(path).expect("removed"));
         for (path, bytes) in &copy {
             let file = disk.create_new(path).expect("created");
             file.write_all_at(bytes, 0).expect("written");

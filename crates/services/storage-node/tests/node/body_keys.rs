@@ -21,11 +21,7 @@ const MARKER: &str = "Unmistakable";
 
 /// Returns a cluster with two accounts.
 async fn world(machines: usize, groups: u32) -> (World, [AccountId; 2]) {
-    let mut world = World::new(&WorldOptions {
-        machines,
-        groups,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines, groups, ..WorldOptions::single(1) });
     for name in world.names().to_vec() {
         world.machine_mut(&name).options.node.body_key_lifetime = Some(LIFETIME);
     }
@@ -47,10 +43,7 @@ fn messages() -> [Vec<u8>; 3] {
 /// Appends a message inline with the command, as proxies do for small ones.
 async fn append_inline(session: &mut Session, content: &[u8]) -> Result<(), StoreError> {
     let size = u32::try_from(content.len()).expect("small");
-    let stored = StoredBlob {
-        blob: BlobId::of(content),
-        size,
-    };
+    let stored = StoredBlob { blob: BlobId::of(content), size };
     append(session, stored, vec![Bytes::copy_from_slice(content)]).await
 }
 
@@ -88,25 +81,17 @@ async fn check(session: &Session, expected: &[Vec<u8>]) -> Vec<BlobId> {
         assert!(read == Ok(Some(content.clone())), "message {number}");
     }
     let all = UidSet::range(Uid::MIN, Uid::MAX);
-    let parts = MessageParts {
-        summary: true,
-        ..MessageParts::default()
-    };
+    let parts = MessageParts { summary: true, ..MessageParts::default() };
     let answers = session.messages(mailbox, all, parts).await.expect("records");
     assert_eq!(answers.len(), expected.len());
     for answer in &answers {
-        assert!(
-            shows(answer.summary.as_deref().unwrap_or_default()),
-            "the summary is that of the message"
-        );
+        assert!(shows(answer.summary.as_deref().unwrap_or_default()), "the summary is that of the message");
     }
     answers.iter().map(|answer| answer.record.blob).collect()
 }
 
 fn shows(content: &[u8]) -> bool {
-    content
-        .windows(MARKER.len())
-        .any(|part| part == MARKER.as_bytes())
+    content.windows(MARKER.len()).any(|part| part == MARKER.as_bytes())
 }
 
 /// Checks that every stored copy of these bodies is encrypted.
@@ -116,10 +101,7 @@ fn check_encrypted(world: &World, account: AccountId, blobs: &[BlobId]) {
         let running = world.names().iter().filter_map(|name| world.running(name));
         let copies = running.filter_map(|running| running.content.read_as_stored(group, *blob).ok());
         let copies: Vec<Bytes> = copies.collect();
-        assert!(
-            !copies.is_empty() && !copies.iter().any(|stored| shows(stored)),
-            "{blob}"
-        );
+        assert!(!copies.is_empty() && !copies.iter().any(|stored| shows(stored)), "{blob}");
     }
 }
 
@@ -148,11 +130,7 @@ async fn keys_rotate_and_unencrypted_uploads_are_collected() {
     let running = world.first_running();
     assert_eq!(running.node.reconcile_content().await.removed, 1);
     let group = world.layout().slots().group_of(demo.slot());
-    assert!(
-        messages()
-            .iter()
-            .all(|content| !running.content.has(group, BlobId::of(content)))
-    );
+    assert!(messages().iter().all(|content| !running.content.has(group, BlobId::of(content))));
     let blobs = check(&session(&world, DEMO).await, &expected).await;
     let (old, new) = blobs.split_at(blobs.len() / 2);
     assert!(old.iter().all(|blob| !new.contains(blob)));
@@ -164,18 +142,13 @@ async fn plaintext_for_one_account_is_not_replicated() {
     let group = world.layout().slots().group_of(demo.slot());
     let holders = |content: &[u8]| {
         let running = world.names().iter().filter_map(|name| world.running(name));
-        running
-            .filter(|running| running.content.has(group, BlobId::of(content)))
-            .count()
+        running.filter(|running| running.content.has(group, BlobId::of(content))).count()
     };
     let (mut owner, mut expected) = (session(&world, DEMO).await, Vec::new());
     for (number, (lines, copies)) in (0..).zip([(9_000, 0), (25_000, 1)]) {
         let content = mail(MARKER, &format!("{MARKER}\r\n").repeat(lines));
         append_uploaded(&mut owner, &content).await.expect("appended");
-        assert_eq!(
-            deliver_to(&world, DEMO, number, &content).await,
-            DeliveryOutcome::Done
-        );
+        assert_eq!(deliver_to(&world, DEMO, number, &content).await, DeliveryOutcome::Done);
         assert_eq!(holders(&content), copies, "{lines} lines");
         expected.extend([content.clone(), content]);
     }
@@ -188,11 +161,7 @@ async fn every_replica_can_decrypt_after_failover() {
     let expected = fill(&mut session(&world, DEMO).await).await;
     for name in world.names().to_vec() {
         world.cut_power(&name).await;
-        check_encrypted(
-            &world,
-            demo,
-            &check(&session(&world, DEMO).await, &expected).await,
-        );
+        check_encrypted(&world, demo, &check(&session(&world, DEMO).await, &expected).await);
         world.boot(&name).await.expect("started");
     }
 }
@@ -202,10 +171,7 @@ async fn transferred_messages_are_reencrypted_with_target_key() {
     for groups in [1, 16] {
         let (world, [demo, other]) = world(1, groups).await;
         let slots = world.layout().slots();
-        assert_eq!(
-            slots.group_of(demo.slot()) == slots.group_of(other.slot()),
-            groups == 1
-        );
+        assert_eq!(slots.group_of(demo.slot()) == slots.group_of(other.slot()), groups == 1);
         let mut from = session(&world, DEMO).await;
         let expected = fill(&mut from).await;
         let own = check(&from, &expected).await;
@@ -218,16 +184,10 @@ async fn transferred_messages_are_reencrypted_with_target_key() {
             target: inbox(),
         };
         let (router, account) = (world.router(), by_address(DEMO));
-        let number = router
-            .transfer_begin(&account, order)
-            .await
-            .expect("started")
-            .number;
+        let number = router.transfer_begin(&account, order).await.expect("started").number;
         let has_arrived =
             async || (router.transfer_arrived(&account, number).await == Ok(true)).then_some(());
-        world
-            .with_maintenance(until("the messages arrive", has_arrived))
-            .await;
+        world.with_maintenance(until("the messages arrive", has_arrived)).await;
         let theirs = check(&session(&world, OTHER).await, &expected).await;
         check_encrypted(&world, other, &theirs);
         assert!(theirs.iter().all(|blob| !own.contains(blob)));
@@ -241,11 +201,7 @@ async fn encrypted_body_is_rejected_as_message() {
     let expected = fill(&mut owner).await;
     let blob = check(&owner, &expected).await[0];
     let group = world.layout().slots().group_of(demo.slot());
-    let stored = world
-        .first_running()
-        .content
-        .read_as_stored(group, blob)
-        .expect("exists");
+    let stored = world.first_running().content.read_as_stored(group, blob).expect("exists");
     let mut other = session(&world, OTHER).await;
     let uploaded = append_uploaded(&mut other, &stored).await;
     for refused in [uploaded, append_inline(&mut other, &stored).await] {
@@ -261,10 +217,7 @@ async fn encrypted_messages_are_summarised_when_they_arrive() {
     for content in messages() {
         append_uploaded(&mut session, &content).await.expect("appended");
     }
-    let (content, group) = (
-        &world.first_running().content,
-        world.layout().slots().group_of(demo.slot()),
-    );
+    let (content, group) = (&world.first_running().content, world.layout().slots().group_of(demo.slot()));
     let stored = content.stored_bytes();
     for blob in check(&session, &messages()).await {
         content.summary(group, blob).expect("a summary");

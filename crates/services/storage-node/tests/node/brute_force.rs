@@ -12,10 +12,7 @@ use crate::support::{DEMO, PASSWORD, world};
 
 /// Attempts a login from an address, and returns why it failed.
 async fn attempt(router: &AccountRouter, user: &str, password: &str, from: &str) -> Result<(), LoginFailure> {
-    let request = LoginRequest {
-        peer: from.parse().expect("an address"),
-        ..login_request(user, "PLAIN")
-    };
+    let request = LoginRequest { peer: from.parse().expect("an address"), ..login_request(user, "PLAIN") };
     let mut exchange = router.begin_login(request).await.expect("an exchange");
     match respond(&mut exchange, format!("\0{user}\0{password}")).await {
         SaslOutcome::Success { login, .. } => {
@@ -90,9 +87,7 @@ async fn typos_behind_one_webmail_do_not_block_other_users() {
         assert_eq!(attempt(&router, &name, PASSWORD, webmail).await, Ok(()));
     }
     let names: Vec<String> = (0..100).map(user).collect();
-    let mistyping = names
-        .iter()
-        .map(|name| attempt(&router, name, "mistyped", webmail));
+    let mistyping = names.iter().map(|name| attempt(&router, name, "mistyped", webmail));
     for outcome in join_all(mistyping).await {
         assert_eq!(outcome, Err(LoginFailure::Credentials));
     }
@@ -111,20 +106,12 @@ async fn stale_password_retries_do_not_block_new_password() {
     set_password(&router, "another").await;
     for _ in 0..100 {
         let old = attempt(&router, DEMO, PASSWORD, home).await;
-        assert_eq!(
-            old,
-            Err(LoginFailure::Credentials),
-            "each attempt reports wrong credentials"
-        );
+        assert_eq!(old, Err(LoginFailure::Credentials), "each attempt reports wrong credentials");
     }
     assert_eq!(attempt(&router, DEMO, "another", home).await, Ok(()));
     // The earlier failures are not held against a password that becomes valid again.
     set_password(&router, PASSWORD).await;
-    assert_eq!(
-        attempt(&router, DEMO, PASSWORD, home).await,
-        Ok(()),
-        "the old password can be set again"
-    );
+    assert_eq!(attempt(&router, DEMO, PASSWORD, home).await, Ok(()), "the old password can be set again");
 }
 
 /// Starting many attempts before the first one fails does not raise the limit.
@@ -136,13 +123,10 @@ async fn concurrent_guesses_share_the_same_limit() {
     for _ in 0..50 {
         exchanges.push(begin(&router, DEMO, "LOGIN").await);
     }
-    let guesses = exchanges
-        .iter_mut()
-        .enumerate()
-        .map(|(number, exchange)| async move {
-            assert!(matches!(respond(exchange, DEMO).await, SaslOutcome::Challenge(_)));
-            respond(exchange, format!("guess {number}")).await
-        });
+    let guesses = exchanges.iter_mut().enumerate().map(|(number, exchange)| async move {
+        assert!(matches!(respond(exchange, DEMO).await, SaslOutcome::Challenge(_)));
+        respond(exchange, format!("guess {number}")).await
+    });
     let outcomes = join_all(guesses).await;
     let wrong = SaslOutcome::Failure(LoginFailure::Credentials);
     let verified = outcomes.iter().filter(|outcome| **outcome == wrong).count();

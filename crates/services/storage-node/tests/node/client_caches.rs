@@ -16,10 +16,7 @@ async fn run(seed: u64, deafness: Option<Deafness>) -> Result<(), String> {
     let mut users = TwoUsers::new(seed).await;
     users.grant("INBOX", "lrswite").await;
     users.ada.ok("CREATE Marked").await;
-    users
-        .ada
-        .ok("SETMETADATA Marked (/private/vendor/facteur/search \"FLAGGED\")")
-        .await;
+    users.ada.ok("SETMETADATA Marked (/private/vendor/facteur/search \"FLAGGED\")").await;
     let (_, appended) = users.ada.append("INBOX", &["\\Flagged"; 5]).await;
     assert!(appended.starts_with("OK "), "{appended}");
     users.world.start_proxy("proxy-2");
@@ -66,11 +63,7 @@ async fn caches_converge() {
     let seeds = std::env::var("FACTEUR_SEEDS").map_or(6, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
         let outcome = run(seed, None).await;
-        assert!(
-            outcome.is_ok(),
-            "seed {seed}:\n{}",
-            outcome.err().unwrap_or_default()
-        );
+        assert!(outcome.is_ok(), "seed {seed}:\n{}", outcome.err().unwrap_or_default());
     }
 }
 
@@ -85,9 +78,7 @@ async fn model_finds_a_missing_correction_and_an_overtaken_change() {
     for deafness in [Deafness::Corrections, Deafness::OvertakenChanges] {
         let mut seeds = 0..20;
         let difference = loop {
-            let seed = seeds
-                .next()
-                .unwrap_or_else(|| unreachable!("{deafness:?} went unnoticed"));
+            let seed = seeds.next().unwrap_or_else(|| unreachable!("{deafness:?} went unnoticed"));
             if let Err(difference) = run(seed, Some(deafness)).await {
                 break difference;
             }

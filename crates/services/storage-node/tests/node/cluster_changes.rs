@@ -32,10 +32,7 @@ async fn change_that_risks_the_quorum_needs_force() {
         fixture.world.cut_power("node-3").await;
         let command = Command::SetNodeState(NodeId(2), state);
         let refusal = fixture.submit(&command, false).await.expect_err("refused");
-        assert!(
-            refusal.contains("no quorum") && refusal.contains("node-3"),
-            "{refusal}"
-        );
+        assert!(refusal.contains("no quorum") && refusal.contains("node-3"), "{refusal}");
         assert_eq!(fixture.topology().nodes[&NodeId(2)].state, NodeState::Active);
         assert_eq!(fixture.submit(&command, true).await, Ok(()));
     }
@@ -89,10 +86,8 @@ async fn group_with_an_erased_voter_is_healed() {
     let demoted = placed.on(NodeId(leader.placement().this.0 % 3 + 1));
     let voters = placed.replicas.keys().filter(|voter| Some(**voter) != demoted);
     let voters: Vec<u64> = voters.map(|voter| voter.0).collect();
-    until("the voters are changed", async || {
-        leader.change_voters(GROUP, voters.clone(), None).await.ok()
-    })
-    .await;
+    until("the voters are changed", async || leader.change_voters(GROUP, voters.clone(), None).await.ok())
+        .await;
     leader.add_learner(GROUP, 999, 9, None).await.expect("added");
     fixture.write("without a voter", 2).await;
     fixture.at_rest().await;

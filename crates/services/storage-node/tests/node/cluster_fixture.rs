@@ -74,12 +74,10 @@ impl ClusterFixture {
     pub(crate) async fn submit(&self, command: &Command, force: bool) -> Result<(), String> {
         let command = codec::encode_command(command);
         let (administrator, submission) = (self.world.administrator(), Submission { command, force });
-        until("the topology answers", async || {
-            match administrator.forward(&submission).await {
-                Ok(reply) => Some(reply.map(drop).map_err(|rejection| rejection.to_string())),
-                Err(StoreError::Limit(refusal)) => Some(Err(refusal.to_string())),
-                Err(_) => None,
-            }
+        until("the topology answers", async || match administrator.forward(&submission).await {
+            Ok(reply) => Some(reply.map(drop).map_err(|rejection| rejection.to_string())),
+            Err(StoreError::Limit(refusal)) => Some(Err(refusal.to_string())),
+            Err(_) => None,
         })
         .await
     }

@@ -53,19 +53,11 @@ fn rules() -> LoginRules {
 impl Change {
     async fn make(self, router: &AccountRouter, id: AccountId) -> Result<(), StoreError> {
         let account = &AccountSelector::Id(id);
-        let storage_bytes = if let Self::Storage(bytes) = self {
-            Some(bytes)
-        } else {
-            None
-        };
+        let storage_bytes = if let Self::Storage(bytes) = self { Some(bytes) } else { None };
         match self {
             Self::Storage(_) | Self::Messages | Self::Mailboxes => {
                 let change = QuotaChange {
-                    limits: QuotaLimits {
-                        storage_bytes,
-                        messages: Some(7),
-                        mailboxes: Some(9),
-                    },
+                    limits: QuotaLimits { storage_bytes, messages: Some(7), mailboxes: Some(9) },
                     keeps_storage: storage_bytes.is_none(),
                     keeps_messages: self != Self::Messages,
                     keeps_mailboxes: self != Self::Mailboxes,
@@ -80,17 +72,9 @@ impl Change {
                 };
                 router.account_allow(account, change).await
             }
-            Self::Alias => {
-                router
-                    .alias_add(account, address(&format!("alias@{id}.example")))
-                    .await
-            }
+            Self::Alias => router.alias_add(account, address(&format!("alias@{id}.example"))).await,
             Self::Suspend => router.account_suspend(account, true).await,
-            Self::Rename => {
-                router
-                    .account_rename(account, address(&format!("new@{id}.example")), true)
-                    .await
-            }
+            Self::Rename => router.account_rename(account, address(&format!("new@{id}.example")), true).await,
             Self::Remove => router.account_remove(account, None).await.map(drop),
         }
     }
@@ -112,23 +96,15 @@ impl Change {
 
     /// Returns whether the server may refuse one of the two.
     fn conflicts_with(self, other: Self) -> bool {
-        matches!(
-            (self, other),
-            (Self::Alias, Self::Rename) | (Self::Suspend, Self::Remove)
-        )
+        matches!((self, other), (Self::Alias, Self::Rename) | (Self::Suspend, Self::Remove))
     }
 }
 
 /// Checks that the domains of the account count exactly what it has.
 async fn check_counts(router: &AccountRouter, first_domain: &str, info: &AccountInfo, case: &str) {
-    for name in [
-        domain(first_domain),
-        domain(&format!("{}.example", info.account.id)),
-    ] {
+    for name in [domain(first_domain), domain(&format!("{}.example", info.account.id))] {
         let member = Member::of(&info.account).filter(|(own, _)| *own == name);
-        let expected = member.map_or((0, 0), |(_, member)| {
-            (1, member.storage_bytes.unwrap_or(0).into())
-        });
+        let expected = member.map_or((0, 0), |(_, member)| (1, member.storage_bytes.unwrap_or(0).into()));
         let counted = router.domain_show(&name).await;
         assert_eq!(
             counted.map_or((0, 0), |domain| (domain.accounts, domain.assigned_bytes)),
@@ -140,56 +116,31 @@ async fn check_counts(router: &AccountRouter, first_domain: &str, info: &Account
 
 #[tokio::test(start_paused = true)]
 async fn changes_in_pairs_both_hold_and_their_domains_count_the_result() {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 3,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines: 3, groups: 3, ..WorldOptions::single(1) });
     world.boot_all().await.expect("the nodes boot");
     let routers = [world.router(), world.router()];
-    let pairs = CHANGES
-        .iter()
-        .flat_map(|one| CHANGES.iter().map(move |other| (*one, *other)));
-    let cases = pairs
-        .filter(|(one, other)| one != other)
-        .flat_map(|pair| [0, 4, 12].map(|delay| (pair, delay)));
+    let pairs = CHANGES.iter().flat_map(|one| CHANGES.iter().map(move |other| (*one, *other)));
+    let cases =
+        pairs.filter(|(one, other)| one != other).flat_map(|pair| [0, 4, 12].map(|delay| (pair, delay)));
     let run = world.with_maintenance(async {
         for (number, ((one, other), delay)) in cases.enumerate() {
-            let (case, first_domain) = (
-                format!("{one:?}, {other:?} after {delay} ms"),
-                format!("d{number}.example"),
-            );
-            let id = world
-                .add_account(&format!("old@{first_domain}"), PASSWORD)
-                .await
-                .expect("an account");
-            Change::Storage(1_000)
-                .make(&routers[0], id)
-                .await
-                .expect("a quota");
+            let (case, first_domain) =
+                (format!("{one:?}, {other:?} after {delay} ms"), format!("d{number}.example"));
+            let id = world.add_account(&format!("old@{first_domain}"), PASSWORD).await.expect("an account");
+            Change::Storage(1_000).make(&routers[0], id).await.expect("a quota");
             let later = async {
                 tokio::time::sleep(Duration::from_millis(delay)).await;
                 other.make(&routers[1], id).await
             };
             let results: [_; 2] = tokio::join!(one.make(&routers[0], id), later).into();
-            let info = routers[0]
-                .account_show(&AccountSelector::Id(id))
-                .await
-                .expect("shown");
+            let info = routers[0].account_show(&AccountSelector::Id(id)).await.expect("shown");
             if matches!((one, other), (Change::Storage(_), Change::Storage(_))) {
-                assert!(
-                    results == [Ok(()), Ok(())] && (one.holds(&info) || other.holds(&info)),
-                    "{case}"
-                );
+                assert!(results == [Ok(()), Ok(())] && (one.holds(&info) || other.holds(&info)), "{case}");
             } else {
                 let may_fail = one.conflicts_with(other) || other.conflicts_with(one);
                 for (change, result) in [one, other].into_iter().zip(results) {
                     assert!(
-                        if result.is_ok() {
-                            change.holds(&info)
-                        } else {
-                            may_fail
-                        },
+                        if result.is_ok() { change.holds(&info) } else { may_fail },
                         "{case}: {change:?} {result:?}"
                     );
                 }
@@ -203,43 +154,23 @@ async fn changes_in_pairs_both_hold_and_their_domains_count_the_result() {
 async fn check_assigned(router: &AccountRouter, name: &str, ids: Vec<AccountId>, case: &str) {
     let mut assigned = 0;
     for id in ids {
-        let info = router
-            .account_show(&AccountSelector::Id(id))
-            .await
-            .expect("shown");
+        let info = router.account_show(&AccountSelector::Id(id)).await.expect("shown");
         assigned += u128::from(info.account.limits.storage_bytes.expect("a quota"));
     }
-    let counted = router
-        .domain_show(&domain(name))
-        .await
-        .expect("shown")
-        .assigned_bytes;
-    assert!(
-        assigned <= 10_000 && counted == assigned,
-        "{case}: {assigned}, counted {counted}"
-    );
+    let counted = router.domain_show(&domain(name)).await.expect("shown").assigned_bytes;
+    assert!(assigned <= 10_000 && counted == assigned, "{case}: {assigned}, counted {counted}");
 }
 
 /// Raises the quota as IMAP's SETQUOTA does, after 10 ms.
 async fn set_quota(session: &mut Session) -> Result<(), StoreError> {
     tokio::time::sleep(Duration::from_millis(10)).await;
-    let limits = QuotaLimits {
-        storage_bytes: Some(8_000),
-        ..QuotaLimits::default()
-    };
-    session
-        .submit(Command::Account(AccountCommand::SetLimits(limits)))
-        .await
-        .map(drop)
+    let limits = QuotaLimits { storage_bytes: Some(8_000), ..QuotaLimits::default() };
+    session.submit(Command::Account(AccountCommand::SetLimits(limits))).await.map(drop)
 }
 
 #[tokio::test(start_paused = true)]
 async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 3,
-        ..WorldOptions::single(2)
-    });
+    let mut world = World::new(&WorldOptions { machines: 3, groups: 3, ..WorldOptions::single(2) });
     for name in world.names().to_vec() {
         let node = &mut world.machine_mut(&name).options.node;
         node.masters = [address(MASTER)].into();
@@ -253,29 +184,20 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
             tokio::time::sleep(Duration::from_millis(delay)).await;
             change.make(router, id).await
         };
-        let cases = [
-            (Change::Messages, false),
-            (Change::Storage(500), false),
-            (Change::Storage(500), true),
-        ]
-        .into_iter()
-        .flat_map(|other| (0..60).map(move |delay| (other, delay)));
+        let cases = [(Change::Messages, false), (Change::Storage(500), false), (Change::Storage(500), true)]
+            .into_iter()
+            .flat_map(|other| (0..60).map(move |delay| (other, delay)));
         for (number, ((other, is_by_imap), delay)) in cases.enumerate() {
             let name = format!("d{number}.example");
             let mut ids = Vec::new();
             for user in ["one", "two"] {
-                let id = world
-                    .add_account(&format!("{user}@{name}"), PASSWORD)
-                    .await
-                    .expect("an account");
+                let id = world.add_account(&format!("{user}@{name}"), PASSWORD).await.expect("an account");
                 Change::Storage(1_000).make(router, id).await.expect("a quota");
                 ids.push(id);
             }
-            configure(router, &name, |settings| {
-                settings.assigned_bytes_max = Some(10_000)
-            })
-            .await
-            .expect("a limit");
+            configure(router, &name, |settings| settings.assigned_bytes_max = Some(10_000))
+                .await
+                .expect("a limit");
             let mut session = session_of(&world, &format!("one@{name}"), MASTER).await;
             let raise = async {
                 if is_by_imap {
@@ -289,14 +211,8 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
                 after(delay % 10, other, ids[0]),
                 after(8 + delay / 10 * 2, Change::Storage(8_000), ids[1])
             );
-            let info = router
-                .account_show(&AccountSelector::Id(ids[0]))
-                .await
-                .expect("shown");
-            assert!(
-                changed.is_ok() && (raised.is_ok() || other.holds(&info)),
-                "{other:?} {delay}: {info:?}"
-            );
+            let info = router.account_show(&AccountSelector::Id(ids[0])).await.expect("shown");
+            assert!(changed.is_ok() && (raised.is_ok() || other.holds(&info)), "{other:?} {delay}: {info:?}");
             check_assigned(router, &name, ids, &format!("{other:?} {is_by_imap} {delay}")).await;
         }
     });
@@ -309,17 +225,11 @@ async fn only_one_administrator_adds_an_unclaimed_domain() {
     let router = &site.router;
     for delay in 0..10 {
         let name = &domain(&format!("d{delay}.example"));
-        let unclaimed = DomainSettings {
-            hosting: Hosting::Unclaimed,
-            ..DomainSettings::default()
-        };
+        let unclaimed = DomainSettings { hosting: Hosting::Unclaimed, ..DomainSettings::default() };
         router.domain_add(name, unclaimed).await.expect("created");
         let add = async |delay, accounts| {
             tokio::time::sleep(Duration::from_millis(delay)).await;
-            let settings = DomainSettings {
-                accounts_max: Some(accounts),
-                ..DomainSettings::default()
-            };
+            let settings = DomainSettings { accounts_max: Some(accounts), ..DomainSettings::default() };
             router.domain_add(name, settings.clone()).await.map(|()| settings)
         };
         let results: [_; 2] = tokio::join!(add(0, 1), add(delay, 2)).into();

@@ -32,16 +32,9 @@ impl Cluster {
 
     /// Returns a cluster of `machines` nodes with each group's replicas on the given nodes.
     async fn placed(seed: u64, machines: usize, groups: [(GroupId, [usize; 3]); 3]) -> Self {
-        let mut world = World::new(&WorldOptions {
-            machines,
-            groups: 2,
-            ..WorldOptions::single(seed)
-        });
+        let mut world = World::new(&WorldOptions { machines, groups: 2, ..WorldOptions::single(seed) });
         let names = world.names().to_vec();
-        let node = |name: &String| NodeAddress {
-            name: name.clone(),
-            address: String::new(),
-        };
+        let node = |name: &String| NodeAddress { name: name.clone(), address: String::new() };
         let replicas = groups.map(|(group, nodes)| (group, nodes.map(|node| names[node - 1].clone())));
         let fixed = FixedLayout {
             nodes: names.iter().map(node).collect(),
@@ -127,9 +120,7 @@ impl Cluster {
 fn spawn_tasks(running: &RunningNode) -> JoinSet<()> {
     let (replicas, node) = (running.replicas.clone(), running.node.clone());
     let slots = topology::SlotMap::even(2);
-    let founding = replicas
-        .placement()
-        .initial_topology(ClusterId([1; 16]), slots, 3);
+    let founding = replicas.placement().initial_topology(ClusterId([1; 16]), slots, 3);
     let options = ControllerOptions {
         group_bytes_max: 0,
         interval: Duration::from_millis(200),
@@ -145,9 +136,7 @@ fn spawn_tasks(running: &RunningNode) -> JoinSet<()> {
     work.spawn(async move {
         while known.changed().await.is_ok() {
             let newest = known.borrow_and_update().clone();
-            newest
-                .into_iter()
-                .for_each(|newest| node.adopt_slots(newest.slots.clone()));
+            newest.into_iter().for_each(|newest| node.adopt_slots(newest.slots.clone()));
         }
     });
     work
@@ -175,18 +164,11 @@ async fn session_survives_slot_move_and_controller_failover() {
     let mut abandoned = 0;
     for delay in [1, 20, 60, 120] {
         let mut cluster = Cluster::new(delay).await;
-        let account = cluster
-            .world
-            .add_account(DEMO, PASSWORD)
-            .await
-            .expect("an account");
+        let account = cluster.world.add_account(DEMO, PASSWORD).await.expect("an account");
         let mut session = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
         write(&mut session, 3).await;
         let to = GroupId(2 - u32::from(account.slot().0 % 2));
-        let begin = Command::BeginSlotMove {
-            slots: slots_of(account),
-            to,
-        };
+        let begin = Command::BeginSlotMove { slots: slots_of(account), to };
         cluster.submit(&begin).await.expect("started");
         tokio::time::sleep(Duration::from_millis(delay)).await;
         cluster.lose_controller().await;
@@ -206,11 +188,7 @@ async fn session_survives_slot_move_and_controller_failover() {
 #[tokio::test(start_paused = true)]
 async fn cancelled_move_leaves_account_in_place() {
     let cluster = Cluster::new(9).await;
-    let account = cluster
-        .world
-        .add_account(DEMO, PASSWORD)
-        .await
-        .expect("an account");
+    let account = cluster.world.add_account(DEMO, PASSWORD).await.expect("an account");
     let mut session = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
     write(&mut session, 3).await;
     // An address record moves like an account.
@@ -222,16 +200,10 @@ async fn cancelled_move_leaves_account_in_place() {
     };
     let begun = cluster.submit(&begin).await.expect("started");
     let cancel = Command::AbandonSlotMove(mailstore::slots::MoveId(begun.epoch.0));
-    cluster
-        .submit(&cancel)
-        .await
-        .expect("cancelled before it started");
+    cluster.submit(&cancel).await.expect("cancelled before it started");
     let directory = cluster.settled().await;
     assert_eq!(directory.slots.group_of(slot), initial_group(slot));
-    assert_eq!(
-        directory.slots.group_of(account.slot()),
-        initial_group(account.slot())
-    );
+    assert_eq!(directory.slots.group_of(account.slot()), initial_group(account.slot()));
     let mut later = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
     assert_eq!(write(&mut later, 1).await, 4);
 }
@@ -243,12 +215,7 @@ async fn group_survives_losing_a_dead_voters_replacement_during_its_promotion() 
         let groups = [(TOPOLOGY, [1, 2, 4]), (group, [1, 2, 3]), (GroupId(2), [1, 2, 4])];
         let mut cluster = Cluster::placed(delay, 4, groups).await;
         let founded = until("the group is bootstrapped", async || {
-            cluster
-                .settled()
-                .await
-                .groups
-                .remove(&group)
-                .filter(|group| group.founder.is_none())
+            cluster.settled().await.groups.remove(&group).filter(|group| group.founder.is_none())
         });
         let begin = Command::BeginChange {
             group,
@@ -270,16 +237,11 @@ async fn group_survives_losing_a_dead_voters_replacement_during_its_promotion() 
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(60), promoted)
-            .await
-            .expect("promoted");
+        tokio::time::timeout(Duration::from_secs(60), promoted).await.expect("promoted");
         tokio::time::sleep(Duration::from_millis(delay)).await;
         cluster.lose("node-4").await;
         until("the two survivors finish the change", async || {
-            cluster.settled().await.groups[&group]
-                .change
-                .is_none()
-                .then_some(())
+            cluster.settled().await.groups[&group].change.is_none().then_some(())
         })
         .await;
         assert_eq!(cluster.voters(group).await, [1, 2, 4]);
@@ -291,13 +253,8 @@ fn replica_changes(cluster: &Cluster) -> (u64, Option<String>) {
     let mut running = cluster.running().map(|(_, running)| &running.replicas);
     let controller = running.find(|replicas| replicas.leads_topology());
     let mut jobs = controller.expect("a controller").jobs().statuses().into_iter();
-    let job = jobs
-        .find(|job| job.name == jobs::JobName::ReplicaChanges)
-        .expect("the job");
-    (
-        job.failing_for.as_secs(),
-        job.error.map(|error| error.to_string()),
-    )
+    let job = jobs.find(|job| job.name == jobs::JobName::ReplicaChanges).expect("the job");
+    (job.failing_for.as_secs(), job.error.map(|error| error.to_string()))
 }
 
 #[tokio::test(start_paused = true)]
@@ -326,10 +283,7 @@ async fn change_that_keeps_failing_is_reported_and_its_reason_logged_once() {
     tokio::time::sleep(Duration::from_secs(90)).await;
     let (seconds, error) = replica_changes(&cluster);
     assert!(seconds >= 80, "{seconds}");
-    assert_eq!(
-        error.as_deref(),
-        Some("group 1: storage is not available: the group has no leader")
-    );
+    assert_eq!(error.as_deref(), Some("group 1: storage is not available: the group has no leader"));
 
     cluster.world.boot("node-2").await.expect("the node boots");
     let work = spawn_tasks(cluster.world.running("node-2").expect("the node is running"));
@@ -345,11 +299,7 @@ async fn change_that_keeps_failing_is_reported_and_its_reason_logged_once() {
     let (lines, _) = std::mem::replace(&mut *history.lock(), History::new()).into_parts();
     let count = |text: &str| lines.iter().filter(|line| line.contains(text)).count();
     let waits = "a replica change waits group=1 reason=\"storage is not available: the group has no leader";
-    assert_eq!(
-        [count(waits), count("replica change ended group=1")],
-        [1, 1],
-        "{lines:#?}"
-    );
+    assert_eq!([count(waits), count("replica change ended group=1")], [1, 1], "{lines:#?}");
 }
 
 /// One group cannot add a replica because it has lost quorum, which its leader does not know yet.
@@ -364,12 +314,7 @@ async fn group_without_quorum_does_not_block_other_membership_changes() {
         groups.all(|group| group.founder.is_none()).then_some(())
     })
     .await;
-    let first = cluster
-        .world
-        .running("node-1")
-        .expect("the node is running")
-        .replicas
-        .clone();
+    let first = cluster.world.running("node-1").expect("the node is running").replicas.clone();
     let placement = first.placement();
     until("the first node leads", async || {
         let to = placement.groups[&stuck].on(NodeId(1)).expect("a replica");
@@ -386,19 +331,11 @@ async fn group_without_quorum_does_not_block_other_membership_changes() {
     }
     let leaving = placement.groups[&free].on(NodeId(5)).expect("a replica");
     for (group, add_on, remove) in [(stuck, Some(NodeId(4)), None), (free, None, Some(leaving))] {
-        let change = Command::BeginChange {
-            group,
-            add_on,
-            remove,
-            reason: ChangeReason::Balance,
-        };
+        let change = Command::BeginChange { group, add_on, remove, reason: ChangeReason::Balance };
         cluster.submit(&change).await.expect("started");
     }
     let changed = async {
-        while cluster.settled().await.groups[&free]
-            .replicas
-            .contains_key(&leaving)
-        {
+        while cluster.settled().await.groups[&free].replicas.contains_key(&leaving) {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
@@ -418,27 +355,14 @@ async fn repair_avoids_the_node_that_the_group_does_not_fit() {
         });
         world.boot_all().await.expect("the nodes boot");
         // Such a world runs the controllers itself.
-        let work = world
-            .names()
-            .iter()
-            .map(|name| (name.clone(), JoinSet::new()))
-            .collect();
+        let work = world.names().iter().map(|name| (name.clone(), JoinSet::new())).collect();
         let cluster = Cluster { world, work };
-        let account = cluster
-            .world
-            .add_account(DEMO, PASSWORD)
-            .await
-            .expect("an account");
+        let account = cluster.world.add_account(DEMO, PASSWORD).await.expect("an account");
         let mut session = cluster.world.session(DEMO, PASSWORD).await.expect("a login");
         let content = mail("large", &"some text\r\n".repeat(90_000));
-        session
-            .append(&inbox(), &content, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &content, no_flags()).await.expect("appended");
         let machine = cluster.world.machine(&format!("node-{full}"));
-        machine
-            .disk
-            .set_capacity_bytes(machine.options.blobs.reserve_bytes + 900_000);
+        machine.disk.set_capacity_bytes(machine.options.blobs.reserve_bytes + 900_000);
         // The controller's last probe expires.
         tokio::time::sleep(Duration::from_secs(3)).await;
         let leave = Command::SetNodeState(NodeId(3), topology::NodeState::Leaving);
@@ -448,9 +372,6 @@ async fn repair_avoids_the_node_that_the_group_does_not_fit() {
         })
         .await;
         let group = &end.groups[&end.slots.group_of(account.slot())];
-        assert_eq!(
-            Vec::from_iter(group.replicas.values().map(|node| node.0)),
-            [1, 2, free]
-        );
+        assert_eq!(Vec::from_iter(group.replicas.values().map(|node| node.0)), [1, 2, free]);
     }
 }

@@ -21,12 +21,7 @@ use crate::support::{DEMO, PASSWORD, mail, uids_in};
 const GROUPS: u32 = 4;
 
 fn six_nodes(has_topology: bool) -> World {
-    World::new(&WorldOptions {
-        machines: 6,
-        groups: GROUPS,
-        has_topology,
-        ..WorldOptions::single(1)
-    })
+    World::new(&WorldOptions { machines: 6, groups: GROUPS, has_topology, ..WorldOptions::single(1) })
 }
 
 async fn leader(world: &World, group: GroupId) -> &RunningNode {
@@ -59,15 +54,8 @@ async fn a_body_is_copied_between_any_groups_while_any_node_is_away() {
         tokio::time::sleep(Duration::from_secs(20)).await;
         for from in (1..=GROUPS).map(GroupId) {
             let body = mail(&format!("of {}", from.0), "text");
-            let upload = leader(&world, from)
-                .await
-                .content
-                .begin(from, body.len() as u64)
-                .await;
-            let blob = store_content(upload.expect("begun"), body.into())
-                .await
-                .expect("stored")
-                .blob;
+            let upload = leader(&world, from).await.content.begin(from, body.len() as u64).await;
+            let blob = store_content(upload.expect("begun"), body.into()).await.expect("stored").blob;
             for to in (1..=GROUPS).map(GroupId) {
                 let adopted = leader(&world, to).await.content.adopt(to, blob, from);
                 let adopted = tokio::time::timeout(Duration::from_secs(3), adopted).await;
@@ -86,25 +74,17 @@ async fn a_script_reads_a_message_that_was_uploaded_before_its_account_moved() {
     let written = Vec::new();
     let cluster = ClusterFixture { world, written };
     cluster.at_rest().await;
-    let (world, message) = (
-        &cluster.world,
-        mail("large", &"A line of text\r\n".repeat(20_000)),
-    );
+    let (world, message) = (&cluster.world, mail("large", &"A line of text\r\n".repeat(20_000)));
     let script =
         r#"require ["fileinto", "mailbox"]; if header :is "Subject" "large" { fileinto :create "Large"; }"#;
     activate(&mut world.session(DEMO, PASSWORD).await.expect("a login"), script).await;
 
     let router = world.router();
     let recipients = [resolve(&router, DEMO).await.expect("known")];
-    let mut upload = Delivery::upload(&router, &recipients, message.len() as u64)
-        .await
-        .expect("begun");
+    let mut upload = Delivery::upload(&router, &recipients, message.len() as u64).await.expect("begun");
     upload.push(message.into()).await.expect("pushed");
     let group = || cluster.topology().slots.group_of(account.slot());
-    let (slots, to) = (
-        SlotSet::from_iter([account.slot()]),
-        GroupId(group().0 % GROUPS + 1),
-    );
+    let (slots, to) = (SlotSet::from_iter([account.slot()]), GroupId(group().0 % GROUPS + 1));
     cluster.impose(&Command::BeginSlotMove { slots, to }).await;
     until("the account has moved", async || (group() == to).then_some(())).await;
 

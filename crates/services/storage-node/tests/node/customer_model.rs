@@ -125,23 +125,13 @@ impl Model {
 
     /// Gives a free domain to a new or a present customer, with new tokens. Earlier tokens stay with their holders.
     async fn sell(&mut self, name: &'static str, step: u8) {
-        let customer = self
-            .pick(self.domains.clone().into_values().chain([step, step]))
-            .expect("a customer");
+        let customer = self.pick(self.domains.clone().into_values().chain([step, step])).expect("a customer");
         self.trace.push(format!("{name} goes to customer {customer}"));
         // Without the fixes, a restore may have brought it back.
-        drop(
-            self.site
-                .router
-                .domain_add(&domain(name), DomainSettings::default())
-                .await,
-        );
+        drop(self.site.router.domain_add(&domain(name), DomainSettings::default()).await);
         self.domains.insert(name, customer);
-        let own = Vec::from_iter(
-            DOMAINS
-                .into_iter()
-                .filter(|name| self.domains.get(name) == Some(&customer)),
-        );
+        let own =
+            Vec::from_iter(DOMAINS.into_iter().filter(|name| self.domains.get(name) == Some(&customer)));
         for role in [AdminRole::DomainAdmin, AdminRole::HelpDesk] {
             let number = u8::try_from(self.tokens.len()).expect("few tokens");
             self.site.issue(number, role, &own).await;
@@ -152,34 +142,19 @@ impl Model {
     /// Returns the accounts and team addresses of a domain.
     async fn members(&self, name: &str) -> Vec<AccountId> {
         let (router, name, page) = (&self.site.router, domain(name), AccountPage::default());
-        let [accounts, teams] = [
-            router.domain_accounts(&name, page).await,
-            router.domain_teams(&name, page).await,
-        ]
-        .map(|list| list.expect("a domain"));
-        accounts
-            .chain(teams)
-            .map_ok(|info| info.account.id)
-            .try_collect()
-            .await
-            .expect("all accounts")
+        let [accounts, teams] =
+            [router.domain_accounts(&name, page).await, router.domain_teams(&name, page).await]
+                .map(|list| list.expect("a domain"));
+        accounts.chain(teams).map_ok(|info| info.account.id).try_collect().await.expect("all accounts")
     }
 
     async fn terminate(&mut self, name: &'static str) {
         self.trace.push(format!("{name} is removed"));
         for id in self.members(name).await {
-            self.site
-                .router
-                .account_remove(&AccountSelector::Id(id), None)
-                .await
-                .expect("removed");
+            self.site.router.account_remove(&AccountSelector::Id(id), None).await.expect("removed");
             self.accounts.entry(id).or_default().is_removed_by_site = true;
         }
-        self.site
-            .router
-            .domain_remove(&domain(name))
-            .await
-            .expect("removed");
+        self.site.router.domain_remove(&domain(name)).await.expect("removed");
         self.domains.remove(name);
         self.suspended.remove(name);
         for owned in self.accounts.values_mut() {
@@ -192,9 +167,7 @@ impl Model {
     async fn toggle_suspension(&mut self, name: &'static str) {
         let is_suspended = self.suspended.insert(name) || !self.suspended.remove(name);
         self.trace.push(format!("{name} is suspended: {is_suspended}"));
-        let changed = configure(&self.site.router, name, |settings| {
-            settings.is_suspended = is_suspended
-        });
+        let changed = configure(&self.site.router, name, |settings| settings.is_suspended = is_suspended);
         changed.await.expect("changed");
         for id in self.members(name).await {
             self.accounts.entry(id).or_default().held_by = is_suspended.then_some(name);
@@ -203,23 +176,12 @@ impl Model {
 
     /// Makes a call as the site or with any token that is still valid, on any account that has ever existed.
     async fn call(&mut self, name: &'static str, kind: u8, step: u8) {
-        let valid = self
-            .tokens
-            .clone()
-            .into_iter()
-            .filter(|(number, _)| self.site.token(*number).is_some());
-        let token = self
-            .pick(Vec::from_iter(valid))
-            .filter(|_| self.random.chance(70));
-        let authority = token
-            .and_then(|(number, _)| self.site.token(number))
-            .as_ref()
-            .map(Authority::of);
+        let valid = self.tokens.clone().into_iter().filter(|(number, _)| self.site.token(*number).is_some());
+        let token = self.pick(Vec::from_iter(valid)).filter(|_| self.random.chance(70));
+        let authority = token.and_then(|(number, _)| self.site.token(number)).as_ref().map(Authority::of);
         let address = format!("{}@{name}", self.pick(["info", "boss"]).expect("a name"));
         let holder = self.site.router.account_show(&by_address(&address)).await.ok();
-        let holder = holder
-            .map(|info| info.account.id)
-            .filter(|_| self.random.chance(50));
+        let holder = holder.map(|info| info.account.id).filter(|_| self.random.chance(50));
         let call = Call {
             is_help_desk: matches!(authority, Some(Authority::Admin(AdminRole::HelpDesk, _))),
             guard: self.site.guard(authority.unwrap_or(Authority::SITE_ADMIN)),
@@ -245,25 +207,16 @@ impl Model {
     }
 
     async fn add(&mut self, call: &Call) -> Result<(), StoreError> {
-        let id = call
-            .guard
-            .account_add(new_account(&call.address, PASSWORD))
-            .await?;
+        let id = call.guard.account_add(new_account(&call.address, PASSWORD)).await?;
         let customer = self.domains[call.domain];
-        self.require(
-            call.customer.is_none_or(|caller| caller == customer),
-            Broken::ChangedForeignAccount,
-        );
+        self.require(call.customer.is_none_or(|caller| caller == customer), Broken::ChangedForeignAccount);
         self.accounts.entry(id).or_default().customer = customer;
         Ok(())
     }
 
     async fn change(&mut self, call: &Call, kind: u8) -> Result<(), StoreError> {
-        let (guard, account, target) = (
-            &call.guard,
-            &AccountSelector::Id(call.account),
-            address(&call.address),
-        );
+        let (guard, account, target) =
+            (&call.guard, &AccountSelector::Id(call.account), address(&call.address));
         let before = self.site.router.account_show(account).await?;
         match kind {
             5 => guard.account_suspend(account, true).await?,
@@ -271,17 +224,9 @@ impl Model {
             8 | 9 => drop(guard.account_remove(account, None).await?),
             10..=12 => guard.account_restore(account).await?,
             13..=15 => guard.account_rename(account, target, kind == 15).await?,
-            16 => {
-                guard
-                    .alias_add(account, address(&format!("*@{}", call.domain)))
-                    .await?
-            }
+            16 => guard.alias_add(account, address(&format!("*@{}", call.domain))).await?,
             17 => guard.alias_add(account, target).await?,
-            _ => {
-                guard
-                    .account_set_secret(account, SecretChange::password(PASSWORD.to_owned()))
-                    .await?
-            }
+            _ => guard.account_set_secret(account, SecretChange::password(PASSWORD.to_owned())).await?,
         }
         let owned = self.accounts.entry(call.account).or_default();
         let is_own = call.customer.is_none_or(|caller| caller == owned.customer);
@@ -292,14 +237,9 @@ impl Model {
                 owned.customer = self.domains[call.domain];
                 owned.held_by.take_if(|held| *held != call.domain);
                 let is_aliased = |name: &&str| {
-                    before
-                        .aliases
-                        .iter()
-                        .any(|alias| DomainName::of(alias) == Some(domain(name)))
+                    before.aliases.iter().any(|alias| DomainName::of(alias) == Some(domain(name)))
                 };
-                owned
-                    .aliased
-                    .extend(DOMAINS.into_iter().filter(|name| kind == 15 && is_aliased(name)));
+                owned.aliased.extend(DOMAINS.into_iter().filter(|name| kind == 15 && is_aliased(name)));
             }
             (16 | 17, None) => drop(owned.aliased.insert(call.domain)),
             (18 | 19, _) => owned.has_temporary_password = call.is_help_desk,
@@ -318,13 +258,9 @@ impl Model {
         if resolve(&router, &call.address).await.is_ok() {
             deliver_to(&self.site.world, &call.address, step, &mail("News", "text")).await;
         }
-        let login = log_in(&router, &call.address, PASSWORD)
-            .await?
-            .map_err(|_| StoreError::Unauthorized)?;
-        let (owner, own) = (
-            self.site.guard(Authority::Owner(login.account)),
-            AccountSelector::Id(login.account),
-        );
+        let login = log_in(&router, &call.address, PASSWORD).await?.map_err(|_| StoreError::Unauthorized)?;
+        let (owner, own) =
+            (self.site.guard(Authority::Owner(login.account)), AccountSelector::Id(login.account));
         let name = self.pick(self.domains.clone().into_keys()).expect("a domain");
         let owned = self.accounts.entry(login.account).or_default();
         match kind {
@@ -339,9 +275,7 @@ impl Model {
                 owned.granted.insert(name);
             }
             21 => {
-                owner
-                    .account_set_secret(&own, SecretChange::password(PASSWORD.to_owned()))
-                    .await?;
+                owner.account_set_secret(&own, SecretChange::password(PASSWORD.to_owned())).await?;
                 owned.has_temporary_password = false;
             }
             _ => {
@@ -360,18 +294,9 @@ impl Model {
         let Some(indexed) = listed(router, name, ListOrder::Address(String::new()), 1).await else {
             return self.site.world.first().options.feature_level < FeatureLevel::CONSOLE;
         };
-        let accounts = router
-            .domain_accounts(&domain(name), AccountPage::default())
-            .await
-            .expect("a domain");
+        let accounts = router.domain_accounts(&domain(name), AccountPage::default()).await.expect("a domain");
         let addresses = accounts.map_ok(|info| info.account.address.to_string());
-        indexed
-            == Vec::from_iter(
-                addresses
-                    .try_collect::<BTreeSet<_>>()
-                    .await
-                    .expect("all accounts"),
-            )
+        indexed == Vec::from_iter(addresses.try_collect::<BTreeSet<_>>().await.expect("all accounts"))
     }
 
     async fn check(&mut self) {
@@ -381,14 +306,10 @@ impl Model {
                 continue;
             };
             let is_own = |name: &DomainName| self.domains.get(name.as_str()) == Some(customer);
-            found.push((
-                !token.domains.is_empty() && token.domains.iter().all(is_own),
-                Broken::ForeignToken,
-            ));
+            found.push((!token.domains.is_empty() && token.domains.iter().all(is_own), Broken::ForeignToken));
         }
-        for (name, local) in DOMAINS
-            .into_iter()
-            .flat_map(|name| ["info", "boss", "other"].map(|local| (name, local)))
+        for (name, local) in
+            DOMAINS.into_iter().flat_map(|name| ["info", "boss", "other"].map(|local| (name, local)))
         {
             if let Ok(recipient) = resolve(router, &format!("{local}@{name}")).await {
                 let owned = &self.accounts[&recipient.account];
@@ -402,18 +323,10 @@ impl Model {
         }
         for (id, owned) in &self.accounts {
             let account = AccountSelector::Id(*id);
-            let state = router
-                .account_show(&account)
-                .await
-                .expect("an account")
-                .account
-                .state;
+            let state = router.account_show(&account).await.expect("an account").account.state;
             let is_held = owned.is_suspended_by_site || owned.held_by.is_some();
             let may_be_active = !is_held && !owned.is_removed_by_site;
-            found.push((
-                state != AccountState::Active || may_be_active,
-                Broken::EscapedTheSite,
-            ));
+            found.push((state != AccountState::Active || may_be_active, Broken::EscapedTheSite));
             for entry in router.acl_list(&account).await.expect("a list") {
                 let to = entry.to.as_ref().and_then(DomainName::of);
                 found.push((
@@ -422,9 +335,7 @@ impl Model {
                 ));
             }
         }
-        found
-            .into_iter()
-            .for_each(|(holds, rule)| self.require(holds, rule));
+        found.into_iter().for_each(|(holds, rule)| self.require(holds, rule));
     }
 }
 
@@ -450,16 +361,8 @@ async fn run(seed: u64, level: FeatureLevel) -> Model {
 async fn no_sequence_of_calls_crosses_a_border() {
     for seed in 0..8 {
         let model = run(seed, FeatureLevel::NEWEST).await;
-        assert!(
-            model.broken.is_empty(),
-            "seed {seed}:\n{}",
-            model.trace.join("\n")
-        );
-        assert!(
-            model.successes > 20,
-            "seed {seed}: {} calls succeeded",
-            model.successes
-        );
+        assert!(model.broken.is_empty(), "seed {seed}:\n{}", model.trace.join("\n"));
+        assert!(model.successes > 20, "seed {seed}: {} calls succeeded", model.successes);
     }
 }
 

@@ -42,11 +42,7 @@ pub(crate) async fn resolve(router: &AccountRouter, text: &str) -> Result<Recipi
 pub(crate) fn envelope(world: &World, number: u8) -> DeliveryEnvelope {
     let mut transaction = [number; 16];
     transaction[..6].copy_from_slice(&world.clock().now().0.to_be_bytes()[2..]);
-    DeliveryEnvelope {
-        sender: "ada@example.org".into(),
-        transaction,
-        ..DeliveryEnvelope::default()
-    }
+    DeliveryEnvelope { sender: "ada@example.org".into(), transaction, ..DeliveryEnvelope::default() }
 }
 
 pub(crate) async fn deliver(
@@ -55,9 +51,7 @@ pub(crate) async fn deliver(
     message: &[u8],
     envelope: &DeliveryEnvelope,
 ) -> Vec<DeliveryOutcome> {
-    let mut upload = Delivery::upload(router, recipients, message.len() as u64)
-        .await
-        .expect("an upload");
+    let mut upload = Delivery::upload(router, recipients, message.len() as u64).await.expect("an upload");
     upload.push(message.to_vec().into()).await.expect("pushed");
     let results = upload.deliver(envelope.clone()).await.expect("results");
     let mut results: Vec<_> = results.collect().await;
@@ -72,24 +66,13 @@ async fn addresses_resolve_with_or_without_detail() {
     let router = world.router();
     let plain = resolve(&router, DEMO).await.expect("a recipient");
     assert_eq!((plain.account, plain.detail), (session.caller.owner, None));
-    let detailed = resolve(&router, "demo+lists@example.org")
-        .await
-        .expect("a recipient");
-    assert_eq!(
-        (detailed.account, detailed.detail.as_deref()),
-        (session.caller.owner, Some("lists"))
-    );
+    let detailed = resolve(&router, "demo+lists@example.org").await.expect("a recipient");
+    assert_eq!((detailed.account, detailed.detail.as_deref()), (session.caller.owner, Some("lists")));
     let unknown = resolve(&router, "nobody@example.org").await;
     assert_eq!(unknown, Err(RecipientRefusal::Unknown));
-    router
-        .account_set_limits(&by_address(DEMO), messages_at_most(0).into())
-        .await
-        .expect("limits");
+    router.account_set_limits(&by_address(DEMO), messages_at_most(0).into()).await.expect("limits");
     assert_eq!(resolve(&router, DEMO).await, Err(RecipientRefusal::OverQuota));
-    router
-        .account_remove(&by_address(DEMO), None)
-        .await
-        .expect("removed");
+    router.account_remove(&by_address(DEMO), None).await.expect("removed");
     assert_eq!(resolve(&router, DEMO).await, Err(RecipientRefusal::Unknown));
 }
 
@@ -98,10 +81,7 @@ async fn mail_goes_to_every_recipient_and_to_the_mailbox_of_the_detail() {
     let (world, mut session) = world().await;
     let router = world.router();
     let mut recipients = vec![resolve(&router, DEMO).await.expect("a recipient")];
-    let create = MailboxCommand::Create {
-        name: name("lists"),
-        special_use: Default::default(),
-    };
+    let create = MailboxCommand::Create { name: name("lists"), special_use: Default::default() };
     session.mailbox(create).await.expect("created");
     for text in ["demo+lists@example.org", "demo+unknown@example.org"] {
         recipients.push(resolve(&router, text).await.expect("a recipient"));
@@ -113,13 +93,8 @@ async fn mail_goes_to_every_recipient_and_to_the_mailbox_of_the_detail() {
     }
     let message = mail("news", "text");
     for (number, recipient) in (1..).zip(&recipients) {
-        let results = deliver(
-            &router,
-            std::slice::from_ref(recipient),
-            &message,
-            &envelope(&world, number),
-        )
-        .await;
+        let results =
+            deliver(&router, std::slice::from_ref(recipient), &message, &envelope(&world, number)).await;
         assert_eq!(results, [DeliveryOutcome::Done]);
     }
     assert_eq!(uids_in(&session, "INBOX").await, [1, 2]);
@@ -129,10 +104,7 @@ async fn mail_goes_to_every_recipient_and_to_the_mailbox_of_the_detail() {
     assert_eq!(read, Some(message.clone()));
     let results = deliver(&router, &recipients[3..], &message, &envelope(&world, 99)).await;
     assert!(results.iter().all(|result| *result == DeliveryOutcome::Done));
-    let other = world
-        .session("user7@example.org", PASSWORD)
-        .await
-        .expect("a login");
+    let other = world.session("user7@example.org", PASSWORD).await.expect("a login");
     assert_eq!(uids_in(&other, "INBOX").await, [1, 2]);
 }
 
@@ -142,22 +114,15 @@ async fn mail_goes_to_every_recipient_and_to_the_mailbox_of_the_detail() {
 async fn recipients_of_one_account_each_get_the_message() {
     let (world, mut session) = world().await;
     let router = world.router();
-    let create = MailboxCommand::Create {
-        name: name("lists"),
-        special_use: Default::default(),
-    };
+    let create = MailboxCommand::Create { name: name("lists"), special_use: Default::default() };
     session.mailbox(create).await.expect("created");
     let (account, alias) = (by_address(DEMO), address("info@example.org"));
     router.alias_add(&account, alias).await.expect("an alias");
     let recipients = [
         resolve(&router, DEMO).await.expect("a recipient"),
-        resolve(&router, "demo+lists@example.org")
-            .await
-            .expect("a recipient"),
+        resolve(&router, "demo+lists@example.org").await.expect("a recipient"),
         // Resolves to INBOX, like the first.
-        resolve(&router, "demo+other@example.org")
-            .await
-            .expect("a recipient"),
+        resolve(&router, "demo+other@example.org").await.expect("a recipient"),
         resolve(&router, "info@example.org").await.expect("a recipient"),
     ];
     let results = deliver(&router, &recipients, &mail("news", "text"), &envelope(&world, 1)).await;
@@ -186,15 +151,10 @@ async fn a_retry_of_one_transaction_delivers_once() {
 async fn retry_adds_no_copy_to_newly_created_mailbox() {
     let (world, mut session) = world().await;
     let router = world.router();
-    let recipient = [resolve(&router, "demo+lists@example.org")
-        .await
-        .expect("a recipient")];
+    let recipient = [resolve(&router, "demo+lists@example.org").await.expect("a recipient")];
     let (message, transaction) = (mail("news", "text"), envelope(&world, 1));
     deliver(&router, &recipient, &message, &transaction).await;
-    let create = MailboxCommand::Create {
-        name: name("lists"),
-        special_use: Default::default(),
-    };
+    let create = MailboxCommand::Create { name: name("lists"), special_use: Default::default() };
     session.mailbox(create).await.expect("created");
     let results = deliver(&router, &recipient, &message, &transaction).await;
     assert_eq!(results, [DeliveryOutcome::Done]);
@@ -205,10 +165,7 @@ async fn retry_adds_no_copy_to_newly_created_mailbox() {
 #[tokio::test(start_paused = true)]
 async fn over_quota_recipient_does_not_affect_others() {
     let (world, session) = world().await;
-    world
-        .add_account("full@example.org", PASSWORD)
-        .await
-        .expect("an account");
+    world.add_account("full@example.org", PASSWORD).await.expect("an account");
     let router = world.router();
     let recipients = [
         resolve(&router, "full@example.org").await.expect("a recipient"),
@@ -219,13 +176,7 @@ async fn over_quota_recipient_does_not_affect_others() {
         .await
         .expect("limits");
     let results = deliver(&router, &recipients, &mail("news", "text"), &envelope(&world, 1)).await;
-    assert_eq!(
-        results,
-        [
-            DeliveryOutcome::Refused(Rejection::OverQuota),
-            DeliveryOutcome::Done
-        ]
-    );
+    assert_eq!(results, [DeliveryOutcome::Refused(Rejection::OverQuota), DeliveryOutcome::Done]);
     assert_eq!(uids_in(&session, "INBOX").await, [1]);
 }
 
@@ -254,16 +205,9 @@ impl DeliveryFilter for Twice {
         assert_eq!(incoming.account().await?.address, address(DEMO));
         assert_eq!(incoming.bytes(0, 5).await?, "From:");
         assert_eq!(incoming.bytes(incoming.content.size, 5).await?, "");
-        let keep = |mailbox: &str, flag| Keep {
-            mailbox: name(mailbox),
-            flags: flagged(flag),
-            create: true,
-        };
+        let keep = |mailbox: &str, flag| Keep { mailbox: name(mailbox), flags: flagged(flag), create: true };
         Ok(Decision {
-            keeps: vec![
-                keep("INBOX", SystemFlag::Flagged),
-                keep("archive", SystemFlag::Seen),
-            ],
+            keeps: vec![keep("INBOX", SystemFlag::Flagged), keep("archive", SystemFlag::Seen)],
             ..Decision::default()
         })
     }
@@ -283,17 +227,9 @@ async fn filter_decision_is_applied_atomically() {
             assert_eq!(results, [DeliveryOutcome::Done]);
         }
     }
-    let (inbox, archive) = (
-        everything(&session, "INBOX").await,
-        everything(&session, "archive").await,
-    );
-    let flags = |changes: &MailboxChanges| {
-        changes
-            .changed
-            .iter()
-            .map(|state| state.flags)
-            .collect::<Vec<_>>()
-    };
+    let (inbox, archive) = (everything(&session, "INBOX").await, everything(&session, "archive").await);
+    let flags =
+        |changes: &MailboxChanges| changes.changed.iter().map(|state| state.flags).collect::<Vec<_>>();
     assert_eq!(flags(&inbox), [FlagBits::system(SystemFlag::Flagged); 2]);
     assert_eq!(flags(&archive), [FlagBits::system(SystemFlag::Seen); 2]);
     let account = by_address(DEMO);
@@ -312,20 +248,16 @@ async fn last_message_may_exceed_quota_by_grace() {
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let router = world.router();
-    let limits = QuotaLimits {
-        storage_bytes: Some(2_000),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { storage_bytes: Some(2_000), ..QuotaLimits::default() };
     let limited = router.account_set_limits(&by_address(DEMO), limits.into()).await;
     limited.expect("limits");
     let resolve_with_size = async |size: u64| router.resolve(&address(DEMO).into(), size).await;
     assert_eq!(resolve_with_size(3_001).await, Err(RecipientRefusal::OverQuota));
     let recipient = [resolve_with_size(3_000).await.expect("a recipient")];
     let message = mail("large", &"x".repeat(2_500));
-    for (number, expected) in [
-        (1, DeliveryOutcome::Done),
-        (2, DeliveryOutcome::Refused(Rejection::OverQuota)),
-    ] {
+    for (number, expected) in
+        [(1, DeliveryOutcome::Done), (2, DeliveryOutcome::Refused(Rejection::OverQuota))]
+    {
         let results = deliver(&router, &recipient, &message, &envelope(&world, number)).await;
         assert_eq!(results, [expected]);
     }
@@ -348,25 +280,13 @@ impl DeliveryFilter for First {
         }
         // Lets all concurrent deliveries miss the tracking entry.
         tokio::time::sleep(Duration::from_millis(5)).await;
-        let keep = Keep {
-            mailbox: inbox(),
-            flags: no_flags(),
-            create: true,
-        };
+        let keep = Keep { mailbox: inbox(), flags: no_flags(), create: true };
         let memory = TrackingRecord {
             key,
-            until: incoming
-                .account()
-                .await?
-                .created
-                .after(Duration::from_secs(86_400)),
+            until: incoming.account().await?.created.after(Duration::from_secs(86_400)),
             was_known: false,
         };
-        Ok(Decision {
-            keeps: vec![keep],
-            tracking_records: vec![memory],
-            ..Decision::default()
-        })
+        Ok(Decision { keeps: vec![keep], tracking_records: vec![memory], ..Decision::default() })
     }
 }
 
@@ -379,9 +299,7 @@ async fn concurrent_deliveries_are_decided_serially_and_once() {
     let message = mail("news", "text");
     let envelopes: Vec<_> = (1..6).map(|number| envelope(&world, number)).collect();
     let invocations = async || {
-        let deliveries = envelopes
-            .iter()
-            .map(|envelope| deliver(&router, &recipient, &message, envelope));
+        let deliveries = envelopes.iter().map(|envelope| deliver(&router, &recipient, &message, envelope));
         for results in futures::future::join_all(deliveries).await {
             assert_eq!(results, [DeliveryOutcome::Done]);
         }
@@ -416,10 +334,7 @@ impl DeliveryFilter for Forward {
             account: None,
         };
         let Some(forwarded) = incoming.forwarded(vec![to("eve@example.net")], None).await? else {
-            return Ok(Decision {
-                keeps: vec![Keep::inbox()],
-                ..Decision::default()
-            });
+            return Ok(Decision { keeps: vec![Keep::inbox()], ..Decision::default() });
         };
         let answer = OutgoingMail {
             sender: String::new(),
@@ -428,10 +343,7 @@ impl DeliveryFilter for Forward {
             content: incoming.own_content(answer()).await?,
             ..forwarded.clone()
         };
-        Ok(Decision {
-            outgoing: vec![forwarded, answer],
-            ..Decision::default()
-        })
+        Ok(Decision { outgoing: vec![forwarded, answer], ..Decision::default() })
     }
 }
 
@@ -452,10 +364,7 @@ async fn redirect_without_keep_is_queued_once() {
     let group = world.layout().slots().group_of(account.slot());
     let sending = replicas.accounts_where(group, None, read::has_outgoing).await;
     assert_eq!(sending, Ok(vec![account]));
-    let named = replicas
-        .referenced_blobs(group, None, usize::MAX)
-        .await
-        .expect("valid rows");
+    let named = replicas.referenced_blobs(group, None, usize::MAX).await.expect("valid rows");
     assert!(named.contains(&BlobId::of(&message)) && named.contains(&BlobId::of(&answer())));
 }
 
@@ -463,11 +372,7 @@ async fn redirect_without_keep_is_queued_once() {
 #[tokio::test(start_paused = true)]
 async fn looping_or_unsendable_redirect_keeps_message() {
     let message = mail("news", "text");
-    let back = [
-        format!("X-Sieve-Redirected-From: {DEMO}\r\n").as_bytes(),
-        &message,
-    ]
-    .concat();
+    let back = [format!("X-Sieve-Redirected-From: {DEMO}\r\n").as_bytes(), &message].concat();
     for (smarthost, message) in [(None, message), (Some(FakeSmarthost::default()), back)] {
         let (world, session) = world_with(Arc::<Forward>::default(), smarthost).await;
         let router = world.router();
@@ -491,15 +396,11 @@ async fn mail_that_waits_for_the_storage_is_no_waiting_user() {
     let waits = || {
         let nodes = router.node_waits().into_iter().map(|(_, log)| log.total());
         let all = nodes.chain([router.retry_waits().total()]);
-        all.map(|waits| waits.long + waits.timed_out + waits.shed)
-            .sum::<u64>()
+        all.map(|waits| waits.long + waits.timed_out + waits.shed).sum::<u64>()
     };
     let before = waits();
     world.kill("node-1").await;
-    assert_eq!(
-        resolve(&router, DEMO).await.err(),
-        Some(RecipientRefusal::Temporary)
-    );
+    assert_eq!(resolve(&router, DEMO).await.err(), Some(RecipientRefusal::Temporary));
     assert!(Delivery::upload(&router, &[recipient], 1 << 20).await.is_err());
     let domain = DomainName::of(&address(DEMO)).expect("a domain");
     assert!(router.hosts_domain(&domain).await.is_err());

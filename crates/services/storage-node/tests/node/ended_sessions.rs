@@ -28,13 +28,8 @@ enum Cause {
     RemovedAccount,
 }
 
-const REPLICATED: [Cause; 5] = [
-    Cause::Kick,
-    Cause::Suspension,
-    Cause::NewPassword,
-    Cause::RemovedAppPassword,
-    Cause::RemovedAccount,
-];
+const REPLICATED: [Cause; 5] =
+    [Cause::Kick, Cause::Suspension, Cause::NewPassword, Cause::RemovedAppPassword, Cause::RemovedAccount];
 
 fn phone() -> AppPasswordName {
     AppPasswordName::parse("phone").expect("a name")
@@ -86,11 +81,7 @@ async fn read_and_write(session: &mut Session) -> [Option<StoreError>; 2] {
     });
     [
         session.router.mailbox_tree(&session.caller).await.err(),
-        session
-            .router
-            .submit(&session.caller, request, create, Vec::new())
-            .await
-            .err(),
+        session.router.submit(&session.caller, request, create, Vec::new()).await.err(),
     ]
 }
 
@@ -155,10 +146,7 @@ async fn shared_mailboxes_close_too() {
         let owner = world.session(ADA, PASSWORD).await.expect("a login").caller.owner;
         let visit = async |password: &str| {
             let session = world.session(&users.user, password).await.expect("a login");
-            let caller = Caller {
-                owner,
-                ..session.caller
-            };
+            let caller = Caller { owner, ..session.caller };
             assert_eq!(router.quota(&caller).await.err(), None, "{second_leader}");
             caller
         };
@@ -171,10 +159,7 @@ async fn shared_mailboxes_close_too() {
         assert_eq!(router.quota(&kicked).await.err(), REFUSED, "{second_leader}");
         // Regression: a login just after the kick, by a slower clock, counted as kicked.
         let alone = visit(PASSWORD).await;
-        router
-            .session_kick(&bob, Some(alone.session))
-            .await
-            .expect("kicked");
+        router.session_kick(&bob, Some(alone.session)).await.expect("kicked");
         assert_eq!(router.quota(&alone).await.err(), REFUSED, "{second_leader}");
         // The owner's leader still remembers the account as it was without this password.
         let password = router.app_password_add(&bob, phone(), Protocols::ALL).await;

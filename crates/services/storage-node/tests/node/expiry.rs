@@ -43,10 +43,7 @@ async fn nothing_expires_for_an_hour_after_a_boot_with_a_large_gap() {
         world.boot_all().await.expect("the node boots");
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
-        session
-            .append(&name("Trash"), &mail("old", "text"), no_flags())
-            .await
-            .expect("appended");
+        session.append(&name("Trash"), &mail("old", "text"), no_flags()).await.expect("appended");
         let clock = world.machine_mut("node-1").environment.clone();
         clock.set_clock_forward(30 * day);
         clock.reboot_clock();

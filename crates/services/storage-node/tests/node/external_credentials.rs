@@ -38,9 +38,7 @@ impl TokenIssuer for FakeIssuer {
         token: &Secret<String>,
     ) -> Result<Result<TokenUser, AccessTokenFault>, AuthError> {
         match token.expose().as_str() {
-            "away" => Err(AuthError::SourceUnavailable {
-                detail: "away".to_owned(),
-            }),
+            "away" => Err(AuthError::SourceUnavailable { detail: "away".to_owned() }),
             text => Ok(Address::prepared(text.trim_start_matches('+'))
                 .filter(|_| text.contains('@'))
                 .map(|address| TokenUser {
@@ -71,10 +69,7 @@ async fn world(machines: usize) -> World {
 }
 
 async fn world_at(feature_level: FeatureLevel, machines: usize) -> World {
-    let mut world = World::new(&WorldOptions {
-        machines,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines, ..WorldOptions::single(1) });
     for name in world.names().to_vec() {
         let machine = world.machine_mut(&name);
         machine.external_verifiers = ExternalVerifiers {
@@ -129,16 +124,10 @@ async fn token_authenticates_its_subject() {
         assert_eq!(by_token(&router, "", DEMO).await, Ok(DEMO.to_owned()), "unnamed");
         assert_eq!(by_token(&router, OTHER, DEMO).await, WRONG_USER);
         assert_eq!(by_token(&router, "", "nobody@example.org").await, WRONG_USER);
-        assert_eq!(
-            by_token(&router, "nobody@example.org", "nobody@example.org").await,
-            WRONG_USER
-        );
+        assert_eq!(by_token(&router, "nobody@example.org", "nobody@example.org").await, WRONG_USER);
         let forged = Err(LoginFailure::AccessToken(AccessTokenFault::Signature));
         assert_eq!(by_token(&router, DEMO, "forged").await, forged);
-        router
-            .account_suspend(&by_address(DEMO), true)
-            .await
-            .expect("suspended");
+        router.account_suspend(&by_address(DEMO), true).await.expect("suspended");
         assert_eq!(by_token(&router, DEMO, DEMO).await, WRONG_USER);
     }
 }
@@ -149,10 +138,7 @@ async fn unreachable_issuer_is_a_temporary_failure() {
     let world = world(1).await;
     let router = world.router();
     for _ in 0..20 {
-        assert_eq!(
-            by_token(&router, DEMO, "away").await,
-            Err(LoginFailure::Unavailable)
-        );
+        assert_eq!(by_token(&router, DEMO, "away").await, Err(LoginFailure::Unavailable));
     }
     assert_eq!(by_token(&router, DEMO, DEMO).await, Ok(DEMO.to_owned()));
 }
@@ -184,10 +170,7 @@ async fn unnamed_tokens_are_counted_by_address() {
     let world = world(1).await;
     let router = world.router();
     let attempt = |from: [u8; 4], token: String| {
-        let request = LoginRequest {
-            peer: from.into(),
-            ..login_request("", "OAUTHBEARER")
-        };
+        let request = LoginRequest { peer: from.into(), ..login_request("", "OAUTHBEARER") };
         let message = format!("n,,\u{1}auth=Bearer {token}\u{1}\u{1}");
         let router = &router;
         async move { run_exchange(router, request, &message).await.map(drop) }
@@ -218,24 +201,14 @@ async fn master_user_logs_in_as_another_with_own_password() {
     for machines in [1, 3] {
         let world = world(machines).await;
         let router = world.router();
-        let login = by_password(&router, DEMO, ADMIN, PASSWORD)
-            .await
-            .expect("a login");
-        assert_eq!(
-            (login.address.as_str(), login.master.as_ref()),
-            (DEMO, Some(&address(ADMIN)))
-        );
-        let shown = router
-            .session_list(Some(&by_address(DEMO)))
-            .await
-            .expect("a list");
+        let login = by_password(&router, DEMO, ADMIN, PASSWORD).await.expect("a login");
+        assert_eq!((login.address.as_str(), login.master.as_ref()), (DEMO, Some(&address(ADMIN))));
+        let shown = router.session_list(Some(&by_address(DEMO))).await.expect("a list");
         assert_eq!(shown.len(), 1, "it is a session of the other account");
         let both = format!("{DEMO}*{ADMIN}");
         let login = by_password(&router, "", &both, PASSWORD).await.expect("a login");
         assert_eq!(login.address.as_str(), DEMO);
-        let own = by_password(&router, ADMIN, ADMIN, PASSWORD)
-            .await
-            .expect("a login");
+        let own = by_password(&router, ADMIN, ADMIN, PASSWORD).await.expect("a login");
         assert_eq!(own.master, None);
         let refused = Some(LoginFailure::Credentials);
         assert_eq!(by_password(&router, DEMO, ADMIN, "wrong").await.err(), refused);
@@ -244,10 +217,7 @@ async fn master_user_logs_in_as_another_with_own_password() {
         assert_eq!(by_password(&router, nobody, ADMIN, PASSWORD).await.err(), refused);
         // The master user's token works too, like that of a Microsoft service account.
         assert_eq!(by_token(&router, DEMO, ADMIN).await, Ok(DEMO.to_owned()));
-        router
-            .account_suspend(&by_address(ADMIN), true)
-            .await
-            .expect("suspended");
+        router.account_suspend(&by_address(ADMIN), true).await.expect("suspended");
         assert_eq!(by_password(&router, DEMO, ADMIN, PASSWORD).await.err(), refused);
         assert_eq!(by_token(&router, DEMO, ADMIN).await, WRONG_USER);
     }
@@ -290,19 +260,13 @@ async fn master_session_between_two_leaders_follows_the_masters_account() {
         let router = world.router();
         let changed = match cause {
             "kick" => router.session_kick(&admin, None).await.map(drop),
-            "password" => {
-                router
-                    .account_set_secret(&admin, SecretChange::password(PASSWORD))
-                    .await
-            }
+            "password" => router.account_set_secret(&admin, SecretChange::password(PASSWORD)).await,
             _ => Ok(()),
         };
         changed.expect("changed");
         let later = session_of(&world, DEMO, ADMIN).await.caller;
         let _notices = router.session_notices(&caller).await.expect("notices");
-        world
-            .with_maintenance(tokio::time::sleep(Duration::from_secs(5)))
-            .await;
+        world.with_maintenance(tokio::time::sleep(Duration::from_secs(5))).await;
         let expected = (cause != "none").then_some(StoreError::Unauthorized);
         assert_eq!(router.mailbox_tree(&caller).await.err(), expected, "{cause}");
         assert!(router.mailbox_tree(&later).await.is_ok(), "{cause}");
@@ -319,9 +283,7 @@ fn limit_mailboxes(mailboxes: u64) -> Command {
 
 pub(crate) async fn session_of(world: &World, acts_for: &str, user: &str) -> Session {
     let router = world.router();
-    let login = by_password(&router, acts_for, user, PASSWORD)
-        .await
-        .expect("a login");
+    let login = by_password(&router, acts_for, user, PASSWORD).await.expect("a login");
     Session::new(router, &login, world.clock())
 }
 
@@ -349,10 +311,7 @@ async fn only_quota_masters_set_limits() {
         assert_eq!(session.submit(suspend).await, refused);
         // It covers only that account.
         let other = session_of(&world, "", OTHER).await;
-        session.caller = Caller {
-            owner: other.caller.owner,
-            ..session.caller.clone()
-        };
+        session.caller = Caller { owner: other.caller.owner, ..session.caller.clone() };
         assert_eq!(session.submit(limit_mailboxes(7)).await, refused);
         assert_eq!(limits_of(OTHER).await, None);
     }
@@ -375,9 +334,7 @@ async fn quota_permission_survives_token_renewal_and_restart() {
         for share in SessionShare::all() {
             world.first_running().node.renew_tokens(share).await;
         }
-        let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else {
-            panic!("no token")
-        };
+        let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else { panic!("no token") };
         session.caller.token = token;
         let set = world.with_maintenance(session.submit(limit_mailboxes(7)));
         assert_eq!(set.await, Ok(Reply::Done));
@@ -397,10 +354,8 @@ async fn certificate_authenticates_the_users_it_names() {
                 scheme: 0,
                 signature: Bytes::copy_from_slice(names.as_bytes()),
             });
-            let request = LoginRequest {
-                certificate: certificate.map(Arc::new),
-                ..login_request(named, "EXTERNAL")
-            };
+            let request =
+                LoginRequest { certificate: certificate.map(Arc::new), ..login_request(named, "EXTERNAL") };
             let login = run_exchange(&router, request, named).await;
             login.map(|login| login.address.to_string())
         };
@@ -423,32 +378,17 @@ async fn proxy_cannot_redirect_login_to_another_account() {
     let shown = world.router().account_show(&by_address(OTHER)).await;
     let other = shown.expect("the account").account.id;
     let node: &dyn mailstore::ports::NodeLogin = &world.first_running().node;
-    let begun = node
-        .begin_login_at(Some(other), login_request(DEMO, "XOAUTH2"))
-        .await;
+    let begun = node.begin_login_at(Some(other), login_request(DEMO, "XOAUTH2")).await;
     let message = format!("user={DEMO}\u{1}auth=Bearer {DEMO}\u{1}\u{1}");
     let outcome = begun.expect("an exchange").respond(message.into()).await;
-    assert_eq!(
-        outcome,
-        Ok(SaslOutcome::Failure(LoginFailure::AccessToken(
-            AccessTokenFault::User
-        )))
-    );
+    assert_eq!(outcome, Ok(SaslOutcome::Failure(LoginFailure::AccessToken(AccessTokenFault::User))));
     // Nor can it reuse one login's pass for another account, or forge one.
     let begun = node.begin_login_at(None, login_request("", "XOAUTH2")).await;
     let message = format!("user=\u{1}auth=Bearer {DEMO}\u{1}\u{1}");
     let outcome = begun.expect("an exchange").respond(message.into()).await;
-    let Ok(SaslOutcome::Handoff {
-        handoff_token: pass, ..
-    }) = outcome
-    else {
-        panic!("{outcome:?}")
-    };
+    let Ok(SaslOutcome::Handoff { handoff_token: pass, .. }) = outcome else { panic!("{outcome:?}") };
     for pass in [pass, Bytes::from_static(b"made up")] {
-        let request = LoginRequest {
-            handoff_token: Some(pass),
-            ..login_request(OTHER, "XOAUTH2")
-        };
+        let request = LoginRequest { handoff_token: Some(pass), ..login_request(OTHER, "XOAUTH2") };
         let begun = node.begin_login_at(Some(other), request).await;
         let outcome: Result<_, StoreError> = begun.expect("an exchange").respond(Bytes::new()).await;
         assert!(matches!(outcome, Ok(SaslOutcome::Failure(_))), "{outcome:?}");
@@ -460,19 +400,13 @@ async fn securing_an_account_ends_the_tokens_of_earlier_logins() {
     let world = world(3).await;
     let router = world.router();
     let password = SecretChange::password("a new password".to_owned());
-    router
-        .account_secure(&by_address(DEMO), Some(password))
-        .await
-        .expect("secured");
+    router.account_secure(&by_address(DEMO), Some(password)).await.expect("secured");
     for named in [DEMO, ""] {
         assert_eq!(
             by_token(&router, named, DEMO).await,
             Err(LoginFailure::AccessToken(AccessTokenFault::Inactive))
         );
-        assert_eq!(
-            by_token(&router, named, &format!("+{DEMO}")).await,
-            Ok(DEMO.to_owned())
-        );
+        assert_eq!(by_token(&router, named, &format!("+{DEMO}")).await, Ok(DEMO.to_owned()));
     }
     assert_eq!(by_token(&router, DEMO, WEBMAIL).await, Ok(DEMO.to_owned()));
 }
@@ -482,18 +416,12 @@ async fn master_login_is_a_use_of_both_accounts_and_no_login_of_the_owner() {
     let world = world(3).await;
     let router = world.router();
     let work = async {
-        by_password(&router, DEMO, WEBMAIL, PASSWORD)
-            .await
-            .expect("a login");
+        by_password(&router, DEMO, WEBMAIL, PASSWORD).await.expect("a login");
         tokio::time::sleep(Duration::from_mins(2)).await;
         for (user, is_used) in [(DEMO, true), (WEBMAIL, true), (OTHER, false)] {
             let account = by_address(user);
             let info = router.account_show(&account).await.expect("an account");
-            assert_eq!(
-                (info.last_use.is_some(), info.last_login),
-                (is_used, None),
-                "{user}"
-            );
+            assert_eq!((info.last_use.is_some(), info.last_login), (is_used, None), "{user}");
         }
     };
     world.with_maintenance(work).await;

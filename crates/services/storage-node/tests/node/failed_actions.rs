@@ -48,20 +48,13 @@ async fn accept(site: &Site, session: &mut Session, number: u8, actions: &str) -
     let required = "require [\"copy\", \"editheader\", \"envelope\", \"fileinto\", \"reject\"];";
     activate(session, &format!("{required}\n{actions}")).await;
     let message = mail(&format!("news{number}"), "text");
-    assert_eq!(
-        deliver_to(&site.world, DEMO, number, &message).await,
-        DeliveryOutcome::Done
-    );
+    assert_eq!(deliver_to(&site.world, DEMO, number, &message).await, DeliveryOutcome::Done);
     String::from_utf8(message).expect("ASCII")
 }
 
 /// Counts the copies of a message in INBOX.
 async fn copies(site: &Site, message: &str) -> usize {
-    site.inbox()
-        .await
-        .iter()
-        .filter(|stored| *stored == message)
-        .count()
+    site.inbox().await.iter().filter(|stored| *stored == message).count()
 }
 
 /// Returns the last failure of the account's only script, as `sieve list` shows it.
@@ -78,27 +71,17 @@ async fn failed_redirect_keeps_the_message_once() {
         for (number, (actions, count)) in (1..).zip([
             (REFUSED.to_owned(), 1),
             (DEFERRED.to_owned(), 1),
-            (
-                format!("{REFUSED} {DEFERRED} redirect \"nobody@example.com\";"),
-                1,
-            ),
+            (format!("{REFUSED} {DEFERRED} redirect \"nobody@example.com\";"), 1),
             (format!("{REFUSED} redirect \"eve@example.net\";"), 1),
             (format!("{REFUSED} keep;"), 1),
             ("redirect :copy \"busy@example.net\";".to_owned(), 1),
             (format!("{REFUSED} fileinto \"Drafts\";"), 0),
             ("redirect \"eve@example.net\";".to_owned(), 0),
         ]) {
-            expected.push((
-                accept(&site, &mut session, number, &actions).await,
-                count,
-                actions,
-            ));
+            expected.push((accept(&site, &mut session, number, &actions).await, count, actions));
         }
-        let limited = site
-            .world
-            .router()
-            .account_set_limits(&by_address(DEMO), messages_at_most(1).into())
-            .await;
+        let limited =
+            site.world.router().account_set_limits(&by_address(DEMO), messages_at_most(1).into()).await;
         limited.expect("limits");
         site.world.with_maintenance(site.all_sent()).await;
         for (message, count, actions) in &expected {
@@ -165,15 +148,9 @@ async fn removal_from_the_queue_keeps_the_message_unless_discarded() {
             let actions = format!("{DEFERRED} {REFUSED}");
             let message = accept(&site, &mut session, number, &actions).await;
             for queued in queue(&site, None, None).await {
-                let removal = QueueRemoval {
-                    report: false,
-                    discard,
-                };
-                let removed = site
-                    .world
-                    .router()
-                    .queue_remove(&by_address(DEMO), queued.number, removal)
-                    .await;
+                let removal = QueueRemoval { report: false, discard };
+                let removed =
+                    site.world.router().queue_remove(&by_address(DEMO), queued.number, removal).await;
                 removed.expect("removed");
             }
             assert_eq!(copies(&site, &message).await, usize::from(!discard), "{level:?}");
@@ -185,8 +162,7 @@ async fn removal_from_the_queue_keeps_the_message_unless_discarded() {
 #[tokio::test(start_paused = true)]
 async fn full_queue_keeps_the_message() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
-    site.enqueue(vec![short(&["eve"]); OUTGOING_MAX as usize - 1])
-        .await;
+    site.enqueue(vec![short(&["eve"]); OUTGOING_MAX as usize - 1]).await;
     accept(&site, &mut session, 1, DEFERRED).await;
     let message = accept(&site, &mut session, 2, DEFERRED).await;
     assert_eq!(site.inbox().await, [message]);
@@ -199,15 +175,9 @@ async fn removed_account_gets_the_message_when_it_is_restored() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
     let message = accept(&site, &mut session, 1, REFUSED).await;
     let (router, account) = (site.world.router(), by_address(DEMO));
-    router
-        .account_remove(&account, Some(LIFETIME * 9))
-        .await
-        .expect("removed");
+    router.account_remove(&account, Some(LIFETIME * 9)).await.expect("removed");
     let restored = async {
-        until("a refusal", async || {
-            queue(&site, None, None).await.pop()?.last_result
-        })
-        .await;
+        until("a refusal", async || queue(&site, None, None).await.pop()?.last_result).await;
         router.account_restore(&account).await.expect("restored");
         site.all_sent().await;
     };
@@ -242,11 +212,7 @@ async fn failed_redirect_of_a_stored_message_brings_it_back() {
         site.world.start_proxy(PROXY);
         let mut client = ImapClient::log_in(&site.world, DEMO).await;
         client.append("INBOX", &["\\Seen $Work"]).await;
-        let flags = if level == FeatureLevel::NEWEST {
-            "\\Seen $Work"
-        } else {
-            ""
-        };
+        let flags = if level == FeatureLevel::NEWEST { "\\Seen $Work" } else { "" };
         // The second iteration restores identical content again.
         for _ in 0..2 {
             for command in ["SELECT INBOX", "FILTER SIEVE DELIVERY ALL", "EXPUNGE"] {
@@ -270,9 +236,7 @@ async fn failed_imapsieve_redirect_brings_the_message_back_once() {
     let work = async {
         let mut client = ImapClient::log_in(&site.world, DEMO).await;
         client.ok("CREATE Work").await;
-        client
-            .ok("SETMETADATA \"\" (/shared/imapsieve/script \"main\")")
-            .await;
+        client.ok("SETMETADATA \"\" (/shared/imapsieve/script \"main\")").await;
         client.append("Work", &[""]).await;
         until("a redirect", async || queue(&site, None, None).await.pop()).await;
         client.ok("DELETE Work").await;
@@ -288,10 +252,7 @@ async fn failed_imapsieve_redirect_brings_the_message_back_once() {
 async fn recipients_of_one_account_each_run_the_script_and_share_one_copy() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
     let (router, alias) = (site.world.router(), "alias@example.org");
-    router
-        .alias_add(&by_address(DEMO), address(alias))
-        .await
-        .expect("an alias");
+    router.alias_add(&by_address(DEMO), address(alias)).await.expect("an alias");
     let mut recipients = [resolve(&router, alias).await, resolve(&router, DEMO).await]
         .map(|found| found.expect("a recipient"));
     let notify = "notify \"mailto:nobody@example.net\"; discard;";
@@ -304,19 +265,10 @@ async fn recipients_of_one_account_each_run_the_script_and_share_one_copy() {
     ];
     for (number, (for_alias, for_main)) in (1..).zip(scripts.into_iter().flat_map(|script| [script; 2])) {
         let test = format!("if envelope \"to\" \"{alias}\" {{ {for_alias} }} else {{ {for_main} }}");
-        activate(
-            &mut session,
-            &format!("require [\"envelope\", \"enotify\"]; {test}"),
-        )
-        .await;
+        activate(&mut session, &format!("require [\"envelope\", \"enotify\"]; {test}")).await;
         recipients.reverse();
-        let delivered = deliver(
-            &router,
-            &recipients,
-            &mail("news", "text"),
-            &envelope(&site.world, number),
-        )
-        .await;
+        let delivered =
+            deliver(&router, &recipients, &mail("news", "text"), &envelope(&site.world, number)).await;
         assert_eq!(delivered, [DeliveryOutcome::Done, DeliveryOutcome::Done]);
     }
     let redirects = queue(&site, None, None).await.into_iter();
@@ -347,32 +299,22 @@ async fn fileinto_a_missing_mailbox_is_recorded_without_a_notice() {
 async fn failed_fileinto_does_not_mark_the_kept_message_deleted() {
     let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
     let script = r#"require "imap4flags"; fileinto :flags "\\Deleted \\Seen" "Missing";"#;
-    site.world
-        .with_maintenance(accept(&site, &mut session, 1, script))
-        .await;
+    site.world.with_maintenance(accept(&site, &mut session, 1, script)).await;
     site.world.start_proxy(PROXY);
     let mut client = ImapClient::log_in(&site.world, DEMO).await;
     client.ok("SELECT INBOX").await;
     let flags = client.flags("1:*").await.concat();
-    assert!(
-        flags.contains("\\Seen") && !flags.contains("\\Deleted"),
-        "{flags}"
-    );
+    assert!(flags.contains("\\Seen") && !flags.contains("\\Deleted"), "{flags}");
 }
 
 /// RFC 5230 §5.1.
 #[tokio::test(start_paused = true)]
 async fn vacation_with_an_envelope_sender_requests_no_report() {
-    let filter = filter_with(&[], |options| {
-        options.run.vacation_sender = VacationSender::Account
-    });
+    let filter = filter_with(&[], |options| options.run.vacation_sender = VacationSender::Account);
     let (world, mut session) = world_with(filter, Some(FakeSmarthost::default())).await;
     activate(&mut session, VACATION).await;
     deliver_to(&world, DEMO, 1, &mail("news", "text")).await;
-    let reply = take_outgoing(&world, session.caller.owner)
-        .await
-        .pop()
-        .expect("a reply");
+    let reply = take_outgoing(&world, session.caller.owner).await.pop().expect("a reply");
     let reports = reply.recipients[0].reports.map(|reports| reports.to_string());
     assert_eq!((reply.sender.as_str(), reports.as_deref()), (DEMO, Some("NEVER")));
     assert_eq!(uids_in(&session, "INBOX").await, [1]);

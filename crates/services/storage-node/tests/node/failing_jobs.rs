@@ -26,18 +26,9 @@ fn reported(world: &World, node: &str, job: JobName) -> Option<String> {
 }
 
 fn fail_tables(world: &World, node: &str, operation: Operation, count: usize) {
-    let fault = Fault {
-        skip: 0,
-        operation: Some(operation),
-        shard: None,
-        effect: Effect::Fail,
-    };
+    let fault = Fault { skip: 0, operation: Some(operation), shard: None, effect: Effect::Fail };
     for _ in 0..count {
-        world
-            .running(node)
-            .expect("the node is running")
-            .tables
-            .push(fault.clone());
+        world.running(node).expect("the node is running").tables.push(fault.clone());
     }
 }
 
@@ -73,11 +64,7 @@ async fn hung_round_is_logged_once_in_ten_minutes() {
     let history = Arc::new(Mutex::new(History::new()));
     let _logging = tracing::subscriber::set_default(NodeLog(Arc::clone(&history)));
     let world = World::single(1).await.expect("the node boots");
-    let round = world
-        .first_running()
-        .replicas
-        .jobs()
-        .watch(JobName::Scrub, sleep(25 * MINUTE));
+    let round = world.first_running().replicas.jobs().watch(JobName::Scrub, sleep(25 * MINUTE));
     world.with_maintenance(round).await;
     assert_eq!(logged(&history, "a background job hangs"), 2);
 }
@@ -116,23 +103,15 @@ async fn node_that_cannot_announce_itself_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn domain_index_that_cannot_be_built_is_reported() {
-    let mut world = World::new(&WorldOptions {
-        machines: 5,
-        groups: 5,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world =
+        World::new(&WorldOptions { machines: 5, groups: 5, has_topology: true, ..WorldOptions::single(1) });
     // These have group 0, but no quorum of every mail group.
     let first = ["node-1", "node-2", "node-3"];
     for node in first {
         world.boot(node).await.expect("the node boots");
     }
-    let count = |world: &World| {
-        first
-            .iter()
-            .filter_map(|node| reported(world, node, JobName::DomainIndex))
-            .count()
-    };
+    let count =
+        |world: &World| first.iter().filter_map(|node| reported(world, node, JobName::DomainIndex)).count();
     sleep(5 * MINUTE).await;
     assert_eq!(count(&world), 1);
     for node in ["node-4", "node-5"] {

@@ -107,9 +107,7 @@ pub(crate) async fn take_outgoing(world: &World, account: AccountId) -> Vec<Outg
         replicas.read_barrier(group).await.expect("it leads");
         let (answer, answered) = oneshot::channel();
         let query = Box::new(move |rows: &dyn ReadRows| {
-            answer
-                .send(read::next_outgoing(rows, Route::Smarthost))
-                .expect("the receiver is waiting");
+            answer.send(read::next_outgoing(rows, Route::Smarthost)).expect("the receiver is waiting");
         });
         let asked = replicas.query_rows(group, &subject, CallCost::Short, query);
         asked.await.expect("asked");
@@ -164,10 +162,7 @@ async fn scripts_choose_mailboxes_and_flags() {
     let flags = FlagBits::system(SystemFlag::Seen).with(FlagBits::keyword(0));
     assert_eq!(made.changed[0].flags, flags);
     assert_eq!(made.mailbox.keywords[0].as_str(), "$Work");
-    assert_eq!(
-        everything(&session, "Spam").await.mailbox.special_use,
-        SpecialUse::JUNK
-    );
+    assert_eq!(everything(&session, "Spam").await.mailbox.special_use, SpecialUse::JUNK);
     for mailbox in ["Spam", "Drafts", "INBOX"] {
         assert_eq!(uids_in(&session, mailbox).await, [1], "{mailbox}");
     }
@@ -179,14 +174,8 @@ async fn mail_falls_back_to_inbox_if_mailbox_cannot_be_created() {
     let (world, mut session) = world_of(&[]).await;
     let shown = show(&mut session, "Invoices", subject("invoice")).await;
     shown.expect("a virtual mailbox");
-    let limits = QuotaLimits {
-        mailboxes: Some(1),
-        ..QuotaLimits::default()
-    };
-    let limited = world
-        .router()
-        .account_set_limits(&by_address(DEMO), limits.into())
-        .await;
+    let limits = QuotaLimits { mailboxes: Some(1), ..QuotaLimits::default() };
+    let limited = world.router().account_set_limits(&by_address(DEMO), limits.into()).await;
     limited.expect("limits");
     for (number, mailbox) in [(1, "Invoices"), (2, "new")] {
         let script = format!("require [\"fileinto\", \"mailbox\"]; fileinto :create \"{mailbox}\";");
@@ -201,10 +190,7 @@ async fn mail_falls_back_to_inbox_if_mailbox_cannot_be_created() {
 #[tokio::test(start_paused = true)]
 async fn subaddress_detail_still_selects_mailbox() {
     let (world, mut session) = world_of(&[]).await;
-    let create = MailboxCommand::Create {
-        name: name("lists"),
-        special_use: SpecialUse::NONE,
-    };
+    let create = MailboxCommand::Create { name: name("lists"), special_use: SpecialUse::NONE };
     session.mailbox(create).await.expect("created");
     deliver_to(&world, "demo+lists@example.org", 1, &mail("one", "text")).await;
     activate(&mut session, "keep;").await;
@@ -217,19 +203,12 @@ async fn subaddress_detail_still_selects_mailbox() {
 #[tokio::test(start_paused = true)]
 async fn a_script_that_fails_loses_no_mail() {
     let (world, mut session) = world_of(&[]).await;
-    let scripts = [
-        "this is no script",
-        "require \"include\"; discard; include \"missing\";",
-    ];
+    let scripts = ["this is no script", "require \"include\"; discard; include \"missing\";"];
     for (number, script) in (1..).zip(scripts) {
         activate(&mut session, script).await;
         let delivered = deliver_to(&world, DEMO, number, &mail("news", "text")).await;
         assert_eq!(delivered, DeliveryOutcome::Done, "{script}");
-        assert_eq!(
-            uids_in(&session, "INBOX").await.len(),
-            usize::from(number),
-            "{script}"
-        );
+        assert_eq!(uids_in(&session, "INBOX").await.len(), usize::from(number), "{script}");
     }
 }
 
@@ -237,10 +216,7 @@ async fn a_script_that_fails_loses_no_mail() {
 #[tokio::test(start_paused = true)]
 async fn scripts_read_mailbox_metadata() {
     let (world, mut session) = world_of(&[]).await;
-    let written = [
-        ("/private/comment", "mine"),
-        ("/private/vendor/facteur/time-zone", "Asia/Tokyo"),
-    ];
+    let written = [("/private/comment", "mine"), ("/private/vendor/facteur/time-zone", "Asia/Tokyo")];
     let changes = written.map(|(entry, value)| AnnotationChange {
         entry: EntryName::parse(entry).expect("an entry"),
         value: Some(Bytes::from_static(value.as_bytes())),
@@ -272,10 +248,7 @@ async fn ereject_is_reported_to_sender() {
     activate(&mut session, "require \"ereject\"; ereject \"No more news.\";").await;
     for _ in 0..2 {
         let delivered = deliver_to(&world, DEMO, 1, &mail("news", "text")).await;
-        assert_eq!(
-            delivered,
-            DeliveryOutcome::RejectedByScript("No more news.".to_owned())
-        );
+        assert_eq!(delivered, DeliveryOutcome::RejectedByScript("No more news.".to_owned()));
     }
     for mailbox in ["INBOX", "Sent"] {
         assert!(uids_in(&session, mailbox).await.is_empty(), "{mailbox}");
@@ -288,16 +261,10 @@ async fn site_scripts_run_before_and_after_user_scripts() {
     let spam = "require [\"spamtest\", \"relational\", \"fileinto\"];\n\
         if spamtest :value \"ge\" \"5\" { fileinto \"Trash\"; }";
     let rest = "require \"imap4flags\"; addflag \"\\\\Flagged\";";
-    let site = [
-        ("before/10-spam.sieve", spam),
-        ("domains/example.org/after/rest.sieve", rest),
-    ];
+    let site = [("before/10-spam.sieve", spam), ("domains/example.org/after/rest.sieve", rest)];
     let (world, mut session) = world_of(&site).await;
-    activate(
-        &mut session,
-        "require \"fileinto\"; if header :is \"subject\" \"x\" { fileinto \"Drafts\"; }",
-    )
-    .await;
+    activate(&mut session, "require \"fileinto\"; if header :is \"subject\" \"x\" { fileinto \"Drafts\"; }")
+        .await;
     let with_score = |subject: &str, score: u8| {
         let field = format!("X-Spam-Status: Yes, score={score}.0\r\n");
         [field.as_bytes(), &mail(subject, "text")[..]].concat()
@@ -327,13 +294,8 @@ async fn redirect_is_sent_unless_it_loops() {
     let trace = format!("Delivered-To: {DEMO}\r\nReceived: x\r\n").repeat(2);
     deliver_to(&world, DEMO, 1, &[trace.as_bytes(), &content].concat()).await;
     let sent = take_outgoing(&world, session.caller.owner).await;
-    let [sent] = sent.as_slice() else {
-        panic!("{sent:?}")
-    };
-    assert_eq!(
-        (sent.sender.as_str(), &*sent.recipients[0].address),
-        ("ada@example.org", "eve@example.net")
-    );
+    let [sent] = sent.as_slice() else { panic!("{sent:?}") };
+    assert_eq!((sent.sender.as_str(), &*sent.recipients[0].address), ("ada@example.org", "eve@example.net"));
     assert!(uids_in(&session, "INBOX").await.is_empty());
     let returned = [&sent.head[..], &content[..]].concat();
     deliver_to(&world, "demo+x@example.org", 2, &returned).await;
@@ -345,11 +307,7 @@ async fn redirect_is_sent_unless_it_loops() {
 #[tokio::test(start_paused = true)]
 async fn redirect_with_dsn_options_uses_owner_as_sender() {
     let (world, mut session) = world_of(&[]).await;
-    let senders = [
-        ("", "ada@example.org"),
-        (":notify \"FAILURE\"", DEMO),
-        (":bytimerelative 600", DEMO),
-    ];
+    let senders = [("", "ada@example.org"), (":notify \"FAILURE\"", DEMO), (":bytimerelative 600", DEMO)];
     for (number, (arguments, sender)) in (1..).zip(senders) {
         let required = "require [\"redirect-dsn\", \"redirect-deliverby\"];";
         let script = format!("{required} redirect {arguments} \"eve@example.net\";");
@@ -364,11 +322,8 @@ async fn redirect_with_dsn_options_uses_owner_as_sender() {
 /// RFC 6134 §2.2, §2.3.
 #[tokio::test(start_paused = true)]
 async fn scripts_query_site_lists() {
-    let (world, mut session) = world_of(&[
-        ("lists/partners.txt", "example.org"),
-        ("lists/team.txt", "eve@example.net"),
-    ])
-    .await;
+    let (world, mut session) =
+        world_of(&[("lists/partners.txt", "example.org"), ("lists/team.txt", "eve@example.net")]).await;
     let script = "require [\"extlists\", \"fileinto\", \"copy\"];\n\
         if address :list \"from\" \":addrbook:partners\" { fileinto \"Drafts\"; }\n\
         redirect :copy :list \"tag:example.org,2026:team\";";
@@ -412,11 +367,7 @@ async fn account_listed_twice_redirects_once() {
         resolve(&router, "demo+x@example.org").await.expect("a recipient"),
     ];
     let delivered = deliver(&router, &recipients, &mail("news", "text"), &envelope(&world, 1)).await;
-    assert!(
-        delivered
-            .iter()
-            .all(|delivered| *delivered == DeliveryOutcome::Done)
-    );
+    assert!(delivered.iter().all(|delivered| *delivered == DeliveryOutcome::Done));
     assert_eq!(take_outgoing(&world, session.caller.owner).await.len(), 1);
     assert_eq!(uids_in(&session, "INBOX").await, [1]);
 }
@@ -425,10 +376,7 @@ async fn account_listed_twice_redirects_once() {
 async fn edited_message_is_stored_with_edits() {
     let (world, mut session) = world_of(&[]).await;
     let script = "require [\"editheader\", \"fileinto\"]; addheader \"X-Seen\" \"yes\"; keep; fileinto";
-    for (number, mailbox, text) in [
-        (1, "Drafts", "text".to_owned()),
-        (2, "Sent", "text ".repeat(40_000)),
-    ] {
+    for (number, mailbox, text) in [(1, "Drafts", "text".to_owned()), (2, "Sent", "text ".repeat(40_000))] {
         activate(&mut session, &format!("{script} \"{mailbox}\";")).await;
         let content = mail("news", &text);
         deliver_to(&world, DEMO, number, &content).await;
@@ -445,11 +393,7 @@ async fn concurrent_messages_get_one_vacation_reply() {
     let content = mail("news", "text");
     let deliveries = (1..6).map(|number| deliver_to(&world, DEMO, number, &content));
     let delivered = join_all(deliveries).await;
-    assert!(
-        delivered
-            .iter()
-            .all(|delivered| *delivered == DeliveryOutcome::Done)
-    );
+    assert!(delivered.iter().all(|delivered| *delivered == DeliveryOutcome::Done));
     let sent = take_outgoing(&world, session.caller.owner).await;
     assert_eq!(sent.len(), 1);
     assert_eq!(sent[0].recipients[0].address, "ada@example.org");
@@ -462,11 +406,7 @@ async fn leader_crash_leaves_one_copy_and_one_reply() {
     let mut answered = [false; 2];
     for delay in (0..16).chain([1000]) {
         let filter: Arc<dyn DeliveryFilter> = filter(&[]);
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 2,
-            ..WorldOptions::single(delay)
-        });
+        let mut world = World::new(&WorldOptions { machines: 3, groups: 2, ..WorldOptions::single(delay) });
         world.filter_deliveries(&filter);
         world.send_through(&(Arc::new(FakeSmarthost::default()) as Arc<dyn Smarthost>));
         world.boot_all().await.expect("the nodes boot");
@@ -492,19 +432,13 @@ async fn leader_crash_leaves_one_copy_and_one_reply() {
         let sent = take_outgoing(&world, account).await;
         assert_eq!(sent.len(), 1, "after {delay} ms");
     }
-    assert_eq!(
-        answered, [true; 2],
-        "crashes both before and after the response were tested"
-    );
+    assert_eq!(answered, [true; 2], "crashes both before and after the response were tested");
 }
 
 #[tokio::test(start_paused = true)]
 async fn script_of_a_secured_account_is_not_included_until_it_is_stored_again() {
-    let (world, mut thief) = world_of(&[(
-        "before/own.sieve",
-        "require \"include\"; include :personal :optional \"own\";",
-    )])
-    .await;
+    let (world, mut thief) =
+        world_of(&[("before/own.sieve", "require \"include\"; include :personal :optional \"own\";")]).await;
     let account = thief.caller.owner;
     put(&mut thief, "own", "redirect \"eve@example.net\";").await;
     let password = SecretChange::password("a new password".to_owned());
@@ -513,27 +447,13 @@ async fn script_of_a_secured_account_is_not_included_until_it_is_stored_again() 
         .account_secure(&crate::support::by_address(DEMO), Some(password))
         .await
         .expect("secured");
-    let listed = Vec::from_iter(
-        ended
-            .items
-            .iter()
-            .map(|item| (item.kind(), item.targets.join(" "))),
-    );
-    assert_eq!(
-        listed,
-        [(InventoryKind::OtherScript, "eve@example.net".to_owned())]
-    );
+    let listed = Vec::from_iter(ended.items.iter().map(|item| (item.kind(), item.targets.join(" "))));
+    assert_eq!(listed, [(InventoryKind::OtherScript, "eve@example.net".to_owned())]);
     deliver_to(&world, DEMO, 1, &mail("first", "text")).await;
     assert!(take_outgoing(&world, account).await.is_empty());
     let mut owner = world.session(DEMO, "a new password").await.expect("a login");
-    let extras = AccountExtras {
-        active_script: ScriptName::parse("own"),
-        ..AccountExtras::default()
-    };
-    let imported = world
-        .router()
-        .import_extras(&crate::support::by_address(DEMO), extras)
-        .await;
+    let extras = AccountExtras { active_script: ScriptName::parse("own"), ..AccountExtras::default() };
+    let imported = world.router().import_extras(&crate::support::by_address(DEMO), extras).await;
     assert!(imported.is_err_and(|error| error.to_string().contains("somebody else")));
     for (number, script) in [(3, "keep;"), (4, "require \"include\"; include \"own\";")] {
         activate(&mut owner, script).await;

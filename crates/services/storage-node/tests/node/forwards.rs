@@ -19,27 +19,13 @@ pub(crate) async fn forward(
     to: &[&str],
     keeps_copy: bool,
 ) -> Result<(), StoreError> {
-    office
-        .router
-        .forward_set(
-            &by_address(from),
-            Forward {
-                targets: targets(to),
-                keeps_copy,
-            },
-        )
-        .await
+    office.router.forward_set(&by_address(from), Forward { targets: targets(to), keeps_copy }).await
 }
 
 pub(crate) fn vacation(subject: &str, text: &str) -> Vacation {
-    Vacation {
-        subject: Some(subject.to_owned()),
-        text: text.to_owned(),
-        start: None,
-        end: None,
-    }
-    .checked()
-    .expect("valid")
+    Vacation { subject: Some(subject.to_owned()), text: text.to_owned(), start: None, end: None }
+        .checked()
+        .expect("valid")
 }
 
 #[tokio::test(start_paused = true)]
@@ -53,27 +39,15 @@ async fn script_keeps_its_filters_and_redirects_beside_a_forward() {
         r#"require ["fileinto", "mailbox"]; fileinto :create "News"; redirect "own@example.net";"#,
     )
     .await;
-    forward(&office, ANNA, &[OUTSIDE, "dan@example.net"], true)
-        .await
-        .expect("a forward");
+    forward(&office, ANNA, &[OUTSIDE, "dan@example.net"], true).await.expect("a forward");
     office.send("A", &[ANNA]).await;
-    assert_eq!(
-        office.smarthost.recipients(),
-        [OUTSIDE, "dan@example.net", "own@example.net"]
-    );
-    forward(&office, ANNA, &[OUTSIDE], false)
-        .await
-        .expect("a forward");
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE, "dan@example.net", "own@example.net"]);
+    forward(&office, ANNA, &[OUTSIDE], false).await.expect("a forward");
     office.send("B", &[ANNA]).await;
-    assert_eq!(
-        (office.sent().len(), uids_in(&session, "News").await),
-        (4, vec![1])
-    );
+    assert_eq!((office.sent().len(), uids_in(&session, "News").await), (4, vec![1]));
 
     // A forward that fails keeps the message.
-    forward(&office, ANNA, &["nobody@example.net"], false)
-        .await
-        .expect("a forward");
+    forward(&office, ANNA, &["nobody@example.net"], false).await.expect("a forward");
     office.send("C", &[ANNA]).await;
     assert_eq!(uids_in(&session, "INBOX").await, [1]);
 }
@@ -95,44 +69,27 @@ async fn forward_that_cannot_work_is_refused() {
     let office =
         Office::with(|machine| machine.filter = filter_with(&[], |options| options.run.redirects_max = 0))
             .await;
-    assert_eq!(
-        forward(&office, ANNA, &[BEN], true).await,
-        Err(ForwardingError::SwitchedOff.into())
-    );
+    assert_eq!(forward(&office, ANNA, &[BEN], true).await, Err(ForwardingError::SwitchedOff.into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn vacation_replies_once_within_its_period_in_place_of_the_script() {
     let mut office = Office::new().await;
     let mut session = office.world.session(ANNA, PASSWORD).await.expect("a login");
-    activate(
-        &mut session,
-        r#"require "vacation-seconds"; vacation :seconds 0 "By script.";"#,
-    )
-    .await;
-    let (hour, now) = (
-        Duration::from_hours(1),
-        replicas::Environment::now(&*office.world.clock()),
-    );
+    activate(&mut session, r#"require "vacation-seconds"; vacation :seconds 0 "By script.";"#).await;
+    let (hour, now) = (Duration::from_hours(1), replicas::Environment::now(&*office.world.clock()));
     let period = Vacation {
         start: Some(now.after(hour)),
         end: Some(now.after(3 * hour)),
         ..vacation("Away", "By portal.")
     };
-    office
-        .router
-        .vacation_set(&by_address(ANNA), Some(period))
-        .await
-        .expect("set");
+    office.router.vacation_set(&by_address(ANNA), Some(period)).await.expect("set");
     for id in ["A", "B", "C", "D"] {
         office.send(id, &[ANNA]).await;
         office.wait(hour).await;
     }
-    let texts: Vec<_> = office
-        .sent()
-        .iter()
-        .map(|reply| reply.lines().last().unwrap_or_default().to_owned())
-        .collect();
+    let texts: Vec<_> =
+        office.sent().iter().map(|reply| reply.lines().last().unwrap_or_default().to_owned()).collect();
     assert_eq!(texts, ["By script.", "By portal.", "By script."]);
     assert_eq!(office.stored(&[ANNA]).await, [4]);
 }
@@ -142,11 +99,7 @@ async fn vacation_text_stays_text() {
     let mut office = Office::new().await;
     let text = "\"; redirect \"eve@example.net\"; #\\\n${hex:41} \\\"\n.\nBcc: eve@example.net";
     for subject in ["\"; discard; #\\", "=?utf-8?q?=0D=0ABcc:_eve?=", "Grüße =?x?="] {
-        office
-            .router
-            .vacation_set(&by_address(ANNA), Some(vacation(subject, text)))
-            .await
-            .expect("set");
+        office.router.vacation_set(&by_address(ANNA), Some(vacation(subject, text))).await.expect("set");
         office.send(subject, &[ANNA]).await;
         let reply = office.sent().pop().expect("a reply");
         let (header, body) = reply.split_once("\r\n\r\n").expect("a body");
@@ -172,9 +125,7 @@ async fn office_with_unicode_user() -> Office {
 #[tokio::test(start_paused = true)]
 async fn forward_names_a_unicode_domain_by_its_a_labels() {
     let mut office = office_with_unicode_user().await;
-    forward(&office, UNICODE_USER, &[OUTSIDE], false)
-        .await
-        .expect("a forward");
+    forward(&office, UNICODE_USER, &[OUTSIDE], false).await.expect("a forward");
     office.send("A", &[ASCII_USER]).await;
     let sent = office.sent();
     let head = format!("Delivered-To: {ASCII_USER}\r\nX-Sieve-Redirected-From: {ASCII_USER}\r\n");
@@ -196,11 +147,7 @@ async fn forward_names_a_unicode_domain_by_its_a_labels() {
 async fn mail_of_scripts_names_unicode_domains_by_their_a_labels() {
     let mut office = office_with_unicode_user().await;
     office.sender = "ada@müller.example";
-    let mut session = office
-        .world
-        .session(UNICODE_USER, PASSWORD)
-        .await
-        .expect("a login");
+    let mut session = office.world.session(UNICODE_USER, PASSWORD).await.expect("a login");
     let script = r#"require ["vacation", "enotify"];
         vacation :from "shop@bücher.example" "Away.";
         notify :from "shop@bücher.example" "mailto:ada@m%C3%BCller.example";"#;
@@ -230,9 +177,7 @@ async fn redirects_to_both_spellings_of_an_address_send_one_copy() {
 async fn user_may_send_as_both_spellings_of_their_address() {
     let office = office_with_unicode_user().await;
     for spelling in [ASCII_USER, UNICODE_USER] {
-        let logins = office
-            .served(office.router.sender_logins(&address(spelling).into()))
-            .await;
+        let logins = office.served(office.router.sender_logins(&address(spelling).into())).await;
         assert_eq!(logins, Ok(vec![address(UNICODE_USER)]), "{spelling}");
     }
 }

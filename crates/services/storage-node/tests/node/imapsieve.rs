@@ -36,10 +36,7 @@ async fn setup(site: &[(&str, &str)], own: &[(&str, &str)]) -> (World, ImapClien
 
 /// Waits until the messages in the selected mailbox have these flags, and checks that they then stay unchanged.
 async fn flags_become(client: &mut ImapClient, expected: &[&str]) {
-    until("scripts have run", async || {
-        (client.flags("1:*").await == expected).then_some(())
-    })
-    .await;
+    until("scripts have run", async || (client.flags("1:*").await == expected).then_some(())).await;
     tokio::time::sleep(LONG).await;
     client.ok("NOOP").await;
     assert_eq!(client.flags("1:*").await, expected);
@@ -136,10 +133,7 @@ async fn new_messages_are_redirected() {
         }
         client.ok("SELECT INBOX").await;
         client.ok("COPY 1 ActionItems").await;
-        until("both are sent", async || {
-            (smarthost.recipients().len() == 2).then_some(())
-        })
-        .await;
+        until("both are sent", async || (smarthost.recipients().len() == 2).then_some(())).await;
         client.ok("SELECT ActionItems").await;
         flags_become(&mut client, &["", ""]).await;
     };
@@ -170,10 +164,7 @@ async fn mailbox_script_overrides_server_script() {
 async fn site_scripts_apply_to_every_account() {
     let script = |flag: &str| format!("require \"imap4flags\"; addflag \"{flag}\";");
     let (junk, lists) = (script("$Junk"), script("Listed"));
-    let site = [
-        ("imap/Junk.sieve", junk.as_str()),
-        ("imap/Lists/rust.sieve", lists.as_str()),
-    ];
+    let site = [("imap/Junk.sieve", junk.as_str()), ("imap/Lists/rust.sieve", lists.as_str())];
     let (world, mut client) = setup(&site, &[]).await;
     let work = async {
         client.ok("CREATE Spam (USE (\\Junk))").await;
@@ -194,11 +185,7 @@ async fn site_scripts_apply_to_every_account() {
 async fn leader_crash_leaves_one_copy() {
     for delay in [0, 1, 2, 3, 4, 6, 8, 16, 1000] {
         let filter: Arc<dyn DeliveryFilter> = filter(&[]);
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 1,
-            ..WorldOptions::single(delay)
-        });
+        let mut world = World::new(&WorldOptions { machines: 3, groups: 1, ..WorldOptions::single(delay) });
         world.filter_deliveries(&filter);
         world.boot_all().await.expect("the nodes boot");
         let account = world.add_account(DEMO, PASSWORD).await.expect("an account");
@@ -224,10 +211,7 @@ async fn leader_crash_leaves_one_copy() {
         let leader = until("a leader", async || leader_of(&world, group)).await;
         world.cut_power(&leader).await;
         let filed = async {
-            until("a copy", async || {
-                (!uids_in(&session, "Sent").await.is_empty()).then_some(())
-            })
-            .await;
+            until("a copy", async || (!uids_in(&session, "Sent").await.is_empty()).then_some(())).await;
             tokio::time::sleep(LONG).await;
             uids_in(&session, "Sent").await
         };

@@ -38,10 +38,7 @@ fn message(number: u32) -> MessageWithContent {
     MessageWithContent {
         content: mail(&format!("s{number}"), &"text ".repeat(200)).into(),
         flags: flagged(SystemFlag::Seen),
-        internal_date: InternalDate {
-            seconds: i64::from(number),
-            zone_minutes: 60,
-        },
+        internal_date: InternalDate { seconds: i64::from(number), zone_minutes: 60 },
         saved: Some(Timestamp(u64::from(number))),
         uid: Some(uid(2 * number)),
         uidl: Uidl::parse(&format!("7.{number}")),
@@ -52,9 +49,7 @@ fn message(number: u32) -> MessageWithContent {
 async fn import_preserves_metadata_and_is_idempotent() {
     let (world, session) = world().await;
     let (router, account) = (world.router(), by_address(DEMO));
-    let made = router
-        .import_mailbox(&account, source_mailbox("Work", 1_000))
-        .await;
+    let made = router.import_mailbox(&account, source_mailbox("Work", 1_000)).await;
     let mailbox = made.expect("created").mailbox;
     let messages: Vec<MessageWithContent> = (1..=400).map(message).collect();
     // Two concurrent, overlapping calls, then everything again.
@@ -69,19 +64,13 @@ async fn import_preserves_metadata_and_is_idempotent() {
     let again = again.expect("imported");
     assert!(again.preserves_uids && again.imported.len() == 400);
     assert_eq!(everything(&session, "Work").await, before);
-    let parts = MessageParts {
-        uidl: true,
-        ..MessageParts::default()
-    };
+    let parts = MessageParts { uidl: true, ..MessageParts::default() };
     let all = UidSet::range(uid(1), uid(1_000));
     let answers = session.messages(mailbox, all, parts).await.expect("messages");
     assert_eq!(answers.len(), messages.len());
     for (answer, message) in answers.iter().zip(&messages) {
         let record = &answer.record;
-        assert_eq!(
-            (Some(record.uid), Some(record.saved)),
-            (message.uid, message.saved)
-        );
+        assert_eq!((Some(record.uid), Some(record.saved)), (message.uid, message.saved));
         assert_eq!(record.internal_date, message.internal_date);
         assert_eq!(answer.uidl, message.uidl);
     }
@@ -95,36 +84,20 @@ async fn import_preserves_metadata_and_is_idempotent() {
 async fn administrators_export_imported_mail() {
     let (world, _session) = world().await;
     let (router, account) = (world.router(), by_address(DEMO));
-    let made = router
-        .import_mailbox(&account, source_mailbox("Work", 1_000))
-        .await;
+    let made = router.import_mailbox(&account, source_mailbox("Work", 1_000)).await;
     let mailbox = made.expect("created").mailbox;
     let messages: Vec<MessageWithContent> = (1..=5).map(message).collect();
     let imported = router.import_messages(&account, mailbox, messages.clone()).await;
     imported.expect("imported");
     let read = async |uids: UidSet, octets_from| {
-        let question = ExportQuery {
-            mailbox,
-            uids,
-            content_offset: octets_from,
-        };
-        router
-            .export_messages(&account, question)
-            .await
-            .expect("messages")
+        let question = ExportQuery { mailbox, uids, content_offset: octets_from };
+        router.export_messages(&account, question).await.expect("messages")
     };
     let all = UidSet::range(uid(1), uid(u32::MAX));
-    let whole: Vec<_> = read(all.clone(), Some(0))
-        .await
-        .into_iter()
-        .map(|read| read.message)
-        .collect();
+    let whole: Vec<_> = read(all.clone(), Some(0)).await.into_iter().map(|read| read.message).collect();
     assert_eq!(whole, messages);
     for (read, message) in read(all, None).await.iter().zip(&messages) {
-        assert_eq!(
-            (read.message.uid, read.size as usize),
-            (message.uid, message.content.len())
-        );
+        assert_eq!((read.message.uid, read.size as usize), (message.uid, message.content.len()));
         assert!(read.message.content.is_empty());
     }
     let rest = read(uids(&[4]), Some(10)).await;
@@ -172,20 +145,14 @@ async fn large_message_is_uploaded_first() {
     assert_eq!(imported.expect("imported").imported, uids(&[2, 4]));
     let session = world.session(DEMO, PASSWORD).await.expect("a login");
     let read = session.content(mailbox, uid(2)).await;
-    assert!(
-        read == Ok(Some(large.content.to_vec())),
-        "the message content differs"
-    );
+    assert!(read == Ok(Some(large.content.to_vec())), "the message content differs");
 }
 
 #[tokio::test(start_paused = true)]
 async fn extras_are_imported_despite_missing_grantee() {
     let (world, session) = world().await;
     let (router, account) = (world.router(), by_address(DEMO));
-    world
-        .add_account("ada@example.org", PASSWORD)
-        .await
-        .expect("an account");
+    world.add_account("ada@example.org", PASSWORD).await.expect("an account");
     let script = ScriptName::parse("main").expect("a name");
     let grant = |to: &str| ImportedGrant {
         mailbox: inbox(),
@@ -213,32 +180,17 @@ async fn extras_are_imported_despite_missing_grantee() {
     assert_eq!((scripts.sizes.len(), scripts.active), (1, Some(script)));
     let access = router.access(&session.caller, Some(&inbox())).await;
     let access = access.expect("a response");
-    assert_eq!(
-        access.mailboxes.first().map(|mailbox| mailbox.grants.len()),
-        Some(1)
-    );
+    assert_eq!(access.mailboxes.first().map(|mailbox| mailbox.grants.len()), Some(1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn account_is_unusable_until_restore_completes() {
     let (world, _) = world().await;
     let router = world.router();
-    let account = router
-        .account_show(&by_address(DEMO))
-        .await
-        .expect("exists")
-        .account
-        .id;
+    let account = router.account_show(&by_address(DEMO)).await.expect("exists").account.id;
     for is_complete in [false, true] {
-        let noted = AccountCommand::SetRestoration(Restoration {
-            of: None,
-            is_complete,
-            partial_at: None,
-        });
-        router
-            .restore_part(account, Command::Account(noted))
-            .await
-            .expect("noted");
+        let noted = AccountCommand::SetRestoration(Restoration { of: None, is_complete, partial_at: None });
+        router.restore_part(account, Command::Account(noted)).await.expect("noted");
         assert_eq!(world.session(DEMO, PASSWORD).await.is_ok(), is_complete);
         let refusal = router.resolve(&address(DEMO).into(), 100).await.err();
         assert_eq!(refusal, (!is_complete).then_some(RecipientRefusal::Temporary));

@@ -79,25 +79,14 @@ impl Site {
         let mut imap = ImapClient::log_in(&world, DEMO).await;
         imap.ok("CREATE Junk").await;
         until("a topology", async || world.topology()).await;
-        Self {
-            world,
-            smarthost,
-            user,
-            imap,
-        }
+        Self { world, smarthost, user, imap }
     }
 
     /// Moves the account to another group.
     async fn move_to(&self, to: GroupId) {
         let slot = self.slot().await;
-        let begin = Command::BeginSlotMove {
-            slots: [slot].into_iter().collect(),
-            to,
-        };
-        until("the move begins", async || {
-            self.world.administrator().submit(&begin).await.ok()?.ok()
-        })
-        .await;
+        let begin = Command::BeginSlotMove { slots: [slot].into_iter().collect(), to };
+        until("the move begins", async || self.world.administrator().submit(&begin).await.ok()?.ok()).await;
         until("the move ends", async || {
             let topology = self.world.topology()?;
             (topology.moves.is_empty() && topology.slots.group_of(slot) == to).then_some(())
@@ -118,12 +107,7 @@ impl Site {
     /// Stores a message by IMAP, and returns its ID.
     async fn append(&mut self, mailbox: &str, flags: &str, message: &str) -> String {
         self.imap.ok(&format!("SELECT {mailbox}")).await;
-        self.imap
-            .ok(&format!(
-                "APPEND {mailbox} ({flags}) {{{}+}}\r\n{message}",
-                message.len()
-            ))
-            .await;
+        self.imap.ok(&format!("APPEND {mailbox} ({flags}) {{{}+}}\r\n{message}", message.len())).await;
         let fetched = self.imap.ok("FETCH * (EMAILID)").await.concat();
         let (_, id) = fetched.split_once("EMAILID (").expect("an ID");
         id.split(')').next().expect("an ID").to_owned()
@@ -139,11 +123,7 @@ impl User {
     }
 
     fn named(world: &World, user: &str, password: &str) -> Self {
-        Self(JmapClient::new(
-            (&world.proxies, &[PROXY, "proxy-2"].map(str::to_owned)),
-            user,
-            password,
-        ))
+        Self(JmapClient::new((&world.proxies, &[PROXY, "proxy-2"].map(str::to_owned)), user, password))
     }
 
     async fn request(&mut self, target: &str, body: impl AsRef<[u8]>) -> HttpResponse {
@@ -157,20 +137,13 @@ impl User {
     pub(crate) async fn ok(&mut self, name: &str, arguments: Value) -> Value {
         let response = self.call(name, arguments).await;
         let failed = ["type", "notCreated", "notUpdated", "notDestroyed"].map(|name| &response[name]);
-        assert!(
-            failed.iter().all(|failure| failure.is_null()),
-            "{name}: {response}"
-        );
+        assert!(failed.iter().all(|failure| failure.is_null()), "{name}: {response}");
         response
     }
 
     pub(crate) async fn mailbox(&mut self, name: &str) -> String {
         let all = self.ok("Mailbox/get", json!({})).await;
-        let found = all["list"]
-            .as_array()
-            .expect("a list")
-            .iter()
-            .find(|mailbox| mailbox["name"] == name);
+        let found = all["list"].as_array().expect("a list").iter().find(|mailbox| mailbox["name"] == name);
         text(&found.expect(name)["id"])
     }
 
@@ -185,21 +158,12 @@ impl User {
 
     async fn upload(&mut self, content: impl AsRef<[u8]>) -> String {
         let account = self.0.account().await.expect("a session");
-        text(
-            &self
-                .request(&format!("POST /jmap/upload/{account}"), content)
-                .await
-                .json()["blobId"],
-        )
+        text(&self.request(&format!("POST /jmap/upload/{account}"), content).await.json()["blobId"])
     }
 
     async fn download(&mut self, blob: &str) -> HttpResponse {
         let account = self.0.account().await.expect("a session");
-        self.request(
-            &format!("GET /jmap/download/{account}/{blob}/a%22b.html?type=text/html"),
-            "",
-        )
-        .await
+        self.request(&format!("GET /jmap/download/{account}/{blob}/a%22b.html?type=text/html"), "").await
     }
 
     pub(crate) async fn import(&mut self, message: &str) -> String {

@@ -32,9 +32,7 @@ async fn unused(site: &Site, days: u16) -> Result<Vec<String>, String> {
     let accounts = site.router.domain_accounts(&name, AccountPage::default()).await;
     let accounts: Vec<_> = accounts.expect("a list").try_collect().await.expect("accounts");
     let unused = accounts.iter().filter(|info| period.is_unused(info));
-    let mut names: Vec<_> = unused
-        .map(|info| info.account.address.local_part().to_owned())
-        .collect();
+    let mut names: Vec<_> = unused.map(|info| info.account.address.local_part().to_owned()).collect();
     names.sort();
     Ok(names)
 }
@@ -57,26 +55,17 @@ async fn login_and_access_of_a_member_are_uses() {
         assert_eq!(unused(&site, 1).await.expect("a list"), [""; 0], "they are new");
         site.world.skip(DAY * 40);
         sleep(ROUND).await;
-        assert_eq!(
-            unused(&site, 30).await.expect("a list"),
-            ["anna", "ben", "support"]
-        );
+        assert_eq!(unused(&site, 30).await.expect("a list"), ["anna", "ben", "support"]);
         let mut anna = ImapClient::log_in(&site.world, ANNA).await;
         assert_eq!(unused(&site, 30).await.expect("a list"), ["ben", "support"]);
         anna.ok(&format!("SELECT \"Other Users/{SUPPORT}/INBOX\"")).await;
         sleep(ROUND).await;
         assert_eq!(unused(&site, 30).await.expect("a list"), ["ben"]);
 
-        let shown = async || {
-            site.router
-                .account_show(&by_address(SUPPORT))
-                .await
-                .expect("the account")
-        };
+        let shown = async || site.router.account_show(&by_address(SUPPORT)).await.expect("the account");
         let first = shown().await;
         assert_eq!(first.last_login, None);
-        anna.ok(&format!("STATUS \"Other Users/{SUPPORT}/INBOX\" (MESSAGES)"))
-            .await;
+        anna.ok(&format!("STATUS \"Other Users/{SUPPORT}/INBOX\" (MESSAGES)")).await;
         sleep(ROUND).await;
         assert_eq!(shown().await.last_use, first.last_use, "one write a day");
     };
@@ -88,10 +77,7 @@ async fn open_session_is_a_use() {
     let site = site(FeatureLevel::NEWEST).await;
     let work = async {
         for user in [ANNA, BEN] {
-            log_in(&site.router, user, PASSWORD)
-                .await
-                .expect("a response")
-                .expect("a login");
+            log_in(&site.router, user, PASSWORD).await.expect("a response").expect("a login");
         }
         // Those sessions have no proxy, and expire. The next login comes too early to be recorded.
         sleep(ROUND * 2).await;
@@ -100,20 +86,12 @@ async fn open_session_is_a_use() {
         sleep(ROUND * 5).await;
         anna.ok("LOGOUT").await;
         for (user, is_renewed) in [(ANNA, true), (BEN, false)] {
-            let info = site
-                .router
-                .account_show(&by_address(user))
-                .await
-                .expect("the account");
+            let info = site.router.account_show(&by_address(user)).await.expect("the account");
             assert_eq!(info.last_use > info.last_login, is_renewed, "{user}");
         }
         site.world.skip(DAY * 40);
         assert_eq!(unused(&site, 38).await.expect("a list"), ["anna", "ben"]);
-        assert_eq!(
-            unused(&site, 39).await.expect("a list"),
-            ["ben"],
-            "a record can be a day old"
-        );
+        assert_eq!(unused(&site, 39).await.expect("a list"), ["ben"], "a record can be a day old");
     };
     site.world.with_maintenance(Box::pin(work)).await;
 }
@@ -150,22 +128,12 @@ async fn cluster_that_began_at_an_earlier_level_is_watched_from_its_upgrade() {
     assert_eq!(topology().founding_level, FeatureLevel::NEWEST);
     let before = site.router.now();
     let access = site.world.administrator();
-    let raised = access
-        .submit(&Command::RaiseFeatureLevel(FeatureLevel::NEWEST))
-        .await;
+    let raised = access.submit(&Command::RaiseFeatureLevel(FeatureLevel::NEWEST)).await;
     raised.expect("a response").expect("raised");
     sleep(ROUND).await;
     access.known().learn(topology());
-    let router = site
-        .world
-        .router()
-        .map_router(|router| router.with_topology(access));
-    let jobs = site
-        .world
-        .first_running()
-        .node
-        .clone()
-        .maintain(router, CancellationToken::new());
+    let router = site.world.router().map_router(|router| router.with_topology(access));
+    let jobs = site.world.first_running().node.clone().maintain(router, CancellationToken::new());
     timeout(ROUND, Box::pin(jobs)).await.expect_err("the jobs go on");
     let since = topology().use_watched_since().expect("a time");
     assert!((before..=site.router.now()).contains(&since));
@@ -174,13 +142,7 @@ async fn cluster_that_began_at_an_earlier_level_is_watched_from_its_upgrade() {
 #[test]
 fn period_must_have_been_watched() {
     let since = Timestamp(1_700_000_000_000);
-    let after = |time| {
-        UseWatch {
-            since,
-            now: since.after(time),
-        }
-        .last_days(30)
-    };
+    let after = |time| UseWatch { since, now: since.after(time) }.last_days(30);
     let refusal = after(DAY * 30 - ROUND).expect_err("a refusal").to_string();
     assert!(refusal.contains("only 29 days"), "{refusal}");
     assert!(after(DAY * 30).is_ok());

@@ -22,16 +22,11 @@ async fn site() -> (ClusterFixture, Vec<AccountId>) {
     world.boot_all().await.expect("the nodes boot");
     let mut accounts = Vec::new();
     for number in 0..12 {
-        let added = world
-            .add_account(&format!("user@{number}.example"), PASSWORD)
-            .await;
+        let added = world.add_account(&format!("user@{number}.example"), PASSWORD).await;
         accounts.push(added.expect("an account"));
     }
     accounts.sort();
-    let fixture = ClusterFixture {
-        world,
-        written: Vec::new(),
-    };
+    let fixture = ClusterFixture { world, written: Vec::new() };
     fixture.at_rest().await;
     (fixture, accounts)
 }
@@ -41,13 +36,8 @@ async fn swap(fixture: &ClusterFixture, accounts: &[AccountId]) {
     let before = fixture.topology();
     for (from, to) in [(GroupId(1), GroupId(2)), (GroupId(2), GroupId(1))] {
         let slots = accounts.iter().map(|account| account.slot());
-        let slots = slots
-            .filter(|slot| before.slots.group_of(*slot) == from)
-            .collect();
-        assert_eq!(
-            fixture.submit(&Command::BeginSlotMove { slots, to }, false).await,
-            Ok(())
-        );
+        let slots = slots.filter(|slot| before.slots.group_of(*slot) == from).collect();
+        assert_eq!(fixture.submit(&Command::BeginSlotMove { slots, to }, false).await, Ok(()));
     }
 }
 
@@ -59,9 +49,7 @@ async fn accounts_that_move_during_a_listing_appear_once() {
     let first = listing.next().await;
     swap(&fixture, &accounts).await;
     fixture.at_rest().await;
-    let listed = futures::stream::iter(first)
-        .chain(listing)
-        .map_ok(|info| info.account.id);
+    let listed = futures::stream::iter(first).chain(listing).map_ok(|info| info.account.id);
     let mut listed: Vec<_> = listed.try_collect().await.expect("no failure");
     listed.sort();
     assert_eq!(listed, accounts);
@@ -76,17 +64,10 @@ async fn listings_are_complete_at_each_step_of_a_move() {
     let mut listings = 0;
     while !fixture.topology().moves.is_empty() {
         assert_eq!(
-            router
-                .accounts_and_teams()
-                .try_collect::<Vec<_>>()
-                .await
-                .map(|all| all.len()),
+            router.accounts_and_teams().try_collect::<Vec<_>>().await.map(|all| all.len()),
             Ok(accounts.len())
         );
-        assert_eq!(
-            router.domain_list().await.map(|all| all.len()),
-            Ok(accounts.len())
-        );
+        assert_eq!(router.domain_list().await.map(|all| all.len()), Ok(accounts.len()));
         listings += 1;
     }
     assert!(listings > 1, "{listings}");
@@ -102,25 +83,11 @@ async fn domain_that_is_removed_at_any_step_of_a_move_leaves_no_alias_behind() {
         let owner = mailstore::ports::AccountSelector::Id(accounts[0]);
         router.alias_add(&owner, alias.clone()).await.expect("added");
         removed.expect("an account");
-        router
-            .account_remove(&by_address("user@gone.example"), None)
-            .await
-            .expect("removed");
+        router.account_remove(&by_address("user@gone.example"), None).await.expect("removed");
 
         swap(&fixture, &accounts).await;
         tokio::time::sleep(std::time::Duration::from_millis(delay)).await;
-        assert_eq!(
-            router.domain_remove(&domain("gone.example")).await,
-            Ok(()),
-            "after {delay} ms"
-        );
-        assert!(
-            router
-                .account_show(&owner)
-                .await
-                .expect("an account")
-                .aliases
-                .is_empty()
-        );
+        assert_eq!(router.domain_remove(&domain("gone.example")).await, Ok(()), "after {delay} ms");
+        assert!(router.account_show(&owner).await.expect("an account").aliases.is_empty());
     }
 }

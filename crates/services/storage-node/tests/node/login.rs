@@ -16,10 +16,7 @@ use simulation::{log_in, login_request};
 use crate::support::{DEMO, PASSWORD, address, by_address, messages_at_most, world};
 
 pub(crate) async fn begin(router: &AccountRouter, user: &str, mechanism: &str) -> Box<dyn SaslExchange> {
-    router
-        .begin_login(login_request(user, mechanism))
-        .await
-        .expect("an exchange")
+    router.begin_login(login_request(user, mechanism)).await.expect("an exchange")
 }
 
 pub(crate) async fn respond(exchange: &mut Box<dyn SaslExchange>, message: impl Into<Bytes>) -> SaslOutcome {
@@ -42,23 +39,13 @@ impl Scram {
         let salt = STANDARD.decode(salt.expect("a salt")).expect("base64");
         let iterations = iterations.expect("iterations").parse().expect("a number");
         let mut salted = [0; 32];
-        pbkdf2::derive(
-            pbkdf2::PBKDF2_HMAC_SHA256,
-            iterations,
-            &salt,
-            password.as_bytes(),
-            &mut salted,
-        );
+        pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, &salt, password.as_bytes(), &mut salted);
         let unsigned = format!("c=biws,r={}", nonce.expect("a nonce"));
         let signed = format!("{first},{challenge},{unsigned}");
         let key = sign(&salted, b"Client Key");
         let stored = digest::digest(&digest::SHA256, &key);
         let signature = sign(stored.as_ref(), signed.as_bytes());
-        let proof: Vec<u8> = key
-            .iter()
-            .zip(signature)
-            .map(|(one, other)| one ^ other)
-            .collect();
+        let proof: Vec<u8> = key.iter().zip(signature).map(|(one, other)| one ^ other).collect();
         let server_key = sign(&salted, b"Server Key");
         Self {
             first: first.to_owned(),
@@ -69,17 +56,12 @@ impl Scram {
 }
 
 fn sign(key: &[u8], message: &[u8]) -> Vec<u8> {
-    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message)
-        .as_ref()
-        .to_vec()
+    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), message).as_ref().to_vec()
 }
 
 pub(crate) async fn set_password(router: &AccountRouter, password: &str) {
     let secret = SecretChange::password(password);
-    router
-        .account_set_secret(&by_address(DEMO), secret)
-        .await
-        .expect("a password");
+    router.account_set_secret(&by_address(DEMO), secret).await.expect("a password");
 }
 
 async fn scram(router: &AccountRouter, user: &str, password: &str) -> (SaslOutcome, Option<Scram>) {
@@ -114,31 +96,18 @@ async fn plain_logs_in_and_names_the_account() {
 async fn login_asks_for_the_password() {
     let (world, _) = world().await;
     let mut exchange = begin(&world.router(), DEMO, "LOGIN").await;
-    assert!(matches!(
-        respond(&mut exchange, DEMO).await,
-        SaslOutcome::Challenge(_)
-    ));
-    assert!(matches!(
-        respond(&mut exchange, PASSWORD).await,
-        SaslOutcome::Success { .. }
-    ));
+    assert!(matches!(respond(&mut exchange, DEMO).await, SaslOutcome::Challenge(_)));
+    assert!(matches!(respond(&mut exchange, PASSWORD).await, SaslOutcome::Success { .. }));
 }
 
 #[tokio::test(start_paused = true)]
 async fn scram_authenticates_mutually() {
     let (world, _) = world().await;
     let (outcome, scram) = scram(&world.router(), DEMO, PASSWORD).await;
-    let SaslOutcome::Success { additional, .. } = outcome else {
-        panic!("{outcome:?}")
-    };
+    let SaslOutcome::Success { additional, .. } = outcome else { panic!("{outcome:?}") };
     let scram = scram.expect("the client's messages");
     let expected = format!("v={}", STANDARD.encode(&scram.server_signature));
-    assert_eq!(
-        additional.as_deref(),
-        Some(expected.as_bytes()),
-        "{}",
-        scram.first
-    );
+    assert_eq!(additional.as_deref(), Some(expected.as_bytes()), "{}", scram.first);
 }
 
 #[tokio::test(start_paused = true)]
@@ -208,12 +177,7 @@ async fn session_limit_is_distinct_from_failure_limit() {
             break;
         }
     }
-    assert_eq!(
-        refused,
-        Some(LoginFailure::TooManySessions(
-            LoginLimit::SessionsPerUserAndAddress
-        ))
-    );
+    assert_eq!(refused, Some(LoginFailure::TooManySessions(LoginLimit::SessionsPerUserAndAddress)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -223,16 +187,11 @@ async fn kicked_session_is_notified() {
     let other = world.session(DEMO, PASSWORD).await.expect("a login");
     let mut notices = router.session_notices(&session.caller).await.expect("notices");
     let mut others = router.session_notices(&other.caller).await.expect("notices");
-    let kicked = router
-        .session_kick(&by_address(DEMO), Some(session.caller.session))
-        .await;
+    let kicked = router.session_kick(&by_address(DEMO), Some(session.caller.session)).await;
     assert_eq!(kicked, Ok(1));
     assert!(matches!(notices.next().await, Some(SessionNotice::Ended(_))));
     assert_eq!(notices.next().await, None);
-    let left = router
-        .session_list(Some(&by_address(DEMO)))
-        .await
-        .expect("a list");
+    let left = router.session_list(Some(&by_address(DEMO))).await.expect("a list");
     let left: Vec<_> = left.iter().map(|info| info.session).collect();
     assert_eq!(left, [other.caller.session]);
     assert_eq!(router.session_kick(&by_address(DEMO), None).await, Ok(1));
@@ -315,13 +274,7 @@ async fn new_limits_and_a_new_address_end_no_session() {
     let (world, session) = world().await;
     let router = world.router();
     let _notices = router.session_notices(&session.caller).await.expect("notices");
-    router
-        .account_set_limits(&by_address(DEMO), messages_at_most(7).into())
-        .await
-        .expect("limits");
-    router
-        .account_rename(&by_address(DEMO), address("new@example.org"), false)
-        .await
-        .expect("renamed");
+    router.account_set_limits(&by_address(DEMO), messages_at_most(7).into()).await.expect("limits");
+    router.account_rename(&by_address(DEMO), address("new@example.org"), false).await.expect("renamed");
     assert_eq!(router.session_list(None).await.map(|list| list.len()), Ok(1));
 }

@@ -13,27 +13,17 @@ use simulation::Session;
 use crate::support::{everything, inbox, mail, name, no_flags, uids_in, world};
 
 async fn names(session: &Session) -> Vec<String> {
-    let tree = session
-        .router
-        .mailbox_tree(&session.caller)
-        .await
-        .expect("a tree");
+    let tree = session.router.mailbox_tree(&session.caller).await.expect("a tree");
     let mailboxes = tree.entries.iter().filter(|entry| entry.mailbox.is_some());
     mailboxes.map(|entry| entry.name.as_str().to_owned()).collect()
 }
 
 fn create(text: &str) -> MailboxCommand {
-    MailboxCommand::Create {
-        name: name(text),
-        special_use: SpecialUse::NONE,
-    }
+    MailboxCommand::Create { name: name(text), special_use: SpecialUse::NONE }
 }
 
 fn rename(from: &str, to: &str) -> MailboxCommand {
-    MailboxCommand::Rename {
-        from: name(from),
-        to: name(to),
-    }
+    MailboxCommand::Rename { from: name(from), to: name(to) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -41,27 +31,14 @@ async fn mailboxes_are_created_renamed_subscribed_and_deleted() {
     let (_world, mut session) = world().await;
     session.mailbox(create("a/b")).await.expect("created");
     session.mailbox(rename("a", "z")).await.expect("renamed");
-    assert_eq!(
-        names(&session).await,
-        ["Drafts", "INBOX", "Sent", "Trash", "z", "z/b"]
-    );
-    let subscribe = |subscribed| MailboxCommand::Subscribe {
-        name: name("gone"),
-        subscribed,
-    };
+    assert_eq!(names(&session).await, ["Drafts", "INBOX", "Sent", "Trash", "z", "z/b"]);
+    let subscribe = |subscribed| MailboxCommand::Subscribe { name: name("gone"), subscribed };
     session.mailbox(subscribe(true)).await.expect("subscribed");
-    let tree = session
-        .router
-        .mailbox_tree(&session.caller)
-        .await
-        .expect("a tree");
+    let tree = session.router.mailbox_tree(&session.caller).await.expect("a tree");
     let entry = tree.entries.iter().find(|entry| entry.name == name("gone"));
     assert!(entry.is_some_and(|entry| entry.subscribed && entry.mailbox.is_none()));
     session.mailbox(subscribe(false)).await.expect("unsubscribed");
-    session
-        .mailbox(MailboxCommand::Delete { name: name("z/b") })
-        .await
-        .expect("deleted");
+    session.mailbox(MailboxCommand::Delete { name: name("z/b") }).await.expect("deleted");
     assert_eq!(names(&session).await, ["Drafts", "INBOX", "Sent", "Trash", "z"]);
     let inbox = MailboxCommand::Delete { name: inbox() };
     assert_eq!(session.mailbox(inbox).await, Err(Rejection::Inbox.into()));
@@ -73,10 +50,7 @@ async fn mailboxes_are_created_renamed_subscribed_and_deleted() {
 #[tokio::test(start_paused = true)]
 async fn renaming_inbox_moves_its_messages_and_keeps_its_uidvalidity() {
     let (_world, mut session) = world().await;
-    session
-        .append(&inbox(), &mail("one", "text"), no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
     let before = everything(&session, "INBOX").await.mailbox.uid_validity;
     session.mailbox(rename("INBOX", "old")).await.expect("renamed");
     assert_eq!(uids_in(&session, "old").await.len(), 1);
@@ -91,11 +65,7 @@ async fn a_retry_changes_nothing_and_gets_the_same_reply() {
     let (_world, mut session) = world().await;
     let request = session.request();
     let create = Command::Mailbox(create("once"));
-    let submit = || {
-        session
-            .router
-            .submit(&session.caller, request, create.clone(), Vec::new())
-    };
+    let submit = || session.router.submit(&session.caller, request, create.clone(), Vec::new());
     let first = submit().await.expect("created");
     assert!(matches!(first, Reply::Created { .. }));
     assert_eq!(submit().await, Ok(first));
@@ -106,11 +76,7 @@ async fn a_retry_changes_nothing_and_gets_the_same_reply() {
         create: false,
     });
     let request = session.request();
-    let submit = || {
-        session
-            .router
-            .submit(&session.caller, request, append.clone(), Vec::new())
-    };
+    let submit = || session.router.submit(&session.caller, request, append.clone(), Vec::new());
     let first = submit().await;
     assert!(matches!(first, Ok(Reply::Appended(_))), "{first:?}");
     assert_eq!(submit().await, first);

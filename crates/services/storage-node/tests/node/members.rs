@@ -51,26 +51,19 @@ pub(crate) async fn change_members(router: &AccountRouter, account: &str, added:
 /// Returns the address of each member, and their state.
 pub(crate) async fn members_of(router: &AccountRouter, account: &str) -> Vec<String> {
     let entries = router.member_list(&by_address(account)).await.expect("a list");
-    let lines = entries
-        .iter()
-        .map(|entry| format!("{} {}", entry.address, entry.state.as_str()));
+    let lines = entries.iter().map(|entry| format!("{} {}", entry.address, entry.state.as_str()));
     lines.collect()
 }
 
 async fn senders(router: &AccountRouter, sender: &str) -> Vec<Address> {
-    router
-        .sender_logins(&address(sender).into())
-        .await
-        .expect("logins")
+    router.sender_logins(&address(sender).into()).await.expect("logins")
 }
 
 /// Runs a test while the node's tasks run, with an account that has Anna and Ben as members.
 async fn with_support(test: impl AsyncFnOnce(&Office)) {
     let office = Office::new().await;
     let run = async {
-        let added = office
-            .router
-            .shared_account_add(shared_account(SUPPORT, &[ANNA, BEN]));
+        let added = office.router.shared_account_add(shared_account(SUPPORT, &[ANNA, BEN]));
         added.await.expect("an account");
         test(&office).await;
     };
@@ -90,24 +83,15 @@ async fn member_works_in_every_folder_until_they_are_removed() {
     users.bob.ok(&format!("SELECT {}", adas("Work"))).await;
     users.bob.ok(&format!("MOVE 1 {}", adas("Done"))).await;
     assert_eq!(users.ada.count("Done").await, "1");
-    users
-        .bob
-        .refused(&format!("SETACL {} anyone lr", adas("Done")), "NOPERM")
-        .await;
+    users.bob.refused(&format!("SETACL {} anyone lr", adas("Done")), "NOPERM").await;
     for mailbox in [adas("Done"), format!("\"Other Users/{ADA}\"")] {
-        users
-            .bob
-            .refused(&format!("DELETEACL {mailbox} {bob}"), "NOPERM")
-            .await;
+        users.bob.refused(&format!("DELETEACL {mailbox} {bob}"), "NOPERM").await;
     }
     assert_eq!(senders(&router, ADA).await, addresses(&[ADA, &bob]));
 
     users.bob.ok("UNSELECT").await;
     change_members(&router, ADA, &[], &[&bob]).await;
-    users
-        .bob
-        .refused(&format!("SELECT {}", adas("Done")), "NONEXISTENT")
-        .await;
+    users.bob.refused(&format!("SELECT {}", adas("Done")), "NONEXISTENT").await;
     assert_eq!(senders(&router, ADA).await, addresses(&[ADA]));
     users.listed(false).await;
 }
@@ -118,23 +102,13 @@ async fn new_account_keeps_the_only_copy_and_has_no_login() {
     let router = office.router.clone();
     let added = router.shared_account_add(shared_account(SUPPORT, &[ANNA, BEN]));
     office.served(added).await.expect("an account");
-    let alias = office
-        .served(router.alias_add(&by_address(SUPPORT), address(INFO)))
-        .await;
+    let alias = office.served(router.alias_add(&by_address(SUPPORT), address(INFO))).await;
     alias.expect("an alias");
     assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
     assert_eq!(office.stored(&[SUPPORT, ANNA, BEN]).await, [1, 0, 0]);
-    assert_eq!(
-        office.served(senders(&router, INFO)).await,
-        addresses(&[SUPPORT, ANNA, BEN])
-    );
+    assert_eq!(office.served(senders(&router, INFO)).await, addresses(&[SUPPORT, ANNA, BEN]));
     for password in [PASSWORD, "x"] {
-        assert!(
-            log_in(&router, SUPPORT, password)
-                .await
-                .expect("a response")
-                .is_err()
-        );
+        assert!(log_in(&router, SUPPORT, password).await.expect("a response").is_err());
     }
 }
 
@@ -142,28 +116,16 @@ async fn new_account_keeps_the_only_copy_and_has_no_login() {
 async fn only_other_accounts_of_the_domain_can_be_members() {
     with_support(async |office| {
         let router = &office.router;
-        office
-            .world
-            .add_account("eve@other.example", PASSWORD)
-            .await
-            .expect("an account");
-        router
-            .team_add(address(SALES), targets(&[ANNA]))
-            .await
-            .expect("a team");
+        office.world.add_account("eve@other.example", PASSWORD).await.expect("an account");
+        router.team_add(address(SALES), targets(&[ANNA])).await.expect("a team");
         for refused in [SUPPORT, SALES, OUTSIDE, "eve@other.example", "nobody@example.org"] {
-            let added = router
-                .member_change(&by_address(SUPPORT), addresses(&[refused]), Vec::new())
-                .await;
+            let added = router.member_change(&by_address(SUPPORT), addresses(&[refused]), Vec::new()).await;
             assert!(matches!(added, Err(StoreError::Limit(_))), "{refused}: {added:?}");
         }
         let policy =
             |settings: &mut mailstore::domain::DomainSettings| settings.sharing = Some(SharingPolicy::Off);
         configure(router, "example.org", policy).await.expect("changed");
-        assert_eq!(
-            members_of(router, SUPPORT).await,
-            [ANNA, BEN].map(|user| format!("{user} blocked"))
-        );
+        assert_eq!(members_of(router, SUPPORT).await, [ANNA, BEN].map(|user| format!("{user} blocked")));
         assert_eq!(senders(router, SUPPORT).await, addresses(&[SUPPORT]));
         let added = router.shared_account_add(shared_account(INFO, &[ANNA])).await;
         assert_eq!(added, Err(MembersError::SharingOff.into()));
@@ -178,27 +140,15 @@ async fn membership_follows_a_rename_and_never_passes_to_the_next_holder() {
     with_support(async |office| {
         let router = &office.router;
         let berg = "berg@example.org";
-        router
-            .account_rename(&by_address(ANNA), address(berg), false)
-            .await
-            .expect("renamed");
+        router.account_rename(&by_address(ANNA), address(berg), false).await.expect("renamed");
         tokio::time::sleep(Duration::from_secs(5)).await;
-        router
-            .account_remove(&by_address(BEN), Some(Duration::ZERO))
-            .await
-            .expect("removed");
+        router.account_remove(&by_address(BEN), Some(Duration::ZERO)).await.expect("removed");
         for user in [ANNA, BEN] {
-            office
-                .world
-                .add_account(user, PASSWORD)
-                .await
-                .expect("an account");
+            office.world.add_account(user, PASSWORD).await.expect("an account");
         }
         assert_eq!(senders(router, SUPPORT).await, addresses(&[SUPPORT, berg]));
         let node = &office.world.first_running().node;
-        node.purge_due_accounts(router, &router.groups())
-            .await
-            .expect("purged");
+        node.purge_due_accounts(router, &router.groups()).await.expect("purged");
         assert_eq!(members_of(router, SUPPORT).await, [format!("{berg} active")]);
     })
     .await;
@@ -213,27 +163,14 @@ async fn members_outlast_securing_and_cannot_send_as_a_suspended_account() {
         let disabled = router.account_secure(&support, None).await.expect("secured");
         assert_eq!(disabled.items, []);
         let secret = SecretChange::password("another long password");
-        router
-            .account_secure(&by_address(ANNA), Some(secret))
-            .await
-            .expect("secured");
+        router.account_secure(&by_address(ANNA), Some(secret)).await.expect("secured");
         assert_eq!(senders(router, SUPPORT).await, addresses(&[SUPPORT, ANNA]));
         let inventory = router.account_inventory(&support).await.expect("an inventory");
-        let items: Vec<_> = inventory
-            .items
-            .iter()
-            .map(|item| (item.kind(), item.targets.concat()))
-            .collect();
+        let items: Vec<_> = inventory.items.iter().map(|item| (item.kind(), item.targets.concat())).collect();
         assert_eq!(items, [(InventoryKind::Member, ANNA.to_owned())]);
-        let history = router
-            .account_history(&support, &HistoryQuery::default())
-            .await
-            .expect("a history");
+        let history = router.account_history(&support, &HistoryQuery::default()).await.expect("a history");
         for detail in [format!("member {ANNA} added"), format!("member {BEN} removed")] {
-            assert!(
-                history.items.iter().any(|item| item.detail == detail),
-                "{history:?}"
-            );
+            assert!(history.items.iter().any(|item| item.detail == detail), "{history:?}");
         }
         router.account_suspend(&support, true).await.expect("suspended");
         assert_eq!(senders(router, SUPPORT).await, addresses(&[SUPPORT]));
@@ -248,9 +185,7 @@ async fn members_are_refused_until_the_upgrade_is_finalized() {
         site.world.add_account(user, PASSWORD).await.expect("an account");
     }
     let router = &site.router;
-    let changed = router
-        .member_change(&by_address(ANNA), addresses(&[BEN]), Vec::new())
-        .await;
+    let changed = router.member_change(&by_address(ANNA), addresses(&[BEN]), Vec::new()).await;
     let added = router.shared_account_add(shared_account(SUPPORT, &[ANNA])).await;
     for refused in [changed, added.map(drop)] {
         assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
@@ -265,23 +200,14 @@ async fn converted_team_keeps_its_mail_and_forwards_to_the_other_targets() {
     let info = by_address(INFO);
     office.team(SALES, &[BEN]).await.expect("a team");
     office.team(INFO, &[ANNA, SALES, OUTSIDE]).await.expect("a team");
-    let limits = QuotaLimits {
-        storage_bytes: Some(1 << 20),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { storage_bytes: Some(1 << 20), ..QuotaLimits::default() };
     let convert = async {
-        configure(&router, "example.org", |settings| {
-            settings.default_limits = limits
-        })
-        .await?;
+        configure(&router, "example.org", |settings| settings.default_limits = limits).await?;
         router.alias_add(&info, address(SUPPORT)).await?;
         let id = router.account_show(&info).await?.account.id;
         router.team_convert(&info).await?;
         let account = router.account_show(&info).await?.account;
-        assert_eq!(
-            (account.id, account.is_team(), account.limits),
-            (id, false, limits)
-        );
+        assert_eq!((account.id, account.is_team(), account.limits), (id, false, limits));
         assert_eq!(members_of(&router, INFO).await, [format!("{ANNA} active")]);
         router.domain_show(&domain("example.org")).await
     };
@@ -303,42 +229,23 @@ async fn refused_conversion_leaves_the_team_address() {
     let refusals = async {
         for team in [INFO, SALES] {
             let refused = router.team_convert(&by_address(team)).await;
-            assert!(
-                matches!(refused, Err(StoreError::Limit(_))),
-                "{team}: {refused:?}"
-            );
+            assert!(matches!(refused, Err(StoreError::Limit(_))), "{team}: {refused:?}");
         }
-        let change = TargetChange {
-            removed: targets(&[pending]),
-            ..TargetChange::default()
-        };
+        let change = TargetChange { removed: targets(&[pending]), ..TargetChange::default() };
         router.team_change(&info, change).await?;
         configure(&router, "example.org", |settings| settings.accounts_max = Some(2)).await?;
-        assert_eq!(
-            router.team_convert(&info).await,
-            Err(DomainError::TooManyAccounts.into())
-        );
+        assert_eq!(router.team_convert(&info).await, Err(DomainError::TooManyAccounts.into()));
         configure(&router, "example.org", |settings| settings.accounts_max = None).await?;
-        router
-            .account_set_limits(&by_address(ANNA), messages_at_most(1).into())
-            .await
+        router.account_set_limits(&by_address(ANNA), messages_at_most(1).into()).await
     };
     office.served(Box::pin(refusals)).await.expect("prepared");
     for id in ["A", "B"] {
         office.send(id, &[INFO]).await;
     }
-    assert_eq!(
-        office.served(router.team_convert(&info)).await,
-        Err(MembersError::QueuedMail.into())
-    );
-    let counted = router
-        .domain_show(&domain("example.org"))
-        .await
-        .expect("a domain");
+    assert_eq!(office.served(router.team_convert(&info)).await, Err(MembersError::QueuedMail.into()));
+    let counted = router.domain_show(&domain("example.org")).await.expect("a domain");
     assert_eq!((counted.accounts, counted.teams), (2, 2));
-    let raised = router
-        .account_set_limits(&by_address(ANNA), messages_at_most(9).into())
-        .await;
+    let raised = router.account_set_limits(&by_address(ANNA), messages_at_most(9).into()).await;
     raised.expect("raised");
     office.wait(2 * HOUR).await;
     assert_eq!(office.served(router.team_convert(&info)).await, Ok(()));
@@ -349,16 +256,11 @@ async fn refused_conversion_leaves_the_team_address() {
 async fn next_holder_of_an_address_replaces_its_removed_member_in_the_list() {
     with_support(async |office| {
         let router = &office.router;
-        let removed = router
-            .account_remove(&by_address(BEN), Some(Duration::ZERO))
-            .await;
+        let removed = router.account_remove(&by_address(BEN), Some(Duration::ZERO)).await;
         removed.expect("removed");
         office.world.add_account(BEN, PASSWORD).await.expect("an account");
         change_members(router, SUPPORT, &[BEN], &[]).await;
-        assert_eq!(
-            members_of(router, SUPPORT).await,
-            [format!("{ANNA} active"), format!("{BEN} active")]
-        );
+        assert_eq!(members_of(router, SUPPORT).await, [format!("{ANNA} active"), format!("{BEN} active")]);
     })
     .await;
 }
@@ -368,10 +270,7 @@ async fn new_account_is_served_here_during_a_migration() {
     let office = Office::new().await;
     let old = BackendServer::parse("old.example").expect("a server");
     let backends = DefaultBackends::new([("*".to_owned(), old)]);
-    let router = office
-        .router
-        .clone()
-        .map_router(|router| router.with_default_backends(backends));
+    let router = office.router.clone().map_router(|router| router.with_default_backends(backends));
     let added = router.shared_account_add(shared_account(SUPPORT, &[ANNA]));
     office.served(added).await.expect("an account");
     let recipient = office.served(crate::delivery::resolve(&router, SUPPORT)).await;
@@ -400,10 +299,7 @@ async fn help_desk_gives_the_account_no_password() {
         let refused = Err(MembersError::NoLogin.into());
         desk.account_secure(&support, None).await.expect("secured");
         assert_eq!(desk.account_set_secret(&support, secret()).await, refused);
-        assert_eq!(
-            desk.account_secure(&support, Some(secret())).await.map(drop),
-            refused
-        );
+        assert_eq!(desk.account_secure(&support, Some(secret())).await.map(drop), refused);
         let administrator = office.router.acting_for(Agent::Customer);
         assert_eq!(administrator.account_set_secret(&support, secret()).await, Ok(()));
     })
@@ -423,10 +319,7 @@ async fn message_that_a_member_moves_to_their_own_account_can_be_restored() {
         anna.ok(&format!("SELECT \"Other Users/{SUPPORT}/INBOX\"")).await;
         anna.ok("MOVE 1 INBOX").await;
         assert_eq!(anna.count("INBOX").await, "1");
-        let restored = site
-            .router
-            .deleted_restore(&by_address(SUPPORT), &Default::default())
-            .await;
+        let restored = site.router.deleted_restore(&by_address(SUPPORT), &Default::default()).await;
         restored.expect("restored");
         anna.ok("UNSELECT").await;
         assert_eq!(anna.count(&format!("\"Other Users/{SUPPORT}/INBOX\"")).await, "1");

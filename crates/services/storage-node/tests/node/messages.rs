@@ -17,10 +17,7 @@ use crate::support::{
 async fn append(session: &mut Session, count: u32) -> MailboxId {
     for number in 1..=count {
         let content = mail(&format!("s{number}"), "text");
-        session
-            .append(&inbox(), &content, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &content, no_flags()).await.expect("appended");
     }
     mailbox_id(session, "INBOX").await
 }
@@ -43,17 +40,9 @@ fn expunge(mailbox: MailboxId) -> MessageCommand {
 async fn messages_round_trip() {
     let (_world, mut session) = world().await;
     let long = mail("long", &"0123456789abcdef\r\n".repeat(30_000));
-    let bodies = [
-        mail("short", "text"),
-        long,
-        b"no header at all".to_vec(),
-        Vec::new(),
-    ];
+    let bodies = [mail("short", "text"), long, b"no header at all".to_vec(), Vec::new()];
     for content in &bodies {
-        session
-            .append(&inbox(), content, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), content, no_flags()).await.expect("appended");
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
     for (content, number) in bodies.iter().zip(1..) {
@@ -69,10 +58,7 @@ async fn messages_round_trip() {
 async fn messages_are_returned_with_records_and_summaries() {
     let (_world, mut session) = world().await;
     let mailbox = append(&mut session, 3).await;
-    let parts = MessageParts {
-        summary: true,
-        ..MessageParts::default()
-    };
+    let parts = MessageParts { summary: true, ..MessageParts::default() };
     let all = UidSet::range(uid(1), uid(100));
     let answers = session.messages(mailbox, all, parts).await.expect("messages");
     assert_eq!(answers.len(), 3);
@@ -81,9 +67,7 @@ async fn messages_are_returned_with_records_and_summaries() {
         assert_eq!(answer.record.size as usize, mail("s1", "text").len());
         let summary = answer.summary.as_ref().expect("a summary");
         let subject = format!("s{number}");
-        let found = summary
-            .windows(subject.len())
-            .any(|part| part == subject.as_bytes());
+        let found = summary.windows(subject.len()).any(|part| part == subject.as_bytes());
         assert!(found, "the summary of {subject}");
     }
     let none = session.messages(mailbox, UidSet::new(), parts).await;
@@ -98,11 +82,7 @@ async fn large_result_is_batched_without_gaps() {
     let stored = session.upload(&mail("same", "text")).await.expect("stored");
     for _ in 0..3 {
         let messages = (0..200).map(|_| session.message(stored, no_flags())).collect();
-        let many = MessageCommand::Append {
-            mailbox: inbox(),
-            messages,
-            create: false,
-        };
+        let many = MessageCommand::Append { mailbox: inbox(), messages, create: false };
         session.change(many).await.expect("appended");
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
@@ -118,27 +98,17 @@ async fn store_reports_only_changed_flags() {
     let (_world, mut session) = world().await;
     let mailbox = append(&mut session, 3).await;
     let before = everything(&session, "INBOX").await.mailbox.highest_modseq;
-    let Reply::Stored(stored) = session
-        .change(store(mailbox, &[2, 9], SystemFlag::Seen))
-        .await
-        .expect("stored")
+    let Reply::Stored(stored) =
+        session.change(store(mailbox, &[2, 9], SystemFlag::Seen)).await.expect("stored")
     else {
         panic!("unexpected reply")
     };
     // UID 9 was never assigned, so it is not reported as missing.
     assert_eq!((stored.changed, stored.missing), (uids(&[2]), UidSet::new()));
     assert!(stored.modseq > before);
-    let changes = session
-        .changes(MailboxRef::Id(mailbox), before)
-        .await
-        .expect("changes");
-    let [state] = changes.changed.as_slice() else {
-        panic!("one message changed")
-    };
-    assert_eq!(
-        (state.uid, state.flags),
-        (uid(2), FlagBits::system(SystemFlag::Seen))
-    );
+    let changes = session.changes(MailboxRef::Id(mailbox), before).await.expect("changes");
+    let [state] = changes.changed.as_slice() else { panic!("one message changed") };
+    assert_eq!((state.uid, state.flags), (uid(2), FlagBits::system(SystemFlag::Seen)));
     let conditional = MessageCommand::Store {
         mailbox,
         uids: uids(&[1, 2]),
@@ -167,17 +137,10 @@ async fn messages_are_copied_moved_and_expunged() {
         panic!("unexpected reply")
     };
     assert_eq!((copied.source, copied.uids), (uids(&[1, 3]), uids(&[1, 2])));
-    let move_to_trash = MessageCommand::Move {
-        mailbox,
-        uids: uids(&[2]),
-        target: name("Trash"),
-    };
+    let move_to_trash = MessageCommand::Move { mailbox, uids: uids(&[2]), target: name("Trash") };
     session.change(move_to_trash).await.expect("moved");
     let before = everything(&session, "INBOX").await.mailbox.highest_modseq;
-    session
-        .change(store(mailbox, &[4], SystemFlag::Deleted))
-        .await
-        .expect("stored");
+    session.change(store(mailbox, &[4], SystemFlag::Deleted)).await.expect("stored");
     let Reply::Expunged(expunged) = session.change(expunge(mailbox)).await.expect("expunged") else {
         panic!("unexpected reply")
     };
@@ -185,10 +148,7 @@ async fn messages_are_copied_moved_and_expunged() {
     assert_eq!(uids_in(&session, "INBOX").await, [1, 3]);
     assert_eq!(uids_in(&session, "Sent").await, [1, 2]);
     assert_eq!(uids_in(&session, "Trash").await, [1]);
-    let changes = session
-        .changes(MailboxRef::Id(mailbox), before)
-        .await
-        .expect("changes");
+    let changes = session.changes(MailboxRef::Id(mailbox), before).await.expect("changes");
     assert_eq!(changes.vanished, Vanished::Exactly(uids(&[4])));
     let sent = mailbox_id(&session, "Sent").await;
     let read = session.content(sent, uid(2)).await.expect("content");
@@ -198,11 +158,7 @@ async fn messages_are_copied_moved_and_expunged() {
 }
 
 fn range(number: u32, offset: u32, length: u32) -> ContentRange {
-    ContentRange {
-        uid: uid(number),
-        offset,
-        length,
-    }
+    ContentRange { uid: uid(number), offset, length }
 }
 
 async fn chunks(session: &Session, mailbox: MailboxId, ranges: Vec<ContentRange>) -> Vec<ContentChunk> {
@@ -214,15 +170,10 @@ async fn chunks(session: &Session, mailbox: MailboxId, ranges: Vec<ContentRange>
 async fn ranges_are_clamped_and_absent_messages_are_reported() {
     let (_world, mut session) = world().await;
     let content: Vec<u8> = (0..200_000_u32).map(|n| n.to_le_bytes()[0]).collect();
-    session
-        .append(&inbox(), &content, no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &content, no_flags()).await.expect("appended");
     let mailbox = mailbox_id(&session, "INBOX").await;
     let check = async |ranges: &[(u32, u32, u32)], expected: &[Option<&[u8]>]| {
-        let asked = ranges
-            .iter()
-            .map(|(number, offset, length)| range(*number, *offset, *length));
+        let asked = ranges.iter().map(|(number, offset, length)| range(*number, *offset, *length));
         let mut got: Vec<Option<Vec<u8>>> = vec![Some(Vec::new()); ranges.len()];
         let mut ended = vec![false; ranges.len()];
         for chunk in chunks(&session, mailbox, asked.collect()).await {
@@ -233,28 +184,18 @@ async fn ranges_are_clamped_and_absent_messages_are_reported() {
             if chunk.missing {
                 got[index] = None;
             }
-            got[index]
-                .iter_mut()
-                .for_each(|all| all.extend_from_slice(&chunk.bytes));
+            got[index].iter_mut().for_each(|all| all.extend_from_slice(&chunk.bytes));
         }
         assert!(ended.iter().all(|ended| *ended), "{ranges:?}");
         let got: Vec<_> = got.iter().map(Option::as_deref).collect();
         assert!(got == expected, "{ranges:?}");
     };
     check(&[(1, 0, u32::MAX)], &[Some(&content)]).await;
-    check(
-        &[(1, 10, 5), (1, 0, 3)],
-        &[Some(&content[10..15]), Some(&content[..3])],
-    )
-    .await;
+    check(&[(1, 10, 5), (1, 0, 3)], &[Some(&content[10..15]), Some(&content[..3])]).await;
     check(&[(1, 199_990, 100)], &[Some(&content[199_990..])]).await;
     check(&[(1, 200_000, 1), (1, u32::MAX, 1)], &[Some(b""), Some(b"")]).await;
     check(&[(1, 5, 0)], &[Some(b"")]).await;
-    check(
-        &[(7, 0, 10), (1, 65_000, 70_000)],
-        &[None, Some(&content[65_000..135_000])],
-    )
-    .await;
+    check(&[(7, 0, 10), (1, 65_000, 70_000)], &[None, Some(&content[65_000..135_000])]).await;
     check(&[], &[]).await;
 }
 
@@ -263,22 +204,13 @@ async fn ranges_are_clamped_and_absent_messages_are_reported() {
 async fn an_expunged_message_can_be_read_until_it_is_forgotten() {
     let (_world, mut session) = world().await;
     let mailbox = append(&mut session, 2).await;
-    session
-        .change(store(mailbox, &[1], SystemFlag::Deleted))
-        .await
-        .expect("stored");
+    session.change(store(mailbox, &[1], SystemFlag::Deleted)).await.expect("stored");
     session.change(expunge(mailbox)).await.expect("expunged");
     assert_eq!(uids_in(&session, "INBOX").await, [2]);
     let read = session.content(mailbox, uid(1)).await.expect("content");
     assert_eq!(read, Some(mail("s1", "text")));
-    let parts = MessageParts {
-        summary: true,
-        ..MessageParts::default()
-    };
-    let known = session
-        .messages(mailbox, uids(&[1, 2]), parts)
-        .await
-        .expect("messages");
+    let parts = MessageParts { summary: true, ..MessageParts::default() };
+    let known = session.messages(mailbox, uids(&[1, 2]), parts).await.expect("messages");
     assert_eq!(known.len(), 2);
 }
 
@@ -287,18 +219,11 @@ async fn quota_is_checked_before_and_at_the_append() {
     let (world, mut session) = world().await;
     append(&mut session, 1).await;
     let limit = messages_at_most(2);
-    world
-        .router()
-        .account_set_limits(&by_address(DEMO), limit.into())
-        .await
-        .expect("limits");
+    world.router().account_set_limits(&by_address(DEMO), limit.into()).await.expect("limits");
     let stored = session.upload(&mail("big", "text")).await.expect("stored");
     let two = MessageCommand::Append {
         mailbox: inbox(),
-        messages: vec![
-            session.message(stored, no_flags()),
-            session.message(stored, no_flags()),
-        ],
+        messages: vec![session.message(stored, no_flags()), session.message(stored, no_flags())],
         create: false,
     };
     assert_eq!(session.change(two).await, Err(Rejection::OverQuota.into()));
@@ -306,10 +231,7 @@ async fn quota_is_checked_before_and_at_the_append() {
     append(&mut session, 1).await;
     let over = session.append(&inbox(), b"x", no_flags()).await;
     assert_eq!(over, Err(Rejection::OverQuota.into()));
-    let too_large = session
-        .router
-        .check_append(&session.caller, &inbox(), 1 << 30, None)
-        .await;
+    let too_large = session.router.check_append(&session.caller, &inbox(), 1 << 30, None).await;
     assert_eq!(too_large, Err(Rejection::MessageTooLarge.into()));
 }
 

@@ -15,12 +15,8 @@ use crate::support::{DEMO, PASSWORD, inbox, mail, no_flags};
 const DETECTION_TIME: Duration = Duration::from_secs(10);
 
 async fn cluster(machines: usize) -> World {
-    let mut world = World::new(&WorldOptions {
-        machines,
-        groups: 4,
-        has_topology: true,
-        ..WorldOptions::single(11)
-    });
+    let mut world =
+        World::new(&WorldOptions { machines, groups: 4, has_topology: true, ..WorldOptions::single(11) });
     world.boot_all().await.expect("the nodes boot");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     tokio::time::sleep(DETECTION_TIME).await;
@@ -34,9 +30,7 @@ fn running(world: &World) -> Vec<&RunningNode> {
 
 /// Returns how many groups lack voters and how many have their quorum at risk, across all leaders.
 fn degraded_groups(world: &World) -> (u64, u64) {
-    let stats = running(world)
-        .into_iter()
-        .map(|node| node.replicas.leader_stats());
+    let stats = running(world).into_iter().map(|node| node.replicas.leader_stats());
     stats.fold((0, 0), |(missing, at_risk), node| {
         (missing + node.missing_voters, at_risk + node.quorum_at_risk)
     })
@@ -44,9 +38,7 @@ fn degraded_groups(world: &World) -> (u64, u64) {
 
 /// Returns a node's maximum replication lag over all groups.
 fn lag(world: &World, of: &str) -> u64 {
-    let stats = running(world)
-        .into_iter()
-        .map(|node| node.replicas.leader_stats());
+    let stats = running(world).into_iter().map(|node| node.replicas.leader_stats());
     let lags = stats.filter_map(|node| node.lags.get(of).copied());
     lags.max().expect("a leader tracks the node")
 }
@@ -66,20 +58,14 @@ async fn node_failure_puts_quorums_at_risk_and_causes_lag() {
     }
     // The follower's last responses are still in flight.
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!(
-        degraded_groups(&world),
-        (0, 5),
-        "four mail groups and the topology group"
-    );
+    assert_eq!(degraded_groups(&world), (0, 5), "four mail groups and the topology group");
     assert!(lag(&world, "node-3") >= 20);
     assert_eq!((lag(&world, "node-1"), lag(&world, "node-2")), (0, 0));
     world.boot("node-3").await.expect("the node restarts");
     tokio::time::sleep(DETECTION_TIME).await;
     assert_eq!(degraded_groups(&world), (0, 0));
     assert_eq!(lag(&world, "node-3"), 0);
-    let missing = running(&world)
-        .into_iter()
-        .map(|node| node.replicas.missing_blobs_here());
+    let missing = running(&world).into_iter().map(|node| node.replicas.missing_blobs_here());
     assert_eq!(missing.sum::<u64>(), 0);
 }
 
@@ -89,9 +75,7 @@ async fn one_or_two_node_cluster_reports_no_missing_voters() {
     for machines in [1, 2] {
         let world = cluster(machines).await;
         assert_eq!(degraded_groups(&world), (0, 0), "{machines}");
-        let changes = running(&world)
-            .into_iter()
-            .map(|node| node.replicas.layout_changes());
+        let changes = running(&world).into_iter().map(|node| node.replicas.layout_changes());
         assert_eq!(changes.sum::<u64>(), 0);
     }
 }

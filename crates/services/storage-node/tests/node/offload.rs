@@ -50,10 +50,7 @@ pub(crate) async fn claimed(world: &World) {
         let topology = running.replicas.known_topology();
         topology.is_some_and(|topology| topology.bucket_claim.found.is_some())
     };
-    until("the bucket is claimed", async || {
-        nodes(world).all(knows).then_some(())
-    })
-    .await;
+    until("the bucket is claimed", async || nodes(world).all(knows).then_some(())).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
 }
 
@@ -61,11 +58,7 @@ pub(crate) async fn claimed(world: &World) {
 pub(crate) async fn offload_all(world: &World) -> u64 {
     let mut packed = 0;
     for running in nodes(world) {
-        packed += offloader(running)
-            .run(OffloadTask::Run)
-            .await
-            .expect("offloaded")
-            .offloaded;
+        packed += offloader(running).run(OffloadTask::Run).await.expect("offloaded").offloaded;
     }
     if packed > 0 {
         tokio::time::sleep(GRACE * 2).await;
@@ -118,12 +111,7 @@ impl Site {
         messages: Vec<Vec<u8>>,
         adjust: impl Fn(&mut MachineOptions),
     ) -> Self {
-        let options = WorldOptions {
-            machines,
-            groups,
-            has_topology: true,
-            ..WorldOptions::single(1)
-        };
+        let options = WorldOptions { machines, groups, has_topology: true, ..WorldOptions::single(1) };
         Self::in_world(World::new(&options), messages, adjust).await
     }
 
@@ -142,21 +130,12 @@ impl Site {
         world.add_account(OTHER, PASSWORD).await.expect("an account");
         let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
         for message in &messages {
-            session
-                .append(&inbox(), message, no_flags())
-                .await
-                .expect("appended");
+            session.append(&inbox(), message, no_flags()).await.expect("appended");
         }
         if world.first().options.feature_level >= FeatureLevel::CUSTOMER_BORDERS {
             claimed(&world).await;
         }
-        Self {
-            world,
-            bucket,
-            session,
-            account,
-            messages,
-        }
+        Self { world, bucket, session, account, messages }
     }
 
     async fn offloaded(self) -> Self {
@@ -169,9 +148,7 @@ impl Site {
 
     fn copies(&self, blob: BlobId) -> usize {
         let group = self.world.layout().slots().group_of(self.account.slot());
-        nodes(&self.world)
-            .filter(|running| running.content.has(group, blob))
-            .count()
+        nodes(&self.world).filter(|running| running.content.has(group, blob)).count()
     }
 
     /// Runs offloading on the leader.
@@ -180,16 +157,12 @@ impl Site {
     }
 
     fn leader(&self) -> &RunningNode {
-        self.world
-            .running(&leader_of(&self.world, GROUP).expect("a leader"))
-            .expect("running")
+        self.world.running(&leader_of(&self.world, GROUP).expect("a leader")).expect("running")
     }
 
     fn objects(&self) -> Vec<ObjectName> {
         let names = self.bucket.objects().into_keys();
-        names
-            .filter(|name| matches!(name, ObjectName::Pack(..)))
-            .collect()
+        names.filter(|name| matches!(name, ObjectName::Pack(..))).collect()
     }
 
     fn packs(&self) -> Vec<Pack> {
@@ -201,14 +174,8 @@ impl Site {
     }
 
     async fn list(&self) -> Vec<FetchedMessage> {
-        let (mailbox, all) = (
-            mailbox_id(&self.session, "INBOX").await,
-            UidSet::range(Uid::MIN, Uid::MAX),
-        );
-        let parts = MessageParts {
-            summary: true,
-            ..MessageParts::default()
-        };
+        let (mailbox, all) = (mailbox_id(&self.session, "INBOX").await, UidSet::range(Uid::MIN, Uid::MAX));
+        let parts = MessageParts { summary: true, ..MessageParts::default() };
         self.session.messages(mailbox, all, parts).await.expect("listed")
     }
 
@@ -216,16 +183,9 @@ impl Site {
     async fn range(&self, number: u32, offset: u32, length: u32) -> Result<Vec<u8>, StoreError> {
         let Session { router, caller, .. } = &self.session;
         let mailbox = mailbox_id(&self.session, "INBOX").await;
-        let parts = MessageParts {
-            permit: true,
-            ..MessageParts::default()
-        };
+        let parts = MessageParts { permit: true, ..MessageParts::default() };
         let found = self.session.messages(mailbox, uids(&[number]), parts).await?;
-        let ranges = vec![ContentRange {
-            uid: uid(number),
-            offset,
-            length,
-        }];
+        let ranges = vec![ContentRange { uid: uid(number), offset, length }];
         let chunks = match ReadPermit::of(&found) {
             Some(permit) => router.content_by_permit(caller, mailbox, permit, ranges),
             None => router.content(caller, mailbox, ranges),
@@ -239,11 +199,7 @@ impl Site {
         let mailbox = mailbox_id(&session, "INBOX").await;
         for (message, number) in self.messages.iter().zip(1..) {
             let read = session.content(mailbox, uid(number)).await;
-            assert!(
-                read == Ok(Some(message.clone())),
-                "message {number}: {:?}",
-                read.err()
-            );
+            assert!(read == Ok(Some(message.clone())), "message {number}: {:?}", read.err());
         }
     }
 
@@ -261,30 +217,19 @@ impl Imap {
         if !world.proxies.is_running("proxy") {
             world.start_proxy("proxy");
         }
-        let mut client = Self(BufReader::new(
-            world.proxies.connect("proxy").expect("connected").0,
-        ));
+        let mut client = Self(BufReader::new(world.proxies.connect("proxy").expect("connected").0));
         client.run(&format!("LOGIN {user} \"{PASSWORD}\"")).await;
         client
     }
 
     /// Returns all responses to a command.
     pub(crate) async fn run(&mut self, command: &str) -> String {
-        self.0
-            .write_all(format!("tag {command}\r\n").as_bytes())
-            .await
-            .expect("sent");
+        self.0.write_all(format!("tag {command}\r\n").as_bytes()).await.expect("sent");
         let mut responses = String::new();
         loop {
             let start = responses.len();
-            assert!(
-                self.0.read_line(&mut responses).await.expect("read") > 0,
-                "{responses}"
-            );
-            if ["tag ", "* BYE"]
-                .iter()
-                .any(|end| responses[start..].starts_with(end))
-            {
+            assert!(self.0.read_line(&mut responses).await.expect("read") > 0, "{responses}");
+            if ["tag ", "* BYE"].iter().any(|end| responses[start..].starts_with(end)) {
                 return responses;
             }
         }
@@ -304,10 +249,7 @@ async fn listing_makes_no_request_and_a_message_takes_one() {
     let before = site.bucket.reads();
     assert_eq!((site.list().await, site.bucket.reads()), (listed, before));
     for (offset, length) in [(70_000, 100), (0, u32::MAX), (65_530, 10)] {
-        let expected = site.messages[2]
-            .iter()
-            .skip(offset as usize)
-            .take(length as usize);
+        let expected = site.messages[2].iter().skip(offset as usize).take(length as usize);
         assert!(site.range(3, offset, length).await == Ok(expected.copied().collect()));
     }
     assert_eq!(site.bucket.reads(), before + 1);
@@ -332,32 +274,18 @@ async fn only_old_mail_is_offloaded_and_only_enough_of_it_after_the_upgrade() {
 
 #[tokio::test(start_paused = true)]
 async fn a_body_search_reads_ahead_and_works_with_any_cache() {
-    let messages: Vec<_> = (1..=512)
-        .map(|number| mail("old", &format!("text {number} end")))
-        .collect();
+    let messages: Vec<_> = (1..=512).map(|number| mail("old", &format!("text {number} end"))).collect();
     for (cache_bytes, requests) in [(64 * MIB, 1..50), (8 * 1024, 100..513)] {
         let adjust = |options: &mut MachineOptions| {
             options.node.offload.as_mut().expect("enabled").tier.cache_bytes = cache_bytes;
         };
-        let site = Site::with((1, 1), messages.clone(), adjust)
-            .await
-            .offloaded()
-            .await;
+        let site = Site::with((1, 1), messages.clone(), adjust).await.offloaded().await;
         let (mut client, before) = (site.imap().await, site.bucket.reads());
         let found = client.run("SEARCH BODY \"00 end\"").await;
-        assert!(
-            found.starts_with("* SEARCH 100 200 300 400 500\r\ntag OK"),
-            "{found}"
-        );
-        assert!(
-            requests.contains(&(site.bucket.reads() - before)),
-            "{}",
-            site.bucket.reads()
-        );
+        assert!(found.starts_with("* SEARCH 100 200 300 400 500\r\ntag OK"), "{found}");
+        assert!(requests.contains(&(site.bucket.reads() - before)), "{}", site.bucket.reads());
         let content = &site.world.first_running().content;
-        let cached = messages
-            .iter()
-            .filter(|message| content.is_cached(BlobId::of(message)));
+        let cached = messages.iter().filter(|message| content.is_cached(BlobId::of(message)));
         assert!(cached.map(|message| message.len() as u64).sum::<u64>() <= cache_bytes);
     }
 }
@@ -369,37 +297,15 @@ async fn a_transfer_puts_offloaded_bodies_on_a_majority_again() {
         let adjust = |options: &mut MachineOptions| options.node.body_key_lifetime = lifetime;
         let mut site = Site::with((3, groups), messages, adjust).await;
         // Only the leader has not swept yet.
-        let leader = leader_of(
-            &site.world,
-            site.world.layout().slots().group_of(site.account.slot()),
-        )
-        .expect("a leader");
+        let leader = leader_of(&site.world, site.world.layout().slots().group_of(site.account.slot()))
+            .expect("a leader");
         let leading = site.world.running(&leader).expect("running");
-        assert_eq!(
-            offloader(leading)
-                .run(OffloadTask::Run)
-                .await
-                .expect("offloaded")
-                .offloaded,
-            2
-        );
+        assert_eq!(offloader(leading).run(OffloadTask::Run).await.expect("offloaded").offloaded, 2);
         tokio::time::sleep(GRACE * 2).await;
-        for name in site
-            .world
-            .names()
-            .iter()
-            .filter(|name| **name != leader || groups > 1 || lifetime.is_some())
+        for name in
+            site.world.names().iter().filter(|name| **name != leader || groups > 1 || lifetime.is_some())
         {
-            assert!(
-                site.world
-                    .running(name)
-                    .expect("running")
-                    .node
-                    .reconcile_content()
-                    .await
-                    .removed
-                    >= 2
-            );
+            assert!(site.world.running(name).expect("running").node.reconcile_content().await.removed >= 2);
         }
         let order = TransferRequest {
             kind: TransferKind::Copy,
@@ -410,11 +316,7 @@ async fn a_transfer_puts_offloaded_bodies_on_a_majority_again() {
             target: inbox(),
         };
         let (router, account) = (site.world.router(), by_address(DEMO));
-        let number = router
-            .transfer_begin(&account, order)
-            .await
-            .expect("started")
-            .number;
+        let number = router.transfer_begin(&account, order).await.expect("started").number;
         let has_arrived =
             async || (router.transfer_arrived(&account, number).await == Ok(true)).then_some(());
         until("the messages arrive", has_arrived).await;
@@ -430,24 +332,16 @@ async fn a_transfer_puts_offloaded_bodies_on_a_majority_again() {
 #[tokio::test(start_paused = true)]
 async fn a_directory_serves_as_the_bucket() {
     let directory = tempfile::tempdir().expect("a directory");
-    let (location, cluster) = (
-        Location::Directory(directory.path().to_owned()),
-        ClusterId([1; 16]),
-    );
+    let (location, cluster) = (Location::Directory(directory.path().to_owned()), ClusterId([1; 16]));
     let bucket = Arc::new(ObjectBucket::new(location, move || Some(cluster)));
     let adjust = |options: &mut MachineOptions| {
         options.node.offload.as_mut().expect("enabled").tier.bucket = Arc::clone(&bucket) as _;
     };
-    let site = Site::with((1, 1), vec![mail("one", "text"), mail("two", "more")], adjust)
-        .await
-        .offloaded()
-        .await;
+    let site =
+        Site::with((1, 1), vec![mail("one", "text"), mail("two", "more")], adjust).await.offloaded().await;
     site.assert_inbox_of(DEMO).await;
     let name = format!("clusters/{cluster}/mail/{}/{}", site.account, site.packs()[0].id);
     std::fs::remove_file(directory.path().join(name)).expect("the object has this name");
     empty_caches(&site.world);
-    assert_eq!(
-        site.range(1, 0, 10).await,
-        Err(mailstore::Rejection::ContentLost.into())
-    );
+    assert_eq!(site.range(1, 0, 10).await, Err(mailstore::Rejection::ContentLost.into()));
 }

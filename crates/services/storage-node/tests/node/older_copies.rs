@@ -37,9 +37,7 @@ async fn older_copy_is_refused_and_the_current_disk_is_not() {
     sleep(Duration::from_secs(1)).await;
     assert_outdated(restore(&mut fixture, "node-3", &copy).await);
     fixture.write("without the node", 1).await;
-    restore(&mut fixture, "node-3", &current)
-        .await
-        .expect("the node boots");
+    restore(&mut fixture, "node-3", &current).await.expect("the node boots");
     fixture.at_rest().await;
     fixture.assert_nothing_lost().await;
 }
@@ -68,9 +66,7 @@ async fn older_copy_that_starts_first_never_votes() {
     fixture.write("on the first and the third", 2).await;
     sleep(SAVED).await;
     fixture.world.cut_power("node-1").await;
-    restore(&mut fixture, "node-3", &copy)
-        .await
-        .expect("nobody can object yet");
+    restore(&mut fixture, "node-3", &copy).await.expect("nobody can object yet");
     fixture.world.boot("node-1").await.expect("the node boots");
     sleep(Duration::from_secs(30)).await;
     for replicas in fixture.running() {
@@ -92,9 +88,7 @@ async fn forked(machines: usize) -> ClusterFixture {
     fixture.write("only the first keeps this", 5).await;
     fixture.written.truncate(fixture.written.len() - 5);
     fixture.world.cut_power("node-1").await;
-    restore(&mut fixture, "node-3", &copy)
-        .await
-        .expect("nobody can object");
+    restore(&mut fixture, "node-3", &copy).await.expect("nobody can object");
     for name in spares.iter().map(String::as_str).chain(["node-2"]) {
         fixture.world.boot(name).await.expect("the node boots");
     }
@@ -141,10 +135,7 @@ async fn replica_with_another_history_is_kept_although_it_was_rebuilt_elsewhere(
     };
     fixture.impose(&repair).await;
     until("the repair ends", async || {
-        fixture.topology().groups[&GROUP]
-            .on(NodeId(1))
-            .is_none()
-            .then_some(())
+        fixture.topology().groups[&GROUP].on(NodeId(1)).is_none().then_some(())
     })
     .await;
     assert_first_diverges(&mut fixture).await;
@@ -153,18 +144,11 @@ async fn replica_with_another_history_is_kept_although_it_was_rebuilt_elsewhere(
 /// A follower cannot prove that its group lacks an entry.
 #[tokio::test(start_paused = true)]
 async fn doubt_about_one_group_holds_back_the_others_once_for_ten_seconds() {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 2,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines: 3, groups: 2, ..WorldOptions::single(1) });
     world.boot_all().await.expect("the nodes boot");
     let [led, followed] = [1, 2].map(GroupId);
     let replicas = until("a leader of only one group", async || {
-        let mut all = world
-            .names()
-            .iter()
-            .filter_map(|name| Some(&world.running(name)?.replicas));
+        let mut all = world.names().iter().filter_map(|name| Some(&world.running(name)?.replicas));
         all.find(|replicas| replicas.leads(led) && !replicas.leads(followed))
     })
     .await;

@@ -93,10 +93,7 @@ impl Connection for FakeSmarthost {
             let refusal = |code: u16, status: &str| Refusal {
                 status: status.to_owned(),
                 stage: RefusalStage::Envelope,
-                reply: Some(Reply {
-                    code,
-                    lines: vec![format!("{status} no")],
-                }),
+                reply: Some(Reply { code, lines: vec![format!("{status} no")] }),
             };
             match recipient.address.split('@').next() {
                 _ if denies_relaying => RecipientResult::Refused(refusal(554, "5.7.1")),
@@ -165,22 +162,13 @@ impl Site {
 
     async fn boot(machines: usize, has_topology: bool, adjust: impl FnOnce(&mut World)) -> Self {
         let smarthost = FakeSmarthost::default();
-        let mut world = World::new(&WorldOptions {
-            machines,
-            groups: 1,
-            has_topology,
-            ..WorldOptions::single(5)
-        });
+        let mut world =
+            World::new(&WorldOptions { machines, groups: 1, has_topology, ..WorldOptions::single(5) });
         adjust(&mut world);
         world.send_through(&(Arc::new(smarthost.clone()) as Arc<dyn Smarthost>));
         world.boot_all().await.expect("the nodes boot");
         let account = world.add_account(DEMO, PASSWORD).await.expect("an account");
-        Self {
-            group: world.layout().slots().group_of(account.slot()),
-            world,
-            smarthost,
-            account,
-        }
+        Self { group: world.layout().slots().group_of(account.slot()), world, smarthost, account }
     }
 
     /// Returns a single node with a queue lifetime of one hour.
@@ -219,10 +207,8 @@ impl Site {
 
     /// Queues mail in a single log entry.
     pub(crate) async fn enqueue(&self, outgoing: Vec<OutgoingMail>) {
-        let deliver = Command::Message(MessageCommand::Deliver(NewDelivery {
-            outgoing,
-            ..NewDelivery::default()
-        }));
+        let deliver =
+            Command::Message(MessageCommand::Deliver(NewDelivery { outgoing, ..NewDelivery::default() }));
         let written = until("the mail is queued", async || {
             let (_, leader) = self.leader()?;
             let subject = Subject::Account(self.account);
@@ -240,9 +226,7 @@ impl Site {
     async fn nothing_left(&self) -> bool {
         for _ in 0..10_000 {
             if let Some((_, leader)) = self.leader() {
-                let waiting = leader
-                    .replicas
-                    .accounts_where(self.group, None, read::has_outgoing);
+                let waiting = leader.replicas.accounts_where(self.group, None, read::has_outgoing);
                 if waiting.await == Ok(Vec::new()) {
                     return true;
                 }
@@ -286,11 +270,7 @@ async fn smarthost_that_refuses_everything_stalls_mail_although_none_is_queued()
     let mut site = Site::new(1).await;
     site.smarthost.0.lock().denies_relaying = true;
     for address in ["ann@example.org", "ben@example.org", "cleo@example.org"] {
-        site.account = site
-            .world
-            .add_account(address, PASSWORD)
-            .await
-            .expect("an account");
+        site.account = site.world.add_account(address, PASSWORD).await.expect("an account");
         site.enqueue_one(short(&["eve"])).await;
     }
     let node = &site.world.first_running().node;
@@ -312,17 +292,11 @@ async fn large_message_is_sent_unchanged() {
     let delivered = Bytes::from(format!("Return-Path: <ada@example.org>\r\n{text}"));
     let content = &site.world.first_running().content;
     let upload = content.begin(site.group, delivered.len() as u64).await;
-    let stored = store_content(upload.expect("free space"), delivered)
-        .await
-        .expect("stored");
-    site.enqueue_one(mail(&["eve"], DeliveryContent::Stored(stored)))
-        .await;
+    let stored = store_content(upload.expect("free space"), delivered).await.expect("stored");
+    site.enqueue_one(mail(&["eve"], DeliveryContent::Stored(stored))).await;
     site.world.with_maintenance(site.all_sent()).await;
     let expected = format!("Delivered-To: demo@example.org\r\n{text}");
-    assert_eq!(
-        site.smarthost.taken(),
-        [("eve@example.net".to_owned(), expected.into_bytes())]
-    );
+    assert_eq!(site.smarthost.taken(), [("eve@example.net".to_owned(), expected.into_bytes())]);
 }
 
 /// RFC 3464 §2: each failed recipient appears in a DSN, and a DSN never causes another.
@@ -330,17 +304,10 @@ async fn large_message_is_sent_unchanged() {
 async fn sender_gets_dsn_for_failed_recipients() {
     let site = Site::with_short_lifetime().await;
     site.enqueue_one(short(&["eve", "nobody", "busy"])).await;
-    site.enqueue_one(OutgoingMail {
-        sender: String::new(),
-        ..short(&["nobody"])
-    })
-    .await;
+    site.enqueue_one(OutgoingMail { sender: String::new(), ..short(&["nobody"]) }).await;
     site.world.with_maintenance(site.all_sent()).await;
     let recipients = site.smarthost.recipients();
-    assert_eq!(
-        recipients,
-        ["eve@example.net", "ada@example.org", "ada@example.org"]
-    );
+    assert_eq!(recipients, ["eve@example.net", "ada@example.org", "ada@example.org"]);
     let taken = site.smarthost.taken();
     let report = |number: usize| String::from_utf8_lossy(&taken[number].1).into_owned();
     let (refused, expired) = (report(1), report(2));
@@ -366,10 +333,7 @@ async fn dsn_names_unicode_domains_by_their_a_labels() {
     mail.recipients[1].original = Some("rfc822;shop@müller.example".to_owned());
     site.enqueue_one(mail).await;
     site.world.with_maintenance(site.all_sent()).await;
-    assert_eq!(
-        site.smarthost.recipients(),
-        ["eve@example.net", "anna@bücher.example"]
-    );
+    assert_eq!(site.smarthost.recipients(), ["eve@example.net", "anna@bücher.example"]);
     let report = String::from_utf8_lossy(&site.smarthost.taken()[1].1).into_owned();
     assert!(report.is_ascii(), "{report}");
     for part in [
@@ -385,17 +349,11 @@ async fn dsn_names_unicode_domains_by_their_a_labels() {
 #[tokio::test(start_paused = true)]
 async fn owner_is_notified_when_dsn_is_rejected() {
     let site = Site::new(1).await;
-    site.enqueue_one(OutgoingMail {
-        sender: "nobody@example.net".to_owned(),
-        ..short(&["nobody"])
-    })
-    .await;
+    site.enqueue_one(OutgoingMail { sender: "nobody@example.net".to_owned(), ..short(&["nobody"]) }).await;
     site.world.with_maintenance(site.all_sent()).await;
     assert!(site.smarthost.taken().is_empty());
     let inbox = site.inbox().await;
-    let [report] = inbox.as_slice() else {
-        panic!("{inbox:?}")
-    };
+    let [report] = inbox.as_slice() else { panic!("{inbox:?}") };
     for part in [
         "\r\nTo: <demo@example.org>\r\nSubject: Mail from your account was not delivered\r\n",
         "\r\nSubject: Undelivered mail returned to sender\r\n",
@@ -411,11 +369,7 @@ async fn mail_expires_if_smarthost_stays_unreachable() {
     let site = Site::with_short_lifetime().await;
     site.smarthost.0.lock().is_unreachable = true;
     site.enqueue_one(short(&["eve", "bob"])).await;
-    let answer = OutgoingMail {
-        sender: String::new(),
-        notify_owner: false,
-        ..short(&["joe"])
-    };
+    let answer = OutgoingMail { sender: String::new(), notify_owner: false, ..short(&["joe"]) };
     site.enqueue_one(answer).await;
     let waiting = async {
         tokio::time::sleep(HOUR).await;
@@ -424,9 +378,7 @@ async fn mail_expires_if_smarthost_stays_unreachable() {
     };
     site.world.with_maintenance(waiting).await;
     let inbox = site.inbox().await;
-    let [report] = inbox.as_slice() else {
-        panic!("{inbox:?}")
-    };
+    let [report] = inbox.as_slice() else { panic!("{inbox:?}") };
     for name in ["eve", "bob"] {
         let words = format!(
             "to {name}@example.net\r\ncould not be delivered in time. The last response was: the next server cannot be reached"
@@ -456,10 +408,7 @@ async fn mail_stays_queued_during_smarthost_outage() {
     };
     let mut recipients = site.world.with_maintenance(away).await;
     recipients.sort_unstable();
-    assert_eq!(
-        recipients,
-        ["bob@example.net", "eve@example.net", "joe@example.net"]
-    );
+    assert_eq!(recipients, ["bob@example.net", "eve@example.net", "joe@example.net"]);
 }
 
 /// Crashes the leader while it waits for a reply. Returns how many copies the smarthost ends up with.
@@ -521,9 +470,7 @@ async fn mail_that_was_queued_under_a_fast_clock_leaves_after_its_correction() {
     site.enqueue_one(short(&["eve"])).await;
     clock.set_clock_right();
     clock.synchronise_alone();
-    site.world
-        .with_maintenance(tokio::time::sleep(Duration::from_mins(2)))
-        .await;
+    site.world.with_maintenance(tokio::time::sleep(Duration::from_mins(2))).await;
     assert_eq!(site.smarthost.recipients(), ["eve@example.net"]);
 }
 
@@ -537,19 +484,12 @@ async fn a_copy_sends_nothing_that_it_shares_and_lets_nothing_expire() {
     })
     .await;
     let queue = async |to| {
-        site.enqueue_one(mail(
-            &[to],
-            DeliveryContent::Inline(Bytes::from_static(b"\r\ntext\r\n")),
-        ))
-        .await
+        site.enqueue_one(mail(&[to], DeliveryContent::Inline(Bytes::from_static(b"\r\ntext\r\n")))).await
     };
     site.smarthost.set_down(true);
     queue("shared").await;
     let yields = topology::Command::Backup(topology::BackupStep::Yield(mailstore::time::Timestamp(0)));
-    until("the yield", async || {
-        site.world.administrator().submit(&yields).await.ok()?.ok()
-    })
-    .await;
+    until("the yield", async || site.world.administrator().submit(&yields).await.ok()?.ok()).await;
     tokio::time::sleep(HOUR / 6).await;
     site.smarthost.set_down(false);
     queue("own").await;
@@ -559,14 +499,9 @@ async fn a_copy_sends_nothing_that_it_shares_and_lets_nothing_expire() {
     // One failed attempt after the hold does not return it.
     site.smarthost.set_down(true);
     let backups = storage_node::BackupService::new(&site.world.first_running().node, site.world.router());
-    mailstore::ports::backup::Backups::backup_claim(&backups)
-        .await
-        .expect("claimed");
+    mailstore::ports::backup::Backups::backup_claim(&backups).await.expect("claimed");
     tokio::time::sleep(HOUR / 60).await;
     site.smarthost.set_down(false);
     site.all_sent().await;
-    assert_eq!(
-        site.smarthost.recipients(),
-        ["own@example.net", "shared@example.net"]
-    );
+    assert_eq!(site.smarthost.recipients(), ["own@example.net", "shared@example.net"]);
 }

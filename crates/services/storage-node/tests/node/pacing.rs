@@ -28,10 +28,8 @@ struct Owner {
 }
 
 async fn populated(grace: Duration) -> (World, Vec<Owner>) {
-    let mut world = World::new(&WorldOptions {
-        groups: GROUPS.try_into().expect("small"),
-        ..WorldOptions::single(2)
-    });
+    let mut world =
+        World::new(&WorldOptions { groups: GROUPS.try_into().expect("small"), ..WorldOptions::single(2) });
     world.machine_mut(NODE).options.node.blob_grace = grace;
     world.boot_all().await.expect("the node boots");
     let (mut owners, mut groups) = (Vec::new(), BTreeSet::new());
@@ -51,12 +49,7 @@ async fn populated(grace: Duration) -> (World, Vec<Owner>) {
             let uploaded = session.upload(&mail(&subject, "abandoned")).await;
             abandoned.push(uploaded.expect("stored").blob);
         }
-        owners.push(Owner {
-            group,
-            account,
-            live,
-            abandoned,
-        });
+        owners.push(Owner { group, account, live, abandoned });
         if groups.len() as u64 == GROUPS {
             break;
         }
@@ -102,11 +95,7 @@ async fn sweep_takes_one_group_at_a_time_and_resumes_after_a_restart() {
         world.first().environment.skip(2 * HOUR);
     }
     world.first().environment.skip(30 * 24 * HOUR);
-    assert_eq!(
-        restart_and_maintain(&mut world).await,
-        MESSAGES,
-        "no burst after a pause"
-    );
+    assert_eq!(restart_and_maintain(&mut world).await, MESSAGES, "no burst after a pause");
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,9 +136,7 @@ async fn ranges_of_a_large_group_cover_all_blobs_and_spare_the_referenced_ones()
             let named = named.await.expect("rows");
             assert!(named.iter().count() <= count_max);
             seen.extend(named.iter().copied());
-            let found = running
-                .content
-                .reconcile(owner.group, &named, Timestamp(u64::MAX));
+            let found = running.content.reconcile(owner.group, &named, Timestamp(u64::MAX));
             assert_eq!(found.expect("the disk works").missing, []);
             assert_eq!(stored(&world, owner.group, &owner.live), MESSAGES);
             after = named.range_end();
@@ -157,10 +144,7 @@ async fn ranges_of_a_large_group_cover_all_blobs_and_spare_the_referenced_ones()
                 break;
             }
         }
-        assert_eq!(
-            seen,
-            Vec::from_iter(BTreeSet::from_iter(owner.live.iter().copied()))
-        );
+        assert_eq!(seen, Vec::from_iter(BTreeSet::from_iter(owner.live.iter().copied())));
     }
     assert_eq!(swept(&world, &owners), [true; 4]);
 }
@@ -173,12 +157,7 @@ async fn arriving_slot_stops_a_sweep_that_has_not_seen_its_rows() {
     let named = running.replicas.referenced_blobs(group, None, usize::MAX).await;
     running.content.announce_arrival(group);
     let named = named.expect("rows");
-    assert!(
-        running
-            .content
-            .reconcile(group, &named, Timestamp(u64::MAX))
-            .is_err()
-    );
+    assert!(running.content.reconcile(group, &named, Timestamp(u64::MAX)).is_err());
     assert_eq!(stored(&world, group, &owners[0].abandoned), MESSAGES);
     running.node.reconcile_content().await;
     assert_eq!(swept(&world, &owners), [true; 4]);
@@ -189,10 +168,7 @@ async fn account_scan_takes_one_group_at_a_time_and_resumes_after_a_restart() {
     let (mut world, owners) = populated(24 * HOUR).await;
     for owner in &owners {
         let (router, account) = (world.router(), AccountSelector::Id(owner.account));
-        router
-            .account_remove(&account, Some(HOUR))
-            .await
-            .expect("removed");
+        router.account_remove(&account, Some(HOUR)).await.expect("removed");
     }
     world.first().environment.skip(2 * HOUR);
     for turn in 1..=GROUPS {

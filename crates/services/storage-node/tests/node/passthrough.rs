@@ -40,10 +40,7 @@ async fn change(router: &AccountRouter, change: BackendChange) {
 
 /// Starts a login through a proxy that supports passthrough, up to the referral to a backend.
 async fn referred(router: &AccountRouter, user: &str) -> (Box<dyn SaslExchange>, SaslOutcome) {
-    let request = LoginRequest {
-        supports_passthrough: true,
-        ..login_request(user, "PLAIN")
-    };
+    let request = LoginRequest { supports_passthrough: true, ..login_request(user, "PLAIN") };
     let mut exchange = router.begin_login(request).await.expect("an exchange");
     let outcome = respond(&mut exchange, format!("\0{user}\0the password there")).await;
     (exchange, outcome)
@@ -66,15 +63,9 @@ async fn backend_authenticates_passthrough_user() {
     change(&router, BackendChange::Proxy(old())).await;
     assert!(matches!(notices.next().await, Some(SessionNotice::Ended(_))));
     let login = admitted(&router, DEMO).await;
-    assert_eq!(
-        (login.account, login.backend.clone()),
-        (session.caller.owner, Some(old()))
-    );
+    assert_eq!((login.account, login.backend.clone()), (session.caller.owner, Some(old())));
     let sessions = router.session_list(None).await.expect("a list");
-    assert_eq!(
-        sessions.first().and_then(|info| info.backend.clone()),
-        Some(old())
-    );
+    assert_eq!(sessions.first().and_then(|info| info.backend.clone()), Some(old()));
     // A proxy's claim that the backend accepted the password grants no access to local mail.
     let tree = router.mailbox_tree(&login.caller()).await;
     assert_eq!(tree.err(), Some(StoreError::Unauthorized));
@@ -99,30 +90,22 @@ async fn backend_login_failures_are_rate_limited() {
         guesses += 1;
         assert!(guesses < 1000, "failures are not counted");
     };
-    assert!(
-        matches!(refused, SaslOutcome::Failure(LoginFailure::Limited(_))),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, SaslOutcome::Failure(LoginFailure::Limited(_))), "{refused:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn login_rules_apply_to_passthrough_accounts() {
     let (world, _) = world().await;
     let router = world.router();
-    let rules = LoginRules {
-        protocols: Protocols::named(["pop3"]).expect("a protocol"),
-        networks: Vec::new(),
-    };
+    let rules =
+        LoginRules { protocols: Protocols::named(["pop3"]).expect("a protocol"), networks: Vec::new() };
     let allowed = router.account_allow(&by_address(DEMO), rules.into()).await;
     allowed.expect("rules");
     change(&router, BackendChange::Proxy(old())).await;
     let (mut exchange, outcome) = referred(&router, DEMO).await;
     assert_eq!(outcome, SaslOutcome::Passthrough(old()));
     let forbidden = SaslOutcome::Failure(LoginFailure::Forbidden(LoginRule::Protocol));
-    assert_eq!(
-        respond(&mut exchange, BackendLoginResult::Accepted.message()).await,
-        forbidden
-    );
+    assert_eq!(respond(&mut exchange, BackendLoginResult::Accepted.message()).await, forbidden);
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,17 +133,13 @@ async fn logins_wait_during_cutover() {
 #[tokio::test(start_paused = true)]
 async fn unknown_users_go_to_default_backend() {
     let (world, _) = world().await;
-    let router = world
-        .router()
-        .map_router(|router| router.with_default_backends(everybody()));
+    let router = world.router().map_router(|router| router.with_default_backends(everybody()));
     let login = admitted(&router, UNKNOWN_USER).await;
     assert_eq!(login.address, address(UNKNOWN_USER));
     let _notices = router.session_notices(&login.caller()).await.expect("notices");
     // The user gets an account, and passthrough continues.
     let selector = by_address(UNKNOWN_USER);
-    let forwarded = router
-        .account_change_backend(&selector, BackendChange::Proxy(old()))
-        .await;
+    let forwarded = router.account_change_backend(&selector, BackendChange::Proxy(old())).await;
     assert_eq!(forwarded, Ok(()));
     let info = router.account_show(&selector).await.expect("an account");
     let login = admitted(&router, UNKNOWN_USER).await;
@@ -174,11 +153,7 @@ struct FakeBackend(Mutex<Vec<(Vec<EnvelopeAddress>, Vec<u8>)>>);
 #[async_trait]
 impl BackendDelivery for FakeBackend {
     async fn check(&self, _: &BackendServer, address: &EnvelopeAddress) -> Result<(), RecipientRefusal> {
-        if address.as_str().starts_with("nobody") {
-            Err(RecipientRefusal::Unknown)
-        } else {
-            Ok(())
-        }
+        if address.as_str().starts_with("nobody") { Err(RecipientRefusal::Unknown) } else { Ok(()) }
     }
 
     fn tries_whole_address(&self) -> bool {
@@ -201,17 +176,13 @@ async fn mail_is_delivered_to_each_recipients_backend() {
     let here = "here@example.org";
     world.add_account(here, PASSWORD).await.expect("an account");
     let old_server = Arc::new(FakeBackend::default());
-    let router = world
-        .router()
-        .map_router(|router| router.with_default_backends(everybody()));
+    let router = world.router().map_router(|router| router.with_default_backends(everybody()));
     let router = router.map_router(|router| router.with_backend_delivery(Arc::clone(&old_server) as _));
     change(&router, BackendChange::Proxy(old())).await;
     let unknown = resolve(&router, "nobody@example.org").await;
     assert_eq!(unknown, Err(RecipientRefusal::Unknown));
     // The catch-all alias applies only after the backend rejects the address.
-    let rest = router
-        .alias_add(&by_address(here), address("*@example.org"))
-        .await;
+    let rest = router.alias_add(&by_address(here), address("*@example.org")).await;
     rest.expect("an alias");
     let caught = resolve(&router, "nobody@example.org").await;
     assert_eq!(caught.map(|recipient| recipient.backend), Ok(None));
@@ -221,14 +192,7 @@ async fn mail_is_delivered_to_each_recipients_backend() {
     }
     let content = mail("One", "for all of them");
     let delivered = deliver(&router, &recipients, &content, &envelope(&world, 1)).await;
-    assert_eq!(
-        delivered,
-        [
-            DeliveryOutcome::Done,
-            DeliveryOutcome::Done,
-            DeliveryOutcome::Done
-        ]
-    );
+    assert_eq!(delivered, [DeliveryOutcome::Done, DeliveryOutcome::Done, DeliveryOutcome::Done]);
     let there = vec![address(DEMO).into(), address(UNKNOWN_USER).into()];
     assert_eq!(*old_server.0.lock(), [(there, content.clone())]);
     let session = world.session(here, PASSWORD).await.expect("a login");
@@ -245,15 +209,10 @@ async fn mail_is_delivered_to_each_recipients_backend() {
 async fn full_spool_share_of_a_backend_defers_only_its_recipients() {
     let (world, session) = world().await;
     let content = mail("One", &"text ".repeat(20_000));
-    let spool = SpoolOptions {
-        memory_bytes_max: u64::MAX,
-        account_bytes_max: 1,
-        ..SpoolOptions::default()
-    };
+    let spool = SpoolOptions { memory_bytes_max: u64::MAX, account_bytes_max: 1, ..SpoolOptions::default() };
     let old_server = Arc::new(FakeBackend::default());
-    let router = world
-        .router_with_spool(spool)
-        .map_router(|router| router.with_default_backends(everybody()));
+    let router =
+        world.router_with_spool(spool).map_router(|router| router.with_default_backends(everybody()));
     let router = router.map_router(|router| router.with_backend_delivery(Arc::clone(&old_server) as _));
     let mut recipients = Vec::new();
     for name in [UNKNOWN_USER, DEMO] {

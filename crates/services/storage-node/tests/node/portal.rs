@@ -38,29 +38,15 @@ async fn site(level: FeatureLevel) -> Site {
 
 /// Returns the aliases in the domain with their holders, and its removed accounts.
 async fn links(ports: &impl TenantAdministration) -> Vec<String> {
-    let aliases = ports
-        .domain_aliases(&domain(ORG), None, None)
-        .await
-        .expect("a list");
+    let aliases = ports.domain_aliases(&domain(ORG), None, None).await.expect("a list");
     let aliases = aliases.map_ok(|held| {
-        format!(
-            "{} {:?}",
-            held.address,
-            held.holder.map(|holder| holder.address.to_string())
-        )
+        format!("{} {:?}", held.address, held.holder.map(|holder| holder.address.to_string()))
     });
     let mut lines: Vec<_> = aliases.try_collect().await.expect("all");
     lines.sort();
-    let removed = ports
-        .domain_removed_accounts(&domain(ORG), AccountPage::default())
-        .await
-        .expect("a list");
+    let removed = ports.domain_removed_accounts(&domain(ORG), AccountPage::default()).await.expect("a list");
     lines.extend(
-        removed
-            .map_ok(|info| info.account.address.to_string())
-            .try_collect::<Vec<_>>()
-            .await
-            .expect("all"),
+        removed.map_ok(|info| info.account.address.to_string()).try_collect::<Vec<_>>().await.expect("all"),
     );
     lines
 }
@@ -68,46 +54,19 @@ async fn links(ports: &impl TenantAdministration) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn only_the_site_sees_a_holder_in_another_domain() {
     let site = site(FeatureLevel::NEWEST).await;
-    for (user, alias) in [
-        (DEMO, "a@example.org"),
-        (OTHER, "b@example.org"),
-        (DEMO, "c@example.net"),
-        (DEMO, "d@example.org"),
-    ] {
-        site.router
-            .alias_add(&by_address(user), address(alias))
-            .await
-            .expect("an alias");
+    for (user, alias) in
+        [(DEMO, "a@example.org"), (OTHER, "b@example.org"), (DEMO, "c@example.net"), (DEMO, "d@example.org")]
+    {
+        site.router.alias_add(&by_address(user), address(alias)).await.expect("an alias");
     }
-    site.router
-        .alias_remove(&address("d@example.org"))
-        .await
-        .expect("removed");
-    let (own, foreign) = (
-        r#"a@example.org Some("demo@example.org")"#,
-        address("b@example.org"),
-    );
-    assert_eq!(
-        links(&site.router).await,
-        [own, r#"b@example.org Some("other@example.net")"#]
-    );
+    site.router.alias_remove(&address("d@example.org")).await.expect("removed");
+    let (own, foreign) = (r#"a@example.org Some("demo@example.org")"#, address("b@example.org"));
+    assert_eq!(links(&site.router).await, [own, r#"b@example.org Some("other@example.net")"#]);
     let guard = site.guard(customer());
     assert_eq!(links(&guard).await, [own, "b@example.org None"]);
-    assert_eq!(
-        guard
-            .address_show(&foreign)
-            .await
-            .map(|held| (held.is_alias, held.holder)),
-        Ok((true, None))
-    );
-    assert_eq!(
-        guard.address_show(&address("c@example.net")).await,
-        Err(StoreError::Unauthorized)
-    );
-    assert_eq!(
-        guard.address_show(&address("d@example.org")).await,
-        Err(Rejection::NoSuchAddress.into())
-    );
+    assert_eq!(guard.address_show(&foreign).await.map(|held| (held.is_alias, held.holder)), Ok((true, None)));
+    assert_eq!(guard.address_show(&address("c@example.net")).await, Err(StoreError::Unauthorized));
+    assert_eq!(guard.address_show(&address("d@example.org")).await, Err(Rejection::NoSuchAddress.into()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -121,22 +80,12 @@ async fn aliases_come_in_pages_without_gaps() {
             .expect("an alias");
     }
     let page = async |after, limit| {
-        let aliases = router
-            .domain_aliases(&domain(ORG), after, limit)
-            .await
-            .expect("a list");
-        aliases
-            .map_ok(|held| held.address)
-            .try_collect::<Vec<_>>()
-            .await
-            .expect("a page")
+        let aliases = router.domain_aliases(&domain(ORG), after, limit).await.expect("a list");
+        aliases.map_ok(|held| held.address).try_collect::<Vec<_>>().await.expect("a page")
     };
     let (all, first) = (page(None, None).await, page(None, Some(7)).await);
     assert_eq!(all.len(), 300);
-    assert_eq!(
-        [first.clone(), page(first.last().cloned(), None).await].concat(),
-        all
-    );
+    assert_eq!([first.clone(), page(first.last().cloned(), None).await].concat(), all);
 }
 
 #[tokio::test(start_paused = true)]
@@ -144,10 +93,7 @@ async fn purge_needs_a_removal_and_ends_the_restore() {
     let site = site(FeatureLevel::NEWEST).await;
     let (router, demo) = (&site.router, by_address(DEMO));
     let id = AccountSelector::Id(router.account_show(&demo).await.expect("an account").account.id);
-    assert_eq!(
-        router.account_purge(&demo).await,
-        Err(Rejection::AccountState.into())
-    );
+    assert_eq!(router.account_purge(&demo).await, Err(Rejection::AccountState.into()));
     router.account_remove(&demo, None).await.expect("removed");
     assert_eq!(links(router).await, [DEMO]);
     router.account_restore(&demo).await.expect("restored");
@@ -156,22 +102,13 @@ async fn purge_needs_a_removal_and_ends_the_restore() {
     router.account_remove(&demo, None).await.expect("removed");
     let (purged, restored) = tokio::join!(router.account_purge(&id), router.account_restore(&id));
     assert_ne!(purged.is_ok(), restored.is_ok(), "{purged:?}, {restored:?}");
-    assert_eq!(
-        router.address_show(&address(DEMO)).await.is_ok(),
-        restored.is_ok()
-    );
+    assert_eq!(router.address_show(&address(DEMO)).await.is_ok(), restored.is_ok());
     if restored.is_ok() {
         router.account_remove(&demo, None).await.expect("removed");
         router.account_purge(&demo).await.expect("purged");
     }
-    assert_eq!(
-        router.account_show(&id).await,
-        Err(Rejection::NoSuchAccount.into())
-    );
-    site.world
-        .add_account(DEMO, PASSWORD)
-        .await
-        .expect("the address is free");
+    assert_eq!(router.account_show(&id).await, Err(Rejection::NoSuchAccount.into()));
+    site.world.add_account(DEMO, PASSWORD).await.expect("the address is free");
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,30 +116,17 @@ async fn missing_and_stale_links_are_corrected() {
     let (world, _) = world().await;
     let (router, node, name) = (world.router(), &world.first_running().node, domain(ORG));
     let [kept, stale] = ["a@example.org", "b@example.org"].map(|alias| Link::Alias(address(alias)));
-    router
-        .alias_add(&by_address(DEMO), address("a@example.org"))
+    router.alias_add(&by_address(DEMO), address("a@example.org")).await.expect("an alias");
+    let damage =
+        LinkChange { added: vec![stale], dropped: vec![kept.clone()], unchanged_since: Timestamp(u64::MAX) };
+    node.propose(Subject::Domain(name.id()), None, Command::Domain(DomainCommand::ChangeLinks(damage)))
         .await
-        .expect("an alias");
-    let damage = LinkChange {
-        added: vec![stale],
-        dropped: vec![kept.clone()],
-        unchanged_since: Timestamp(u64::MAX),
-    };
-    node.propose(
-        Subject::Domain(name.id()),
-        None,
-        Command::Domain(DomainCommand::ChangeLinks(damage)),
-    )
-    .await
-    .expect("changed");
+        .expect("changed");
     assert_eq!(links(&router).await, [""; 0]);
     tokio::time::sleep(Duration::from_mins(6)).await;
     router.link_all_accounts().await.expect("linked");
     router.drop_stale_links(&name).await.expect("dropped");
-    assert_eq!(
-        node.domain_links(&name, LinkKind::Alias, None, 9).await,
-        Ok(vec![kept])
-    );
+    assert_eq!(node.domain_links(&name, LinkKind::Alias, None, 9).await, Ok(vec![kept]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -211,75 +135,36 @@ async fn customer_switches_on_only_what_a_customer_switched_off() {
     let (guard, demo) = (site.guard(customer()), by_address(DEMO));
     let imap = Protocols::named(["imap"]).expect("a protocol");
     let (on, off) = (
-        ProtocolSwitch {
-            on: imap,
-            off: Protocols::NONE,
-        },
-        ProtocolSwitch {
-            on: Protocols::NONE,
-            off: imap,
-        },
+        ProtocolSwitch { on: imap, off: Protocols::NONE },
+        ProtocolSwitch { on: Protocols::NONE, off: imap },
     );
-    let logs_in = async || {
-        log_in(&site.router, DEMO, PASSWORD)
-            .await
-            .expect("a result")
-            .is_ok()
-    };
-    guard
-        .account_switch_protocols(&demo, off)
-        .await
-        .expect("switched");
+    let logs_in = async || log_in(&site.router, DEMO, PASSWORD).await.expect("a result").is_ok();
+    guard.account_switch_protocols(&demo, off).await.expect("switched");
     assert!(!logs_in().await);
     guard.account_switch_protocols(&demo, on).await.expect("switched");
     assert!(logs_in().await);
     for ports in [&guard as &dyn Administration, &site.router, &guard] {
-        ports
-            .account_switch_protocols(&demo, off)
-            .await
-            .expect("switched");
+        ports.account_switch_protocols(&demo, off).await.expect("switched");
     }
-    assert_eq!(
-        guard.account_switch_protocols(&demo, on).await,
-        Err(BorderError::ImposedBySite.into())
-    );
-    site.router
-        .account_switch_protocols(&demo, on)
-        .await
-        .expect("switched");
+    assert_eq!(guard.account_switch_protocols(&demo, on).await, Err(BorderError::ImposedBySite.into()));
+    site.router.account_switch_protocols(&demo, on).await.expect("switched");
     assert!(logs_in().await);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_first_login_of_a_day_is_recorded() {
     let site = site(FeatureLevel::NEWEST).await;
-    let last = async || {
-        site.router
-            .account_show(&by_address(DEMO))
-            .await
-            .expect("an account")
-            .last_login
-    };
+    let last = async || site.router.account_show(&by_address(DEMO)).await.expect("an account").last_login;
     let entries = async || {
         let status = site.router.status().await.expect("a status");
-        status
-            .iter()
-            .flat_map(|node| &node.groups)
-            .map(|group| group.last_log_index)
-            .sum::<u64>()
+        status.iter().flat_map(|node| &node.groups).map(|group| group.last_log_index).sum::<u64>()
     };
-    log_in(&site.router, DEMO, "wrong")
-        .await
-        .expect("a result")
-        .expect_err("a refusal");
+    log_in(&site.router, DEMO, "wrong").await.expect("a result").expect_err("a refusal");
     assert_eq!(last().await, None);
     site.world.session(DEMO, PASSWORD).await.expect("a login");
     let (first, before) = (last().await, entries().await);
     site.world.session(DEMO, PASSWORD).await.expect("a login");
-    assert_eq!(
-        (first.is_some(), last().await, entries().await),
-        (true, first, before)
-    );
+    assert_eq!((first.is_some(), last().await, entries().await), (true, first, before));
     tokio::time::advance(Duration::from_hours(24)).await;
     site.world.session(DEMO, PASSWORD).await.expect("a login");
     assert!(last().await > first);

@@ -13,10 +13,7 @@ pub(crate) async fn queue(
     account: Option<&AccountSelector>,
     domain: Option<&str>,
 ) -> Vec<QueuedMail> {
-    let filter = QueueFilter {
-        domain: domain.map(str::to_owned),
-        ..QueueFilter::default()
-    };
+    let filter = QueueFilter { domain: domain.map(str::to_owned), ..QueueFilter::default() };
     let listed = site.world.router().queue_list(account, filter).await;
     listed.expect("a list").try_collect().await.expect("all of it")
 }
@@ -44,23 +41,14 @@ async fn queued_mail_is_listed_retried_and_removed() {
             ("ada@example.org", &["busy@example.net".to_owned()][..])
         );
         assert_eq!(queued.last_result.as_deref(), Some("450 4.2.1 no"));
-        assert_eq!(
-            queue(&site, Some(&account), Some("EXAMPLE.net")).await,
-            std::slice::from_ref(&queued)
-        );
+        assert_eq!(queue(&site, Some(&account), Some("EXAMPLE.net")).await, std::slice::from_ref(&queued));
         assert!(queue(&site, Some(&account), Some("example.org")).await.is_empty());
 
-        router
-            .queue_retry(&account, queued.number)
-            .await
-            .expect("committed");
+        router.queue_retry(&account, queued.number).await.expect("committed");
         // The next attempt was due in five minutes.
         wait_for_deferral(&site, 2).await;
 
-        let removal = QueueRemoval {
-            report: true,
-            discard: false,
-        };
+        let removal = QueueRemoval { report: true, discard: false };
         for _ in 0..2 {
             let removed = router.queue_remove(&account, queued.number, removal).await;
             removed.expect("committed");

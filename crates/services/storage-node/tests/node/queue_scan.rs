@@ -59,12 +59,7 @@ async fn failed_reads_of_the_scan_are_reported_and_repeated() {
     for operation in [Operation::Range, Operation::View] {
         let site = restarted(3).await;
         let running = site.world.first_running();
-        let fault = Fault {
-            skip: 0,
-            operation: Some(operation),
-            shard: None,
-            effect: Effect::Fail,
-        };
+        let fault = Fault { skip: 0, operation: Some(operation), shard: None, effect: Effect::Fail };
         for _ in 0..100 {
             running.tables.push(fault.clone());
         }
@@ -74,10 +69,7 @@ async fn failed_reads_of_the_scan_are_reported_and_repeated() {
         };
         let scenario = async {
             sleep(TAKEOVER).await;
-            assert!(
-                has_error() && site.smarthost.recipients().is_empty(),
-                "{operation:?}"
-            );
+            assert!(has_error() && site.smarthost.recipients().is_empty(), "{operation:?}");
             sleep(Duration::from_mins(20)).await;
             assert!(!has_error(), "{operation:?}");
         };

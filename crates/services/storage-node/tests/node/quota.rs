@@ -36,10 +36,8 @@ async fn an_owner_is_warned_once_at_each_level() {
                 let appended = session.append(&mailbox, &message, no_flags());
                 appended.await.expect("appended");
             }
-            until("a warning", async || {
-                (uids_in(&session, "INBOX").await.len() == messages).then_some(())
-            })
-            .await;
+            until("a warning", async || (uids_in(&session, "INBOX").await.len() == messages).then_some(()))
+                .await;
         }
     };
     world.with_maintenance(filling).await;
@@ -47,19 +45,13 @@ async fn an_owner_is_warned_once_at_each_level() {
     let warning = session.content(mailbox, uid(6)).await.expect("content");
     let warning = String::from_utf8(warning.expect("a message")).expect("ASCII");
     assert!(warning.contains("\r\nSubject: 50%\r\n"), "{warning}");
-    assert!(
-        warning.ends_with("\r\n\r\nThere is room for some.\r\n"),
-        "{warning}"
-    );
+    assert!(warning.ends_with("\r\n\r\nThere is room for some.\r\n"), "{warning}");
 }
 
 /// An older replica would refuse the copy and rename INBOX differently, so neither may reach the log before the upgrade.
 #[tokio::test(start_paused = true)]
 async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
-    for (level, is_upgraded) in [
-        (FeatureLevel::SCRIPTS, false),
-        (FeatureLevel::DELIVERY_FALLBACKS, true),
-    ] {
+    for (level, is_upgraded) in [(FeatureLevel::SCRIPTS, false), (FeatureLevel::DELIVERY_FALLBACKS, true)] {
         let mut world = World::new(&WorldOptions::single(1));
         let options = &mut world.machine_mut("node-1").options;
         options.feature_level = level;
@@ -67,15 +59,9 @@ async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
         world.boot_all().await.expect("the node boots");
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let (router, account) = (world.router(), by_address(DEMO));
-        router
-            .account_set_limits(&account, messages_at_most(1).into())
-            .await
-            .expect("limits");
+        router.account_set_limits(&account, messages_at_most(1).into()).await.expect("limits");
         let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
-        session
-            .append(&inbox(), &mail("one", "text"), no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
         let mailbox = mailbox_id(&session, "INBOX").await;
         let copy = MessageCommand::Copy {
             mailbox,
@@ -87,10 +73,7 @@ async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
         let refusal = (!is_upgraded).then_some(Rejection::OverQuota.into());
         assert_eq!(session.change(copy).await.err(), refusal);
         let (from, to) = (inbox(), name("Old"));
-        session
-            .mailbox(MailboxCommand::Rename { from, to })
-            .await
-            .expect("renamed");
+        session.mailbox(MailboxCommand::Rename { from, to }).await.expect("renamed");
         assert_eq!(mailbox_id(&session, "INBOX").await == mailbox, is_upgraded);
     }
 }

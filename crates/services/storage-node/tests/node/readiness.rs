@@ -16,12 +16,7 @@ use crate::support::{DEMO, PASSWORD, inbox, mail, no_flags};
 
 /// Returns three nodes, not yet started, with the topology group and three mail groups.
 fn world() -> World {
-    World::new(&WorldOptions {
-        machines: 3,
-        groups: 3,
-        has_topology: true,
-        ..WorldOptions::single(5)
-    })
+    World::new(&WorldOptions { machines: 3, groups: 3, has_topology: true, ..WorldOptions::single(5) })
 }
 
 fn running(world: &World, name: &str) -> RunningNode {
@@ -32,10 +27,7 @@ fn running(world: &World, name: &str) -> RunningNode {
 fn watch(replicas: &Replicas) -> JoinSet<()> {
     let (mut tasks, replicas) = (JoinSet::new(), replicas.clone());
     tasks.spawn(async move {
-        tokio::join!(
-            replicas.fill_voters(CancellationToken::new()),
-            replicas.watch_readiness()
-        );
+        tokio::join!(replicas.fill_voters(CancellationToken::new()), replicas.watch_readiness());
     });
     tasks
 }
@@ -63,13 +55,7 @@ impl Fixture {
         let group = world.layout().slots().group_of(account.slot());
         let mut names = MACHINES.into_iter();
         let follower = names.rfind(|name| !running(&world, name).replicas.leads(group));
-        Self {
-            follower: follower.expect("two of three"),
-            world,
-            session,
-            slot: account.slot(),
-            group,
-        }
+        Self { follower: follower.expect("two of three"), world, session, slot: account.slot(), group }
     }
 
     /// Appends messages that are too large to be inlined in the log.
@@ -128,18 +114,10 @@ async fn voter_fetches_the_bodies_that_it_missed_before_it_is_ready_again() {
     assert_eq!(view.expect("a replica").missing_blobs, None, "it cannot know yet");
     // Otherwise uploads still in flight would reach it.
     tokio::time::sleep(Duration::from_secs(60)).await;
-    assert!(
-        !blobs
-            .iter()
-            .any(|blob| follower.content.has(fixture.group, *blob))
-    );
+    assert!(!blobs.iter().any(|blob| follower.content.has(fixture.group, *blob)));
     fixture.world.network.heal();
     ready(&follower.replicas).await;
-    assert!(
-        blobs
-            .iter()
-            .all(|blob| follower.content.has(fixture.group, *blob))
-    );
+    assert!(blobs.iter().all(|blob| follower.content.has(fixture.group, *blob)));
     let view = follower.replicas.group_status(fixture.group).await;
     assert_eq!(view.expect("a replica").missing_blobs, Some(0));
 }
@@ -158,11 +136,7 @@ async fn damaged_bodies_are_counted_until_they_can_be_fetched() {
     until("all three are counted", async || counts(3).await).await;
     fixture.world.network.heal();
     until("none is missing", async || counts(0).await).await;
-    assert!(
-        blobs
-            .iter()
-            .all(|blob| follower.content.has(fixture.group, *blob))
-    );
+    assert!(blobs.iter().all(|blob| follower.content.has(fixture.group, *blob)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -194,10 +168,7 @@ async fn voter_that_missed_a_slot_move_fetches_its_bodies() {
     ready(&follower.replicas).await;
     fixture.isolate_follower();
     let (slot, to) = (fixture.slot, GroupId(fixture.group.0 % 3 + 1));
-    let begin = Command::BeginSlotMove {
-        slots: [slot].into_iter().collect(),
-        to,
-    };
+    let begin = Command::BeginSlotMove { slots: [slot].into_iter().collect(), to };
     until("the slot has moved", async || {
         for node in &nodes {
             assert_eq!(node.replicas.missing_blobs_here(), 0);
@@ -212,11 +183,6 @@ async fn voter_that_missed_a_slot_move_fetches_its_bodies() {
     })
     .await;
     fixture.world.network.heal();
-    let has_all = async || {
-        blobs
-            .iter()
-            .all(|blob| follower.content.has(to, *blob))
-            .then_some(())
-    };
+    let has_all = async || blobs.iter().all(|blob| follower.content.has(to, *blob)).then_some(());
     until("the follower has the bodies in the new group", has_all).await;
 }

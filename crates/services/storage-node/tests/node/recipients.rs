@@ -92,10 +92,7 @@ async fn site(remote: Remote, filing: Option<NameStyle>) -> World {
     }
     let router = world.router();
     alias(&router, "sales@a.example", "mary-ann@a.example").await;
-    let settings = DomainSettings {
-        alias_of: Some(domain("a.example")),
-        ..DomainSettings::default()
-    };
+    let settings = DomainSettings { alias_of: Some(domain("a.example")), ..DomainSettings::default() };
     let added = router.domain_add(&domain("b.example"), settings).await;
     added.expect("an alias domain");
     world
@@ -127,9 +124,7 @@ async fn outcome(router: &AccountRouter, to: &str) -> String {
         Ok(found) => {
             let shown = router.account_show(&AccountSelector::Id(found.account)).await;
             let user = local(shown.expect("an account").account.address.as_str());
-            found
-                .detail
-                .map_or(user.clone(), |detail| format!("{user}/{detail}"))
+            found.detail.map_or(user.clone(), |detail| format!("{user}/{detail}"))
         }
         Err(RecipientRefusal::Unknown) => "550".to_owned(),
         Err(RecipientRefusal::Temporary) => "451".to_owned(),
@@ -229,14 +224,9 @@ async fn filing_by_detail_can_be_switched_off() {
         let world = site(Remote::Nowhere, filing).await;
         let router = world.router();
         let mut session = world.session("mary@a.example", PASSWORD).await.expect("a login");
-        let create = MailboxCommand::Create {
-            name: name("Lists"),
-            special_use: SpecialUse::NONE,
-        };
+        let create = MailboxCommand::Create { name: name("Lists"), special_use: SpecialUse::NONE };
         session.mailbox(create).await.expect("created");
-        let recipient = [resolve(&router, "mary+lists@a.example")
-            .await
-            .expect("a recipient")];
+        let recipient = [resolve(&router, "mary+lists@a.example").await.expect("a recipient")];
         deliver(&router, &recipient, &mail("x", "y"), &envelope(&world, 1)).await;
         activate(&mut session, "keep;").await;
         deliver(&router, &recipient, &mail("x", "z"), &envelope(&world, 2)).await;
@@ -280,9 +270,8 @@ async fn domain_is_hosted_while_it_exists_or_has_its_own_backend() {
     let world = site(Remote::Nowhere, None).await;
     let old = BackendServer::parse("old.example").expect("a server");
     let backends = ["Bücher.example", "*"].map(|domain| (domain.to_owned(), old.clone()));
-    let router = world
-        .router()
-        .map_router(|router| router.with_default_backends(DefaultBackends::new(backends)));
+    let router =
+        world.router().map_router(|router| router.with_default_backends(DefaultBackends::new(backends)));
     for name in ["a.example", "b.example", "xn--bcher-kva.example"] {
         assert_eq!(router.hosts_domain(&domain(name)).await, Ok(true), "{name}");
     }

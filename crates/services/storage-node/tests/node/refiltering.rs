@@ -30,39 +30,20 @@ async fn setup(site: &[(&str, &str)]) -> (World, Session, ImapClient) {
 async fn matching_messages_are_filed_and_redirected() {
     let (world, session, mut program) = setup(&[]).await;
     let script = "require \\\"fileinto\\\"; fileinto \\\"Sent\\\"; redirect \\\"eve@example.net\\\";";
-    let untagged = program
-        .ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" SEEN"))
-        .await;
-    let [changed, filtered] = untagged.as_slice() else {
-        panic!("{untagged:?}")
-    };
-    assert!(
-        changed.starts_with("* 2 FETCH (FLAGS (\\Deleted \\Seen"),
-        "{untagged:?}"
-    );
-    assert!(
-        filtered.starts_with("* 2 FILTERED (TAG ") && filtered.ends_with(") UID 2 OK"),
-        "{untagged:?}"
-    );
+    let untagged = program.ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" SEEN")).await;
+    let [changed, filtered] = untagged.as_slice() else { panic!("{untagged:?}") };
+    assert!(changed.starts_with("* 2 FETCH (FLAGS (\\Deleted \\Seen"), "{untagged:?}");
+    assert!(filtered.starts_with("* 2 FILTERED (TAG ") && filtered.ends_with(") UID 2 OK"), "{untagged:?}");
     assert_eq!(program.flags("1:*").await, ["", "\\Deleted \\Seen"]);
     assert_eq!(uids_in(&session, "Sent").await, [1]);
     let sent = take_outgoing(&world, session.caller.owner).await;
-    let [sent] = sent.as_slice() else {
-        panic!("{sent:?}")
-    };
-    assert_eq!(
-        (sent.sender.as_str(), &*sent.recipients[0].address),
-        (DEMO, "eve@example.net")
-    );
+    let [sent] = sent.as_slice() else { panic!("{sent:?}") };
+    assert_eq!((sent.sender.as_str(), &*sent.recipients[0].address), (DEMO, "eve@example.net"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn offloaded_messages_are_filed_and_redirected() {
-    let options = WorldOptions {
-        groups: 1,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    };
+    let options = WorldOptions { groups: 1, has_topology: true, ..WorldOptions::single(1) };
     let (mut world, bucket, smarthost) = (World::new(&options), SimBucket::new(1), FakeSmarthost::default());
     offload::enable(&mut world.machine_mut("node-1").options, &bucket);
     world.filter_deliveries(&(filter(&[]) as _));
@@ -77,13 +58,9 @@ async fn offloaded_messages_are_filed_and_redirected() {
     offload::claimed(&world).await;
     assert!(offload::offload_all(&world).await > 0);
     let script = "require \\\"fileinto\\\"; fileinto \\\"Sent\\\"; redirect \\\"eve@example.net\\\";";
-    program
-        .ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" SEEN"))
+    program.ok(&format!("UID FILTER SIEVE SCRIPT \"{script}\" SEEN")).await;
+    until("the message is sent", async || (smarthost.recipients() == ["eve@example.net"]).then_some(()))
         .await;
-    until("the message is sent", async || {
-        (smarthost.recipients() == ["eve@example.net"]).then_some(())
-    })
-    .await;
     program.ok("SELECT Sent").await;
     let filed = program.ok("FETCH 1 BODY.PEEK[]").await;
     assert_eq!(filed.concat(), original.concat().replacen("* 2", "* 1", 1));
@@ -92,18 +69,12 @@ async fn offloaded_messages_are_filed_and_redirected() {
 /// §3.2, §4.10: all delivery scripts run, but no auto-reply is sent again.
 #[tokio::test(start_paused = true)]
 async fn delivery_scripts_run_without_auto_replies() {
-    let site = [(
-        "before/flag.sieve",
-        "require \"imap4flags\"; addflag \"\\\\Flagged\";",
-    )];
+    let site = [("before/flag.sieve", "require \"imap4flags\"; addflag \"\\\\Flagged\";")];
     let (world, mut session, mut program) = setup(&site).await;
     activate(&mut session, VACATION).await;
     let untagged = program.ok("FILTER SIEVE DELIVERY UNSEEN").await;
     let last = untagged.last().expect("a response");
-    assert!(
-        last.starts_with("* 1 FILTERED (TAG ") && last.ends_with(") OK"),
-        "{untagged:?}"
-    );
+    assert!(last.starts_with("* 1 FILTERED (TAG ") && last.ends_with(") OK"), "{untagged:?}");
     assert_eq!(program.flags("1:*").await, ["\\Flagged", "\\Seen"]);
     assert!(take_outgoing(&world, session.caller.owner).await.is_empty());
 }
@@ -122,13 +93,8 @@ async fn script_errors_are_reported_and_change_nothing() {
         "GLOBAL missing",
     ] {
         let (untagged, answer) = program.ask(&format!("FILTER SIEVE {scripts} ALL")).await;
-        let [why] = untagged.as_slice() else {
-            panic!("{scripts}: {untagged:?}")
-        };
-        assert!(
-            why.starts_with("* FILTER (TAG ") && why.contains(") ERRORS "),
-            "{why}"
-        );
+        let [why] = untagged.as_slice() else { panic!("{scripts}: {untagged:?}") };
+        assert!(why.starts_with("* FILTER (TAG ") && why.contains(") ERRORS "), "{why}");
         assert!(answer.starts_with("NO [CANNOT] "), "{scripts}: {answer}");
     }
     assert_eq!(program.ok("FILTER SIEVE GLOBAL keep ALL").await.len(), 2);
@@ -157,10 +123,7 @@ async fn retried_request_filters_a_message_once() {
     for _ in 0..2 {
         let filtered = session.router.filter(&session.caller, request, program.clone());
         let filtered = filtered.await.expect("filtered");
-        let first = FilteredMessage {
-            uid: uid(1),
-            fault: None,
-        };
+        let first = FilteredMessage { uid: uid(1), fault: None };
         assert_eq!((filtered.diagnostics, filtered.filtered), (None, vec![first]));
     }
     assert_eq!(uids_in(&session, "Sent").await, [1]);

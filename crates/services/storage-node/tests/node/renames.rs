@@ -19,26 +19,15 @@ fn delays() -> impl Iterator<Item = (u64, Duration)> {
 }
 
 async fn add(site: &Site, user: &str) -> AccountId {
-    site.router
-        .account_add(new_account(user, PASSWORD))
-        .await
-        .expect("added")
+    site.router.account_add(new_account(user, PASSWORD)).await.expect("added")
 }
 
 /// Checks that, of these addresses, exactly the account's own and its aliases lead to it.
 async fn assert_settled(site: &Site, account: AccountId, addresses: &[&String]) {
-    let info = site
-        .router
-        .account_show(&AccountSelector::Id(account))
-        .await
-        .expect("shown");
+    let info = site.router.account_show(&AccountSelector::Id(account)).await.expect("shown");
     for text in addresses {
         let is_own = info.account.address == address(text) || info.aliases.contains(&address(text));
-        assert_eq!(
-            resolve(&site.router, text).await.is_ok(),
-            is_own,
-            "{text}: {info:?}"
-        );
+        assert_eq!(resolve(&site.router, text).await.is_ok(), is_own, "{text}: {info:?}");
     }
 }
 
@@ -50,19 +39,12 @@ async fn interrupted_rename_leaves_nothing_after_a_repeat_or_the_removal_of_a_do
         let [old, new] = ["old", "new"].map(|name| format!("info@{name}{round}.example"));
         let account = add(&site, &old).await;
         let id = AccountSelector::Id(account);
-        finished += u32::from(
-            timeout(delay, router.account_rename(&id, address(&new), false))
-                .await
-                .is_ok(),
-        );
+        finished += u32::from(timeout(delay, router.account_rename(&id, address(&new), false)).await.is_ok());
         sleep(Duration::from_millis(100)).await;
         let info = router.account_show(&id).await.expect("shown");
         unsettled += u32::from(info.unsettled_address.is_some());
         if round % 2 == 0 {
-            router
-                .account_rename(&id, address(&new), false)
-                .await
-                .expect("repeated");
+            router.account_rename(&id, address(&new), false).await.expect("repeated");
         } else if let Some(stray) = info.unsettled_address {
             let name = domain(stray.as_str().trim_start_matches("info@"));
             if router.domain_remove(&name).await.is_err() {
@@ -72,10 +54,7 @@ async fn interrupted_rename_leaves_nothing_after_a_repeat_or_the_removal_of_a_do
         }
         assert_settled(&site, account, &[&old, &new]).await;
     }
-    assert!(
-        unsettled > 4 && finished > 0,
-        "{unsettled} unsettled, {finished} finished"
-    );
+    assert!(unsettled > 4 && finished > 0, "{unsettled} unsettled, {finished} finished");
 }
 
 #[tokio::test(start_paused = true)]
@@ -87,9 +66,7 @@ async fn overlapping_renames_leave_one_address() {
         let account = add(&site, &old).await;
         let rename = async |to: &str, delay| {
             sleep(delay).await;
-            site.router
-                .account_rename(&AccountSelector::Id(account), address(to), false)
-                .await
+            site.router.account_rename(&AccountSelector::Id(account), address(to), false).await
         };
         let (first, second) = join(rename(&one, Duration::ZERO), rename(&other, delay)).await;
         assert!(first.is_ok() || second.is_ok(), "{round}: {first:?}, {second:?}");

@@ -38,24 +38,13 @@ type Members = BTreeMap<u64, ReplicaId>;
 
 impl Fixture {
     async fn new() -> (Self, Session) {
-        let mut world = World::new(&WorldOptions {
-            machines: 4,
-            groups: 1,
-            ..WorldOptions::single(7)
-        });
+        let mut world = World::new(&WorldOptions { machines: 4, groups: 1, ..WorldOptions::single(7) });
         world.boot_all().await.expect("the nodes boot");
         world.add_account(DEMO, PASSWORD).await.expect("an account");
         let session = world.session(DEMO, PASSWORD).await.expect("a login");
         let group = running(&world, 1).groups()[0];
         let written = BTreeMap::new();
-        (
-            Self {
-                world,
-                group,
-                written,
-            },
-            session,
-        )
+        (Self { world, group, written }, session)
     }
 
     /// Returns the group's initial members.
@@ -70,17 +59,9 @@ impl Fixture {
 
     /// Returns the placement for a node when the group has these members.
     fn placement(&self, epoch: u64, this: u64, members: &Members) -> Placement {
-        let published = self
-            .world
-            .running("node-3")
-            .expect("the node is running")
-            .replicas
-            .placement();
+        let published = self.world.running("node-3").expect("the node is running").replicas.placement();
         let replicas = members.iter().map(|(node, replica)| (*replica, NodeId(*node)));
-        let group = GroupReplicas {
-            replicas: replicas.collect(),
-            founder: None,
-        };
+        let group = GroupReplicas { replicas: replicas.collect(), founder: None };
         Placement {
             epoch: PlacementEpoch(epoch),
             this: NodeId(this),
@@ -182,11 +163,7 @@ impl Fixture {
 
     async fn erase_departed(&self, node: u64) {
         until("the departed replica is erased", async || {
-            let kept = self
-                .replicas(node)
-                .erase_departed()
-                .await
-                .expect("the disk works");
+            let kept = self.replicas(node).erase_departed().await.expect("the disk works");
             (kept == 0).then_some(())
         })
         .await;
@@ -263,11 +240,7 @@ fn name(node: u64) -> String {
 }
 
 fn running(world: &World, node: u64) -> Replicas {
-    world
-        .running(&name(node))
-        .expect("the node is running")
-        .replicas
-        .clone()
+    world.running(&name(node)).expect("the node is running").replicas.clone()
 }
 
 async fn write_one(session: &mut Session, number: usize) -> (u32, Vec<u8>) {
@@ -283,9 +256,7 @@ fn left_on(disk: &SimDisk) -> (Vec<String>, usize, usize) {
     disk.restart();
     let path = |text: &str| DiskPath::new(text).expect("a path");
     let first = ReplicaId((1 << 32) | 1);
-    let snapshots = disk
-        .list(&path(&format!("snapshots/replica-{first}")))
-        .unwrap_or_default();
+    let snapshots = disk.list(&path(&format!("snapshots/replica-{first}"))).unwrap_or_default();
     let shared: Arc<dyn Disk> = Arc::new(disk.clone());
     let wal = Wal::open(Arc::clone(&shared), path("wal"), WalOptions::default()).expect("opens");
     let blobs = blobstore::Engine::open(shared, path("blobs"), BlobStoreOptions::default());
@@ -305,22 +276,12 @@ async fn a_group_is_moved_under_writes_and_nothing_is_lost() {
         fixture.complete(node).await;
         fixture.assert_content(node);
     }
-    let view = fixture
-        .leader()
-        .await
-        .group_status(fixture.group)
-        .await
-        .expect("a leader");
+    let view = fixture.leader().await.group_status(fixture.group).await.expect("a leader");
     let nodes: Vec<u64> = view.members.iter().map(|member| member.node).collect();
     assert_eq!((nodes, view.changing), (vec![2, 3, 4], false));
     assert!(fixture.replicas(1).groups().is_empty());
     // An upload may have been in flight when the replica was removed.
-    let left = fixture
-        .world
-        .running("node-1")
-        .expect("the node is running")
-        .node
-        .clone();
+    let left = fixture.world.running("node-1").expect("the node is running").node.clone();
     left.reconcile_content().await;
     fixture.world.stop("node-1").await.expect("stops");
     assert_eq!(left_on(&fixture.world.machine("node-1").disk), (Vec::new(), 0, 0));
@@ -371,21 +332,14 @@ async fn group_survives_leader_crash_during_voter_change() {
         let changed = tokio::time::timeout(Duration::from_millis(delay), change).await;
         interrupted += u32::from(changed.is_err());
         fixture.world.cut_power(&name(leader)).await;
-        fixture
-            .world
-            .boot(&name(leader))
-            .await
-            .expect("the node restarts");
+        fixture.world.boot(&name(leader)).await.expect("the node restarts");
         for step in 0..STEPS {
             fixture.step(step).await;
         }
         fixture.assert_nothing_lost().await;
         fixture.assert_content(4);
     }
-    assert!(
-        (3..15).contains(&interrupted),
-        "{interrupted} changes were interrupted"
-    );
+    assert!((3..15).contains(&interrupted), "{interrupted} changes were interrupted");
 }
 
 #[tokio::test(start_paused = true)]
@@ -441,11 +395,7 @@ async fn node_rejoins_as_new_replica() {
     fixture.complete(2).await;
     fixture.assert_nothing_lost().await;
     fixture.assert_content(2);
-    let view = fixture
-        .replicas(2)
-        .group_status(fixture.group)
-        .await
-        .expect("a replica");
+    let view = fixture.replicas(2).group_status(fixture.group).await.expect("a replica");
     assert_eq!(view.replica, NEW);
     // It counts towards the quorum: the group survives the loss of another voter.
     fixture.world.cut_power("node-3").await;
@@ -461,10 +411,7 @@ async fn stale_placement_is_rejected_after_restart() {
     }
     fixture.world.cut_power("node-1").await;
     fixture.world.boot("node-1").await.expect("it starts");
-    assert!(
-        fixture.replicas(1).groups().is_empty(),
-        "the removed replica does not return"
-    );
+    assert!(fixture.replicas(1).groups().is_empty(), "the removed replica does not return");
     let older = fixture.placement(1, 1, &fixture.first_members());
     assert!(!fixture.replicas(1).adopt(older).await.expect("compared"));
     assert!(fixture.replicas(1).groups().is_empty());

@@ -14,17 +14,11 @@ use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, everything, inbox, mail, mailbox_id, name, no_flags, uid, world};
 
 async fn fill(session: &mut Session) {
-    let create = MailboxCommand::Create {
-        name: name("new"),
-        special_use: Default::default(),
-    };
+    let create = MailboxCommand::Create { name: name("new"), special_use: Default::default() };
     session.mailbox(create).await.expect("created");
     for number in 0..30 {
         let content = mail(&format!("s{number}"), &"text ".repeat(number * 50));
-        session
-            .append(&inbox(), &content, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &content, no_flags()).await.expect("appended");
     }
 }
 
@@ -89,11 +83,7 @@ async fn tables_that_survive_a_power_loss_may_be_ahead_of_the_bodies() {
 /// The body is then in neither the log nor the blob store, and must be fetched from another replica.
 #[tokio::test(start_paused = true)]
 async fn tables_that_survive_a_power_loss_may_be_ahead_of_the_log() {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 1,
-        ..WorldOptions::single(5)
-    });
+    let mut world = World::new(&WorldOptions { machines: 3, groups: 1, ..WorldOptions::single(5) });
     world.boot_all().await.expect("the nodes boot");
     let account = world.add_account(DEMO, PASSWORD).await.expect("an account");
     let group = world.layout().slots().group_of(account.slot());
@@ -102,10 +92,7 @@ async fn tables_that_survive_a_power_loss_may_be_ahead_of_the_log() {
     let leader = MACHINES.into_iter().find(leads).expect("a leader");
     world.machine(leader).slow_disk.stall(true);
     let message = mail("small", "committed by the two followers");
-    session
-        .append(&inbox(), &message, no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &message, no_flags()).await.expect("appended");
     world.cut_power_with_synced_tables(leader).await;
     // An unsynced write may survive, so the segment is cut back to its header.
     let path = disk::DiskPath::new("blobs").and_then(|blobs| blobs.join("0000000000000001.blobs"));
@@ -130,14 +117,9 @@ async fn tables_that_survive_a_power_loss_may_be_ahead_of_the_log() {
 async fn snapshot_is_durable_only_with_its_content() {
     let (mut world, mut session) = world().await;
     let digits = |seed: u32| -> String { (0..1500).map(|at| format!("{:08x}", hash(seed, at))).collect() };
-    let written: Vec<_> = (0..4)
-        .map(|number| mail(&format!("s{number}"), &digits(number)))
-        .collect();
+    let written: Vec<_> = (0..4).map(|number| mail(&format!("s{number}"), &digits(number))).collect();
     for content in &written {
-        session
-            .append(&inbox(), content, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), content, no_flags()).await.expect("appended");
     }
     // Enough to trigger a snapshot, but fewer entries than the log retains after one.
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -106,14 +106,8 @@ impl Site {
             crate::offload::claimed(&world).await;
         }
         let (running, slots) = (world.first_running(), world.layout().slots().clone());
-        let topology = running
-            .replicas
-            .placement()
-            .initial_topology(ClusterId([number; 16]), slots, 1);
-        running.replicas.topology_cache().learn(Topology {
-            epoch: Epoch(1),
-            ..topology
-        });
+        let topology = running.replicas.placement().initial_topology(ClusterId([number; 16]), slots, 1);
+        running.replicas.topology_cache().learn(Topology { epoch: Epoch(1), ..topology });
         let options = BackupOptions {
             destination: Destination {
                 location: BackupLocation::Directory(directory.path().join("backups")),
@@ -122,22 +116,13 @@ impl Site {
             },
             interval: DAY,
             log_interval: Duration::from_secs(1),
-            retention: Retention {
-                pitr_window: DAY,
-                daily: 1,
-                weekly: 0,
-                monthly: 0,
-            },
+            retention: Retention { pitr_window: DAY, daily: 1, weekly: 0, monthly: 0 },
             bytes_per_second_max: NonZeroU64::MAX,
             has_identity_source: false,
         };
         running.node.enable_backups(options, running.replicas.clone());
         let backups = BackupService::new(&running.node, world.router());
-        Self {
-            world,
-            backups,
-            directory,
-        }
+        Self { world, backups, directory }
     }
 
     /// Makes a backup run the first time, and later saves only the log. The scheduler's thread would stop the paused clock.
@@ -145,10 +130,7 @@ impl Site {
         // Only a leader makes a run, so wait for the elections.
         let router = self.world.router();
         for group in router.groups() {
-            let request = BackupRequest {
-                since: Timestamp(0),
-                account: None,
-            };
+            let request = BackupRequest { since: Timestamp(0), account: None };
             router.save_group(group, request).await.expect("a leader");
         }
         self.world.first_running().node.flush_backups(DAY).await;
@@ -176,17 +158,10 @@ impl Site {
     /// Creates an account that has the same message, flagged as deleted, in each of these mailboxes.
     async fn add(&self, address: &str, mailboxes: &[&str]) -> AccountId {
         tokio::time::advance(Duration::from_secs(1)).await;
-        let id = self
-            .world
-            .add_account(address, PASSWORD)
-            .await
-            .expect("an account");
+        let id = self.world.add_account(address, PASSWORD).await.expect("an account");
         let (mut session, content) = (self.session(address).await, mail("Private", &id.to_string()));
         for mailbox in mailboxes {
-            session
-                .append(&name(mailbox), &content, flagged(SystemFlag::Deleted))
-                .await
-                .expect("appended");
+            session.append(&name(mailbox), &content, flagged(SystemFlag::Deleted)).await.expect("appended");
         }
         id
     }
@@ -194,18 +169,11 @@ impl Site {
     async fn expunge(&self, address: &str, mailbox: &str) {
         let mut session = self.session(address).await;
         let mailbox = mailbox_id(&session, mailbox).await;
-        session
-            .change(MessageCommand::Expunge { mailbox, uids: None })
-            .await
-            .expect("expunged");
+        session.change(MessageCommand::Expunge { mailbox, uids: None }).await.expect("expunged");
     }
 
     async fn purge(&self, address: &str) {
-        self.world
-            .router()
-            .account_remove(&by_address(address), Some(Duration::ZERO))
-            .await
-            .expect("purged");
+        self.world.router().account_remove(&by_address(address), Some(Duration::ZERO)).await.expect("purged");
     }
 
     async fn account(&self, id: AccountId) -> Option<Account> {
@@ -220,16 +188,9 @@ impl Site {
 
     /// Returns the mailbox of each message of an account.
     async fn places(&self, address: &str) -> Vec<String> {
-        let tree = self
-            .world
-            .router()
-            .mailbox_list(&by_address(address))
-            .await
-            .expect("an account");
+        let tree = self.world.router().mailbox_list(&by_address(address)).await.expect("an account");
         let mailboxes = tree.entries.into_iter().filter_map(|entry| entry.mailbox);
-        mailboxes
-            .flat_map(|mailbox| vec![mailbox.name.to_string(); mailbox.messages as usize])
-            .collect()
+        mailboxes.flat_map(|mailbox| vec![mailbox.name.to_string(); mailbox.messages as usize]).collect()
     }
 }
 
@@ -247,10 +208,7 @@ fn all_accounts() -> RestoreRequest {
 }
 
 fn account_to(account: AccountSelector, to: Option<&str>) -> RestoreRequest {
-    RestoreRequest {
-        accounts: RestoreSelection::One(account, to.map(address)),
-        ..all_accounts()
-    }
+    RestoreRequest { accounts: RestoreSelection::One(account, to.map(address)), ..all_accounts() }
 }
 
 fn account(address: &str) -> RestoreRequest {

@@ -21,12 +21,7 @@ async fn found(session: &Session, mailbox: MailboxId, key: SearchKey) -> Vec<u32
         relevancy: false,
     };
     let result = session.router.search(&session.caller, mailbox, program).await;
-    result
-        .expect("a result")
-        .uids
-        .iter()
-        .map(|uid| uid.get())
-        .collect()
+    result.expect("a result").uids.iter().map(|uid| uid.get()).collect()
 }
 
 /// 2026-01-01, the start of the simulated clock, in days since the epoch.
@@ -34,10 +29,8 @@ const TODAY: i32 = 20_454;
 
 async fn filled() -> (simulation::World, Session, MailboxId) {
     let (world, mut session) = world().await;
-    let important = NamedFlags {
-        keywords: vec![Keyword::new("$Important").expect("a keyword")],
-        ..no_flags()
-    };
+    let important =
+        NamedFlags { keywords: vec![Keyword::new("$Important").expect("a keyword")], ..no_flags() };
     let german = "From: Uwe <uwe@example.de>\r\nSubject: =?UTF-8?Q?Gr=C3=BC=C3=9Fe?=\r\n\
                   Date: Fri, 2 Jan 2026 23:30:00 -0500\r\n\
                   Content-Type: text/plain; charset=ISO-8859-1\r\n\
@@ -78,10 +71,7 @@ async fn keys_on_state_and_record() {
     let last = everything(&session, "INBOX").await.mailbox.highest_modseq;
     check(SearchKey::ModSeq(last), &[3]).await;
     let parts = mailstore::query::MessageParts::default();
-    let second = session
-        .messages(mailbox, uids(&[2]), parts)
-        .await
-        .expect("a message");
+    let second = session.messages(mailbox, uids(&[2]), parts).await.expect("a message");
     let email = second[0].record.email_id;
     check(SearchKey::EmailId(email), &[2]).await;
     let thread = |first: &[u8]| SearchKey::ThreadId(ThreadId::of(Some(first), email));
@@ -117,10 +107,7 @@ async fn keys_on_text() {
     let check = async |key: SearchKey, expected: &[u32]| {
         assert_eq!(found(&session, mailbox, key.clone()).await, expected, "{key:?}");
     };
-    let header = |name: &str, value: &str| SearchKey::Header {
-        name: name.into(),
-        value: value.into(),
-    };
+    let header = |name: &str, value: &str| SearchKey::Header { name: name.into(), value: value.into() };
     check(header("Subject", "WORLD"), &[2]).await;
     check(header("subject", "grüße"), &[3]).await;
     check(header("Message-ID", ""), &[1, 2]).await;
@@ -140,20 +127,12 @@ async fn body_key_does_not_match_part_headers() {
     let (_world, mut session) = world().await;
     let message = "Content-Type: multipart/mixed; boundary=b\r\n\r\n\
                    --b\r\nContent-Type: application/pdf; name=plan.pdf\r\n\r\nx\r\n--b--\r\n";
-    session
-        .append(&inbox(), message.as_bytes(), no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), message.as_bytes(), no_flags()).await.expect("appended");
     let mailbox = mailbox_id(&session, "INBOX").await;
-    for (text, in_body, in_text) in [
-        ("plan.pdf", false, true),
-        ("", true, true),
-        ("nowhere", false, false),
-    ] {
-        for (key, is_found) in [
-            (SearchKey::Body(text.to_owned()), in_body),
-            (SearchKey::Text(text.to_owned()), in_text),
-        ] {
+    for (text, in_body, in_text) in [("plan.pdf", false, true), ("", true, true), ("nowhere", false, false)] {
+        for (key, is_found) in
+            [(SearchKey::Body(text.to_owned()), in_body), (SearchKey::Text(text.to_owned()), in_text)]
+        {
             let expected: &[u32] = if is_found { &[1] } else { &[] };
             assert_eq!(found(&session, mailbox, key.clone()).await, expected, "{key:?}");
         }
@@ -169,10 +148,7 @@ async fn headers_match_in_decoded_form() {
     let long = format!("X-Long: {}\r\n", "word ".repeat(10)).repeat(2_000);
     for more in ["", &long] {
         let content = format!("{fields}{more}\r\nbody\r\n");
-        session
-            .append(&inbox(), content.as_bytes(), no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), content.as_bytes(), no_flags()).await.expect("appended");
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
     for (name, value, expected) in [
@@ -183,10 +159,7 @@ async fn headers_match_in_decoded_form() {
         ("To", "iso-8859-1", false),
     ] {
         let expected: &[u32] = if expected { &[1, 2] } else { &[] };
-        let header = SearchKey::Header {
-            name: name.into(),
-            value: value.into(),
-        };
+        let header = SearchKey::Header { name: name.into(), value: value.into() };
         for key in [header, SearchKey::Text(value.into())] {
             assert_eq!(found(&session, mailbox, key.clone()).await, expected, "{key:?}");
         }
@@ -215,10 +188,7 @@ async fn search_is_limited_to_uids_known_to_session() {
         order: Vec::new(),
         relevancy: false,
     };
-    let nowhere = session
-        .router
-        .search(&session.caller, MailboxId(999), program)
-        .await;
+    let nowhere = session.router.search(&session.caller, MailboxId(999), program).await;
     assert_eq!(nowhere.err(), Some(Rejection::NoSuchMailbox.into()));
 }
 
@@ -227,10 +197,7 @@ async fn search_is_limited_to_uids_known_to_session() {
 async fn results_follow_sort_criteria() {
     let (_world, session, mailbox) = filled().await;
     let check = async |keys: &[(SortKey, bool)], expected: &[u32]| {
-        let order = keys.iter().map(|(key, reverse)| SortCriterion {
-            key: *key,
-            reverse: *reverse,
-        });
+        let order = keys.iter().map(|(key, reverse)| SortCriterion { key: *key, reverse: *reverse });
         let order: Vec<SortCriterion> = order.collect();
         // One key matches immediately, the other only after the record has been read.
         let last = SearchKey::Uids(uids(&[3]));
@@ -246,11 +213,7 @@ async fn results_follow_sort_criteria() {
             let result = session.router.search(&session.caller, mailbox, program).await;
             let result = result.expect("a result");
             let order: Vec<u32> = result.order.iter().map(|uid| uid.get()).collect();
-            assert_eq!(
-                (order.as_slice(), result.uids),
-                (expected, uids(&[1, 2, 3])),
-                "{keys:?} {key:?}"
-            );
+            assert_eq!((order.as_slice(), result.uids), (expected, uids(&[1, 2, 3])), "{keys:?} {key:?}");
         }
     };
     check(&[(SortKey::Subject, false)], &[3, 1, 2]).await;
@@ -277,10 +240,7 @@ async fn fuzzy_search_matches_and_sorts_by_relevancy() {
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
     let ask = async |key: SearchKey, by_relevancy: bool| {
-        let criterion = SortCriterion {
-            key: SortKey::Relevancy,
-            reverse: false,
-        };
+        let criterion = SortCriterion { key: SortKey::Relevancy, reverse: false };
         let program = SearchProgram {
             key,
             comparator: Comparator::default(),
@@ -302,23 +262,14 @@ async fn fuzzy_search_matches_and_sorts_by_relevancy() {
     assert_eq!(answer, (uids(&[1]), vec![], vec![70]));
     let other = SearchKey::Or(Box::new((invoice(TextScope::Body), SearchKey::Uids(uids(&[3])))));
     let answer = ask(other, false).await;
-    assert_eq!(
-        answer,
-        (uids(&[1, 3]), vec![], vec![70, 1]),
-        "any condition is enough"
-    );
+    assert_eq!(answer, (uids(&[1, 3]), vec![], vec![70, 1]), "any condition is enough");
 }
 
 /// RFC 5256 §3, from the stored summaries. Threading a subset ignores the other messages.
 #[tokio::test(start_paused = true)]
 async fn messages_are_threaded() {
     let (_world, mut session) = world().await;
-    for (subject, references) in [
-        ("a", ""),
-        ("b", "<a@example.org>"),
-        ("c", "<x@y>"),
-        ("d", "<x@y>"),
-    ] {
+    for (subject, references) in [("a", ""), ("b", "<a@example.org>"), ("c", "<x@y>"), ("d", "<x@y>")] {
         let message = String::from_utf8(mail(subject, "text")).expect("text");
         let message = format!("References: {references}\r\n{message}");
         let appended = session.append(&inbox(), message.as_bytes(), no_flags()).await;
@@ -335,11 +286,7 @@ async fn messages_are_threaded() {
         let threads = session.router.threads(&session.caller, mailbox, program).await;
         let members = threads.expect("threads").into_iter();
         let members = members.map(|member| (member.uid.map_or(0, |uid| uid.get()), member.depth));
-        assert_eq!(
-            members.collect::<Vec<_>>(),
-            expected,
-            "{algorithm:?} of {within:?}"
-        );
+        assert_eq!(members.collect::<Vec<_>>(), expected, "{algorithm:?} of {within:?}");
     };
     let all = [(1, 0), (2, 1), (0, 0), (3, 1), (4, 1)];
     check(ThreadAlgorithm::References, &[1, 2, 3, 4], &all).await;
@@ -360,10 +307,7 @@ async fn text_is_compared_with_requested_comparator() {
         appended.expect("appended");
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
-    let by_subject = SortCriterion {
-        key: SortKey::Subject,
-        reverse: false,
-    };
+    let by_subject = SortCriterion { key: SortKey::Subject, reverse: false };
     let check = async |comparator: Comparator, key: SearchKey, expected: &[u32]| {
         let program = SearchProgram {
             key: key.clone(),
@@ -378,10 +322,7 @@ async fn text_is_compared_with_requested_comparator() {
         assert_eq!(order, expected, "{key:?} by {comparator:?}");
     };
     let (unicode, ascii) = (Comparator::UnicodeCasemap, Comparator::AsciiCasemap);
-    let apples = || SearchKey::Header {
-        name: "Subject".to_owned(),
-        value: "äPFEL".to_owned(),
-    };
+    let apples = || SearchKey::Header { name: "Subject".to_owned(), value: "äPFEL".to_owned() };
     check(unicode, SearchKey::All, &[2, 3, 1]).await;
     check(ascii, SearchKey::All, &[1, 2, 3]).await;
     check(unicode, apples(), &[2, 3]).await;

@@ -35,10 +35,7 @@ struct Fixture {
 
 impl Fixture {
     async fn new(level: FeatureLevel) -> Self {
-        let mut world = World::new(&WorldOptions {
-            groups: 8,
-            ..WorldOptions::single(1)
-        });
+        let mut world = World::new(&WorldOptions { groups: 8, ..WorldOptions::single(1) });
         let filter = filter_with(&[], |options| {
             options.public_account = Some(address(ADA));
             options.subscribes_created = true;
@@ -59,20 +56,12 @@ impl Fixture {
         let group = add(DEMO).await;
         while add(ADA).await == group {
             let (router, ada) = (world.router(), by_address(ADA));
-            router
-                .account_remove(&ada, Some(Duration::ZERO))
-                .await
-                .expect("removed");
+            router.account_remove(&ada, Some(Duration::ZERO)).await.expect("removed");
         }
         world.start_proxy(PROXY);
         let mut ada = ImapClient::log_in(&world, ADA).await;
         ada.ok("CREATE Team").await;
-        Self {
-            demo: world.session(DEMO, PASSWORD).await.expect("a login"),
-            world,
-            ada,
-            deliveries: 0,
-        }
+        Self { demo: world.session(DEMO, PASSWORD).await.expect("a login"), world, ada, deliveries: 0 }
     }
 
     async fn grant(&mut self, rights: &str) {
@@ -97,10 +86,7 @@ impl Fixture {
 
     async fn counts(&mut self) -> (usize, usize) {
         self.demo = self.world.session(DEMO, PASSWORD).await.expect("a login");
-        (
-            uids_in(&self.demo, "INBOX").await.len(),
-            uids_in(&self.owner().await, "Team").await.len(),
-        )
+        (uids_in(&self.demo, "INBOX").await.len(), uids_in(&self.owner().await, "Team").await.len())
     }
 
     async fn owner(&self) -> Session {
@@ -111,14 +97,8 @@ impl Fixture {
     async fn hiding(&self) -> Vec<String> {
         let tree = self.world.first_running().node.clone();
         let tree = mailstore::ports::NodeAdmin::account_tree(&tree, self.demo.caller.owner).await;
-        let names = tree
-            .expect("a tree")
-            .entries
-            .into_iter()
-            .map(|entry| entry.name.to_string());
-        names
-            .filter(|name| name.starts_with("Other") || name.starts_with("Public"))
-            .collect()
+        let names = tree.expect("a tree").entries.into_iter().map(|entry| entry.name.to_string());
+        names.filter(|name| name.starts_with("Other") || name.starts_with("Public")).collect()
     }
 }
 
@@ -128,21 +108,13 @@ async fn fileinto_follows_the_rights_of_the_recipient() {
     let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
     let flagged = format!("fileinto :flags \"\\\\Seen $Work\" \"{TEAM}\";");
     assert_eq!(fixture.deliver(&flagged).await, (1, 0));
-    for (rights, expected) in [
-        ("lrswip", (0, 1)),
-        ("p", (0, 1)),
-        ("is", (0, 1)),
-        ("lrsw", (1, 0)),
-    ] {
+    for (rights, expected) in [("lrswip", (0, 1)), ("p", (0, 1)), ("is", (0, 1)), ("lrsw", (1, 0))] {
         fixture.grant(rights).await;
         assert_eq!(fixture.deliver(&flagged).await, expected, "{rights}");
     }
     let failure = last_failure(&fixture.world).await.expect("a failure");
     assert!(failure.cause.ends_with("lacks the rights."), "{failure:?}");
-    assert!(
-        failure.cause.contains(&format!("\"Team\" of {ADA}:")),
-        "{failure:?}"
-    );
+    assert!(failure.cause.contains(&format!("\"Team\" of {ADA}:")), "{failure:?}");
     fixture.ada.ok("SELECT Team").await;
     assert_eq!(fixture.ada.flags("1:*").await, ["\\Seen $Work", "", "\\Seen"]);
     let owner = fixture.owner().await;
@@ -171,12 +143,7 @@ async fn create_never_hides_a_shared_mailbox() {
     assert_eq!(uids_in(&fixture.demo, "Own").await, [1]);
     fixture.grant("lrik").await;
     for _ in 0..2 {
-        assert_eq!(
-            fixture
-                .deliver(&format!("fileinto :create \"{TEAM}/New\";"))
-                .await,
-            (0, 0)
-        );
+        assert_eq!(fixture.deliver(&format!("fileinto :create \"{TEAM}/New\";")).await, (0, 0));
     }
     assert_eq!(uids_in(&fixture.owner().await, "Team/New").await, [1, 2]);
     assert_eq!(fixture.hiding().await, [""; 0]);
@@ -186,15 +153,8 @@ async fn create_never_hides_a_shared_mailbox() {
 async fn private_mailbox_that_hides_a_shared_one_stays_reachable() {
     let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
     fixture.grant("lrswip").await;
-    let create = MailboxCommand::Create {
-        name: name(TEAM),
-        special_use: SpecialUse::NONE,
-    };
-    fixture
-        .demo
-        .mailbox(create)
-        .await
-        .expect("as earlier versions created it");
+    let create = MailboxCommand::Create { name: name(TEAM), special_use: SpecialUse::NONE };
+    fixture.demo.mailbox(create).await.expect("as earlier versions created it");
     let actions = format!("fileinto :create \"{TEAM}\";");
     assert_eq!(fixture.deliver(&actions).await, (0, 0));
     let mut client = ImapClient::log_in(&fixture.world, DEMO).await;
@@ -209,18 +169,11 @@ async fn refused_shared_copies_keep_the_message_once() {
     fixture.grant("lrswip").await;
     let twice = format!("fileinto \"{TEAM}\"; fileinto \"Public Folders/Team\";");
     assert_eq!(fixture.deliver(&twice).await, (0, 1));
-    let limited = fixture
-        .world
-        .router()
-        .account_set_limits(&by_address(ADA), messages_at_most(1).into())
-        .await;
+    let limited =
+        fixture.world.router().account_set_limits(&by_address(ADA), messages_at_most(1).into()).await;
     limited.expect("limits");
     for more in ["", "keep;", "fileinto \"Public Folders/Missing\";"] {
-        assert_eq!(
-            fixture.deliver(&format!("{twice} {more}")).await,
-            (1, 0),
-            "{more}"
-        );
+        assert_eq!(fixture.deliver(&format!("{twice} {more}")).await, (1, 0), "{more}");
     }
 }
 
@@ -228,10 +181,7 @@ async fn refused_shared_copies_keep_the_message_once() {
 async fn before_the_upgrade_is_finalized_the_message_is_kept() {
     let mut fixture = Fixture::new(FeatureLevel::SCRIPTS).await;
     fixture.grant("lrswip").await;
-    assert_eq!(
-        fixture.deliver(&format!("fileinto :create \"{TEAM}\";")).await,
-        (1, 0)
-    );
+    assert_eq!(fixture.deliver(&format!("fileinto :create \"{TEAM}\";")).await, (1, 0));
     assert_eq!(fixture.hiding().await, [""; 0]);
     let failure = last_failure(&fixture.world).await.expect("a failure");
     assert!(failure.cause.contains("finalize-upgrade"), "{failure:?}");
@@ -253,15 +203,8 @@ async fn mailboxexists_sees_shared_mailboxes_that_take_mail() {
 async fn burst_of_filed_mail_arrives_and_triggers_no_script() {
     let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
     fixture.grant("lrswip").await;
-    activate(
-        &mut fixture.owner().await,
-        "require \"fileinto\"; fileinto \"Drafts\";",
-    )
-    .await;
-    fixture
-        .ada
-        .ok("SETMETADATA Team (/shared/imapsieve/script \"main\")")
-        .await;
+    activate(&mut fixture.owner().await, "require \"fileinto\"; fileinto \"Drafts\";").await;
+    fixture.ada.ok("SETMETADATA Team (/shared/imapsieve/script \"main\")").await;
     activate(&mut fixture.demo, &format!("{REQUIRED} fileinto \"{TEAM}\";")).await;
     let message = mail("news", "text");
     let work = async {
@@ -280,27 +223,13 @@ async fn burst_of_filed_mail_arrives_and_triggers_no_script() {
 #[tokio::test(start_paused = true)]
 async fn hyphen_as_delimiter_files_into_subscribed_mailboxes() {
     let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
-    let router = fixture
-        .world
-        .router()
-        .with_delimiters(Delimiters::parse("-").expect("a delimiter"));
-    router
-        .alias_add(&by_address(DEMO), address("ada-jane@example.org"))
-        .await
-        .expect("an alias");
+    let router = fixture.world.router().with_delimiters(Delimiters::parse("-").expect("a delimiter"));
+    router.alias_add(&by_address(DEMO), address("ada-jane@example.org")).await.expect("an alias");
     let test = "if envelope :detail \"to\" \"lists\" { fileinto :create \"Lists\"; }";
     activate(&mut fixture.demo, &format!("{REQUIRED} {test}")).await;
     for (number, local) in (1..).zip(["demo-lists", "ada-jane-lists", "ada-jane"]) {
-        let recipient = [resolve(&router, &format!("{local}@example.org"))
-            .await
-            .expect("a recipient")];
-        deliver(
-            &router,
-            &recipient,
-            &mail("news", "text"),
-            &envelope(&fixture.world, number),
-        )
-        .await;
+        let recipient = [resolve(&router, &format!("{local}@example.org")).await.expect("a recipient")];
+        deliver(&router, &recipient, &mail("news", "text"), &envelope(&fixture.world, number)).await;
     }
     assert!(resolve(&router, "demo+lists@example.org").await.is_err());
     assert_eq!(uids_in(&fixture.demo, "Lists").await, [1, 2]);

@@ -18,9 +18,7 @@ async fn grantee_access_follows_acl() {
     two.grant("Work", "lrs").await;
     two.listed(true).await;
     let bob = &mut two.bob;
-    let listed = bob
-        .ok("LIST \"\" \"Other Users/*\" RETURN (MYRIGHTS STATUS (MESSAGES))")
-        .await;
+    let listed = bob.ok("LIST \"\" \"Other Users/*\" RETURN (MYRIGHTS STATUS (MESSAGES))").await;
     assert_eq!(listed.len(), 4, "{listed:?}");
     assert!(listed[3].ends_with(" lrs"), "{listed:?}");
     bob.ok(&format!("SELECT {work}")).await;
@@ -39,8 +37,7 @@ async fn grantee_access_follows_acl() {
     assert!(appended.starts_with("NO [NOPERM] "), "{appended}");
     bob.refused(&format!("GETACL {work}"), "NOPERM").await;
     bob.refused(&format!("SETACL {work} anyone lr"), "NOPERM").await;
-    bob.refused(&format!("CREATE {}", adas("Work/more")), "NOPERM")
-        .await;
+    bob.refused(&format!("CREATE {}", adas("Work/more")), "NOPERM").await;
     bob.refused(&format!("DELETE {work}"), "NOPERM").await;
     let inbox = format!("STATUS {} (MESSAGES)", adas("INBOX"));
     bob.refused(&inbox, "NONEXISTENT").await;
@@ -89,10 +86,9 @@ async fn copy_and_append_keep_only_permitted_flags() {
     assert!(appended.starts_with("OK "), "{appended}");
     two.bob.ok("SELECT INBOX").await;
     let mut first = 1;
-    for (rights, flags) in [
-        ("rwis", ["\\Draft", "\\Answered", "\\Seen $Forwarded"]),
-        ("rsti", ["\\Deleted", "", "\\Seen"]),
-    ] {
+    for (rights, flags) in
+        [("rwis", ["\\Draft", "\\Answered", "\\Seen $Forwarded"]), ("rsti", ["\\Deleted", "", "\\Seen"])]
+    {
         two.grant("Target", rights).await;
         two.bob.ok(&format!("COPY 1:3 {target}")).await;
         let (_, appended) = two.bob.append(&target, &FLAGS).await;
@@ -173,10 +169,8 @@ async fn grantees_create_rename_and_delete_mailboxes() {
     let (made, renamed) = (adas("Work/made"), adas("Work/renamed"));
     two.grant("Work", "lrk").await;
     let bob = &mut two.bob;
-    bob.refused(&format!("CREATE {}", adas("Elsewhere")), "NOPERM")
-        .await;
-    bob.refused(&format!("CREATE {made} (USE (\\Archive))"), "NOPERM")
-        .await;
+    bob.refused(&format!("CREATE {}", adas("Elsewhere")), "NOPERM").await;
+    bob.refused(&format!("CREATE {made} (USE (\\Archive))"), "NOPERM").await;
     bob.ok(&format!("CREATE {made}")).await;
     bob.refused(&format!("DELETE {made}"), "NOPERM").await;
     bob.refused(&format!("RENAME {made} {renamed}"), "NOPERM").await;
@@ -184,8 +178,7 @@ async fn grantees_create_rename_and_delete_mailboxes() {
     assert_eq!(two.ada.ok("GETACL Work/made").await, [rights]);
     two.grant("Work/made", "lrx").await;
     let bob = &mut two.bob;
-    bob.refused(&format!("RENAME {made} {}", adas("made")), "NOPERM")
-        .await;
+    bob.refused(&format!("RENAME {made} {}", adas("made")), "NOPERM").await;
     bob.ok(&format!("RENAME {made} {renamed}")).await;
     let rights = format!("* ACL Work/renamed {ADA} lrswipkxteacd {} lrxc", two.user);
     assert_eq!(two.ada.ok("GETACL Work/renamed").await, [rights]);
@@ -218,20 +211,14 @@ async fn annotations_are_shared() {
     let all = "(/private/comment \"mine\" /shared/comment \"ours\")";
     assert_eq!(reported, [format!("* METADATA {work} {all}")]);
     let reported = two.ada.ok(&get("Work")).await;
-    assert_eq!(
-        reported,
-        ["* METADATA Work (/private/comment NIL /shared/comment \"ours\")"]
-    );
+    assert_eq!(reported, ["* METADATA Work (/private/comment NIL /shared/comment \"ours\")"]);
 }
 
 /// RFC 9208 §6: a user who may read a mailbox can see its owner's quota.
 #[tokio::test(start_paused = true)]
 async fn quotas_are_those_of_the_owner() {
     let mut two = TwoUsers::new(13).await;
-    let limits = QuotaLimits {
-        messages: Some(2),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { messages: Some(2), ..QuotaLimits::default() };
     let router = two.world.router();
     let limited = router.account_set_limits(&by_address(ADA), limits.into()).await;
     limited.expect("limited");
@@ -275,24 +262,15 @@ async fn only_owner_signs_urls_for_a_mailbox() {
     let signed = two.ada.ok(&sign(ADA, "Work")).await;
     let url = signed[0].strip_prefix("* GENURLAUTH ").expect("a URL");
     let fetched = two.bob.ok(&format!("URLFETCH {url}")).await;
-    assert_eq!(
-        fetched[..2],
-        [format!("* URLFETCH {url} {{6}}"), "text".to_owned()]
-    );
+    assert_eq!(fetched[..2], [format!("* URLFETCH {url} {{6}}"), "text".to_owned()]);
     // Only for Ada does that name resolve to the same mailbox.
-    let (_, answer) = two
-        .ada
-        .ask(&sign(ADA, &format!("Other%20Users/{ADA}/Work")))
-        .await;
+    let (_, answer) = two.ada.ask(&sign(ADA, &format!("Other%20Users/{ADA}/Work"))).await;
     assert!(answer.starts_with("BAD "), "{answer}");
     two.grant("Work", "lrswipkxtea").await;
     let shared = sign(&two.user, &format!("Other%20Users/{ADA}/Work"));
     two.bob.refused(&shared, "CANNOT").await;
     let selected = two.bob.ok(&format!("SELECT {}", adas("Work"))).await;
-    assert!(
-        !selected.iter().any(|line| line.contains("URLMECH")),
-        "{selected:?}"
-    );
+    assert!(!selected.iter().any(|line| line.contains("URLMECH")), "{selected:?}");
     // This resets Bob's own keys, not those of the selected mailbox's owner.
     two.bob.ok("RESETKEY").await;
     let fetched = two.bob.ok(&format!("URLFETCH {url}")).await;
@@ -329,11 +307,7 @@ async fn invisible_mailbox_appears_nonexistent() {
         bob.ok("SELECT INBOX").await;
         let mut answers = Vec::new();
         // Only the first one exists.
-        for name in [
-            adas("Work"),
-            adas("Nothing"),
-            "\"Other Users/nobody/Work\"".to_owned(),
-        ] {
+        for name in [adas("Work"), adas("Nothing"), "\"Other Users/nobody/Work\"".to_owned()] {
             let command = format!("{before} {name}{after}");
             let (_, answer) = bob.ask(&command).await;
             assert!(answer.starts_with("NO ["), "{command}: {answer}");
@@ -373,9 +347,7 @@ async fn idle_reports_new_shared_mail_and_rights_can_be_revoked() {
 async fn notify_reports_shared_mailboxes() {
     let mut two = TwoUsers::new(10).await;
     let events = "(MessageNew MessageExpunge MailboxName)";
-    two.bob
-        .ok(&format!("NOTIFY SET (subtree \"Other Users\" {events})"))
-        .await;
+    two.bob.ok(&format!("NOTIFY SET (subtree \"Other Users\" {events})")).await;
     let work = adas("Work");
     two.grant("Work", "lr").await;
     two.bob.wait_for_line("* LIST (\\HasNoChildren)", &work).await;
@@ -399,10 +371,7 @@ async fn mailbox_shared_with_anyone_is_listed_once_subscribed() {
     bob.ok(&format!("SUBSCRIBE {work}")).await;
     let listed = format!("* LIST (\\HasNoChildren) \"/\" {work}");
     assert!(bob.ok(list).await.contains(&listed));
-    assert_eq!(
-        bob.ok("LSUB \"\" \"Other Users/*\"").await,
-        [format!("* LSUB () \"/\" {work}")]
-    );
+    assert_eq!(bob.ok("LSUB \"\" \"Other Users/*\"").await, [format!("* LSUB () \"/\" {work}")]);
     two.ada.ok("DELETEACL Work anyone").await;
     assert!(bob.ok(list).await.is_empty());
 }
@@ -444,9 +413,7 @@ async fn removed_accounts_leave_no_shares_or_rights() {
     restored.expect("restored");
     two.listed(true).await;
     two.bob.ok(&select).await;
-    let removed = router
-        .account_remove(&by_address(&two.user), Some(Duration::ZERO))
-        .await;
+    let removed = router.account_remove(&by_address(&two.user), Some(Duration::ZERO)).await;
     removed.expect("removed");
     two.ada = ImapClient::log_in(&two.world, ADA).await;
     let (ada, world) = (&mut two.ada, &two.world);

@@ -32,27 +32,16 @@ struct Tenants {
 
 impl Tenants {
     async fn new(machines: usize, policy: SharingPolicy) -> Self {
-        let mut world = World::new(&WorldOptions {
-            machines,
-            groups: 6,
-            ..WorldOptions::single(1)
-        });
+        let mut world = World::new(&WorldOptions { machines, groups: 6, ..WorldOptions::single(1) });
         world.filter_deliveries(&(filter(&[]) as Arc<dyn DeliveryFilter>));
         for name in world.names().to_vec() {
-            world.machine_mut(&name).options.node.sharing = SharingOptions {
-                policy: Some(policy),
-                public_account: Some(address(PUBLIC)),
-            };
+            world.machine_mut(&name).options.node.sharing =
+                SharingOptions { policy: Some(policy), public_account: Some(address(PUBLIC)) };
         }
         world.boot_all().await.expect("the nodes boot");
         let mut maintenance = JoinSet::new();
         for running in world.names().iter().filter_map(|name| world.running(name)) {
-            maintenance.spawn(
-                running
-                    .node
-                    .clone()
-                    .maintain(world.router(), CancellationToken::new()),
-            );
+            maintenance.spawn(running.node.clone().maintain(world.router(), CancellationToken::new()));
         }
         for user in [ADA, BOB, EVE, PUBLIC] {
             world.add_account(user, PASSWORD).await.expect("an account");
@@ -71,38 +60,26 @@ impl Tenants {
     }
 
     async fn set_policy(&self, domain: &str, policy: Option<SharingPolicy>) {
-        configure(&self.world.router(), domain, |settings| settings.sharing = policy)
-            .await
-            .expect("changed");
+        configure(&self.world.router(), domain, |settings| settings.sharing = policy).await.expect("changed");
         tokio::time::sleep(SETTLED).await;
     }
 
     /// Returns whether Bob and Eve can read `Work`.
     async fn readers(&mut self) -> [bool; 2] {
         let work = adas("Work");
-        [
-            can_read(&mut self.bob, &work).await,
-            can_read(&mut self.eve, &work).await,
-        ]
+        [can_read(&mut self.bob, &work).await, can_read(&mut self.eve, &work).await]
     }
 }
 
 async fn can_read(client: &mut ImapClient, mailbox: &str) -> bool {
     let (_, answer) = client.ask(&format!("STATUS {mailbox} (MESSAGES)")).await;
-    assert!(
-        answer.starts_with("OK ") || answer.starts_with("NO [NONEXISTENT] "),
-        "{answer}"
-    );
+    assert!(answer.starts_with("OK ") || answer.starts_with("NO [NONEXISTENT] "), "{answer}");
     answer.starts_with("OK ")
 }
 
 async fn lists(client: &mut ImapClient, text: &str) -> bool {
     tokio::time::sleep(SETTLED).await;
-    client
-        .ok("LIST \"\" *")
-        .await
-        .iter()
-        .any(|line| line.contains(text))
+    client.ok("LIST \"\" *").await.iter().any(|line| line.contains(text))
 }
 
 #[tokio::test(start_paused = true)]
@@ -139,12 +116,8 @@ async fn user_beyond_the_border_seems_not_to_exist() {
             }
             assert_eq!(answers[0], answers[1], "{command}");
         }
-        site.eve
-            .refused(&format!("SETACL INBOX {ADA} lr"), "NONEXISTENT")
-            .await;
-        site.eve
-            .refused("SETACL INBOX \"*@example.org\" lr", "NONEXISTENT")
-            .await;
+        site.eve.refused(&format!("SETACL INBOX {ADA} lr"), "NONEXISTENT").await;
+        site.eve.refused("SETACL INBOX \"*@example.org\" lr", "NONEXISTENT").await;
         assert_eq!(site.readers().await, [true, false]);
         assert_eq!(site.ada.count("Work").await, "1");
         assert!(!lists(&mut site.ada, EVE).await);
@@ -167,24 +140,14 @@ async fn policies_suspend_grants_and_both_sides_must_agree() {
             site.set_policy(domain, Some(policy)).await;
             assert_eq!(site.readers().await, expected, "{domain} {policy:?}");
             assert!(!lists(&mut site.eve, ADA).await);
-            let entries = site
-                .world
-                .router()
-                .acl_list(&by_address(ADA))
-                .await
-                .expect("a list");
-            assert_eq!(
-                Vec::from_iter(entries.iter().map(|entry| !entry.is_blocked)),
-                expected
-            );
+            let entries = site.world.router().acl_list(&by_address(ADA)).await.expect("a list");
+            assert_eq!(Vec::from_iter(entries.iter().map(|entry| !entry.is_blocked)), expected);
             site.set_policy(domain, None).await;
             assert_eq!(site.readers().await, [true, true]);
         }
         site.set_policy("example.org", Some(SharingPolicy::Off)).await;
         site.ada.refused("SETACL Work anyone lr", "NONEXISTENT").await;
-        site.ada
-            .refused(&format!("SETACL Work {EVE} +w"), "NONEXISTENT")
-            .await;
+        site.ada.refused(&format!("SETACL Work {EVE} +w"), "NONEXISTENT").await;
         site.ada.ok(&format!("DELETEACL Work {EVE}")).await;
         site.set_policy("example.org", None).await;
         assert_eq!(site.readers().await, [true, false]);
@@ -200,22 +163,16 @@ async fn selected_mailbox_is_closed_by_a_new_border() {
     site.set_policy("example.net", Some(SharingPolicy::Domain)).await;
     site.eve.send("z FETCH 1 BODY.PEEK[]\r\n").await;
     let answer = site.eve.line().await;
-    assert!(
-        answer.starts_with("* BYE ") || answer.starts_with("z NO "),
-        "{answer}"
-    );
+    assert!(answer.starts_with("* BYE ") || answer.starts_with("z NO "), "{answer}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn public_folders_reach_every_domain_unless_granted_to_one() {
     let mut site = Tenants::new(3, SharingPolicy::Domain).await;
     let mut public = ImapClient::log_in(&site.world, PUBLIC).await;
-    for command in [
-        "CREATE News",
-        "CREATE Staff",
-        "SETACL News anyone lr",
-        "SETACL Staff \"*@Example.NET\" lra",
-    ] {
+    for command in
+        ["CREATE News", "CREATE Staff", "SETACL News anyone lr", "SETACL Staff \"*@Example.NET\" lra"]
+    {
         public.ok(command).await;
     }
     assert!(public.ok("GETACL Staff").await[0].contains("*@example.net"));
@@ -227,16 +184,9 @@ async fn public_folders_reach_every_domain_unless_granted_to_one() {
     assert!(!can_read(&mut site.bob, "\"Public Folders/Staff\"").await);
     // Her right to administer does not carry her across her own border.
     for grantee in [BOB, "anyone", "\"*@example.org\""] {
-        site.eve
-            .refused(
-                &format!("SETACL \"Public Folders/Staff\" {grantee} lr"),
-                "NONEXISTENT",
-            )
-            .await;
+        site.eve.refused(&format!("SETACL \"Public Folders/Staff\" {grantee} lr"), "NONEXISTENT").await;
     }
-    site.eve
-        .ok(&format!("SETACL \"Public Folders/Staff\" {EVE} lrw"))
-        .await;
+    site.eve.ok(&format!("SETACL \"Public Folders/Staff\" {EVE} lrw")).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -245,32 +195,19 @@ async fn user_drops_shares_but_not_negative_rights() {
     for command in ["CREATE Hidden", "CREATE Secret", "SETACL Secret anyone lr"] {
         site.ada.ok(command).await;
     }
-    for (mailbox, prefix, rights) in [
-        ("Work", "", "lr"),
-        ("INBOX", "", "l"),
-        ("Hidden", "", "r"),
-        ("Secret", "-", "r"),
-    ] {
-        site.ada
-            .ok(&format!("SETACL {mailbox} {prefix}{BOB} {rights}"))
-            .await;
+    for (mailbox, prefix, rights) in
+        [("Work", "", "lr"), ("INBOX", "", "l"), ("Hidden", "", "r"), ("Secret", "-", "r")]
+    {
+        site.ada.ok(&format!("SETACL {mailbox} {prefix}{BOB} {rights}")).await;
     }
-    site.bob
-        .refused(&format!("DELETEACL {} -{BOB}", adas("Secret")), "NOPERM")
-        .await;
-    site.bob
-        .refused(&format!("SETACL {} {BOB} +w", adas("Work")), "NOPERM")
-        .await;
+    site.bob.refused(&format!("DELETEACL {} -{BOB}", adas("Secret")), "NOPERM").await;
+    site.bob.refused(&format!("SETACL {} {BOB} +w", adas("Work")), "NOPERM").await;
     site.bob.ok(&format!("DELETEACL {} {BOB}", adas("Work"))).await;
     assert!(!lists(&mut site.bob, "Work").await && lists(&mut site.bob, ADA).await);
-    site.bob
-        .ok(&format!("DELETEACL \"Other Users/{ADA}\" {BOB}"))
-        .await;
+    site.bob.ok(&format!("DELETEACL \"Other Users/{ADA}\" {BOB}")).await;
     assert!(!lists(&mut site.bob, ADA).await);
     assert!(!can_read(&mut site.bob, &adas("Hidden")).await);
-    site.bob
-        .refused(&format!("EXAMINE {}", adas("Secret")), "NOPERM")
-        .await;
+    site.bob.refused(&format!("EXAMINE {}", adas("Secret")), "NOPERM").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -285,14 +222,8 @@ async fn administrator_changes_rights_also_of_a_renamed_grantee() {
     };
     router.acl_set(&ada, change("lr", None)).await.expect("granted");
     assert!(lists(&mut site.bob, "Work").await);
-    router
-        .account_rename(&by_address(BOB), address("robert@example.org"), false)
-        .await
-        .expect("renamed");
-    router
-        .acl_set(&ada, change("", Some(Rights::NONE)))
-        .await
-        .expect("deleted");
+    router.account_rename(&by_address(BOB), address("robert@example.org"), false).await.expect("renamed");
+    router.acl_set(&ada, change("", Some(Rights::NONE))).await.expect("deleted");
     assert_eq!(router.acl_list(&ada).await, Ok(Vec::new()));
     assert!(!lists(&mut site.bob, ADA).await);
 }

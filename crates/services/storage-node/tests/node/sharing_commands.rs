@@ -58,10 +58,7 @@ async fn outage_during_a_copy_to_another_account_is_an_unknown_outcome() {
     let began = tokio::time::Instant::now();
     let ((_, answer), ()) = tokio::join!(two.bob.ask(&copy), outage);
     assert_eq!(answer, "NO [UNAVAILABLE] The outcome of the command is unknown");
-    assert!(
-        began.elapsed() < Duration::from_secs(60),
-        "the outage ends the wait"
-    );
+    assert!(began.elapsed() < Duration::from_secs(60), "the outage ends the wait");
 }
 
 /// Scripts send and file as the mailbox's owner, so no other user may run or select them, whatever their rights.
@@ -74,8 +71,7 @@ async fn only_owner_runs_or_selects_scripts() {
     let choose = format!("SETMETADATA {work} (/shared/imapsieve/script \"main\")");
     bob.refused(&choose, "NOPERM").await;
     bob.ok(&format!("SELECT {work}")).await;
-    bob.refused("FILTER SIEVE SCRIPT \"discard;\" ALL", "NOPERM")
-        .await;
+    bob.refused("FILTER SIEVE SCRIPT \"discard;\" ALL", "NOPERM").await;
 }
 
 /// Returns the mailbox names in an ESEARCH response, verbatim.
@@ -95,12 +91,9 @@ async fn multisearch_covers_shared_mailboxes() {
     let work = adas("Work");
     let named = format!("IN (mailboxes {work}) ALL");
     two.bob.append("INBOX", &[""]).await;
-    for (rights, is_named, is_below) in [
-        ("", false, false),
-        ("li", false, false),
-        ("r", true, false),
-        ("lr", true, true),
-    ] {
+    for (rights, is_named, is_below) in
+        [("", false, false), ("li", false, false), ("r", true, false), ("lr", true, true)]
+    {
         two.grant("Work", rights).await;
         two.listed(rights.contains('l')).await;
         let found = found_in(&mut two.bob, &named).await;
@@ -120,11 +113,7 @@ async fn multisearch_covers_shared_mailboxes() {
     two.listed(false).await;
     two.bob.ok(&format!("SELECT {work}")).await;
     let both = found_in(&mut two.bob, "IN (selected personal) ALL").await;
-    assert_eq!(
-        both,
-        ["INBOX", work.as_str()],
-        "an explicitly named mailbox need not be listable"
-    );
+    assert_eq!(both, ["INBOX", work.as_str()], "an explicitly named mailbox need not be listable");
 }
 
 /// RFC 6203, RFC 5466: fuzzy search works as usual, and named filters are those of the searching user.
@@ -153,10 +142,7 @@ async fn unreadable_mailboxes_are_flagged() {
     two.grant("Work", "l").await;
     two.listed(true).await;
     let list = format!("LIST \"\" {work} RETURN (STATUS (MESSAGES))");
-    assert_eq!(
-        two.bob.ok(&list).await,
-        [format!("* LIST (\\Noselect) \"/\" {work}")]
-    );
+    assert_eq!(two.bob.ok(&list).await, [format!("* LIST (\\Noselect) \"/\" {work}")]);
     let notify = format!("NOTIFY SET (mailboxes {work} (MessageNew MessageExpunge MailboxName))");
     let closed = format!("* LIST (\\NoAccess \\HasNoChildren) \"/\" {work}");
     assert_eq!(two.bob.ok(&notify).await, [closed.as_str()]);

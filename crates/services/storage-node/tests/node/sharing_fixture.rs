@@ -31,10 +31,7 @@ impl ImapClient {
 
     pub(crate) async fn log_in_with(world: &World, user: &str, password: &str) -> Self {
         let (stream, _) = world.proxies.connect(PROXY).expect("the node is running");
-        let mut client = Self {
-            stream: BufReader::new(stream),
-            tags: 0,
-        };
+        let mut client = Self { stream: BufReader::new(stream), tags: 0 };
         assert!(client.line().await.starts_with("* OK "));
         client.ok(&format!("LOGIN {user} \"{password}\"")).await;
         client
@@ -59,10 +56,7 @@ impl ImapClient {
     }
 
     pub(crate) async fn send(&mut self, text: &str) {
-        self.stream
-            .write_all(text.as_bytes())
-            .await
-            .expect("a connection");
+        self.stream.write_all(text.as_bytes()).await.expect("a connection");
     }
 
     /// Sends a command. Returns the untagged responses, and the tagged one without its tag.
@@ -95,9 +89,7 @@ impl ImapClient {
     /// Appends one message per flag list, in a single command.
     pub(crate) async fn append(&mut self, mailbox: &str, flags: &[&str]) -> (Vec<String>, String) {
         let length = MESSAGE.len();
-        let messages = flags
-            .iter()
-            .map(|flags| format!(" ({flags}) {{{length}+}}\r\n{MESSAGE}"));
+        let messages = flags.iter().map(|flags| format!(" ({flags}) {{{length}+}}\r\n{MESSAGE}"));
         let messages: String = messages.collect();
         self.ask(&format!("APPEND {mailbox}{messages}")).await
     }
@@ -109,17 +101,13 @@ impl ImapClient {
             let (_, flags) = line.split_once(" FETCH (FLAGS (")?;
             flags.strip_suffix("))")
         });
-        flags
-            .map(|flags| flags.replace("\\Recent", "").trim_end().to_owned())
-            .collect()
+        flags.map(|flags| flags.replace("\\Recent", "").trim_end().to_owned()).collect()
     }
 
     /// Returns how many messages a mailbox has.
     pub(crate) async fn count(&mut self, mailbox: &str) -> String {
         let status = self.ok(&format!("STATUS {mailbox} (MESSAGES)")).await;
-        let count = status
-            .first()
-            .and_then(|line| Some(line.rsplit_once("(MESSAGES ")?.1));
+        let count = status.first().and_then(|line| Some(line.rsplit_once("(MESSAGES ")?.1));
         count.expect("a count").trim_end_matches(')').to_owned()
     }
 }
@@ -143,11 +131,7 @@ pub(crate) fn adas(mailbox: &str) -> String {
 
 impl TwoUsers {
     pub(crate) async fn new(seed: u64) -> Self {
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 2,
-            ..WorldOptions::single(seed)
-        });
+        let mut world = World::new(&WorldOptions { machines: 3, groups: 2, ..WorldOptions::single(seed) });
         world.boot_all().await.expect("the nodes boot");
         let mut maintenance = JoinSet::new();
         for running in world.names().iter().filter_map(|name| world.running(name)) {
@@ -171,13 +155,7 @@ impl TwoUsers {
         ada.ok("CREATE Work").await;
         let (_, appended) = ada.append("Work", &["\\Flagged"]).await;
         assert!(appended.starts_with("OK "), "{appended}");
-        Self {
-            world,
-            ada,
-            bob,
-            user,
-            maintenance,
-        }
+        Self { world, ada, bob, user, maintenance }
     }
 
     /// Sets Bob's rights on a mailbox of Ada's.

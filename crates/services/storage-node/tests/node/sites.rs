@@ -26,31 +26,19 @@ fn change(change: fn(String) -> SiteChange, site: &str) -> Command {
 
 /// Returns the options of three founders and three spares.
 pub(crate) fn six_machines(groups: u32) -> WorldOptions {
-    WorldOptions {
-        machines: 6,
-        founders: 3,
-        groups,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    }
+    WorldOptions { machines: 6, founders: 3, groups, has_topology: true, ..WorldOptions::single(1) }
 }
 
 impl ClusterFixture {
     /// Returns a cluster with two groups and some mail, whose second site has no nodes yet.
     async fn with_spares() -> Self {
-        let mut world = World::new(&WorldOptions {
-            has_slot_blocks: true,
-            ..six_machines(2)
-        });
+        let mut world = World::new(&WorldOptions { has_slot_blocks: true, ..six_machines(2) });
         for name in world.names().to_vec() {
             world.machine_mut(&name).options.node.undelete.retention = Some(Duration::from_hours(24));
         }
         world.boot_all().await.expect("the nodes boot");
         world.add_account(DEMO, PASSWORD).await.expect("an account");
-        let mut fixture = Self {
-            world,
-            written: Vec::new(),
-        };
+        let mut fixture = Self { world, written: Vec::new() };
         fixture.write_bodies(3).await;
         fixture
     }
@@ -79,11 +67,8 @@ impl ClusterFixture {
         }
         self.at_rest().await;
         assert_eq!(
-            self.submit(
-                &Command::ChangeSites(SiteChange::AddWith(SECOND_SITE.to_owned(), standbys)),
-                false
-            )
-            .await,
+            self.submit(&Command::ChangeSites(SiteChange::AddWith(SECOND_SITE.to_owned(), standbys)), false)
+                .await,
             Ok(())
         );
         self.at_rest().await;
@@ -94,14 +79,8 @@ impl ClusterFixture {
         let session = async || self.world.session(DEMO, PASSWORD).await.ok();
         let (mut session, mut longest) = (until("a login succeeds", session).await, Duration::ZERO);
         for _ in 0..count {
-            let (data, began) = (
-                noise(self.written.len() as u64, 70_000),
-                tokio::time::Instant::now(),
-            );
-            session
-                .append(&inbox(), &data, no_flags())
-                .await
-                .expect("appended");
+            let (data, began) = (noise(self.written.len() as u64, 70_000), tokio::time::Instant::now());
+            session.append(&inbox(), &data, no_flags()).await.expect("appended");
             longest = longest.max(began.elapsed());
             self.written.push(data);
         }
@@ -113,29 +92,15 @@ impl ClusterFixture {
     }
 
     async fn account(&self) -> AccountId {
-        self.world
-            .router()
-            .account_show(&by_address(DEMO))
-            .await
-            .expect("shown")
-            .account
-            .id
+        self.world.router().account_show(&by_address(DEMO)).await.expect("shown").account.id
     }
 
     fn standby_node(&self, group: GroupId) -> u64 {
-        self.topology().groups[&group]
-            .standbys
-            .values()
-            .next()
-            .expect("a standby")
-            .0
+        self.topology().groups[&group].standbys.values().next().expect("a standby").0
     }
 
     fn lag(&self, node: u64, group: GroupId) -> Duration {
-        self.replicas(node)
-            .recovery_point(group)
-            .expect("a recovery point")
-            .age()
+        self.replicas(node).recovery_point(group).expect("a recovery point").age()
     }
 
     /// Asserts that the standby of the account's group has the body of every acknowledged message.
@@ -143,20 +108,12 @@ impl ClusterFixture {
         use replicas::Content;
 
         let group = self.group_of(self.account().await);
-        let standby = self
-            .world
-            .running(&name(self.standby_node(group)))
-            .expect("running");
+        let standby = self.world.running(&name(self.standby_node(group))).expect("running");
         let session = self.world.session(DEMO, PASSWORD).await.expect("a login");
         let mailbox = everything(&session, "INBOX").await.mailbox.id;
         let all = mailstore::UidSet::range(Uid::MIN, Uid::MAX);
-        let messages = session
-            .messages(mailbox, all, Default::default())
-            .await
-            .expect("listed");
-        let held = messages
-            .iter()
-            .filter(|message| standby.content.has(group, message.record.blob));
+        let messages = session.messages(mailbox, all, Default::default()).await.expect("listed");
+        let held = messages.iter().filter(|message| standby.content.has(group, message.record.blob));
         assert_eq!(held.count(), self.written.len());
     }
 }
@@ -190,10 +147,7 @@ async fn both_sites_know_the_recovery_point_without_the_other_and_after_a_restar
         fixture.world.cut_power(&name(node)).await;
         fixture.world.boot(&name(node)).await.expect("the node boots");
         let lag = fixture.lag(node, group);
-        assert!(
-            outage <= lag && lag < outage + 15 * SECOND,
-            "node {node}: {lag:?}"
-        );
+        assert!(outage <= lag && lag < outage + 15 * SECOND, "node {node}: {lag:?}");
     }
 }
 
@@ -207,15 +161,8 @@ async fn a_withheld_body_counts_as_lag() {
     sleep(120 * SECOND).await;
     assert!(fixture.lag(standby, group) >= 120 * SECOND);
     assert!(fixture.lag(1, GroupId(0)) < 3 * SECOND);
-    let refusal = fixture
-        .submit(&change(SiteChange::SwitchOver, SECOND_SITE), true)
-        .await;
-    assert!(
-        refusal
-            .as_ref()
-            .is_err_and(|refusal| refusal.contains("is behind")),
-        "{refusal:?}"
-    );
+    let refusal = fixture.submit(&change(SiteChange::SwitchOver, SECOND_SITE), true).await;
+    assert!(refusal.as_ref().is_err_and(|refusal| refusal.contains("is behind")), "{refusal:?}");
     fixture.world.network.heal();
     fixture.at_rest().await;
     fixture.assert_standby_has_bodies().await;
@@ -262,19 +209,10 @@ async fn a_move_between_groups_keeps_its_originals_unless_the_standby_has_the_ar
             to,
             target: inbox(),
         };
-        let number = router
-            .transfer_begin(&from, request)
-            .await
-            .expect("started")
-            .number;
+        let number = router.transfer_begin(&from, request).await.expect("started").number;
         let arrived = async || router.transfer_arrived(&from, number).await.ok()?.then_some(());
-        world
-            .with_maintenance(until("the messages arrive", arrived))
-            .await;
-        let kept = router
-            .deleted_list(&from, &DeletedQuery::default())
-            .await
-            .expect("a list");
+        world.with_maintenance(until("the messages arrive", arrived)).await;
+        let kept = router.deleted_list(&from, &DeletedQuery::default()).await.expect("a list");
         assert_eq!(kept.messages, if is_cut { 3 } else { 0 });
     }
 }
@@ -286,12 +224,7 @@ async fn a_slot_move_waits_for_the_second_site_and_blocks_nobody() {
     let from = fixture.group_of(account);
     let to = GroupId(3 - from.0);
     fixture.world.cut_sites(Cut::Silent);
-    fixture
-        .impose(&Command::BeginSlotMove {
-            slots: [account.slot()].into_iter().collect(),
-            to,
-        })
-        .await;
+    fixture.impose(&Command::BeginSlotMove { slots: [account.slot()].into_iter().collect(), to }).await;
     for _ in 0..30 {
         assert!(fixture.write_bodies(1).await < SECOND / 2);
         sleep(SECOND).await;
@@ -310,21 +243,14 @@ async fn a_swap_ends_although_a_committed_slot_move_waits_for_its_standbys() {
     fixture.add_second_site_with(3).await;
     let account = fixture.account().await;
     let to = GroupId(3 - fixture.group_of(account).0);
-    fixture
-        .impose(&Command::BeginSlotMove {
-            slots: [account.slot()].into_iter().collect(),
-            to,
-        })
-        .await;
+    fixture.impose(&Command::BeginSlotMove { slots: [account.slot()].into_iter().collect(), to }).await;
     while fixture.group_of(account) != to {
         sleep(SECOND / 1000).await;
     }
     // The link fails for a moment, so the move is not closed before the swap begins.
     fixture.world.cut_sites(Cut::Silent);
     fixture.impose(&change(SiteChange::SwitchOver, SECOND_SITE)).await;
-    fixture
-        .impose(&Command::ChangeStandbys(to, topology::StandbyChange::Promote))
-        .await;
+    fixture.impose(&Command::ChangeStandbys(to, topology::StandbyChange::Promote)).await;
     assert!(fixture.topology().groups[&to].is_swapping() && !fixture.topology().moves.is_empty());
     fixture.world.join_sites();
     fixture.at_rest().await;
@@ -335,10 +261,7 @@ async fn a_swap_ends_although_a_committed_slot_move_waits_for_its_standbys() {
 async fn after_a_switchover_the_old_site_is_not_needed_and_can_take_over_again() {
     let mut fixture = ClusterFixture::with_two_sites().await;
     for (site, old_nodes) in [(SECOND_SITE, 1..=3), (DEFAULT_SITE, 4..=6)] {
-        assert_eq!(
-            fixture.submit(&change(SiteChange::SwitchOver, site), false).await,
-            Ok(())
-        );
+        assert_eq!(fixture.submit(&change(SiteChange::SwitchOver, site), false).await, Ok(()));
         fixture.write_bodies(5).await;
         fixture.at_rest().await;
         for node in old_nodes.clone() {
@@ -359,12 +282,7 @@ async fn a_lost_standby_is_refilled_in_its_own_site() {
     let mut fixture = ClusterFixture::with_two_sites().await;
     let lost = fixture.standby_node(fixture.group_of(fixture.account().await));
     fixture.world.cut_power(&name(lost)).await;
-    assert_eq!(
-        fixture
-            .submit(&Command::SetNodeState(NodeId(lost), NodeState::Lost), false)
-            .await,
-        Ok(())
-    );
+    assert_eq!(fixture.submit(&Command::SetNodeState(NodeId(lost), NodeState::Lost), false).await, Ok(()));
     fixture.at_rest().await;
     fixture.assert_standby_has_bodies().await;
 }
@@ -381,12 +299,7 @@ async fn a_change_that_could_not_succeed_is_refused_with_its_cause() {
     fixture.join_second_site(4).await;
     fixture.at_rest().await;
     assert_refused(&fixture, change(SiteChange::Add, "secnod"), "second (not added)").await;
-    assert_refused(
-        &fixture,
-        change(SiteChange::Add, SECOND_SITE),
-        "needs 3 active nodes",
-    )
-    .await;
+    assert_refused(&fixture, change(SiteChange::Add, SECOND_SITE), "needs 3 active nodes").await;
     for node in [5, 6] {
         fixture.join_second_site(node).await;
     }
@@ -394,15 +307,7 @@ async fn a_change_that_could_not_succeed_is_refused_with_its_cause() {
         fixture.world.network.withhold_content(&name(node));
     }
     fixture.at_rest().await;
-    assert_eq!(
-        fixture.submit(&change(SiteChange::Add, SECOND_SITE), false).await,
-        Ok(())
-    );
+    assert_eq!(fixture.submit(&change(SiteChange::Add, SECOND_SITE), false).await, Ok(()));
     sleep(30 * SECOND).await;
-    assert_refused(
-        &fixture,
-        change(SiteChange::SwitchOver, SECOND_SITE),
-        "is not filled",
-    )
-    .await;
+    assert_refused(&fixture, change(SiteChange::SwitchOver, SECOND_SITE), "is not filled").await;
 }

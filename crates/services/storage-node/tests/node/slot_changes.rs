@@ -55,9 +55,7 @@ async fn accept(stage: &mut SlotFixture) -> SlotMove {
         slots: slots.slots.clone(),
         step: SlotStep::Accept { from: slots.from },
     };
-    stage
-        .propose_at(slots.to, Subject::Header, Command::Slots(accept))
-        .await;
+    stage.propose_at(slots.to, Subject::Header, Command::Slots(accept)).await;
     slots
 }
 
@@ -66,11 +64,7 @@ async fn copy(stage: &SlotFixture, slots: &SlotMove) -> u64 {
     let target = leader(stage, slots.to).await;
     let before = target.applied(slots.to).expect("a replica").index;
     let upto = until("a pass without work", async || {
-        let progress = leader(stage, slots.to)
-            .await
-            .copy_slots(slots.clone(), false)
-            .await
-            .ok()?;
+        let progress = leader(stage, slots.to).await.copy_slots(slots.clone(), false).await.ok()?;
         (progress.copied + progress.remaining == 0).then_some(progress.upto)
     });
     upto.await - before
@@ -81,10 +75,7 @@ async fn rows(stage: &SlotFixture, group: GroupId) -> BTreeMap<Bytes, Bytes> {
     let (leader, mut rows) = (leader(stage, group).await, BTreeMap::<Bytes, Bytes>::new());
     loop {
         let after = rows.keys().next_back().cloned();
-        let read = leader
-            .subject_rows(group, account(), after, None, None)
-            .await
-            .expect("read");
+        let read = leader.subject_rows(group, account(), after, None, None).await.expect("read");
         rows.extend(read.rows);
         if read.is_last {
             rows.retain(|key, _| ![&b"\x01"[..], b"\x0d"].contains(&&key[..]));
@@ -139,10 +130,7 @@ async fn large_account_that_never_rests_moves_with_a_short_pause() {
     stage.assert_all_in(to).await;
     stage.assert_cleared(from).await;
     let entries = leader(&stage, to).await.applied(to).expect("a replica").index - before;
-    assert!(
-        written > 1 && entries < 30 + written,
-        "{entries} entries for {written} messages"
-    );
+    assert!(written > 1 && entries < 30 + written, "{entries} entries for {written} messages");
     let slowest = stage.client.slowest;
     assert!(slowest < Duration::from_millis(500), "a write took {slowest:?}");
 }
@@ -153,10 +141,7 @@ async fn throttled_pass_does_not_bring_back_an_address_that_the_target_never_had
     let source = stage.groups.0;
     let record = Subject::Address(address("demo@example.org"));
     let reserve = Command::Address(AddressCommand::Reserve { account: ACCOUNT });
-    assert_eq!(
-        stage.propose_at(source, record.clone(), reserve).await,
-        Reply::Done
-    );
+    assert_eq!(stage.propose_at(source, record.clone(), reserve).await, Reply::Done);
     let slots = accept(&mut stage).await;
     let target = leader(&stage, slots.to).await;
     // The first pass now waits for seconds between reading the address and installing it.
@@ -171,18 +156,12 @@ async fn throttled_pass_does_not_bring_back_an_address_that_the_target_never_had
             slots: slots.slots.clone(),
             step: SlotStep::Freeze { to: slots.to },
         });
-        assert_eq!(
-            stage.propose_at(source, Subject::Header, freeze).await,
-            Reply::Done
-        );
+        assert_eq!(stage.propose_at(source, Subject::Header, freeze).await, Reply::Done);
         target.copy_slots(slots.clone(), true).await
     });
     let (throttled, last) = tokio::join!(throttled, cut_over);
     assert_eq!(last.expect("the last pass").remaining, 0);
-    let arrived = target
-        .slot_subjects(slots.to, slots.slots.clone())
-        .await
-        .expect("a list");
+    let arrived = target.slot_subjects(slots.to, slots.slots.clone()).await.expect("a list");
     let arrived: Vec<_> = arrived.into_iter().map(|listed| listed.subject).collect();
     assert_eq!(arrived, [account()]);
     assert_eq!(throttled.expect("the throttled pass").copied, 0);

@@ -19,10 +19,7 @@ use crate::support::{address, inbox, mail};
 
 /// Writes while a node's slot mover runs, until the move is closed.
 pub(crate) async fn write_while_moving(stage: &mut SlotFixture, node: u64) -> usize {
-    let (replicas, ledger) = (
-        stage.replicas(node).expect("the node is running"),
-        stage.ledger.clone(),
-    );
+    let (replicas, ledger) = (stage.replicas(node).expect("the node is running"), stage.ledger.clone());
     let mover = SlotMover::new(replicas, ledger.clone());
     let moving = async {
         while ledger.stage().is_some() {
@@ -76,13 +73,8 @@ async fn old_group_redirects_to_new_group() {
     let (from, to) = stage.groups;
     let leader = until("a leader", async || stage.leader_of(from)).await;
     let replicas = stage.replicas(leader).expect("the node is running");
-    let moved = Err(StoreError::WrongGroup {
-        epoch: 1,
-        group: Some(to),
-    });
-    let asked = replicas
-        .query_rows(from, &account(), CallCost::Short, Box::new(|_| ()))
-        .await;
+    let moved = Err(StoreError::WrongGroup { epoch: 1, group: Some(to) });
+    let asked = replicas.query_rows(from, &account(), CallCost::Short, Box::new(|_| ())).await;
     assert_eq!(asked, moved);
     let entry = stage.client.entry(
         account(),
@@ -117,10 +109,7 @@ async fn leader_dies(of_target: bool) {
         stage.write(5).await;
         stage.begin(1, false);
         let (from, to) = stage.groups;
-        let victim = until("a leader", async || {
-            stage.leader_of(if of_target { to } else { from })
-        })
-        .await;
+        let victim = until("a leader", async || stage.leader_of(if of_target { to } else { from })).await;
         let survivor = victim % NODES + 1;
         // Interrupt the mover at an arbitrary point, as a crash of its process would.
         drop(tokio::time::timeout(Duration::from_millis(delay), stage.round(survivor)).await);
@@ -179,11 +168,7 @@ async fn frozen_source_recovers_without_target() {
     let (from, to) = stage.groups;
     let slots = stage.ledger.moves().await.expect("a ledger")[0].slots.clone();
     for (group, step) in [(to, SlotStep::Accept { from }), (from, SlotStep::Freeze { to })] {
-        let command = SlotCommand {
-            move_id: slots.moving,
-            slots: slots.slots.clone(),
-            step,
-        };
+        let command = SlotCommand { move_id: slots.moving, slots: slots.slots.clone(), step };
         let taken = stage.propose_at(group, Subject::Header, Command::Slots(command));
         assert_eq!(taken.await, Reply::Done);
     }
@@ -196,10 +181,7 @@ async fn frozen_source_recovers_without_target() {
         let machine = stage.world.machine_mut(&name(node));
         machine.initial_placement = Some(placement);
         let (disk, directory) = (machine.disk.clone(), DiskPath::new("wal").expect("a path"));
-        let removal = wal::Record {
-            group: wal::GroupId(lost.0),
-            operation: wal::Operation::Remove,
-        };
+        let removal = wal::Record { group: wal::GroupId(lost.0), operation: wal::Operation::Remove };
         wal::Wal::open(Arc::new(disk), directory, machine.options.wal.clone())
             .and_then(|mut log| log.write_batch(&[removal]))
             .expect("the log forgets the replica");
@@ -233,9 +215,7 @@ async fn an_account_larger_than_an_entry_is_moved_whole() {
     let (from, to) = stage.groups;
     let hash = |rows: &dyn ReadRows| {
         let inbox = MailboxRef::Name(inbox());
-        read::changes(rows, &inbox, ModSeq::ZERO)
-            .expect("valid rows")
-            .expect("INBOX")
+        read::changes(rows, &inbox, ModSeq::ZERO).expect("valid rows").expect("INBOX")
     };
     let before = stage.ask(from, hash).await.expect("the source answers");
     stage.begin(1, false);

@@ -34,21 +34,14 @@ pub(crate) struct Ledger(Arc<Mutex<Option<RecordedMove>>>);
 impl Ledger {
     pub(crate) fn begin(&self, moving: u64, (from, to): (GroupId, GroupId), slots: SlotSet) {
         let moving = MoveId(moving);
-        let slots = SlotMove {
-            moving,
-            from,
-            to,
-            slots,
-        };
+        let slots = SlotMove { moving, from, to, slots };
         let stage = SlotStage::Open;
         *self.0.lock() = Some(RecordedMove { slots, stage });
     }
 
     pub(crate) fn decide_on(&self, moving: MoveId, stage: SlotStage) -> Result<SlotStage, StoreError> {
         let mut recorded = self.0.lock();
-        let recorded = recorded
-            .as_mut()
-            .filter(|recorded| recorded.slots.moving == moving);
+        let recorded = recorded.as_mut().filter(|recorded| recorded.slots.moving == moving);
         let recorded = recorded.ok_or(StoreError::Rejected(Rejection::SlotStep))?;
         if recorded.stage == SlotStage::Open {
             recorded.stage = stage;
@@ -128,11 +121,7 @@ pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Optio
 
 impl SlotFixture {
     pub(crate) async fn new(seed: u64) -> Self {
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 2,
-            ..WorldOptions::single(seed)
-        });
+        let mut world = World::new(&WorldOptions { machines: 3, groups: 2, ..WorldOptions::single(seed) });
         world.boot_all().await.expect("the nodes boot");
         let first = GroupId(1 + u32::from(ACCOUNT.slot().0 % 2));
         let mut stage = Self {
@@ -229,10 +218,7 @@ impl SlotFixture {
     pub(crate) async fn upload(&self, data: &[u8]) -> BlobId {
         until("content is stored", async || {
             for running in self.running() {
-                let Ok(mut upload) = running
-                    .content
-                    .begin(self.holder().await, data.len() as u64)
-                    .await
+                let Ok(mut upload) = running.content.begin(self.holder().await, data.len() as u64).await
                 else {
                     continue;
                 };
@@ -274,9 +260,7 @@ impl SlotFixture {
             let question = question.clone();
             let asked = Box::new(move |rows: &dyn ReadRows| drop(answer.send(question(rows))));
             let replicas = &running.replicas;
-            let asked = replicas
-                .query_rows(group, &account(), CallCost::Short, asked)
-                .await;
+            let asked = replicas.query_rows(group, &account(), CallCost::Short, asked).await;
             asked.ok()?;
             return answered.await.ok();
         }
@@ -301,11 +285,7 @@ impl SlotFixture {
         };
         let appended = appended.expect("the message is appended");
         let uids: Vec<u32> = appended.uids.iter().map(mailstore::Uid::get).collect();
-        assert_eq!(
-            uids,
-            [u32::try_from(number).expect("few") + 1],
-            "UIDs are consecutive"
-        );
+        assert_eq!(uids, [u32::try_from(number).expect("few") + 1], "UIDs are consecutive");
         self.client.written.push(data);
     }
 
@@ -316,11 +296,7 @@ impl SlotFixture {
     }
 
     pub(crate) fn begin(&self, moving: u64, back: bool) {
-        let groups = if back {
-            (self.groups.1, self.groups.0)
-        } else {
-            self.groups
-        };
+        let groups = if back { (self.groups.1, self.groups.0) } else { self.groups };
         let slots = SlotSet::from_iter([ACCOUNT.slot(), address("demo@example.org").slot()]);
         self.ledger.begin(moving, groups, slots);
     }
@@ -350,38 +326,22 @@ impl SlotFixture {
         let expected = self.client.written.len();
         let found = self.ask(group, |rows| {
             let inbox = MailboxRef::Name(inbox());
-            let changes = read::changes(rows, &inbox, ModSeq::ZERO)
-                .expect("valid rows")
-                .expect("INBOX");
-            changes
-                .changed
-                .iter()
-                .map(|state| state.uid.get())
-                .collect::<Vec<u32>>()
+            let changes = read::changes(rows, &inbox, ModSeq::ZERO).expect("valid rows").expect("INBOX");
+            changes.changed.iter().map(|state| state.uid.get()).collect::<Vec<u32>>()
         });
         let uids = found.await.expect("the group answers");
-        assert_eq!(
-            uids,
-            (1..=u32::try_from(expected).expect("few")).collect::<Vec<_>>()
-        );
+        assert_eq!(uids, (1..=u32::try_from(expected).expect("few")).collect::<Vec<_>>());
         let mut whole = 0;
         for running in self.running() {
             let has = |data: &Vec<u8>| {
                 let blob = BlobId::of(data);
-                running
-                    .content
-                    .read(group, blob, 0, u32::MAX)
-                    .is_ok_and(|found| found == data[..])
+                running.content.read(group, blob, 0, u32::MAX).is_ok_and(|found| found == data[..])
             };
             whole += usize::from(self.client.written.iter().all(has));
         }
         assert!(whole >= 2, "{whole} of three replicas have all content");
         let other = GroupId(3 - group.0);
-        assert_eq!(
-            self.ask(other, |_| ()).await,
-            None,
-            "the other group does not answer"
-        );
+        assert_eq!(self.ask(other, |_| ()).await, None, "the other group does not answer");
     }
 
     /// Checks that nothing of the account is left in a group.
@@ -396,19 +356,8 @@ impl SlotFixture {
 impl Client {
     pub(crate) fn entry(&mut self, subject: Subject, command: Command, time: Timestamp) -> Entry {
         self.requests += 1;
-        let request = RequestId {
-            session: SessionId([8; 16]),
-            sequence: self.requests,
-            created: time,
-        };
-        Entry {
-            subject,
-            request: Some(request),
-            time,
-            command,
-            inline_blobs: Vec::new(),
-            policy: None,
-        }
+        let request = RequestId { session: SessionId([8; 16]), sequence: self.requests, created: time };
+        Entry { subject, request: Some(request), time, command, inline_blobs: Vec::new(), policy: None }
     }
 }
 
@@ -417,10 +366,7 @@ pub(crate) fn message(blob: BlobId, size: usize) -> NewMessage {
         blob,
         size: u32::try_from(size).expect("small"),
         flags: no_flags(),
-        internal_date: InternalDate {
-            seconds: 5,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 5, zone_minutes: 0 },
         email_id: EmailId([2; 12]),
     }
 }

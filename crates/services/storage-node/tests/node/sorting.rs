@@ -27,14 +27,8 @@ const KEYS: [SortKey; 9] = [
     SortKey::DisplayTo,
 ];
 
-const SUBJECTS: [&str; 6] = [
-    "lunch",
-    "Lunch",
-    "Re: lunch",
-    "",
-    "=?UTF-8?Q?=C3=84pfel?=",
-    "=?UTF-8?Q?=C3=A4pfel?=",
-];
+const SUBJECTS: [&str; 6] =
+    ["lunch", "Lunch", "Re: lunch", "", "=?UTF-8?Q?=C3=84pfel?=", "=?UTF-8?Q?=C3=A4pfel?="];
 
 /// How a mailbox is sorted and threaded.
 #[derive(Debug)]
@@ -47,15 +41,10 @@ struct SortQuery {
 impl SortQuery {
     fn new(random: &mut Random) -> Self {
         let comparators = [Comparator::UnicodeCasemap, Comparator::AsciiCasemap];
-        let algorithms = [
-            ThreadAlgorithm::OrderedSubject,
-            ThreadAlgorithm::References,
-            ThreadAlgorithm::Refs,
-        ];
-        let criteria = (0..=random.below(2)).map(|_| SortCriterion {
-            key: KEYS[random.index(KEYS.len())],
-            reverse: random.chance(50),
-        });
+        let algorithms =
+            [ThreadAlgorithm::OrderedSubject, ThreadAlgorithm::References, ThreadAlgorithm::Refs];
+        let criteria = (0..=random.below(2))
+            .map(|_| SortCriterion { key: KEYS[random.index(KEYS.len())], reverse: random.chance(50) });
         Self {
             order: criteria.collect(),
             comparator: comparators[random.index(comparators.len())],
@@ -96,11 +85,7 @@ impl SortQuery {
 
 /// Returns a random message whose fields often equal those of others.
 fn message(random: &mut Random) -> Vec<u8> {
-    let people = [
-        "Ada <ada@example.org>",
-        "\"B\" <bert@example.org>",
-        "zoe@example.org",
-    ];
+    let people = ["Ada <ada@example.org>", "\"B\" <bert@example.org>", "zoe@example.org"];
     let mut someone = || people[random.index(people.len())];
     let (from, to, cc) = (someone(), someone(), someone());
     let subject = SUBJECTS[random.index(SUBJECTS.len())];
@@ -118,19 +103,12 @@ async fn some(session: &Session, random: &mut Random, percent: u64) -> UidSet {
     let all = everything(session, "INBOX").await.changed;
     let some = all.iter().map(|state| state.uid);
     let some: UidSet = some.filter(|_| random.chance(percent)).collect();
-    if some.is_empty() {
-        all.first().map(|state| state.uid).into_iter().collect()
-    } else {
-        some
-    }
+    if some.is_empty() { all.first().map(|state| state.uid).into_iter().collect() } else { some }
 }
 
 /// Copies messages to a new mailbox, which has no cached sort keys.
 async fn copied(session: &mut Session, mailbox: MailboxId, uids: &UidSet, target: &str) -> Copied {
-    let create = MailboxCommand::Create {
-        name: name(target),
-        special_use: SpecialUse::NONE,
-    };
+    let create = MailboxCommand::Create { name: name(target), special_use: SpecialUse::NONE };
     session.mailbox(create).await.expect("created");
     let copy = MessageCommand::Copy {
         mailbox,

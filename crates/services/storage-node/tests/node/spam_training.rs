@@ -43,10 +43,7 @@ async fn moves_into_and_out_of_junk_train_the_filter() {
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
-    let junk = MailboxCommand::Create {
-        name: name("Junk"),
-        special_use: SpecialUse::JUNK,
-    };
+    let junk = MailboxCommand::Create { name: name("Junk"), special_use: SpecialUse::JUNK };
     session.mailbox(junk).await.expect("created");
     for (mailbox, subject) in [(name("Junk"), "old"), (inbox(), "new")] {
         let message = mail(subject, "text");
@@ -57,17 +54,11 @@ async fn moves_into_and_out_of_junk_train_the_filter() {
         move_one(&mut session, ("INBOX", 1), "Junk").await;
         move_one(&mut session, ("Junk", 1), "Trash").await;
         move_one(&mut session, ("Junk", 2), "INBOX").await;
-        until("two training samples", async || {
-            (filter.0.lock().len() == 2).then_some(())
-        })
-        .await;
+        until("two training samples", async || (filter.0.lock().len() == 2).then_some(())).await;
     };
     world.with_maintenance(sorting).await;
     let new = Bytes::from(mail("new", "text"));
-    assert_eq!(
-        *filter.0.lock(),
-        [(SpamClass::Spam, new.clone()), (SpamClass::Ham, new)]
-    );
+    assert_eq!(*filter.0.lock(), [(SpamClass::Spam, new.clone()), (SpamClass::Ham, new)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -85,10 +76,7 @@ async fn moves_by_jmap_train_the_filter() {
         for (mailbox, samples) in [("Junk", 1), ("INBOX", 2)] {
             let patch = json!({ "mailboxIds": { user.mailbox(mailbox).await: true } });
             user.ok("Email/set", json!({ "update": { &id: patch } })).await;
-            until("a sample", async || {
-                (filter.0.lock().len() == samples).then_some(())
-            })
-            .await;
+            until("a sample", async || (filter.0.lock().len() == samples).then_some(())).await;
         }
     };
     world.with_maintenance(Box::pin(sorting)).await;

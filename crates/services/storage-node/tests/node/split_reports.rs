@@ -21,10 +21,7 @@ async fn paused_split() -> (ClusterFixture, Slot) {
     let split = NewSplit {
         to: NEW,
         nodes: [3, 4, 5].map(NodeId).to_vec(),
-        split: Split {
-            from: GROUP,
-            slots: SlotSet::from_iter([slot, Slot(slot.0 ^ 1)]),
-        },
+        split: Split { from: GROUP, slots: SlotSet::from_iter([slot, Slot(slot.0 ^ 1)]) },
     };
     for step in [LayoutStep::BeginSplit(split), LayoutStep::SetPaused(true)] {
         cluster.impose(&Command::Layout(step)).await;
@@ -36,10 +33,7 @@ async fn paused_split() -> (ClusterFixture, Slot) {
 async fn begin_batch(cluster: &ClusterFixture, slot: Slot) -> Command {
     let slots = SlotSet::from_iter([slot]);
     cluster.impose(&Command::BeginSlotMove { slots, to: NEW }).await;
-    let moving = until("the batch is known", async || {
-        cluster.topology().moves.keys().next().copied()
-    })
-    .await;
+    let moving = until("the batch is known", async || cluster.topology().moves.keys().next().copied()).await;
     Command::AbandonSlotMove(moving)
 }
 
@@ -58,9 +52,7 @@ async fn new_leader_measures_its_group_during_a_batch() {
     begin_batch(&cluster, slot).await;
     let old = cluster.leader().await;
     let node = if old.placement().this == NodeId(1) { 2 } else { 1 };
-    let replica = cluster.topology().groups[&GROUP]
-        .on(NodeId(node))
-        .expect("a replica");
+    let replica = cluster.topology().groups[&GROUP].on(NodeId(node)).expect("a replica");
     let new = cluster.replicas(node);
     let measured = until("the new leader reports its group", async || {
         old.transfer_leader(GROUP, replica.0).await.ok();
@@ -76,18 +68,11 @@ async fn leader_names_an_account_of_a_stuck_slot() {
     let (cluster, slot) = paused_split().await;
     for _ in 0..3 {
         cluster.impose(&begin_batch(&cluster, slot).await).await;
-        until("the batch is closed", async || {
-            cluster.topology().moves.is_empty().then_some(())
-        })
-        .await;
+        until("the batch is closed", async || cluster.topology().moves.is_empty().then_some(())).await;
     }
-    let named = until("the slot is reported", async || {
-        usage(&cluster.leader().await).await?.stuck_accounts.pop()
-    })
-    .await;
-    let expected = StuckAccount {
-        slot: slot.0.into(),
-        account: DEMO.to_owned(),
-    };
+    let named =
+        until("the slot is reported", async || usage(&cluster.leader().await).await?.stuck_accounts.pop())
+            .await;
+    let expected = StuckAccount { slot: slot.0.into(), account: DEMO.to_owned() };
     assert_eq!(named, expected);
 }

@@ -101,20 +101,12 @@ fn table() -> BTreeMap<(Event, Kind), &'static str> {
     let rows = lines.take_while(|line| line.starts_with('|'));
     let rows =
         Vec::from_iter(rows.map(|row| Vec::from_iter(row.trim_matches('|').split('|').map(str::trim))));
-    assert_eq!(
-        rows[0][1..],
-        Vec::from_iter(Kind::ALL.iter().map(|(_, label)| *label))
-    );
+    assert_eq!(rows[0][1..], Vec::from_iter(Kind::ALL.iter().map(|(_, label)| *label)));
     assert_eq!(rows.len() - 2, Event::ALL.len());
     let mut cells = BTreeMap::new();
     for (row, (event, label)) in rows[2..].iter().zip(Event::ALL) {
         assert_eq!((row[0], row.len()), (*label, Kind::ALL.len() + 1));
-        cells.extend(
-            Kind::ALL
-                .iter()
-                .zip(&row[1..])
-                .map(|((kind, _), cell)| ((*event, *kind), *cell)),
-        );
+        cells.extend(Kind::ALL.iter().zip(&row[1..]).map(|((kind, _), cell)| ((*event, *kind), *cell)));
     }
     cells
 }
@@ -151,10 +143,7 @@ fn client_of(kind: Kind) -> IpAddr {
 pub(crate) fn prepare(world: &mut World, source: &Arc<FakeSource>) {
     let machine = world.machine_mut(NODE);
     machine.identities = Arc::clone(source) as _;
-    machine.options.node.masters = Event::ALL
-        .iter()
-        .map(|(event, _)| address(&master_of(*event)))
-        .collect();
+    machine.options.node.masters = Event::ALL.iter().map(|(event, _)| address(&master_of(*event))).collect();
 }
 
 /// Returns a router that knows the feature level, as that of a storage node does.
@@ -189,26 +178,14 @@ pub(crate) struct Held {
 impl Held {
     async fn log_in(world: &World, event: Event, kind: Kind, protocol: &'static str, password: &str) -> Self {
         let (user, master) = (user_of(event), master_of(event));
-        let (acts_for, name) = if kind == Kind::Master {
-            (user, &*master)
-        } else {
-            ("", user)
-        };
-        let request = LoginRequest {
-            protocol,
-            peer: client_of(kind),
-            ..login_request(name, "PLAIN")
-        };
+        let (acts_for, name) = if kind == Kind::Master { (user, &*master) } else { ("", user) };
+        let request = LoginRequest { protocol, peer: client_of(kind), ..login_request(name, "PLAIN") };
         let mut exchange = world.router().begin_login(request).await.expect("an exchange");
-        let outcome = exchange
-            .respond(format!("{acts_for}\0{name}\0{password}").into())
-            .await;
+        let outcome = exchange.respond(format!("{acts_for}\0{name}\0{password}").into()).await;
         let Ok(SaslOutcome::Success { login, .. }) = outcome else {
             unreachable!("{event:?}, {kind:?}: no login");
         };
-        let source = ports(world)
-            .source_login(login.account, client_of(kind), None)
-            .await;
+        let source = ports(world).source_login(login.account, client_of(kind), None).await;
         let digest = source.expect("an answer").hash_digest;
         Self {
             event,
@@ -245,16 +222,12 @@ impl Held {
                 }
             }
             Kind::Sender | Kind::AppSender => {
-                let verdict = router
-                    .admit_sender(&self.login.address, client_of(self.kind), 1, true)
-                    .await;
+                let verdict = router.admit_sender(&self.login.address, client_of(self.kind), 1, true).await;
                 verdict == Ok(SendingVerdict::Allowed)
             }
-            Kind::Ticket => ports(world)
-                .guard_for_ticket(self.ticket(true))
-                .await
-                .expect("an answer")
-                .is_ok(),
+            Kind::Ticket => {
+                ports(world).guard_for_ticket(self.ticket(true)).await.expect("an answer").is_ok()
+            }
         }
     }
 }
@@ -262,59 +235,31 @@ impl Held {
 /// Adds the account of an event, and logs in to it in every way.
 async fn log_in_everyone(world: &World, source: &FakeSource, event: Event) -> Vec<Held> {
     let (router, user) = (world.router(), user_of(event));
-    if matches!(
-        event,
-        Event::SourcePassword | Event::SourceLock | Event::SourceRemoval
-    ) {
+    if matches!(event, Event::SourcePassword | Event::SourceLock | Event::SourceRemoval) {
         source.users.lock().insert(user, UserProfile::new(address(user)));
         source.hashes.lock().insert(user, format!("{{PLAIN}}{PASSWORD}"));
         world.session(user, PASSWORD).await.expect("a first login");
     } else {
         world.add_account(user, PASSWORD).await.expect("an account");
     }
-    world
-        .add_account(&master_of(event), PASSWORD)
-        .await
-        .expect("a master");
-    let app = router
-        .app_password_add(&by_address(user), phone(), Protocols::ALL)
-        .await;
+    world.add_account(&master_of(event), PASSWORD).await.expect("a master");
+    let app = router.app_password_add(&by_address(user), phone(), Protocols::ALL).await;
     let app = app.expect("an app password");
-    let sessions = Protocols::NAMES
-        .into_iter()
-        .filter(|name| *name != Protocols::SUBMISSION);
-    let mut ways = Vec::from_iter(
-        sessions
-            .chain([Protocols::JMAP])
-            .map(|name| (Kind::Session, name, PASSWORD)),
-    );
-    ways.extend(
-        [
-            (Kind::AppSession, "imap", &**app),
-            (Kind::Master, "imap", PASSWORD),
-        ]
-        .repeat(2),
-    );
+    let sessions = Protocols::NAMES.into_iter().filter(|name| *name != Protocols::SUBMISSION);
+    let mut ways =
+        Vec::from_iter(sessions.chain([Protocols::JMAP]).map(|name| (Kind::Session, name, PASSWORD)));
+    ways.extend([(Kind::AppSession, "imap", &**app), (Kind::Master, "imap", PASSWORD)].repeat(2));
     ways.extend([
         (Kind::Sender, Protocols::SUBMISSION, PASSWORD),
         (Kind::AppSender, Protocols::SUBMISSION, &**app),
         (Kind::Ticket, Protocols::SELF_SERVICE, PASSWORD),
     ]);
-    assert!(
-        Kind::ALL
-            .iter()
-            .all(|(kind, _)| ways.iter().any(|way| way.0 == *kind))
-    );
+    assert!(Kind::ALL.iter().all(|(kind, _)| ways.iter().any(|way| way.0 == *kind)));
     let mut logins: Vec<Held> = Vec::new();
     for (kind, protocol, password) in ways {
         let mut held = Held::log_in(world, event, kind, protocol, password).await;
         if held.is_session() && logins.iter().all(|other| other.kind != kind) {
-            held.notices = Some(
-                router
-                    .session_notices(&held.login.caller())
-                    .await
-                    .expect("notices"),
-            );
+            held.notices = Some(router.session_notices(&held.login.caller()).await.expect("notices"));
         }
         logins.push(held);
     }
@@ -330,18 +275,12 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
         Event::Securing => drop(router.account_secure(user, Some(secret)).await?),
         Event::Suspension => router.account_suspend(user, true).await?,
         Event::DomainSuspension => {
-            configure(&router, "suspended.example", |settings| {
-                settings.is_suspended = true
-            })
-            .await?
+            configure(&router, "suspended.example", |settings| settings.is_suspended = true).await?
         }
         Event::Removal => drop(router.account_remove(user, None).await?),
         Event::NewRules => {
             let off = Protocols::named(["pop3"]).expect("a protocol");
-            let switch = ProtocolSwitch {
-                on: Protocols::NONE,
-                off,
-            };
+            let switch = ProtocolSwitch { on: Protocols::NONE, off };
             router.account_switch_protocols(user, switch).await?;
         }
         Event::KickOfAll => drop(router.session_kick(user, None).await?),
@@ -351,23 +290,14 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
             }
         }
         Event::Revocation => router.app_password_remove(user, &phone()).await?,
-        Event::Rename => {
-            router
-                .account_rename(user, address("new@users.example"), false)
-                .await?
-        }
+        Event::Rename => router.account_rename(user, address("new@users.example"), false).await?,
         Event::MasterPassword => router.account_set_secret(master, secret).await?,
         Event::MasterSuspension => router.account_suspend(master, true).await?,
         Event::MasterKick => drop(router.session_kick(master, None).await?),
         Event::SourcePassword => drop(source.hashes.lock().insert(name, "{PLAIN}another".to_owned())),
         Event::SourceLock => {
-            source
-                .users
-                .lock()
-                .get_mut(name)
-                .expect("a user")
-                .restrictions
-                .locked_by = Some("nologin".to_owned())
+            source.users.lock().get_mut(name).expect("a user").restrictions.locked_by =
+                Some("nologin".to_owned())
         }
         Event::SourceRemoval => drop(source.users.lock().remove(name)),
         Event::Restart | Event::SlotMove | Event::Recovery | Event::Restore => {}
@@ -377,10 +307,7 @@ async fn cause(world: &World, source: &FakeSource, event: Event, logins: &[Held]
 
 /// Lets each event happen to an account of its own, and returns the logins from before.
 pub(crate) async fn cause_all_events(world: &World, source: &FakeSource) -> Vec<Held> {
-    until("the domain index", async || {
-        world.router().domain_list().await.ok()
-    })
-    .await;
+    until("the domain index", async || world.router().domain_list().await.ok()).await;
     let mut all = Vec::new();
     for (event, _) in Event::ALL {
         // The account of one interlude stands for an account to which nothing happens.
@@ -395,10 +322,7 @@ pub(crate) async fn cause_all_events(world: &World, source: &FakeSource) -> Vec<
 
 /// Fails unless the logins go on as the table says.
 pub(crate) async fn check(world: &World, logins: &mut [Held], interlude: Option<Event>) {
-    for held in logins
-        .iter_mut()
-        .filter(|held| interlude.is_some() && held.notices.is_some())
-    {
+    for held in logins.iter_mut().filter(|held| interlude.is_some() && held.notices.is_some()) {
         // A proxy registers its sessions with the next leader.
         held.notices = world.router().session_notices(&held.login.caller()).await.ok();
     }
@@ -413,18 +337,11 @@ pub(crate) async fn check(world: &World, logins: &mut [Held], interlude: Option<
             wrong.insert((held.event, held.kind, goes_on));
         }
     }
-    assert!(
-        wrong.is_empty(),
-        "after {interlude:?}, whether these go on: {wrong:?}"
-    );
+    assert!(wrong.is_empty(), "after {interlude:?}, whether these go on: {wrong:?}");
 }
 
 async fn site(source: &Arc<FakeSource>) -> World {
-    let mut world = World::new(&WorldOptions {
-        groups: 2,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 2, has_topology: true, ..WorldOptions::single(1) });
     prepare(&mut world, source);
     world.boot_all().await.expect("the node boots");
     until("a topology", async || world.topology()).await;
@@ -439,21 +356,13 @@ async fn swap_groups(world: &World, logins: &[Held]) {
         let slots = slots.filter(|slot| before.slots.group_of(*slot) != to).collect();
         let begin = Command::BeginSlotMove { slots, to };
         let epoch = world.topology().expect("a topology").epoch;
-        until("the move begins", async || {
-            world.administrator().submit(&begin).await.ok()?.ok()
-        })
-        .await;
+        until("the move begins", async || world.administrator().submit(&begin).await.ok()?.ok()).await;
         until("the move ends", async || {
-            world
-                .topology()
-                .filter(|now| now.epoch > epoch && now.moves.is_empty())
+            world.topology().filter(|now| now.epoch > epoch && now.moves.is_empty())
         })
         .await;
     }
-    let (after, slot) = (
-        world.topology().expect("a topology"),
-        logins[0].login.account.slot(),
-    );
+    let (after, slot) = (world.topology().expect("a topology"), logins[0].login.account.slot());
     assert_ne!(before.slots.group_of(slot), after.slots.group_of(slot));
 }
 
@@ -517,10 +426,8 @@ async fn ticket_from_a_network_that_the_source_forbids_ends_nothing() {
     if let Some(user) = source.users.lock().get_mut(user_of(Event::SourceLock)) {
         user.restrictions.rules.networks = vec!["192.0.2.0/24".parse().expect("a network")];
     }
-    let elsewhere = TicketUse {
-        client: [198, 51, 100, 1].into(),
-        ..logins.last().expect("a ticket").ticket(true)
-    };
+    let elsewhere =
+        TicketUse { client: [198, 51, 100, 1].into(), ..logins.last().expect("a ticket").ticket(true) };
     let answer = ports(&world).guard_for_ticket(elsewhere).await;
     assert_eq!(answer.expect("an answer").err(), Some(TicketRefusal::Unconfirmed));
     for held in &logins {
@@ -532,17 +439,10 @@ async fn ticket_from_a_network_that_the_source_forbids_ends_nothing() {
 async fn unreachable_source_defers_the_changes_of_a_ticket_and_ends_nothing() {
     let source: Arc<FakeSource> = Arc::default();
     let world = site(&source).await;
-    let held = log_in_everyone(&world, &source, Event::SourceLock)
-        .await
-        .pop()
-        .expect("a ticket");
+    let held = log_in_everyone(&world, &source, Event::SourceLock).await.pop().expect("a ticket");
     let ports = ports(&world);
-    let is_admitted = async |is_change| {
-        ports
-            .guard_for_ticket(held.ticket(is_change))
-            .await
-            .map(|guard| guard.is_ok())
-    };
+    let is_admitted =
+        async |is_change| ports.guard_for_ticket(held.ticket(is_change)).await.map(|guard| guard.is_ok());
     *source.is_unreachable.lock() = true;
     assert_eq!(is_admitted(false).await, Ok(true));
     assert!(matches!(is_admitted(true).await, Err(StoreError::Unavailable(_))));
@@ -550,9 +450,7 @@ async fn unreachable_source_defers_the_changes_of_a_ticket_and_ends_nothing() {
     assert_eq!(is_admitted(true).await, Ok(true));
 
     let hides_changes = async || {
-        let answer = ports
-            .source_login(held.login.account, client_of(held.kind), None)
-            .await;
+        let answer = ports.source_login(held.login.account, client_of(held.kind), None).await;
         answer.expect("an answer").hides_password_changes()
     };
     assert!(!hides_changes().await);

@@ -44,10 +44,7 @@ async fn world_with(seed: u64, messages: impl IntoIterator<Item = Vec<u8>>) -> W
 async fn append(world: &World, messages: impl IntoIterator<Item = Vec<u8>>) {
     let mut session = session(world).await;
     for message in messages {
-        session
-            .append(&inbox(), &message, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &message, no_flags()).await.expect("appended");
     }
 }
 
@@ -69,11 +66,7 @@ async fn restart(world: &mut World) -> ImapClient {
 /// Stops the node after a sync of its blob store, which any upload causes.
 async fn stop(world: &mut World) {
     let unique = format!("step {}", world.first().disk.step_count());
-    session(world)
-        .await
-        .upload(&mail("sync", &unique))
-        .await
-        .expect("stored");
+    session(world).await.upload(&mail("sync", &unique)).await.expect("stored");
     world.cut_power(NODE).await;
 }
 
@@ -101,33 +94,20 @@ impl FirstPage {
         let (account, mailbox) = (session.caller.owner, mailbox_id(&session, "INBOX").await);
         let group = world.layout().slots().group_of(account.slot());
         Self {
-            reader: world
-                .first_running()
-                .content
-                .summaries(group, Purpose::Any)
-                .in_form(SummaryForm::Slim),
+            reader: world.first_running().content.summaries(group, Purpose::Any).in_form(SummaryForm::Slim),
             id: PageId::of(account, mailbox, Uid::MIN, 0),
             blobs: blobs_of(&session, mailbox, UidSet::range(Uid::MIN, uid(64))).await,
         }
     }
 
     fn entries(&self) -> usize {
-        self.reader
-            .read_page(self.id, &self.blobs)
-            .summaries
-            .iter()
-            .flatten()
-            .count()
+        self.reader.read_page(self.id, &self.blobs).summaries.iter().flatten().count()
     }
 }
 
 async fn blobs_of(session: &Session, mailbox: MailboxId, uids: UidSet) -> Vec<BlobId> {
     let messages = session.messages(mailbox, uids, MessageParts::default()).await;
-    messages
-        .expect("records")
-        .iter()
-        .map(|message| message.record.blob)
-        .collect()
+    messages.expect("records").iter().map(|message| message.record.blob).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,14 +136,8 @@ async fn second_visit_of_a_cold_folder_reads_only_its_pages() {
 #[tokio::test(start_paused = true)]
 async fn sort_by_arrival_reads_no_summary() {
     let mut world = world_with(1, numbered(64)).await;
-    restart(&mut world)
-        .await
-        .ok("SORT (REVERSE ARRIVAL SIZE) UTF-8 ALL")
-        .await;
-    assert_eq!(
-        [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)),
-        [0, 0]
-    );
+    restart(&mut world).await.ok("SORT (REVERSE ARRIVAL SIZE) UTF-8 ALL").await;
+    assert_eq!([ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)), [0, 0]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,10 +152,7 @@ async fn jmap_uses_the_pages_of_imap() {
     assert_eq!(reads(&world, ReadKind::Summary), 0);
     // These come in the order of their IDs, so a batch may want too few of a page.
     let all = user.ok("Email/get", json!({ "properties": ["subject"] })).await;
-    assert_eq!(
-        all["list"].as_array().map(|list| list.len() as u64),
-        Some(MESSAGES)
-    );
+    assert_eq!(all["list"].as_array().map(|list| list.len() as u64), Some(MESSAGES));
     assert!(reads(&world, ReadKind::Summary) < MESSAGES / 4);
 }
 
@@ -194,10 +165,7 @@ async fn deleted_mail_is_listed_from_pages() {
     let mut listings = Vec::new();
     for single_reads in [MESSAGES, 0] {
         restart(&mut world).await;
-        let listed = world
-            .router()
-            .deleted_list(&by_address(DEMO), &DeletedQuery::default())
-            .await;
+        let listed = world.router().deleted_list(&by_address(DEMO), &DeletedQuery::default()).await;
         listings.push(listed.expect("a listing"));
         assert_eq!(reads(&world, ReadKind::Summary), single_reads);
     }
@@ -208,23 +176,10 @@ async fn deleted_mail_is_listed_from_pages() {
 async fn reader_rewrites_a_page_when_that_doubles_or_closes_it() {
     let mut world = world_with(1, numbered(20)).await;
     let mut arrivals = numbered(256).skip(20);
-    for (added, single_reads) in [
-        (0, 20),
-        (19, 19),
-        (1, 20),
-        (0, 0),
-        (200, 200),
-        (15, 15),
-        (1, 16),
-        (0, 0),
-    ] {
+    for (added, single_reads) in [(0, 20), (19, 19), (1, 20), (0, 0), (200, 200), (15, 15), (1, 16), (0, 0)] {
         append(&world, arrivals.by_ref().take(added)).await;
         restart(&mut world).await.ok("SORT (DATE) UTF-8 ALL").await;
-        assert_eq!(
-            reads(&world, ReadKind::Summary),
-            single_reads,
-            "after {added} more"
-        );
+        assert_eq!(reads(&world, ReadKind::Summary), single_reads, "after {added} more");
     }
 }
 
@@ -235,17 +190,12 @@ async fn thinned_folder_has_wider_pages() {
         let mut client = in_inbox(&world).await;
         let kept = Vec::from_iter((1..=1_200).step_by(gap).map(|uid| uid.to_string())).join(",");
         client.ok("STORE 1:* +FLAGS.SILENT (\\Deleted)").await;
-        client
-            .ok(&format!("STORE {kept} -FLAGS.SILENT (\\Deleted)"))
-            .await;
+        client.ok(&format!("STORE {kept} -FLAGS.SILENT (\\Deleted)")).await;
         client.ok("EXPUNGE").await;
         let first = restart(&mut world).await.ok("FETCH 1:* (ENVELOPE)").await;
         assert_eq!(restart(&mut world).await.ok("FETCH 1:* (ENVELOPE)").await, first);
         let [singles, read_pages] = [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind));
-        assert!(
-            singles < 8 && read_pages == pages,
-            "every {gap}th: {singles} and {read_pages}"
-        );
+        assert!(singles < 8 && read_pages == pages, "every {gap}th: {singles} and {read_pages}");
     }
 }
 
@@ -255,20 +205,12 @@ async fn summaries_that_are_too_large_for_a_page_do_not_have_it_written_again() 
     let large = |number| {
         format!("Subject: {number}\r\nContent-Type: multipart/mixed; boundary=b\r\n\r\n{parts}--b--\r\n")
     };
-    let messages = (0..10)
-        .map(|number| large(number).into_bytes())
-        .chain(numbered(10));
+    let messages = (0..10).map(|number| large(number).into_bytes()).chain(numbered(10));
     let mut world = world_with(1, messages).await;
     let first = restart(&mut world).await.ok("SORT (SUBJECT) UTF-8 ALL").await;
-    assert_eq!(
-        restart(&mut world).await.ok("SORT (SUBJECT) UTF-8 ALL").await,
-        first
-    );
+    assert_eq!(restart(&mut world).await.ok("SORT (SUBJECT) UTF-8 ALL").await, first);
     // A writer would read the page too.
-    assert_eq!(
-        [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)),
-        [10, 1]
-    );
+    assert_eq!([ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)), [10, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -276,18 +218,12 @@ async fn no_page_outlives_the_bodies_of_a_purged_account() {
     let world = world_with(1, numbered(64)).await;
     in_inbox(&world).await.ok("SORT (DATE) UTF-8 ALL").await;
     let (page, node) = (FirstPage::of(&world).await, &world.first_running().node);
-    let late = Vec::from_iter(
-        page.blobs
-            .iter()
-            .map(|blob| (*blob, page.reader.read(*blob).expect("stored"))),
-    );
+    let late =
+        Vec::from_iter(page.blobs.iter().map(|blob| (*blob, page.reader.read(*blob).expect("stored"))));
     assert_eq!((node.reconcile_content().await.removed, page.entries()), (0, 64));
 
     let router = world.router();
-    router
-        .account_remove(&by_address(DEMO), Some(DAY))
-        .await
-        .expect("removed");
+    router.account_remove(&by_address(DEMO), Some(DAY)).await.expect("removed");
     world.skip(2 * DAY);
     assert_eq!(node.purge_due_accounts(&router, &router.groups()).await, Ok(1));
     assert_eq!((node.reconcile_content().await.removed, page.entries()), (64, 0));
@@ -314,17 +250,11 @@ async fn cluster_with_a_node_behind(has_keys: bool) -> (World, Session, Vec<Blob
     world.stop("node-3").await.expect("stopped");
     let mut session = session(&world).await;
     // A follower can summarise a body only after it has applied the key, which the first message creates.
-    session
-        .append(&inbox(), &mail("first", "text"), no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &mail("first", "text"), no_flags()).await.expect("appended");
     tokio::time::sleep(Duration::from_secs(5)).await;
     for lines in [1, 10, 15_000, 60_000] {
         let message = mail(&format!("lines-{lines}"), &"text\r\n".repeat(lines));
-        session
-            .append(&inbox(), &message, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &message, no_flags()).await.expect("appended");
     }
     let mailbox = mailbox_id(&session, "INBOX").await;
     let blobs = blobs_of(&session, mailbox, UidSet::range(uid(2), Uid::MAX)).await;
@@ -335,19 +265,12 @@ async fn cluster_with_a_node_behind(has_keys: bool) -> (World, Session, Vec<Blob
 async fn assert_summarised(world: &World, group: GroupId, blobs: &[BlobId]) {
     for name in world.names() {
         let content = &world.running(name).expect("running").content;
-        until("the bodies", async || {
-            blobs.iter().all(|blob| content.has(group, *blob)).then_some(())
-        })
-        .await;
+        until("the bodies", async || blobs.iter().all(|blob| content.has(group, *blob)).then_some(())).await;
         let before = content.read_counts().reads(ReadKind::Body);
         for blob in blobs {
             assert_eq!(content.summary(group, *blob).err(), None, "{name} in {group:?}");
         }
-        assert_eq!(
-            content.read_counts().reads(ReadKind::Body),
-            before,
-            "{name} in {group:?}"
-        );
+        assert_eq!(content.read_counts().reads(ReadKind::Body), before, "{name} in {group:?}");
     }
 }
 
@@ -361,14 +284,8 @@ async fn summaries_survive_refills_and_moves() {
         assert_summarised(&world, from, &blobs).await;
 
         let to = GroupId(3 - from.0);
-        let begin = Command::BeginSlotMove {
-            slots: [slot].into_iter().collect(),
-            to,
-        };
-        until("the move begins", async || {
-            world.administrator().submit(&begin).await.ok()?.ok()
-        })
-        .await;
+        let begin = Command::BeginSlotMove { slots: [slot].into_iter().collect(), to };
+        until("the move begins", async || world.administrator().submit(&begin).await.ok()?.ok()).await;
         until("the move ends", async || {
             let topology = world.topology()?;
             (topology.moves.is_empty() && topology.slots.group_of(slot) == to).then_some(())

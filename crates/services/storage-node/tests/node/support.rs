@@ -46,10 +46,7 @@ pub(crate) fn uids(values: &[u32]) -> UidSet {
 }
 
 pub(crate) fn flagged(flag: SystemFlag) -> NamedFlags {
-    NamedFlags {
-        system: FlagBits::system(flag),
-        keywords: Vec::new(),
-    }
+    NamedFlags { system: FlagBits::system(flag), keywords: Vec::new() }
 }
 
 pub(crate) fn no_flags() -> NamedFlags {
@@ -57,10 +54,7 @@ pub(crate) fn no_flags() -> NamedFlags {
 }
 
 pub(crate) fn messages_at_most(messages: u64) -> QuotaLimits {
-    QuotaLimits {
-        messages: Some(messages),
-        ..QuotaLimits::default()
-    }
+    QuotaLimits { messages: Some(messages), ..QuotaLimits::default() }
 }
 
 /// A message with a subject and a body.
@@ -75,10 +69,7 @@ pub(crate) fn mail(subject: &str, body: &str) -> Vec<u8> {
 /// Everything in a mailbox.
 pub(crate) async fn everything(session: &Session, mailbox: &str) -> MailboxChanges {
     let mailbox = MailboxRef::Name(name(mailbox));
-    session
-        .changes(mailbox, ModSeq::ZERO)
-        .await
-        .expect("the mailbox exists")
+    session.changes(mailbox, ModSeq::ZERO).await.expect("the mailbox exists")
 }
 
 pub(crate) async fn mailbox_id(session: &Session, mailbox: &str) -> MailboxId {

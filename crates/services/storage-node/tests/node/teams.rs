@@ -63,10 +63,7 @@ impl Office {
 
     pub(crate) async fn with(adjust: impl FnOnce(&mut simulation::Machine)) -> Self {
         let (smarthost, source) = (FakeSmarthost::default(), Arc::new(FakeSource::default()));
-        let mut world = World::new(&WorldOptions {
-            groups: 3,
-            ..WorldOptions::single(3)
-        });
+        let mut world = World::new(&WorldOptions { groups: 3, ..WorldOptions::single(3) });
         world.send_through(&(Arc::new(smarthost.clone()) as _));
         world.filter_deliveries(&(filter(&[]) as _));
         let name = world.names()[0].clone();
@@ -76,14 +73,7 @@ impl Office {
         for user in [ANNA, BEN] {
             world.add_account(user, PASSWORD).await.expect("an account");
         }
-        Self {
-            router: world.router(),
-            world,
-            smarthost,
-            source,
-            sender: "ada@example.com",
-            transactions: 0,
-        }
+        Self { router: world.router(), world, smarthost, source, sender: "ada@example.com", transactions: 0 }
     }
 
     pub(crate) async fn team(&self, team: &str, all: &[&str]) -> Result<(), StoreError> {
@@ -93,19 +83,14 @@ impl Office {
 
     /// Makes an attempt for the message that the MTA has queued as `id`, and lets the queues run for a moment.
     pub(crate) async fn send(&mut self, id: &str, to: &[&str]) -> Vec<DeliveryOutcome> {
-        let message = format!(
-            "Received: by mta id {id}\r\nTo: {}\r\nSubject: News\r\n\r\n{id}\r\n",
-            to[0]
-        );
+        let message = format!("Received: by mta id {id}\r\nTo: {}\r\nSubject: News\r\n\r\n{id}\r\n", to[0]);
         self.receive(&message, to).await
     }
 
     pub(crate) async fn receive(&mut self, message: &str, to: &[&str]) -> Vec<DeliveryOutcome> {
         self.transactions += 1;
-        let trace = format!(
-            "Return-Path: <ada@example.com>\r\nReceived: by lmtp\r\n id {}\r\n",
-            self.transactions
-        );
+        let trace =
+            format!("Return-Path: <ada@example.com>\r\nReceived: by lmtp\r\n id {}\r\n", self.transactions);
         let mut envelope = envelope(&self.world, self.transactions);
         envelope.sender = self.sender.to_owned();
         let delivered = self.world.with_maintenance(async {
@@ -137,13 +122,7 @@ impl Office {
         let mut counts = Vec::new();
         for user in users {
             counts.push(
-                self.router
-                    .account_show(&by_address(user))
-                    .await
-                    .expect("an account")
-                    .account
-                    .usage
-                    .messages,
+                self.router.account_show(&by_address(user)).await.expect("an account").account.usage.messages,
             );
         }
         counts
@@ -163,10 +142,7 @@ async fn each_target_gets_one_copy_despite_nesting_direct_mail_and_retries() {
     let mut office = Office::new().await;
     office.team(SALES, &[ANNA, BEN]).await.expect("a team");
     office.team(INFO, &[ANNA, SALES, OUTSIDE]).await.expect("a team");
-    assert_eq!(
-        office.send("A", &[INFO, BEN]).await,
-        [DeliveryOutcome::Done, DeliveryOutcome::Done]
-    );
+    assert_eq!(office.send("A", &[INFO, BEN]).await, [DeliveryOutcome::Done, DeliveryOutcome::Done]);
     office.wait(24 * HOUR).await;
     assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
     assert_eq!(office.stored(&[ANNA, BEN, INFO]).await, [1, 1, 0]);
@@ -195,15 +171,8 @@ async fn each_target_gets_one_copy_despite_nesting_direct_mail_and_retries() {
 #[tokio::test(start_paused = true)]
 async fn full_mailbox_and_dead_smarthost_delay_only_their_own_copies() {
     let mut office = Office::new().await;
-    office
-        .team(INFO, &[ANNA, BEN, OUTSIDE, "gone@example.org"])
-        .await
-        .expect("a team");
-    office
-        .router
-        .account_set_limits(&by_address(BEN), messages_at_most(1).into())
-        .await
-        .expect("a quota");
+    office.team(INFO, &[ANNA, BEN, OUTSIDE, "gone@example.org"]).await.expect("a team");
+    office.router.account_set_limits(&by_address(BEN), messages_at_most(1).into()).await.expect("a quota");
     office.smarthost.set_down(true);
     for id in ["A", "B", "C"] {
         assert_eq!(office.send(id, &[INFO]).await, [DeliveryOutcome::Done]);
@@ -211,29 +180,13 @@ async fn full_mailbox_and_dead_smarthost_delay_only_their_own_copies() {
     assert_eq!(office.stored(&[ANNA, BEN]).await, [3, 1]);
 
     // It passes on what it has accepted, although its address is free at once.
-    office
-        .router
-        .team_remove(&by_address(INFO))
-        .await
-        .expect("removed");
-    office
-        .world
-        .add_account(INFO, PASSWORD)
-        .await
-        .expect("an account");
-    office
-        .router
-        .account_set_limits(&by_address(BEN), messages_at_most(9).into())
-        .await
-        .expect("a quota");
+    office.router.team_remove(&by_address(INFO)).await.expect("removed");
+    office.world.add_account(INFO, PASSWORD).await.expect("an account");
+    office.router.account_set_limits(&by_address(BEN), messages_at_most(9).into()).await.expect("a quota");
     office.smarthost.set_down(false);
     office.wait(HOUR).await;
     assert_eq!(office.stored(&[ANNA, BEN, INFO]).await, [3, 3, 0]);
-    assert_eq!(
-        office.smarthost.recipients(),
-        [OUTSIDE; 3],
-        "the pending target causes no bounce"
-    );
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE; 3], "the pending target causes no bounce");
 }
 
 #[tokio::test(start_paused = true)]
@@ -244,51 +197,27 @@ async fn copy_that_can_neither_be_sent_nor_returned_is_kept() {
     office.send("A", &[INFO]).await;
     office.wait(HOUR).await;
     assert_eq!(office.stored(&[INFO]).await, [2], "the message and the report");
-    office
-        .router
-        .team_remove(&by_address(INFO))
-        .await
-        .expect("removed");
-    assert_eq!(
-        office.stored(&[INFO]).await,
-        [2],
-        "it stays for the retention period"
-    );
+    office.router.team_remove(&by_address(INFO)).await.expect("removed");
+    assert_eq!(office.stored(&[INFO]).await, [2], "it stays for the retention period");
 }
 
 #[tokio::test(start_paused = true)]
 async fn external_copies_wait_for_the_budget_and_stop_with_the_domain() {
     let mut office = Office::with(|machine| machine.options.node.budgets.script_recipients = 100).await;
-    let mut all: Vec<_> = (0..999)
-        .map(|number| format!("user{number}@example.net"))
-        .collect();
+    let mut all: Vec<_> = (0..999).map(|number| format!("user{number}@example.net")).collect();
     all.push(ANNA.to_owned());
-    office
-        .team(INFO, &Vec::from_iter(all.iter().map(String::as_str)))
-        .await
-        .expect("a team");
+    office.team(INFO, &Vec::from_iter(all.iter().map(String::as_str))).await.expect("a team");
     office.send("A", &[INFO]).await;
-    assert_eq!(
-        office.smarthost.recipients().len(),
-        200,
-        "the budget, and one entry beyond it"
-    );
-    configure(&office.router, "example.org", |settings| {
-        settings.is_suspended = true
-    })
-    .await
-    .expect("suspended");
+    assert_eq!(office.smarthost.recipients().len(), 200, "the budget, and one entry beyond it");
+    configure(&office.router, "example.org", |settings| settings.is_suspended = true)
+        .await
+        .expect("suspended");
     office.send("B", &[INFO]).await;
     office.wait(24 * HOUR).await;
-    assert_eq!(
-        (office.smarthost.recipients().len(), office.stored(&[ANNA]).await),
-        (200, vec![2])
-    );
-    configure(&office.router, "example.org", |settings| {
-        settings.is_suspended = false
-    })
-    .await
-    .expect("resumed");
+    assert_eq!((office.smarthost.recipients().len(), office.stored(&[ANNA]).await), (200, vec![2]));
+    configure(&office.router, "example.org", |settings| settings.is_suspended = false)
+        .await
+        .expect("resumed");
     office.wait(20 * HOUR).await;
     assert_eq!(office.smarthost.recipients().len(), 2 * 999);
 }
@@ -296,108 +225,59 @@ async fn external_copies_wait_for_the_budget_and_stop_with_the_domain() {
 #[tokio::test(start_paused = true)]
 async fn bad_targets_are_refused_and_change_nothing() {
     let office = Office::new().await;
-    office
-        .team(SALES, &[ANNA, "info+sales@example.org"])
-        .await
-        .expect("a team");
-    office
-        .router
-        .alias_add(&by_address(SALES), address("orders@example.org"))
-        .await
-        .expect("an alias");
-    let many: Vec<_> = (0..=1000)
-        .map(|number| format!("user{number}@example.net"))
-        .collect();
+    office.team(SALES, &[ANNA, "info+sales@example.org"]).await.expect("a team");
+    office.router.alias_add(&by_address(SALES), address("orders@example.org")).await.expect("an alias");
+    let many: Vec<_> = (0..=1000).map(|number| format!("user{number}@example.net")).collect();
     for (all, expected) in [
         (vec![INFO], ForwardingError::Circular),
         (vec![BEN, "orders@example.org"], ForwardingError::Circular),
         (Vec::new(), ForwardingError::NoTargets),
-        (
-            many.iter().map(String::as_str).collect(),
-            ForwardingError::TooManyTargets,
-        ),
+        (many.iter().map(String::as_str).collect(), ForwardingError::TooManyTargets),
     ] {
         assert_eq!(office.team(INFO, &all).await, Err(expected.into()));
-        assert_eq!(
-            resolve(&office.router, INFO).await,
-            Err(RecipientRefusal::Unknown)
-        );
+        assert_eq!(resolve(&office.router, INFO).await, Err(RecipientRefusal::Unknown));
     }
-    let (sales, before) = (
-        by_address(SALES),
-        office.router.account_show(&by_address(SALES)).await,
-    );
+    let (sales, before) = (by_address(SALES), office.router.account_show(&by_address(SALES)).await);
     for (added, expected) in [
         (targets(&["orders@example.org"]), ForwardingError::Circular),
         (Targets::new(), ForwardingError::NoTargets),
     ] {
-        let change = TargetChange {
-            replaces: true,
-            added,
-            removed: Targets::new(),
-        };
-        assert_eq!(
-            office.router.team_change(&sales, change).await,
-            Err(expected.into())
-        );
+        let change = TargetChange { replaces: true, added, removed: Targets::new() };
+        assert_eq!(office.router.team_change(&sales, change).await, Err(expected.into()));
     }
     assert_eq!(office.router.account_show(&sales).await, before);
-    assert_eq!(
-        office.team(ANNA, &[BEN]).await,
-        Err(Rejection::AddressTaken.into())
-    );
-    assert_eq!(
-        office.router.team_remove(&by_address(ANNA)).await,
-        Err(ForwardingError::NotTeam.into())
-    );
+    assert_eq!(office.team(ANNA, &[BEN]).await, Err(Rejection::AddressTaken.into()));
+    assert_eq!(office.router.team_remove(&by_address(ANNA)).await, Err(ForwardingError::NotTeam.into()));
 
     let office = Office::with(|machine| machine.smarthost = None).await;
-    assert_eq!(
-        office.team(INFO, &[ANNA, OUTSIDE]).await,
-        Err(ForwardingError::NoSmarthost.into())
-    );
+    assert_eq!(office.team(INFO, &[ANNA, OUTSIDE]).await, Err(ForwardingError::NoSmarthost.into()));
     assert_eq!(office.team(INFO, &[ANNA]).await, Ok(()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn largest_team_reaches_every_target_once() {
     let mut office = Office::new().await;
-    let outside: Vec<_> = (2..TEAM_TARGETS_MAX)
-        .map(|number| format!("user{number:03}@example.net"))
-        .collect();
+    let outside: Vec<_> =
+        (2..TEAM_TARGETS_MAX).map(|number| format!("user{number:03}@example.net")).collect();
     let all: Vec<_> = outside.iter().map(String::as_str).chain([ANNA, BEN]).collect();
     office.team(INFO, &all).await.expect("a team");
     assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);
     office.wait(HOUR).await;
     let mut reached = office.smarthost.recipients();
     reached.sort();
-    assert_eq!(
-        (reached, office.stored(&[ANNA, BEN]).await),
-        (outside, vec![1, 1])
-    );
+    assert_eq!((reached, office.stored(&[ANNA, BEN]).await), (outside, vec![1, 1]));
 }
 
 #[tokio::test(start_paused = true)]
 async fn loops_end_inside_and_outside_the_cluster() {
     let mut office = Office::new().await;
-    office
-        .team(INFO, &[ANNA, "later@example.org", OUTSIDE])
-        .await
-        .expect("a team");
+    office.team(INFO, &[ANNA, "later@example.org", OUTSIDE]).await.expect("a team");
     office.team(SALES, &[BEN, INFO]).await.expect("a team");
-    office
-        .router
-        .alias_add(&by_address(SALES), address("later@example.org"))
-        .await
-        .expect("an alias");
+    office.router.alias_add(&by_address(SALES), address("later@example.org")).await.expect("an alias");
     office.send("A", &[INFO]).await;
     office.wait(HOUR).await;
     assert_eq!(office.stored(&[ANNA, BEN]).await, [1, 1]);
-    assert_eq!(
-        office.smarthost.recipients(),
-        [OUTSIDE, "ada@example.com"],
-        "a copy, and a bounce"
-    );
+    assert_eq!(office.smarthost.recipients(), [OUTSIDE, "ada@example.com"], "a copy, and a bounce");
     let returned = format!("Received: by mta id B\r\n{}", office.sent()[0]);
     assert_eq!(office.receive(&returned, &[INFO]).await, [DeliveryOutcome::Loop]);
 }
@@ -407,42 +287,20 @@ async fn team_address_is_no_account() {
     let office = Office::new().await;
     office.team(INFO, &[ANNA, OUTSIDE]).await.expect("a team");
     let (router, name) = (&office.router, domain("example.org"));
-    let password = router
-        .account_set_secret(&by_address(INFO), SecretChange::password(PASSWORD))
-        .await;
+    let password = router.account_set_secret(&by_address(INFO), SecretChange::password(PASSWORD)).await;
     assert_eq!(password, Err(ForwardingError::IsTeam.into()));
-    assert!(
-        office
-            .world
-            .with_maintenance(log_in(router, INFO, PASSWORD))
-            .await
-            .expect("a result")
-            .is_err()
-    );
+    assert!(office.world.with_maintenance(log_in(router, INFO, PASSWORD)).await.expect("a result").is_err());
     let counted = router.domain_show(&name).await.expect("a domain");
-    assert_eq!(
-        (counted.accounts, counted.unlimited_accounts, counted.teams),
-        (2, 2, 1)
-    );
+    assert_eq!((counted.accounts, counted.unlimited_accounts, counted.teams), (2, 2, 1));
     let page = AccountPage::default();
     for (list, expected) in [
         (router.account_list().await, 2),
         (router.domain_accounts(&name, page).await, 2),
         (router.domain_teams(&name, page).await, 1),
     ] {
-        assert_eq!(
-            list.expect("a list")
-                .try_collect::<Vec<_>>()
-                .await
-                .expect("all")
-                .len(),
-            expected
-        );
+        assert_eq!(list.expect("a list").try_collect::<Vec<_>>().await.expect("all").len(), expected);
     }
-    assert_eq!(
-        office.served(router.sender_logins(&address(INFO).into())).await,
-        Ok(vec![address(ANNA)])
-    );
+    assert_eq!(office.served(router.sender_logins(&address(INFO).into())).await, Ok(vec![address(ANNA)]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -450,21 +308,14 @@ async fn alias_of_several_users_follows_the_identity_source() {
     const USERS: [&str; 3] = ["dan@example.org", "eva@example.org", "finn@example.org"];
     let mut office = Office::new().await;
     let source = Arc::clone(&office.source);
-    let user = |own: &str| UserProfile {
-        aliases: vec![address(INFO)],
-        ..UserProfile::new(address(own))
-    };
+    let user = |own: &str| UserProfile { aliases: vec![address(INFO)], ..UserProfile::new(address(own)) };
     source.users.lock().extend(USERS.map(|own| (own, user(own))));
     let share = |members: &[&str], has_more_members| {
         let members = members.iter().copied().map(address).collect();
-        source.users.lock().insert(
-            INFO,
-            UserProfile {
-                members,
-                has_more_members,
-                ..UserProfile::new(address(INFO))
-            },
-        );
+        source
+            .users
+            .lock()
+            .insert(INFO, UserProfile { members, has_more_members, ..UserProfile::new(address(INFO)) });
     };
     // The first user's account takes the alias.
     office
@@ -490,11 +341,7 @@ async fn alias_of_several_users_follows_the_identity_source() {
     assert_eq!(office.stored(&USERS).await, [1, 3, 3]);
 
     share(&USERS[..2], false);
-    let senders = async || {
-        office
-            .served(office.router.sender_logins(&address(INFO).into()))
-            .await
-    };
+    let senders = async || office.served(office.router.sender_logins(&address(INFO).into())).await;
     assert_eq!(senders().await, Ok(vec![address(USERS[0]), address(USERS[1])]));
     source.users.lock().remove(INFO);
     assert_eq!(senders().await, Err(RecipientRefusal::Unknown));
@@ -526,40 +373,20 @@ async fn deferred_copy_stays_with_its_account_when_the_address_is_reused() {
             .expect("a quota");
     }
     office.send("B", &[INFO]).await;
-    let queued = office
-        .router
-        .queue_list(None, Default::default())
-        .await
-        .expect("a list");
-    let results: Vec<_> = queued
-        .map_ok(|mail| mail.last_result)
-        .try_collect()
-        .await
-        .expect("a list");
+    let queued = office.router.queue_list(None, Default::default()).await.expect("a list");
+    let results: Vec<_> = queued.map_ok(|mail| mail.last_result).try_collect().await.expect("a list");
     assert_eq!(results, [Some("the mailbox is full".to_owned())]);
 
     let renamed = "anne@example.org";
-    office
-        .router
-        .account_rename(&by_address(ANNA), address(renamed), false)
-        .await
-        .expect("renamed");
+    office.router.account_rename(&by_address(ANNA), address(renamed), false).await.expect("renamed");
     office
         .router
         .account_set_limits(&by_address(renamed), messages_at_most(9).into())
         .await
         .expect("a quota");
-    office
-        .router
-        .account_remove(&by_address(BEN), Some(Duration::ZERO))
-        .await
-        .expect("purged");
+    office.router.account_remove(&by_address(BEN), Some(Duration::ZERO)).await.expect("purged");
     for user in [ANNA, BEN] {
-        office
-            .world
-            .add_account(user, PASSWORD)
-            .await
-            .expect("an account");
+        office.world.add_account(user, PASSWORD).await.expect("an account");
     }
     office.wait(HOUR).await;
     assert_eq!(office.stored(&[renamed, ANNA, BEN]).await, [2, 0, 0]);
@@ -574,33 +401,17 @@ async fn removed_team_drops_no_mail_that_it_has_accepted() {
     }
     office.smarthost.set_down(true);
     office.send("A", &[INFO, SALES]).await;
-    office
-        .router
-        .account_suspend(&by_address(SALES), true)
-        .await
-        .expect("suspended");
+    office.router.account_suspend(&by_address(SALES), true).await.expect("suspended");
     for team in [INFO, SALES] {
-        office
-            .router
-            .team_remove(&by_address(team))
-            .await
-            .expect("removed");
+        office.router.team_remove(&by_address(team)).await.expect("removed");
     }
     office.wait(HOUR).await;
     office.smarthost.set_down(false);
     office.wait(HOUR).await;
     assert_eq!(office.smarthost.recipients(), [OUTSIDE]);
 
-    office
-        .router
-        .account_restore(&by_address(SALES))
-        .await
-        .expect("restored");
-    office
-        .router
-        .account_suspend(&by_address(SALES), false)
-        .await
-        .expect("resumed");
+    office.router.account_restore(&by_address(SALES)).await.expect("restored");
+    office.router.account_suspend(&by_address(SALES), false).await.expect("resumed");
     office.wait(HOUR).await;
     assert_eq!(office.smarthost.recipients().len(), 2);
 }
@@ -645,28 +456,14 @@ async fn backlog_for_the_smarthost_does_not_delay_local_members() {
     let mut office = Office::new().await;
     office.team(INFO, &[ANNA, OUTSIDE]).await.expect("a team");
     office.smarthost.set_down(true);
-    let team = office
-        .router
-        .account_show(&by_address(INFO))
-        .await
-        .expect("a team")
-        .account
-        .id;
-    let change = async |office: &Office, command| {
-        office
-            .router
-            .restore_part(team, command)
-            .await
-            .expect("committed")
-    };
+    let team = office.router.account_show(&by_address(INFO)).await.expect("a team").account.id;
+    let change =
+        async |office: &Office, command| office.router.restore_part(team, command).await.expect("committed");
     for _ in 0..9 {
         let outgoing = vec![external_copy(); OUTGOING_MAX as usize / 10];
         change(
             &office,
-            Command::Message(MessageCommand::Deliver(NewDelivery {
-                outgoing,
-                ..NewDelivery::default()
-            })),
+            Command::Message(MessageCommand::Deliver(NewDelivery { outgoing, ..NewDelivery::default() })),
         )
         .await;
     }
@@ -674,17 +471,11 @@ async fn backlog_for_the_smarthost_does_not_delay_local_members() {
     for id in ["A", "A", "B"] {
         assert_eq!(office.send(id, &[INFO]).await, deferred);
     }
-    assert_eq!(
-        office.receive("Subject: No trace\r\n\r\n", &[INFO]).await,
-        deferred
-    );
+    assert_eq!(office.receive("Subject: No trace\r\n\r\n", &[INFO]).await, deferred);
     assert_eq!(office.stored(&[ANNA]).await, [2]);
 
     let queue = async |office: &Office, domain: Option<&str>| {
-        let filter = QueueFilter {
-            number: None,
-            domain: domain.map(str::to_owned),
-        };
+        let filter = QueueFilter { number: None, domain: domain.map(str::to_owned) };
         let queued = office.router.queue_list(None, filter).await.expect("a list");
         queued.try_collect::<Vec<_>>().await.expect("a list")
     };
@@ -692,12 +483,7 @@ async fn backlog_for_the_smarthost_does_not_delay_local_members() {
     let recipients = vec!["dan@example.net".to_owned()];
     change(
         &office,
-        Command::Outgoing(OutgoingCommand::Settle {
-            number,
-            recipients,
-            report: None,
-            failures: Vec::new(),
-        }),
+        Command::Outgoing(OutgoingCommand::Settle { number, recipients, report: None, failures: Vec::new() }),
     )
     .await;
     assert_eq!(office.send("A", &[INFO]).await, [DeliveryOutcome::Done]);

@@ -12,11 +12,7 @@ use storage_node::SessionShare;
 use crate::support::{DEMO, PASSWORD, by_address, inbox, leader_of, name, world};
 
 pub(crate) async fn three_nodes() -> World {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 1,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines: 3, groups: 1, ..WorldOptions::single(1) });
     world.boot_all().await.expect("the nodes boot");
     world
 }
@@ -24,46 +20,18 @@ pub(crate) async fn three_nodes() -> World {
 #[tokio::test(start_paused = true)]
 async fn token_is_bound_to_account_and_presenter() {
     let (world, session) = world().await;
-    world
-        .add_account("other@example.org", PASSWORD)
-        .await
-        .expect("an account");
-    let other = world
-        .session("other@example.org", PASSWORD)
-        .await
-        .expect("a login");
+    world.add_account("other@example.org", PASSWORD).await.expect("an account");
+    let other = world.session("other@example.org", PASSWORD).await.expect("a login");
     let router = world.router();
     let own = session.caller.clone();
     let forged = [
-        Caller {
-            actor: other.caller.actor,
-            ..own.clone()
-        },
-        Caller {
-            owner: other.caller.owner,
-            ..own.clone()
-        },
-        Caller {
-            actor: other.caller.actor,
-            owner: other.caller.owner,
-            ..own.clone()
-        },
-        Caller {
-            session: other.caller.session,
-            ..own.clone()
-        },
-        Caller {
-            token: other.caller.token.clone(),
-            ..own.clone()
-        },
-        Caller {
-            presenter: "proxy-2".into(),
-            ..own.clone()
-        },
-        Caller {
-            token: Default::default(),
-            ..own.clone()
-        },
+        Caller { actor: other.caller.actor, ..own.clone() },
+        Caller { owner: other.caller.owner, ..own.clone() },
+        Caller { actor: other.caller.actor, owner: other.caller.owner, ..own.clone() },
+        Caller { session: other.caller.session, ..own.clone() },
+        Caller { token: other.caller.token.clone(), ..own.clone() },
+        Caller { presenter: "proxy-2".into(), ..own.clone() },
+        Caller { token: Default::default(), ..own.clone() },
     ];
     for caller in &forged {
         let refused = Some(StoreError::Unauthorized);
@@ -92,23 +60,12 @@ async fn session_cannot_administer_or_impersonate() {
     let (_world, mut session) = world().await;
     let request = session.request();
     let suspend = Command::Account(AccountCommand::SetSuspended(true));
-    let refused = session
-        .router
-        .submit(&session.caller, request, suspend, Vec::new())
-        .await;
+    let refused = session.router.submit(&session.caller, request, suspend, Vec::new()).await;
     assert_eq!(refused, Err(StoreError::Unauthorized));
-    let create = Command::Mailbox(MailboxCommand::Create {
-        name: name("x"),
-        special_use: Default::default(),
-    });
-    let foreign = RequestId {
-        session: SessionId([1; 16]),
-        ..session.request()
-    };
-    let refused = session
-        .router
-        .submit(&session.caller, foreign, create, Vec::new())
-        .await;
+    let create =
+        Command::Mailbox(MailboxCommand::Create { name: name("x"), special_use: Default::default() });
+    let foreign = RequestId { session: SessionId([1; 16]), ..session.request() };
+    let refused = session.router.submit(&session.caller, foreign, create, Vec::new()).await;
     assert_eq!(refused, Err(StoreError::Unauthorized));
 }
 
@@ -121,16 +78,11 @@ async fn token_expires_unless_renewed() {
     for share in SessionShare::all() {
         world.first_running().node.renew_tokens(share).await;
     }
-    let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else {
-        panic!("no token")
-    };
+    let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else { panic!("no token") };
     tokio::time::advance(Duration::from_secs(301)).await;
     let old = router.mailbox_tree(&session.caller).await;
     assert_eq!(old.err(), Some(StoreError::Unauthorized));
-    let renewed = Caller {
-        token,
-        ..session.caller.clone()
-    };
+    let renewed = Caller { token, ..session.caller.clone() };
     assert!(router.mailbox_tree(&renewed).await.is_ok());
 }
 
@@ -139,10 +91,7 @@ async fn token_expires_unless_renewed() {
 async fn a_session_that_was_ended_is_not_registered_again() {
     let (world, session) = world().await;
     let router = world.router();
-    router
-        .account_suspend(&by_address(DEMO), true)
-        .await
-        .expect("suspended");
+    router.account_suspend(&by_address(DEMO), true).await.expect("suspended");
     let refused = router.session_notices(&session.caller).await;
     assert_eq!(refused.err(), Some(StoreError::Unauthorized));
 }
@@ -220,10 +169,7 @@ async fn kick_fails_while_the_account_has_no_quorum() {
     for name in &world.names().to_vec()[..2] {
         world.kill(name).await;
     }
-    let kicked = world
-        .router()
-        .session_kick(&AccountSelector::Id(account), None)
-        .await;
+    let kicked = world.router().session_kick(&AccountSelector::Id(account), None).await;
     assert!(kicked.is_err_and(|error| error.is_retryable()));
 }
 
@@ -238,9 +184,7 @@ async fn a_session_that_is_registered_again_gets_a_new_token() {
         world.boot("node-1").await.expect("the node restarts");
         let router = world.router();
         let mut notices = router.session_notices(&caller).await.expect("notices");
-        let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else {
-            panic!("no token")
-        };
+        let Some(SessionNotice::TokenRenewed(token)) = notices.next().await else { panic!("no token") };
         caller.token = token;
         assert!(router.mailbox_tree(&caller).await.is_ok());
     }

@@ -36,11 +36,7 @@ struct TwoAccounts {
 impl TwoAccounts {
     /// `apart`: the accounts are in different groups.
     async fn new(seed: u64, apart: bool) -> Self {
-        let mut world = World::new(&WorldOptions {
-            machines: 3,
-            groups: 2,
-            ..WorldOptions::single(seed)
-        });
+        let mut world = World::new(&WorldOptions { machines: 3, groups: 2, ..WorldOptions::single(seed) });
         world.boot_all().await.expect("the nodes boot");
         let group_of = |world: &World, account: AccountId| world.layout().slots().group_of(account.slot());
         let ada = world.add_account(ADA, PASSWORD).await.expect("an account");
@@ -58,9 +54,7 @@ impl TwoAccounts {
         let mut session = two.session(ADA).await;
         for number in 1..=MESSAGES {
             let content = mail(&format!("m{number}"), "text");
-            let appended = session
-                .append(&inbox(), &content, flagged(SystemFlag::Flagged))
-                .await;
+            let appended = session.append(&inbox(), &content, flagged(SystemFlag::Flagged)).await;
             appended.expect("appended");
         }
         let keyword = MessageCommand::Store {
@@ -99,12 +93,10 @@ impl TwoAccounts {
     /// Waits for the transfer's outcome, retrying on transient errors.
     async fn end(&self, number: TransferNumber) -> Result<(), StoreError> {
         let router = self.world.router();
-        until("the messages arrive", async || {
-            match router.transfer_arrived(&by_address(ADA), number).await {
-                Ok(arrived) => arrived.then_some(Ok(())),
-                Err(StoreError::Rejected(rejection)) => Some(Err(rejection.into())),
-                Err(_) => None,
-            }
+        until("the messages arrive", async || match router.transfer_arrived(&by_address(ADA), number).await {
+            Ok(arrived) => arrived.then_some(Ok(())),
+            Err(StoreError::Rejected(rejection)) => Some(Err(rejection.into())),
+            Err(_) => None,
         })
         .await
     }
@@ -127,18 +119,11 @@ impl TwoAccounts {
         assert_eq!(found, (1..=MESSAGES).collect::<Vec<_>>());
         let flagged = |state: &mailstore::message::MessageState| state.flags.has(SystemFlag::Flagged);
         assert!(there.changed.iter().all(flagged));
-        let marked = there
-            .changed
-            .iter()
-            .filter(|state| state.flags.keyword_indexes().count() == 1);
+        let marked = there.changed.iter().filter(|state| state.flags.keyword_indexes().count() == 1);
         assert_eq!(marked.map(|state| state.uid).collect::<Vec<_>>(), [uid(2)]);
         for number in 1..=MESSAGES {
             let content = bob.content(there.mailbox.id, uid(number)).await;
-            assert_eq!(
-                content,
-                Ok(Some(mail(&format!("m{number}"), "text"))),
-                "message {number}"
-            );
+            assert_eq!(content, Ok(Some(mail(&format!("m{number}"), "text"))), "message {number}");
         }
         assert_eq!(everything(&ada, "INBOX").await.mailbox.messages, left);
     }
@@ -153,9 +138,7 @@ async fn transfer_works_within_and_across_groups() {
             assert_eq!(two.world.with_maintenance(two.end(number)).await, Ok(()));
             two.check(left).await;
             let router = two.world.router();
-            let deleted = router
-                .mailbox_delete(&by_address(&two.other), name("From/Ada"))
-                .await;
+            let deleted = router.mailbox_delete(&by_address(&two.other), name("From/Ada")).await;
             deleted.expect("deleted");
         }
     }
@@ -165,9 +148,7 @@ async fn transfer_works_within_and_across_groups() {
 async fn rejected_transfer_changes_nothing() {
     let two = TwoAccounts::new(2, true).await;
     let (router, other) = (two.world.router(), by_address(&two.other));
-    let limited = router
-        .account_set_limits(&other, messages_at_most(3).into())
-        .await;
+    let limited = router.account_set_limits(&other, messages_at_most(3).into()).await;
     limited.expect("limits");
     let number = two.begin(TransferKind::Move).await;
     let ended = two.world.with_maintenance(two.end(number)).await;
@@ -186,26 +167,16 @@ async fn leader_dies(of_target: bool, step: usize) -> BTreeSet<(bool, bool)> {
         let number = two.begin(TransferKind::Move).await;
         let cut_off = two.world.with_maintenance(std::future::pending::<()>());
         let _ = tokio::time::timeout(Duration::from_millis(delay), cut_off).await;
-        let known = two
-            .world
-            .router()
-            .transfer_arrived(&by_address(ADA), number)
-            .await;
+        let known = two.world.router().transfer_arrived(&by_address(ADA), number).await;
         reached.insert((two.has_arrived().await, known.expect("a response")));
-        let group = if of_target {
-            GroupId(3 - two.group.0)
-        } else {
-            two.group
-        };
+        let group = if of_target { GroupId(3 - two.group.0) } else { two.group };
         let victim = until("a leader", async || two.leader_of(group)).await;
         two.world.cut_power(&victim).await;
         assert_eq!(two.world.with_maintenance(two.end(number)).await, Ok(()));
         two.check(0).await;
         two.world.boot(&victim).await.expect("the node restarts");
         // Its earlier requests may still arrive, and it finds the transfer finished.
-        two.world
-            .with_maintenance(tokio::time::sleep(Duration::from_secs(5)))
-            .await;
+        two.world.with_maintenance(tokio::time::sleep(Duration::from_secs(5))).await;
         two.check(0).await;
         if reached.len() == 3 {
             break;
@@ -241,9 +212,7 @@ async fn a_transfer_queue_moves_with_its_account() {
         mailboxes: Vec::new(),
     });
     let other = Subject::Account(OTHER);
-    let created = stage
-        .propose_at(other_group, other.clone(), Command::Account(create))
-        .await;
+    let created = stage.propose_at(other_group, other.clone(), Command::Account(create)).await;
     assert_eq!(created, Reply::Done);
     let mailbox = stage.ask(from, |rows| {
         let inbox = read::mailbox(rows, &MailboxRef::Name(inbox()));
@@ -265,9 +234,7 @@ async fn a_transfer_queue_moves_with_its_account() {
     stage.finish().await;
     let mut slots = stage.world.layout().slots().clone();
     slots.assign(ACCOUNT.slot(), to);
-    stage
-        .running()
-        .for_each(|running| running.node.adopt_slots(slots.clone()));
+    stage.running().for_each(|running| running.node.adopt_slots(slots.clone()));
     let settled = async {
         until("the transfer queue is empty", async || {
             let waits = stage.ask(to, |rows| read::has_transfers(rows)).await?;
@@ -277,14 +244,11 @@ async fn a_transfer_queue_moves_with_its_account() {
         tokio::time::sleep(PAUSE).await;
     };
     stage.world.with_maintenance(settled).await;
-    let messages = stage.ask(to, |rows| {
-        read::quota(rows).map(|quota| quota.map(|quota| quota.usage.messages))
-    });
+    let messages =
+        stage.ask(to, |rows| read::quota(rows).map(|quota| quota.map(|quota| quota.usage.messages)));
     assert_eq!(messages.await, Some(Ok(Some(0))));
     let arrived = until("the other account answers", async || {
-        let leader = stage
-            .running()
-            .find(|running| running.replicas.leads(other_group))?;
+        let leader = stage.running().find(|running| running.replicas.leads(other_group))?;
         let info = mailstore::ports::NodeAdmin::account(&leader.node, OTHER).await;
         info.ok().map(|info| info.account.usage.messages)
     });

@@ -22,10 +22,8 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 /// mailbox with a letter just now.
 async fn world() -> (World, Session) {
     let mut world = World::new(&WorldOptions::single(1));
-    world.machine_mut("node-1").options.node.undelete = UndeleteOptions {
-        retention: Some(14 * DAY),
-        ..UndeleteOptions::default()
-    };
+    world.machine_mut("node-1").options.node.undelete =
+        UndeleteOptions { retention: Some(14 * DAY), ..UndeleteOptions::default() };
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
@@ -71,17 +69,11 @@ async fn restore(world: &World, query: &DeletedQuery) -> Restored {
 }
 
 fn with_subject(text: &str) -> DeletedQuery {
-    DeletedQuery {
-        subject: Some(text.to_owned()),
-        ..DeletedQuery::default()
-    }
+    DeletedQuery { subject: Some(text.to_owned()), ..DeletedQuery::default() }
 }
 
 fn since(time: Duration) -> DeletedQuery {
-    DeletedQuery {
-        since: Some(PointInTime::Ago(time)),
-        ..DeletedQuery::default()
-    }
+    DeletedQuery { since: Some(PointInTime::Ago(time)), ..DeletedQuery::default() }
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,17 +88,9 @@ async fn deleted_mail_is_searchable_by_metadata() {
     assert_eq!(subjects(&world, since(HOUR)).await, ["letter"]);
     let mailbox = Some(name("INBOX"));
     let (sender, before) = (Some("Ada".to_owned()), Some(PointInTime::Ago(HOUR)));
-    let query = DeletedQuery {
-        mailbox,
-        sender,
-        before,
-        ..DeletedQuery::default()
-    };
+    let query = DeletedQuery { mailbox, sender, before, ..DeletedQuery::default() };
     assert_eq!(subjects(&world, query).await, ["bill", "invitation"]);
-    let query = DeletedQuery {
-        sender: Some("eve".to_owned()),
-        ..DeletedQuery::default()
-    };
+    let query = DeletedQuery { sender: Some("eve".to_owned()), ..DeletedQuery::default() };
     assert_eq!(find(&world, &query).await, DeletedMail::default());
 }
 
@@ -138,8 +122,5 @@ async fn deleted_mail_is_removed_on_expiry_or_purge() {
     let admin = world.router();
     assert_eq!(admin.deleted_purge(&by_address(DEMO)).await, Ok(1));
     assert_eq!(admin.deleted_purge(&by_address(DEMO)).await, Ok(0));
-    assert_eq!(
-        find(&world, &DeletedQuery::default()).await,
-        DeletedMail::default()
-    );
+    assert_eq!(find(&world, &DeletedQuery::default()).await, DeletedMail::default());
 }

@@ -18,10 +18,7 @@ const SUBMISSION: &str = "submission@example.org";
 
 /// Returns a world in which the first of three sessions has a message in its INBOX.
 async fn world(machines: usize) -> (World, [Session; 3]) {
-    let mut world = World::new(&WorldOptions {
-        machines,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { machines, ..WorldOptions::single(1) });
     for name in world.names().to_vec() {
         world.machine_mut(&name).options.node.submission_users = [address(SUBMISSION)].into();
     }
@@ -51,22 +48,13 @@ fn link(audience: UrlAuthAudience) -> UrlAuth {
 
 /// Returns what a session reads through a URLAUTH URL of that account.
 async fn read(session: &Session, owner: AccountId, (link, token): (&UrlAuth, &Bytes)) -> Option<Vec<u8>> {
-    let caller = Caller {
-        owner,
-        ..session.caller.clone()
-    };
+    let caller = Caller { owner, ..session.caller.clone() };
     let opened = session.router.resolve_urlauth(&caller, link, token).await;
     let linked = opened.expect("a response")?;
     assert!(linked.message.summary.is_some());
     let permit = ReadPermit::of(std::slice::from_ref(&linked.message)).expect("a permit");
-    let whole = vec![ContentRange {
-        uid: link.uid,
-        offset: 0,
-        length: u32::MAX,
-    }];
-    let chunks = session
-        .router
-        .content_by_permit(&caller, linked.mailbox, permit, whole);
+    let whole = vec![ContentRange { uid: link.uid, offset: 0, length: u32::MAX }];
+    let chunks = session.router.content_by_permit(&caller, linked.mailbox, permit, whole);
     let chunks: Vec<_> = chunks.await.expect("a stream").try_collect().await.expect("read");
     Some(chunks.iter().flat_map(|chunk| chunk.bytes.to_vec()).collect())
 }
@@ -83,30 +71,18 @@ async fn url_grants_one_message_to_its_audience() {
             (UrlAuthAudience::Submission, [false, false, true]),
         ] {
             let link = link(audience);
-            let token = owner
-                .router
-                .sign_urlauth(&owner.caller, &link)
-                .await
-                .expect("signed");
+            let token = owner.router.sign_urlauth(&owner.caller, &link).await.expect("signed");
             for (session, may_read) in sessions.iter().zip(expected) {
                 // The owner's leader needs its router to look up the reader's account.
-                let found = world
-                    .with_maintenance(read(session, account, (&link, &token)))
-                    .await;
+                let found = world.with_maintenance(read(session, account, (&link, &token))).await;
                 assert_eq!(found, may_read.then(|| mail("one", "text")), "{audience:?}");
             }
         }
         // It grants nothing else, and nobody can sign URLs for another user's mail.
-        let visitor = Caller {
-            owner: account,
-            ..friend.caller.clone()
-        };
+        let visitor = Caller { owner: account, ..friend.caller.clone() };
         let tree = friend.router.mailbox_tree(&visitor).await;
         assert_eq!(tree.map(drop), Err(StoreError::Unauthorized));
-        let signed = friend
-            .router
-            .sign_urlauth(&visitor, &link(UrlAuthAudience::AnyAuthenticated))
-            .await;
+        let signed = friend.router.sign_urlauth(&visitor, &link(UrlAuthAudience::AnyAuthenticated)).await;
         assert_eq!(signed, Err(StoreError::Unauthorized));
     }
 }
@@ -121,22 +97,13 @@ async fn invalid_url_yields_nothing() {
     let sign = async |owner: &Session, link: &UrlAuth| owner.router.sign_urlauth(&owner.caller, link).await;
     let token = sign(&owner, &good).await.expect("signed");
     assert!(read(&friend, account, (&good, &token)).await.is_some());
-    let over = UrlAuth {
-        expires: Some(Timestamp(1)),
-        ..good.clone()
-    };
-    let gone = UrlAuth {
-        uid: uid(2),
-        ..good.clone()
-    };
+    let over = UrlAuth { expires: Some(Timestamp(1)), ..good.clone() };
+    let gone = UrlAuth { uid: uid(2), ..good.clone() };
     for link in [over, gone] {
         let token = sign(&owner, &link).await.expect("signed");
         assert_eq!(read(&friend, account, (&link, &token)).await, None, "{link:?}");
     }
-    let missing = UrlAuth {
-        mailbox: name("missing"),
-        ..good.clone()
-    };
+    let missing = UrlAuth { mailbox: name("missing"), ..good.clone() };
     let refused = Err(StoreError::Rejected(Rejection::NoSuchMailbox));
     assert_eq!(sign(&owner, &missing).await, refused);
     assert_eq!(read(&friend, account, (&missing, &token)).await, None);
@@ -144,10 +111,7 @@ async fn invalid_url_yields_nothing() {
         (account, Bytes::new()),
         (account, token.slice(1..)),
         // A mailbox without an access key accepts no token.
-        (
-            friend.caller.actor,
-            sasl::urlauth_token(&AccessKey::default(), &good),
-        ),
+        (friend.caller.actor, sasl::urlauth_token(&AccessKey::default(), &good)),
         (AccountId([9; 16]), token.clone()),
     ] {
         assert_eq!(read(&friend, account, (&good, &token)).await, None);

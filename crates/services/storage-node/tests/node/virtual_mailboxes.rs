@@ -22,29 +22,20 @@ use crate::support::{
 
 /// Creates a virtual mailbox for a search.
 pub(crate) async fn show(session: &mut Session, text: &str, key: SearchKey) -> Result<Reply, StoreError> {
-    let create = MailboxCommand::Create {
-        name: name(text),
-        special_use: SpecialUse::NONE,
-    };
+    let create = MailboxCommand::Create { name: name(text), special_use: SpecialUse::NONE };
     session.mailbox(create).await.expect("created");
     let annotate = Annotate {
         mailbox: Some(name(text)),
         user: session.caller.actor,
         changes: Vec::new(),
         special_use: None,
-        search: Some(SearchChange::Show(SavedSearch {
-            key,
-            mailboxes: Vec::new(),
-        })),
+        search: Some(SearchChange::Show(SavedSearch { key, mailboxes: Vec::new() })),
     };
     session.mailbox(MailboxCommand::Annotate(annotate)).await
 }
 
 pub(crate) fn subject(text: &str) -> SearchKey {
-    SearchKey::Header {
-        name: "Subject".to_owned(),
-        value: text.to_owned(),
-    }
+    SearchKey::Header { name: "Subject".to_owned(), value: text.to_owned() }
 }
 
 async fn append(session: &mut Session, mailbox: &str, subject: &str) {
@@ -59,9 +50,7 @@ async fn a_mailbox_shows_what_a_search_finds_in_others() {
     append(&mut session, "INBOX", "lunch").await;
     append(&mut session, "INBOX", "invoice-1").await;
     append(&mut session, "Trash", "invoice-2").await;
-    show(&mut session, "Invoices", subject("invoice"))
-        .await
-        .expect("accepted");
+    show(&mut session, "Invoices", subject("invoice")).await.expect("accepted");
     assert_eq!(uids_in(&session, "Invoices").await, [1]);
     append(&mut session, "Sent", "invoice-3").await;
     append(&mut session, "INBOX", "dinner").await;
@@ -85,10 +74,7 @@ async fn open_session_is_notified_and_keeps_read_messages() {
     show(&mut session, "Unread", unseen).await.expect("accepted");
     let opened = everything(&session, "Unread").await.mailbox;
     let router = session.router.clone();
-    let mut hints = router
-        .watch(&session.caller, Some(opened.id))
-        .await
-        .expect("hints");
+    let mut hints = router.watch(&session.caller, Some(opened.id)).await.expect("hints");
     append(&mut session, "INBOX", "two").await;
     assert!(hints.next().await.is_some());
     let read = MessageCommand::Store {
@@ -102,10 +88,7 @@ async fn open_session_is_notified_and_keeps_read_messages() {
     let news = session.changes(MailboxRef::Id(opened.id), opened.highest_modseq);
     let news = news.await.expect("a response");
     let changed: Vec<u32> = news.changed.iter().map(|state| state.uid.get()).collect();
-    assert_eq!(
-        (changed, news.mailbox.messages, news.mailbox.unseen),
-        (vec![1, 2], 2, 1)
-    );
+    assert_eq!((changed, news.mailbox.messages, news.mailbox.unseen), (vec![1, 2], 2, 1));
     assert_eq!(everything(&session, "INBOX").await.mailbox.unseen, 1);
     assert_eq!(uids_in(&session, "Unread").await, [2], "after reopening");
 }
@@ -116,11 +99,7 @@ async fn reader_holds_a_message_until_it_has_been_inactive_for_half_an_hour() {
     append(&mut reader, "INBOX", "one").await;
     let unseen = SearchKey::Not(Box::new(SearchKey::Flag(SystemFlag::Seen)));
     show(&mut reader, "Unread", unseen).await.expect("accepted");
-    let _registered = reader
-        .router
-        .session_notices(&reader.caller)
-        .await
-        .expect("subscribed");
+    let _registered = reader.router.session_notices(&reader.caller).await.expect("subscribed");
     let read = MessageCommand::Store {
         mailbox: everything(&reader, "Unread").await.mailbox.id,
         uids: uids(&[1]),
@@ -132,11 +111,7 @@ async fn reader_holds_a_message_until_it_has_been_inactive_for_half_an_hour() {
     for (minutes, expected) in [(0, &[1][..]), (31, &[])] {
         tokio::time::advance(Duration::from_secs(60 * minutes)).await;
         let other = world.session(DEMO, PASSWORD).await.expect("a login");
-        assert_eq!(
-            uids_in(&other, "Unread").await,
-            expected,
-            "after {minutes} minutes"
-        );
+        assert_eq!(uids_in(&other, "Unread").await, expected, "after {minutes} minutes");
     }
 }
 
@@ -147,11 +122,7 @@ async fn salvage_yields_every_message_once() {
     append(&mut session, "INBOX", "one").await;
     show(&mut session, "All", SearchKey::All).await.expect("accepted");
     assert_eq!(uids_in(&session, "All").await, [1]);
-    let stored = world
-        .first_running()
-        .node
-        .stored_mailboxes(session.caller.owner)
-        .await;
+    let stored = world.first_running().node.stored_mailboxes(session.caller.owner).await;
     let stored = stored.expect("a response");
     let messages = stored.iter().map(|mailbox| mailbox.messages.len());
     assert_eq!(messages.sum::<usize>(), 1);
@@ -170,9 +141,7 @@ async fn session_cannot_submit_search_results() {
         found: Vec::new(),
         parser_version: 0,
     };
-    let forged = session
-        .change(MessageCommand::RefreshVirtual(refresh_result))
-        .await;
+    let forged = session.change(MessageCommand::RefreshVirtual(refresh_result)).await;
     assert_eq!(forged, Err(StoreError::Unauthorized));
 }
 
@@ -192,9 +161,7 @@ async fn undecodable_saved_search_is_refused() {
 async fn count_is_stale_when_a_message_cannot_be_searched() {
     let (world, mut session) = world().await;
     append(&mut session, "INBOX", "one").await;
-    show(&mut session, "Texts", SearchKey::Body("text".to_owned()))
-        .await
-        .expect("accepted");
+    show(&mut session, "Texts", SearchKey::Body("text".to_owned())).await.expect("accepted");
     assert_eq!(uids_in(&session, "Texts").await, [1]);
     append(&mut session, "INBOX", "two").await;
     lose_content(world.first_running());

@@ -16,33 +16,17 @@ async fn watchers_get_events_for_their_mailbox_or_account() {
     let mut all_hints = router.watch(&session.caller, None).await.expect("hints");
     let sent = mailbox_id(&session, "Sent").await;
     let mut sent_hints = router.watch(&session.caller, Some(sent)).await.expect("hints");
-    session
-        .append(&inbox(), &mail("one", "text"), no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
     let modseq = everything(&session, "INBOX").await.mailbox.highest_modseq;
     let account = session.caller.owner;
-    let changed = Event::MailboxChanged {
-        account,
-        mailbox,
-        modseq,
-    };
+    let changed = Event::MailboxChanged { account, mailbox, modseq };
     assert_eq!(inbox_hints.next().await, Some(changed));
     assert_eq!(all_hints.next().await, Some(changed));
-    let create = MailboxCommand::Create {
-        name: name("new"),
-        special_use: Default::default(),
-    };
+    let create = MailboxCommand::Create { name: name("new"), special_use: Default::default() };
     session.mailbox(create).await.expect("created");
     assert_eq!(all_hints.next().await, Some(Event::TreeChanged { account }));
     assert_eq!(sent_hints.next().now_or_never(), None);
-    session
-        .mailbox(MailboxCommand::Delete { name: name("Sent") })
-        .await
-        .expect("deleted");
-    let deleted = Event::MailboxDeleted {
-        account,
-        mailbox: sent,
-    };
+    session.mailbox(MailboxCommand::Delete { name: name("Sent") }).await.expect("deleted");
+    let deleted = Event::MailboxDeleted { account, mailbox: sent };
     assert_eq!(sent_hints.next().await, Some(deleted));
 }

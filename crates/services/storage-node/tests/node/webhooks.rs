@@ -43,9 +43,8 @@ impl Receiver for FakeReceiver {
             }
             Notice::Unreported(_, address, _) => format!("read {address} again"),
             Notice::Event(_, event, headers) => {
-                let headers = headers
-                    .as_ref()
-                    .map(|headers| format!(" {}: {}", headers.from, headers.subject));
+                let headers =
+                    headers.as_ref().map(|headers| format!(" {}: {}", headers.from, headers.subject));
                 format!(
                     "{} {}{}",
                     event.address,
@@ -74,15 +73,9 @@ impl Receiver for FakeReceiver {
 }
 
 async fn start(includes_headers: bool, refuses: Option<&'static str>) -> (World, Arc<FakeReceiver>) {
-    let (mut world, receiver) = (
-        World::new(&WorldOptions::single(1)),
-        Arc::new(FakeReceiver::default()),
-    );
+    let (mut world, receiver) = (World::new(&WorldOptions::single(1)), Arc::new(FakeReceiver::default()));
     receiver.0.lock().refuses = refuses;
-    world.notify(WebhookOptions {
-        receiver: Arc::clone(&receiver) as _,
-        includes_headers,
-    });
+    world.notify(WebhookOptions { receiver: Arc::clone(&receiver) as _, includes_headers });
     world.boot_all().await.expect("the node boots");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     (world, receiver)
@@ -90,33 +83,18 @@ async fn start(includes_headers: bool, refuses: Option<&'static str>) -> (World,
 
 async fn deliver(world: &World, to: &str, number: u8) {
     assert_eq!(
-        deliver_to(
-            world,
-            to,
-            number,
-            &mail("=?utf-8?q?Gr=C3=BC=C3=9Fe=00!?=", "text")
-        )
-        .await,
+        deliver_to(world, to, number, &mail("=?utf-8?q?Gr=C3=BC=C3=9Fe=00!?=", "text")).await,
         DeliveryOutcome::Done
     );
 }
 
 fn health(world: &World) -> WebhookHealth {
-    world
-        .first_running()
-        .node
-        .webhooks()
-        .health()
-        .expect("a receiver")
+    world.first_running().node.webhooks().health().expect("a receiver")
 }
 
 async fn entries(world: &World) -> u64 {
     let status = world.router().status().await.expect("a status");
-    status
-        .iter()
-        .flat_map(|node| &node.groups)
-        .map(|group| group.last_log_index)
-        .sum()
+    status.iter().flat_map(|node| &node.groups).map(|group| group.last_log_index).sum()
 }
 
 #[tokio::test(start_paused = true)]
@@ -131,10 +109,7 @@ async fn burst_is_sent_at_once_and_removed_by_one_entry() {
         let expected = (1..=5).map(|uid| format!("{DEMO} {uid} Ada <ada@example.org>: Grüße !"));
         assert_eq!(receiver.0.lock().accepted, expected.collect::<Vec<_>>());
         tokio::time::sleep(MINUTE).await;
-        assert_eq!(
-            (entries(&world).await - before, health(&world)),
-            (5 + 1, WebhookHealth::default())
-        );
+        assert_eq!((entries(&world).await - before, health(&world)), (5 + 1, WebhookHealth::default()));
     });
     run.await;
 }
@@ -148,10 +123,7 @@ async fn dead_receiver_costs_no_entries_and_hears_of_what_was_dropped() {
         let before = entries(&world).await;
         tokio::time::sleep(4 * MINUTE).await;
         let late = health(&world);
-        assert!(
-            late.waiting == 2 && late.age >= 4 * MINUTE && late.last_error.is_some(),
-            "{late:?}"
-        );
+        assert!(late.waiting == 2 && late.age >= 4 * MINUTE && late.last_error.is_some(), "{late:?}");
         assert_eq!(entries(&world).await, before);
         assert!(receiver.0.lock().attempts < 30);
 
@@ -166,10 +138,7 @@ async fn dead_receiver_costs_no_entries_and_hears_of_what_was_dropped() {
         assert!(health(&world).since_dropped.is_some());
         receiver.0.lock().refuses = None;
         tokio::time::sleep(MINUTE).await;
-        assert_eq!(
-            receiver.0.lock().accepted,
-            [format!("{DEMO} lost 3"), format!("{DEMO} 4")]
-        );
+        assert_eq!(receiver.0.lock().accepted, [format!("{DEMO} lost 3"), format!("{DEMO} 4")]);
         assert_eq!(health(&world).waiting, 0);
     });
     run.await;
@@ -178,9 +147,7 @@ async fn dead_receiver_costs_no_entries_and_hears_of_what_was_dropped() {
 #[tokio::test(start_paused = true)]
 async fn refused_events_hold_up_only_their_own_account() {
     let (world, receiver) = start(false, Some("refused")).await;
-    let refused: Vec<_> = (0..150)
-        .map(|number| format!("refused{number}@example.org"))
-        .collect();
+    let refused: Vec<_> = (0..150).map(|number| format!("refused{number}@example.org")).collect();
     for address in &refused {
         world.add_account(address, PASSWORD).await.expect("an account");
     }
@@ -211,17 +178,10 @@ async fn events_of_a_removed_account_have_no_headers() {
     let (world, receiver) = start(true, Some("")).await;
     let run = world.with_maintenance(async {
         deliver(&world, DEMO, 1).await;
-        world
-            .router()
-            .account_remove(&by_address(DEMO), None)
-            .await
-            .expect("removed");
+        world.router().account_remove(&by_address(DEMO), None).await.expect("removed");
         receiver.0.lock().refuses = None;
         tokio::time::sleep(MINUTE).await;
-        assert_eq!(
-            receiver.0.lock().accepted,
-            [format!("{DEMO} 1"), format!("read {DEMO} again")]
-        );
+        assert_eq!(receiver.0.lock().accepted, [format!("{DEMO} 1"), format!("read {DEMO} again")]);
     });
     run.await;
 }
@@ -229,12 +189,9 @@ async fn events_of_a_removed_account_have_no_headers() {
 #[tokio::test(start_paused = true)]
 async fn only_an_event_that_is_rejected_while_others_are_accepted_is_dropped_after_an_hour() {
     const OTHER: &str = "other@example.org";
-    for (status, has_others, is_dropped) in [
-        (404, true, true),
-        (404, false, false),
-        (429, true, false),
-        (500, true, false),
-    ] {
+    for (status, has_others, is_dropped) in
+        [(404, true, true), (404, false, false), (429, true, false), (500, true, false)]
+    {
         let (world, receiver) = start(false, Some("demo@example.org 1")).await;
         receiver.0.lock().response = Some((StatusCode::from_u16(status).expect("a status"), None));
         world.add_account(OTHER, PASSWORD).await.expect("an account");
@@ -255,11 +212,7 @@ async fn only_an_event_that_is_rejected_while_others_are_accepted_is_dropped_aft
                 tokio::time::sleep(MINUTE).await;
                 let expected = [format!("{DEMO} lost 1"), format!("{DEMO} 2")];
                 let count = if is_over && is_dropped { 2 } else { 0 };
-                assert_eq!(
-                    receiver.0.lock().accepted,
-                    expected[..count],
-                    "{status} {has_others}"
-                );
+                assert_eq!(receiver.0.lock().accepted, expected[..count], "{status} {has_others}");
             }
         });
         run.await;
@@ -289,19 +242,10 @@ async fn refused_recipient_is_reported_once() {
     let run = world.with_maintenance(async {
         let (router, to) = (world.router(), EnvelopeAddress::parse(DEMO).expect("an address"));
         for bytes in [100_000, 200_000] {
-            let limits = QuotaLimits {
-                storage_bytes: Some(bytes),
-                ..QuotaLimits::default()
-            };
-            router
-                .account_set_limits(&by_address(DEMO), limits.into())
-                .await
-                .expect("limited");
+            let limits = QuotaLimits { storage_bytes: Some(bytes), ..QuotaLimits::default() };
+            router.account_set_limits(&by_address(DEMO), limits.into()).await.expect("limited");
             for _ in 0..3 {
-                assert_eq!(
-                    router.resolve(&to, 20_000_000).await.err(),
-                    Some(RecipientRefusal::OverQuota)
-                );
+                assert_eq!(router.resolve(&to, 20_000_000).await.err(), Some(RecipientRefusal::OverQuota));
             }
         }
         tokio::time::sleep(MINUTE).await;
@@ -320,15 +264,8 @@ async fn quota_events(commands: impl AsyncFnOnce(&mut ImapClient, &mut crate::jm
     let (world, receiver) = start(false, None).await;
     let mut user = crate::jmap::User::start(&world);
     let run = async {
-        let limits = QuotaLimits {
-            storage_bytes: Some(10_000),
-            ..QuotaLimits::default()
-        };
-        world
-            .router()
-            .account_set_limits(&by_address(DEMO), limits.into())
-            .await
-            .expect("limited");
+        let limits = QuotaLimits { storage_bytes: Some(10_000), ..QuotaLimits::default() };
+        world.router().account_set_limits(&by_address(DEMO), limits.into()).await.expect("limited");
         let mut imap = ImapClient::log_in(&world, DEMO).await;
         imap.ok(&format!("APPEND INBOX {}", literal(6_000))).await;
         imap.ok("SELECT INBOX").await;
@@ -336,13 +273,7 @@ async fn quota_events(commands: impl AsyncFnOnce(&mut ImapClient, &mut crate::jm
         tokio::time::sleep(MINUTE).await;
     };
     world.with_maintenance(Box::pin(run)).await;
-    receiver
-        .0
-        .lock()
-        .kinds
-        .iter()
-        .filter(|kind| *kind == "QuotaExceed")
-        .count()
+    receiver.0.lock().kinds.iter().filter(|kind| *kind == "QuotaExceed").count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -368,14 +299,7 @@ async fn each_way_in_which_the_quota_refuses_a_client_is_reported_once() {
     }
     let events = quota_events(async |_, user| {
         let target = format!("POST /jmap/upload/{}", user.0.account().await.expect("a session"));
-        assert_eq!(
-            user.0
-                .request(&target, &[0; 11_000])
-                .await
-                .expect("a response")
-                .status,
-            413
-        );
+        assert_eq!(user.0.request(&target, &[0; 11_000]).await.expect("a response").status, 413);
     });
     assert_eq!(events.await, 1);
 }
@@ -398,20 +322,11 @@ async fn purge_does_not_wait_for_the_receiver() {
     let run = world.with_maintenance(async {
         deliver(&world, DEMO, 1).await;
         let router = world.router();
-        let account = AccountSelector::Id(
-            router
-                .account_show(&by_address(DEMO))
-                .await
-                .expect("shown")
-                .account
-                .id,
-        );
+        let account =
+            AccountSelector::Id(router.account_show(&by_address(DEMO)).await.expect("shown").account.id);
         router.account_remove(&account, None).await.expect("removed");
         router.account_purge(&account).await.expect("purged");
-        assert_eq!(
-            router.account_show(&account).await.err(),
-            Some(Rejection::NoSuchAccount.into())
-        );
+        assert_eq!(router.account_show(&account).await.err(), Some(Rejection::NoSuchAccount.into()));
         tokio::time::sleep(MINUTE).await;
         assert_eq!(health(&world).waiting, 0);
     });
@@ -433,30 +348,16 @@ async fn changes_by_jmap_are_reported() {
         tokio::time::sleep(MINUTE).await;
     };
     world.with_maintenance(Box::pin(run)).await;
-    assert_eq!(
-        receiver.0.lock().kinds,
-        ["MessageAppend", "FlagsSet", "MessageTrash", "MessageExpunge"]
-    );
+    assert_eq!(receiver.0.lock().kinds, ["MessageAppend", "FlagsSet", "MessageTrash", "MessageExpunge"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn move_repeats_no_event_that_the_receiver_has_confirmed() {
-    let mut world = World::new(&WorldOptions {
-        groups: 2,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 2, has_topology: true, ..WorldOptions::single(1) });
     let receiver = Arc::new(FakeReceiver::default());
-    world.notify(WebhookOptions {
-        receiver: Arc::clone(&receiver) as _,
-        includes_headers: false,
-    });
+    world.notify(WebhookOptions { receiver: Arc::clone(&receiver) as _, includes_headers: false });
     world.boot_all().await.expect("the node boots");
-    let slot = world
-        .add_account(DEMO, PASSWORD)
-        .await
-        .expect("an account")
-        .slot();
+    let slot = world.add_account(DEMO, PASSWORD).await.expect("an account").slot();
     let written = Vec::new();
     let fixture = crate::cluster_fixture::ClusterFixture { world, written };
     crate::slots_fixture::until("a topology", async || fixture.world.topology()).await;
@@ -468,9 +369,7 @@ async fn move_repeats_no_event_that_the_receiver_has_confirmed() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         let to = mailstore::GroupId(3 - fixture.topology().slots.group_of(slot).0);
         let slots = [slot].into_iter().collect();
-        fixture
-            .impose(&topology::Command::BeginSlotMove { slots, to })
-            .await;
+        fixture.impose(&topology::Command::BeginSlotMove { slots, to }).await;
         let has_moved =
             |now: &Arc<topology::Topology>| now.moves.is_empty() && now.slots.group_of(slot) == to;
         crate::slots_fixture::until("the move ends", async || world.topology().filter(has_moved)).await;

@@ -11,12 +11,7 @@ use crate::{BlobId, GroupId, SegmentId, SummaryVersion, UnixSeconds};
 
 /// The action that a change requires.
 pub(super) enum Admitted<'c> {
-    Write {
-        header: RecordHeader,
-        content: Cow<'c, [u8]>,
-        effect: Effect,
-        outcome: Outcome,
-    },
+    Write { header: RecordHeader, content: Cow<'c, [u8]>, effect: Effect, outcome: Outcome },
     Effect(Effect, Outcome),
     Nothing(Outcome),
 }
@@ -31,11 +26,7 @@ pub(super) struct Admission<'i> {
 
 impl<'i> Admission<'i> {
     pub(super) fn new(index: &'i State) -> Self {
-        Self {
-            index,
-            changed: BTreeMap::new(),
-            forgotten: BTreeSet::new(),
-        }
+        Self { index, changed: BTreeMap::new(), forgotten: BTreeSet::new() }
     }
 
     pub(super) fn admit<'c>(&mut self, change: &'c Change) -> Admitted<'c> {
@@ -44,21 +35,12 @@ impl<'i> Admission<'i> {
                 Some(touched) => self.renew(*key, *time, touched, Vec::new()),
                 None => {
                     self.changed.insert(*key, Some(*time));
-                    let effect = Effect::Body {
-                        key: *key,
-                        time: *time,
-                        len: body.len,
-                    };
+                    let effect = Effect::Body { key: *key, time: *time, len: body.len };
                     let header = body_header(*key, *time, body);
                     write(header, &body.content, effect)
                 }
             },
-            Change::Manifest {
-                key,
-                time,
-                len,
-                lines,
-            } => match self.touched(key) {
+            Change::Manifest { key, time, len, lines } => match self.touched(key) {
                 Some(touched) => self.renew(*key, *time, touched, lines.clone()),
                 None => {
                     self.changed.insert(*key, Some(*time));
@@ -71,15 +53,8 @@ impl<'i> Admission<'i> {
                 Some(touched) => self.renew(*key, *time, touched, Vec::new()),
                 None => Admitted::Nothing(Outcome::Absent),
             },
-            Change::Delete {
-                key,
-                unless_touched_since,
-            } => self.delete(*key, *unless_touched_since),
-            Change::Summary {
-                key,
-                version,
-                content,
-            } => match self.touched(key) {
+            Change::Delete { key, unless_touched_since } => self.delete(*key, *unless_touched_since),
+            Change::Summary { key, version, content } => match self.touched(key) {
                 Some(_) => summary(*key, *version, content),
                 None => Admitted::Nothing(Outcome::Absent),
             },
@@ -104,39 +79,26 @@ impl<'i> Admission<'i> {
                 match self.undisturbed(key, |blob| blob.location == *from) {
                     Some(time) => {
                         self.changed.insert(*key, Some(time));
-                        let effect = Effect::Body {
-                            key: *key,
-                            time,
-                            len: body.len,
-                        };
+                        let effect = Effect::Body { key: *key, time, len: body.len };
                         write(body_header(*key, time, body), &body.content, effect)
                     }
                     None => Admitted::Nothing(Outcome::Skipped),
                 }
             }
-            Change::CopyManifest {
-                key,
-                from,
-                len,
-                lines,
-                moved,
-            } => match self.undisturbed(key, |blob| blob.location == *from) {
-                Some(time) => {
-                    self.changed.insert(*key, Some(time));
-                    manifest(*key, time, *len, lines, moved)
+            Change::CopyManifest { key, from, len, lines, moved } => {
+                match self.undisturbed(key, |blob| blob.location == *from) {
+                    Some(time) => {
+                        self.changed.insert(*key, Some(time));
+                        manifest(*key, time, *len, lines, moved)
+                    }
+                    None => Admitted::Effect(Effect::Release(moved.clone()), Outcome::Skipped),
                 }
-                None => Admitted::Effect(Effect::Release(moved.clone()), Outcome::Skipped),
-            },
+            }
             Change::CopyTouch { key } => match self.undisturbed(key, |_| true) {
                 Some(time) => touch(*key, time, Vec::new(), Outcome::Done),
                 None => Admitted::Nothing(Outcome::Skipped),
             },
-            Change::CopySummary {
-                key,
-                from,
-                version,
-                content,
-            } => {
+            Change::CopySummary { key, from, version, content } => {
                 let there = |blob: &crate::index::Blob| blob.summary.is_some_and(|(_, at)| at == *from);
                 match self.undisturbed(key, there) {
                     Some(_) => summary(*key, *version, content),
@@ -182,11 +144,7 @@ impl<'i> Admission<'i> {
             return Admitted::Nothing(Outcome::Skipped);
         }
         self.changed.insert(key, None);
-        write(
-            header(RecordKind::Delete, key, UnixSeconds(0), &[]),
-            &[],
-            Effect::Delete(key),
-        )
+        write(header(RecordKind::Delete, key, UnixSeconds(0), &[]), &[], Effect::Delete(key))
     }
 
     fn undisturbed(
@@ -197,10 +155,7 @@ impl<'i> Admission<'i> {
         if self.changed.contains_key(key) || self.forgotten.contains(&key.0) {
             return None;
         }
-        self.index
-            .get(key)
-            .filter(|blob| condition(blob))
-            .map(|blob| blob.touched)
+        self.index.get(key).filter(|blob| condition(blob)).map(|blob| blob.touched)
     }
 }
 
@@ -239,27 +194,13 @@ fn admit_chunk(chunk: &StoredChunk) -> Admitted<'_> {
     header.content_crc = chunk.crc;
     header.compressed = chunk.compressed;
     header.blob_bytes = u64::from(chunk.raw_len);
-    let placed = ManifestEntry {
-        segment: SegmentId(0),
-        offset: 0,
-        line,
-    };
+    let placed = ManifestEntry { segment: SegmentId(0), offset: 0, line };
     let content = Cow::Borrowed(chunk.bytes.as_ref());
-    Admitted::Write {
-        header,
-        content,
-        effect: Effect::Chunk(line),
-        outcome: Outcome::Placed(placed),
-    }
+    Admitted::Write { header, content, effect: Effect::Chunk(line), outcome: Outcome::Placed(placed) }
 }
 
 fn write(header: RecordHeader, content: &[u8], effect: Effect) -> Admitted<'_> {
-    Admitted::Write {
-        header,
-        content: Cow::Borrowed(content),
-        effect,
-        outcome: Outcome::Done,
-    }
+    Admitted::Write { header, content: Cow::Borrowed(content), effect, outcome: Outcome::Done }
 }
 
 /// Writes a manifest of `lines`, and releases the `pending` chunks.
@@ -273,33 +214,14 @@ fn manifest<'c>(
     let content = ManifestEntry::encode_table(lines);
     let mut header = header(RecordKind::Manifest, key, time, &content);
     header.blob_bytes = len;
-    let effect = Effect::Manifest {
-        key,
-        time,
-        len,
-        parts: parts_of(lines),
-        release: pending.to_vec(),
-    };
-    Admitted::Write {
-        header,
-        content: Cow::Owned(content),
-        effect,
-        outcome: Outcome::Done,
-    }
+    let effect = Effect::Manifest { key, time, len, parts: parts_of(lines), release: pending.to_vec() };
+    Admitted::Write { header, content: Cow::Owned(content), effect, outcome: Outcome::Done }
 }
 
 fn touch<'c>(key: Key, time: UnixSeconds, release: Vec<ManifestEntry>, outcome: Outcome) -> Admitted<'c> {
     let header = header(RecordKind::Touch, key, time, &[]);
-    let effect = Effect::Touch {
-        renewal: Renewal { key, time },
-        release,
-    };
-    Admitted::Write {
-        header,
-        content: Cow::Borrowed(&[]),
-        effect,
-        outcome,
-    }
+    let effect = Effect::Touch { renewal: Renewal { key, time }, release };
+    Admitted::Write { header, content: Cow::Borrowed(&[]), effect, outcome }
 }
 
 fn summary(key: Key, version: SummaryVersion, content: &[u8]) -> Admitted<'_> {

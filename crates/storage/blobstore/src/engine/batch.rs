@@ -33,12 +33,7 @@ impl<'c> Batch<'c> {
 
     pub(super) fn add(&mut self, admitted: Admitted<'c>) -> Outcome {
         match admitted {
-            Admitted::Write {
-                header,
-                content,
-                effect,
-                outcome,
-            } => {
+            Admitted::Write { header, content, effect, outcome } => {
                 let location = self.add_record(header, content);
                 self.effects.push((effect, location));
                 outcome.placed_at(location)
@@ -69,10 +64,6 @@ impl<'c> Batch<'c> {
         let (padding, _) = PADDING.split_at(len.next_multiple_of(RECORD_ALIGNMENT) - len);
         self.parts.extend([encoded.into(), content, padding.into()]);
         self.next.offset += padded(len as u64);
-        Location {
-            segment,
-            offset,
-            len: u32::try_from(len).expect("invariant: a record is at most 4 GiB"),
-        }
+        Location { segment, offset, len: u32::try_from(len).expect("invariant: a record is at most 4 GiB") }
     }
 }

@@ -21,11 +21,7 @@ impl Body {
     pub(crate) fn of(bytes: &[u8], packing: Packing) -> Self {
         let compress = |raw| (raw, mailstore::chunks::compress(raw, packing));
         let chunks: Vec<_> = bytes.chunks(CHUNK_BYTES).map(compress).collect();
-        Self::assemble(
-            chunks
-                .iter()
-                .map(|(raw, packed)| (*raw, packed.as_deref().unwrap_or(raw))),
-        )
+        Self::assemble(chunks.iter().map(|(raw, packed)| (*raw, packed.as_deref().unwrap_or(raw))))
     }
 
     /// Joins packed chunks.
@@ -51,21 +47,13 @@ impl Body {
             content.extend_from_slice(stored);
             len += raw.len() as u64;
         }
-        Self {
-            len,
-            table_crc,
-            content: content.into(),
-        }
+        Self { len, table_crc, content: content.into() }
     }
 }
 
 impl StoredChunk {
     pub(crate) fn line(&self) -> ChunkEntry {
-        ChunkEntry {
-            stored_bytes: stored_bytes(&self.bytes),
-            compressed: self.compressed,
-            crc: self.crc,
-        }
+        ChunkEntry { stored_bytes: stored_bytes(&self.bytes), compressed: self.compressed, crc: self.crc }
     }
 }
 
@@ -81,48 +69,25 @@ pub(crate) enum Change {
     /// Store a chunk of an upload.
     Chunk(StoredChunk),
     /// Finish an upload: store the blob made of these chunks, or renew it if it exists.
-    Manifest {
-        key: Key,
-        time: UnixSeconds,
-        len: u64,
-        lines: Vec<ManifestEntry>,
-    },
+    Manifest { key: Key, time: UnixSeconds, len: u64, lines: Vec<ManifestEntry> },
     /// Abort an upload.
     Discard { lines: Vec<ManifestEntry> },
     /// Renew a blob's touch time.
     Touch { key: Key, time: UnixSeconds },
     /// Remove a blob unless it has been touched at or after this time.
-    Delete {
-        key: Key,
-        unless_touched_since: UnixSeconds,
-    },
+    Delete { key: Key, unless_touched_since: UnixSeconds },
     /// Store or replace a blob's summary.
-    Summary {
-        key: Key,
-        version: SummaryVersion,
-        content: Bytes,
-    },
+    Summary { key: Key, version: SummaryVersion, content: Bytes },
     /// Remove all blobs of a group.
     ForgetGroup(GroupId),
     /// Copy a body forward, if it is still at `from`.
     CopyBody { key: Key, from: Location, body: Body },
     /// Replace a manifest, if it is still at `from`.
-    CopyManifest {
-        key: Key,
-        from: Location,
-        len: u64,
-        lines: Vec<ManifestEntry>,
-        moved: Vec<ManifestEntry>,
-    },
+    CopyManifest { key: Key, from: Location, len: u64, lines: Vec<ManifestEntry>, moved: Vec<ManifestEntry> },
     /// Rewrite a blob's touch time.
     CopyTouch { key: Key },
     /// Copy a summary forward, if it is still at `from`.
-    CopySummary {
-        key: Key,
-        from: Location,
-        version: SummaryVersion,
-        content: Bytes,
-    },
+    CopySummary { key: Key, from: Location, version: SummaryVersion, content: Bytes },
 }
 
 impl Change {
@@ -197,29 +162,13 @@ impl Outcome {
 /// What a change does to the index.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    Body {
-        key: Key,
-        time: UnixSeconds,
-        len: u64,
-    },
-    Manifest {
-        key: Key,
-        time: UnixSeconds,
-        len: u64,
-        parts: Parts,
-        release: Vec<ManifestEntry>,
-    },
+    Body { key: Key, time: UnixSeconds, len: u64 },
+    Manifest { key: Key, time: UnixSeconds, len: u64, parts: Parts, release: Vec<ManifestEntry> },
     Chunk(ChunkEntry),
     Release(Vec<ManifestEntry>),
-    Touch {
-        renewal: Renewal,
-        release: Vec<ManifestEntry>,
-    },
+    Touch { renewal: Renewal, release: Vec<ManifestEntry> },
     Delete(Key),
-    Summary {
-        key: Key,
-        version: SummaryVersion,
-    },
+    Summary { key: Key, version: SummaryVersion },
     ForgetGroup(GroupId),
 }
 
@@ -234,22 +183,12 @@ impl Effect {
     pub(crate) fn apply(self, index: &mut State, segments: &mut SegmentTable, location: Location) {
         match self {
             Self::Body { key, time, len } => index.put(key, blob(len, location, time, None)),
-            Self::Manifest {
-                key,
-                time,
-                len,
-                parts,
-                release,
-            } => {
+            Self::Manifest { key, time, len, parts, release } => {
                 segments.release_pending(&release);
                 index.put(key, blob(len, location, time, Some(parts)));
             }
             Self::Chunk(line) => {
-                let line = ManifestEntry {
-                    segment: location.segment,
-                    offset: location.offset,
-                    line,
-                };
+                let line = ManifestEntry { segment: location.segment, offset: location.offset, line };
                 segments.add_pending(location.segment, line.record_bytes());
             }
             Self::Release(lines) => segments.release_pending(&lines),
@@ -265,24 +204,12 @@ impl Effect {
 }
 
 pub(crate) fn blob(len: u64, location: Location, touched: UnixSeconds, parts: Option<Parts>) -> Blob {
-    Blob {
-        len,
-        location,
-        parts,
-        touched,
-        touched_in: location.segment,
-        summary: None,
-        corrupt: false,
-    }
+    Blob { len, location, parts, touched, touched_in: location.segment, summary: None, corrupt: false }
 }
 
 impl Location {
     /// A placeholder location for an effect that has no record.
     pub(super) fn nowhere() -> Self {
-        Self {
-            segment: crate::SegmentId(0),
-            offset: 0,
-            len: 0,
-        }
+        Self { segment: crate::SegmentId(0), offset: 0, len: 0 }
     }
 }

@@ -60,11 +60,7 @@ impl SegmentCreation<'_> {
         let Self { disk, dir, salt } = *self;
         IndexFiles { disk, dir, salt }.create(id)?;
         crate::recovery::record_newest(disk, dir, id)?;
-        Ok(ActiveSegment {
-            file,
-            allocated,
-            ..ActiveSegment::in_memory(id)
-        })
+        Ok(ActiveSegment { file, allocated, ..ActiveSegment::in_memory(id) })
     }
 }
 

@@ -107,11 +107,7 @@ impl CrashTest {
             let found = found.unwrap_or_else(|error| panic!("{}: {error}, {report:?}", self.what));
             assert!(found == *bytes, "{}: {blob} has wrong content", self.what);
             let index = &store.shared.index;
-            assert!(
-                index.get(&(*group, *blob)).unwrap().unwrap().touched >= *touched,
-                "{}",
-                self.what
-            );
+            assert!(index.get(&(*group, *blob)).unwrap().unwrap().touched >= *touched, "{}", self.what);
         }
         store.shared.index.check_totals();
         // Only unacknowledged writes are ever damaged here, and those do not count as blobs.
@@ -132,11 +128,7 @@ impl CrashTest {
         let early = self.random.below(8) == 0;
         if early {
             self.arm(killed, 1 + self.random.clone().below(6));
-            drop(Engine::open(
-                Arc::new(self.disk.mount()),
-                dir(),
-                self.options.clone(),
-            ));
+            drop(Engine::open(Arc::new(self.disk.mount()), dir(), self.options.clone()));
         } else {
             let store = self.open();
             self.arm(killed, end);
@@ -194,10 +186,7 @@ impl CrashTest {
     fn keep(&mut self, store: &BlobStore) -> Result<()> {
         let (bytes, time) = (self.body(), UnixSeconds(self.now));
         let packed = PackedBlob::of(&bytes, crate::Packing::DecodedBase64);
-        let summary = Summary {
-            version: SummaryVersion(1),
-            bytes: self.body().into(),
-        };
+        let summary = Summary { version: SummaryVersion(1), bytes: self.body().into() };
         let group = GroupId(self.random.below(2));
         let blob = packed.blob;
         store.put_unsynced(group, &[(packed, summary)], time)?;
@@ -214,10 +203,7 @@ impl CrashTest {
             let answered = Arc::clone(&self.answered);
             let blob = (key, (bytes.clone(), time));
             let done = Box::new(move |outcome: Result<_>| answered.lock().extend(outcome.map(|_| blob)));
-            store.shared.write_jobs(vec![Job {
-                change: put(key, time, &bytes),
-                done,
-            }]);
+            store.shared.write_jobs(vec![Job { change: put(key, time, &bytes), done }]);
         }
         if store.contains(key.0, &key.1)? {
             self.acknowledged.insert(key, (bytes, time));
@@ -231,9 +217,7 @@ impl CrashTest {
         let time = UnixSeconds(self.now);
         let key = (GroupId(0), BlobId::of(&bytes));
         store.shared.engine.lock().roll()?;
-        store
-            .shared
-            .write(&[put(key, time, &bytes)], WriteMode::Buffered)?;
+        store.shared.write(&[put(key, time, &bytes)], WriteMode::Buffered)?;
         assert_eq!(store.read(key.0, &key.1, 0..u64::MAX)?, bytes, "{}", self.what);
         self.kept.insert(key, (bytes, time));
         Ok(())
@@ -248,10 +232,7 @@ impl CrashTest {
         }
         // The outcome of an unacknowledged deletion is unknown.
         let deleted: Vec<_> = changes.iter().filter_map(deletion).collect();
-        let before: Vec<_> = deleted
-            .iter()
-            .map(|key| (*key, self.acknowledged.remove(key)))
-            .collect();
+        let before: Vec<_> = deleted.iter().map(|key| (*key, self.acknowledged.remove(key))).collect();
         match store.shared.write(&changes, WriteMode::Direct) {
             Ok(outcomes) => {
                 store.sync()?;
@@ -287,10 +268,7 @@ impl CrashTest {
             }
             (2, Some((key, _))) if !expected.iter().any(|(expected, _)| *expected == key) => {
                 let unless_touched_since = UnixSeconds(u64::MAX);
-                changes.push(Change::Delete {
-                    key,
-                    unless_touched_since,
-                });
+                changes.push(Change::Delete { key, unless_touched_since });
             }
             _ => {
                 let bytes = self.body();
@@ -329,8 +307,7 @@ impl CrashTest {
         bytes.chunks(10_000).try_for_each(|piece| upload.push(piece))?;
         if self.random.below(4) > 0 {
             let blob = upload.finish(UnixSeconds(self.now))?;
-            self.acknowledged
-                .insert((GroupId(0), blob), (bytes, UnixSeconds(self.now)));
+            self.acknowledged.insert((GroupId(0), blob), (bytes, UnixSeconds(self.now)));
         }
         Ok(())
     }

@@ -93,9 +93,7 @@ impl Checkpoint {
     }
 
     fn listed(&self, segment: SegmentId) -> Option<&(SegmentId, Option<u64>)> {
-        let at = self
-            .segments
-            .binary_search_by_key(&segment, |(listed, _)| *listed);
+        let at = self.segments.binary_search_by_key(&segment, |(listed, _)| *listed);
         self.segments.get(at.ok()?)
     }
 
@@ -104,12 +102,7 @@ impl Checkpoint {
         let mut bytes = [MAGIC, salt.to_le_bytes()].concat();
         self.encode(&mut bytes);
         let len = u32::try_from(bytes.len()).expect("invariant: the totals of one disk are far below 4 GiB");
-        let bytes = [
-            &len.to_le_bytes()[..],
-            &crc32c::crc32c(&bytes).to_le_bytes(),
-            &bytes,
-        ]
-        .concat();
+        let bytes = [&len.to_le_bytes()[..], &crc32c::crc32c(&bytes).to_le_bytes(), &bytes].concat();
         replace(disk, dir, FILE_NAME, |file| {
             file.write_all_at(&bytes, 0)?;
             file.sync_data()
@@ -162,9 +155,7 @@ fn decode_segments(reader: &mut Reader<'_>) -> SegmentList {
     let lengths: Vec<u64> = reader.list(|len| len.varint()).unwrap_or_default();
     let mut lengths = lengths.into_iter();
     let segments = segments.into_iter();
-    segments
-        .map(|segment| (SegmentId(segment), lengths.next()))
-        .collect()
+    segments.map(|segment| (SegmentId(segment), lengths.next())).collect()
 }
 
 #[cfg(test)]

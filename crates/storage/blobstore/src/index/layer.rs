@@ -88,10 +88,7 @@ impl Layer {
     fn entries_from(&self, start: Bound<Key>) -> Result<Vec<Entry>> {
         match self {
             Self::Memory(changes) => {
-                let entries = changes
-                    .entries
-                    .range((start, Bound::Unbounded))
-                    .take(PAGE_ENTRIES);
+                let entries = changes.entries.range((start, Bound::Unbounded)).take(PAGE_ENTRIES);
                 Ok(entries.map(|(key, blob)| (*key, blob.clone())).collect())
             }
             Self::File(run) => run.entries_from(start),
@@ -130,10 +127,7 @@ impl Cursor {
             hidden.extend(layer.forgotten());
             source
         });
-        Self {
-            sources: sources.collect(),
-            range,
-        }
+        Self { sources: sources.collect(), range }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Entry>> {

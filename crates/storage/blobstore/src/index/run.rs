@@ -92,9 +92,7 @@ impl RunFiles {
         let names = self.disk.list(&self.dir)?;
         let digits = names.iter().filter_map(|name| name.strip_prefix(PREFIX));
         let digits = digits.filter(|digits| digits.len() == 16);
-        Ok(digits
-            .filter_map(|digits| u64::from_str_radix(digits, 16).ok())
-            .collect())
+        Ok(digits.filter_map(|digits| u64::from_str_radix(digits, 16).ok()).collect())
     }
 
     pub(super) fn remove(&self, number: u64) -> disk::Result<()> {
@@ -124,9 +122,7 @@ impl RunFiles {
             let _ = self.remove(number).and_then(|()| self.disk.sync_dir(&self.dir));
             Arc::new(error)
         });
-        Error::Poisoned {
-            cause: Arc::clone(cause),
-        }
+        Error::Poisoned { cause: Arc::clone(cause) }
     }
 }
 
@@ -151,9 +147,7 @@ impl Run {
 
     /// Reads every page, and returns whether all are intact.
     pub(super) fn verify(&self) -> bool {
-        self.directory
-            .iter()
-            .all(|page| self.try_read(page, |_| false).is_ok())
+        self.directory.iter().all(|page| self.try_read(page, |_| false).is_ok())
     }
 
     /// Returns the entry of a key, if there is one.
@@ -188,10 +182,7 @@ impl Run {
         {
             return Ok(entries);
         }
-        let problem = format!(
-            "the blob index is damaged at offset {}; a restart rebuilds it",
-            page.offset
-        );
+        let problem = format!("the blob index is damaged at offset {}; a restart rebuilds it", page.offset);
         Err(disk::Error::Io {
             operation: disk::Operation::Read,
             path: self.files.path(self.info.number)?,
@@ -209,12 +200,7 @@ impl RunWriter {
             files: Arc::clone(files),
             directory: Vec::with_capacity(pages),
         };
-        Ok(Self {
-            run,
-            page: Vec::with_capacity(PAGE_ENTRIES),
-            buffer: Vec::new(),
-            written: 0,
-        })
+        Ok(Self { run, page: Vec::with_capacity(PAGE_ENTRIES), buffer: Vec::new(), written: 0 })
     }
 
     pub(super) fn number(&self) -> u64 {
@@ -249,10 +235,7 @@ impl RunWriter {
         }
         self.sync()?;
         self.run.files.disk.sync_dir(&self.run.files.dir)?;
-        Ok(Run {
-            directory,
-            ..self.run
-        })
+        Ok(Run { directory, ..self.run })
     }
 
     fn end_page(&mut self) {

@@ -74,9 +74,7 @@ impl State {
 
     /// Drops a corrupt summary; it is derived data and will be recomputed.
     pub(crate) fn drop_summary(&mut self, key: &Key, location: Location) {
-        self.update(key, |blob| {
-            blob.summary = blob.summary.filter(|(_, at)| *at != location)
-        });
+        self.update(key, |blob| blob.summary = blob.summary.filter(|(_, at)| *at != location));
     }
 
     /// Drops the summary and the touch record of a blob if they were in a segment that is gone.
@@ -93,10 +91,7 @@ impl State {
     /// [releases](super::writer::IndexWriter::release_forgotten) them.
     pub(crate) fn forget_group(&mut self, group: GroupId) {
         let entries = self.recent.entries.extract_if(keys_of(group, None), |_, _| true);
-        let before = Changes {
-            entries: entries.collect(),
-            forgotten: self.recent.forgotten.clone(),
-        };
+        let before = Changes { entries: entries.collect(), forgotten: self.recent.forgotten.clone() };
         let layers = [Layer::Memory(Arc::new(before))].into_iter();
         let layers = layers.chain(self.older.iter().cloned()).collect();
         self.unreleased.push((group, layers));

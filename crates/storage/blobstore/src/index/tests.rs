@@ -44,23 +44,14 @@ fn open(disk: &SimDisk) -> Index {
     disk::Disk::create_dir_all(&*disk, &dir).unwrap();
     let stored = StoredCheckpoint::read(&*disk, &dir).unwrap();
     let checkpoint = stored.and_then(|stored| stored.checkpoint);
-    let options = BlobStoreOptions {
-        index_changes_max: 100,
-        ..BlobStoreOptions::default()
-    };
+    let options = BlobStoreOptions { index_changes_max: 100, ..BlobStoreOptions::default() };
     Index::open(RunFiles::new(disk, dir), 1, checkpoint, &options).unwrap()
 }
 
 /// Returns an entry that differs for each `time`, with every optional field in some of them.
 fn entry(time: u64) -> Blob {
-    let location = Location {
-        segment: SegmentId(time),
-        offset: u64::MAX >> (time % 64),
-        len: 100,
-    };
-    let parts = time
-        .is_multiple_of(3)
-        .then(|| [(SegmentId(0), 64), (SegmentId(time), 128)].into());
+    let location = Location { segment: SegmentId(time), offset: u64::MAX >> (time % 64), len: 100 };
+    let parts = time.is_multiple_of(3).then(|| [(SegmentId(0), 64), (SegmentId(time), 128)].into());
     Blob {
         summary: Some((SummaryVersion(u16::MAX), location)),
         corrupt: time.is_multiple_of(5),
@@ -81,10 +72,7 @@ fn check(index: &Index, model: &BTreeMap<Key, Blob>, time: u64) {
     }
     let page = keys_of(group, Some(BlobId::of(&time.to_le_bytes())));
     for (range, count) in [(keys_after(None), usize::MAX), (page, 5)] {
-        let expected = model
-            .range(range)
-            .take(count)
-            .map(|(key, blob)| (*key, blob.clone()));
+        let expected = model.range(range).take(count).map(|(key, blob)| (*key, blob.clone()));
         assert_eq!(index.list(range, count).unwrap(), expected.collect::<Vec<_>>());
     }
 }
@@ -162,11 +150,6 @@ fn runs_stay_few_and_removals_leave_nothing() {
     }
     save(&index, 101).unwrap();
     while index.writer().merge_step().unwrap() {}
-    let pages: Vec<_> = index
-        .read()
-        .older
-        .iter()
-        .map(|layer| layer.run().unwrap().pages())
-        .collect();
+    let pages: Vec<_> = index.read().older.iter().map(|layer| layer.run().unwrap().pages()).collect();
     assert_eq!(pages, [0]);
 }

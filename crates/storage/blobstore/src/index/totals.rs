@@ -115,11 +115,7 @@ impl Totals {
 
 fn spans(blob: &Blob) -> impl Iterator<Item = ((SegmentId, SegmentId), u64)> {
     let manifest = blob.location.segment;
-    let others = blob
-        .parts
-        .iter()
-        .flatten()
-        .filter(move |(part, _)| *part != manifest);
+    let others = blob.parts.iter().flatten().filter(move |(part, _)| *part != manifest);
     others.map(move |(part, _)| ((*part, manifest), 1))
 }
 

@@ -59,11 +59,7 @@ impl Index {
         {
             state.older = runs.into();
             state.totals = checkpoint.totals.clone();
-            covered = Some(Frozen(
-                checkpoint.position,
-                checkpoint.totals,
-                checkpoint.segments,
-            ));
+            covered = Some(Frozen(checkpoint.position, checkpoint.totals, checkpoint.segments));
         } else {
             // An unusable checkpoint refers to locations that new records may reuse.
             Checkpoint::remove(&*files.disk, &files.dir)?;
@@ -90,20 +86,14 @@ impl Index {
 
     /// Waits until no other thread writes files of the index.
     pub(crate) fn writer(&self) -> IndexWriter<'_> {
-        IndexWriter {
-            index: self,
-            saved: self.saved.lock(),
-        }
+        IndexWriter { index: self, saved: self.saved.lock() }
     }
 }
 
 impl IndexWriter<'_> {
     /// Returns the position of the checkpoint, if there is one.
     pub(crate) fn position(&self) -> Option<Position> {
-        self.saved
-            .checkpoint
-            .as_ref()
-            .map(|Frozen(position, ..)| *position)
+        self.saved.checkpoint.as_ref().map(|Frozen(position, ..)| *position)
     }
 
     pub(crate) fn run_count(&self) -> usize {

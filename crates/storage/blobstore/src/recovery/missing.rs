@@ -47,10 +47,8 @@ pub(super) fn find(
 ) -> Result<(Vec<SegmentId>, Vec<DamagedRange>)> {
     let reached = checkpoint.map(|checkpoint| checkpoint.position.0);
     let reached = reached.max(recorded_newest(files.disk, files.dir));
-    let mut missing: BTreeSet<_> = reached
-        .filter(|reached| Some(reached) > candidates.keys().next_back())
-        .into_iter()
-        .collect();
+    let mut missing: BTreeSet<_> =
+        reached.filter(|reached| Some(reached) > candidates.keys().next_back()).into_iter().collect();
     let mut truncated = Vec::new();
     for segment in names.iter().filter_map(|name| parse_index_name(name)) {
         if let Some(file) = candidates.get(&segment) {

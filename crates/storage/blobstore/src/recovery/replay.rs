@@ -130,9 +130,7 @@ impl Replay {
                 self.put(key, blob);
             }
             RecordKind::Touch if record.intact => {
-                self.index
-                    .write()
-                    .touch(&key, header.time, record.location.segment);
+                self.index.write().touch(&key, header.time, record.location.segment);
             }
             RecordKind::Delete if record.intact => self.index.write().remove(&key),
             RecordKind::ForgetGroup if record.intact => {
@@ -141,9 +139,7 @@ impl Replay {
             }
             RecordKind::Summary if record.intact => {
                 if self.index.read().get(&key).is_some() {
-                    self.index
-                        .write()
-                        .set_summary(&key, header.version, record.location);
+                    self.index.write().set_summary(&key, header.version, record.location);
                 } else if self.orphans.len() < self.orphans_max {
                     self.orphans.insert(key, (header.version, record.location));
                 }
@@ -188,28 +184,18 @@ impl Replay {
     /// Returns whether the replay continued a checkpoint without a gap, up to the segment `last`.
     fn has_seen_every_deletion(&self, last: SegmentId) -> bool {
         let is_present = |segment| self.segments.contains_key(&SegmentId(segment));
-        self.start
-            .is_some_and(|(first, _)| (first.0..=last.0).all(is_present))
+        self.start.is_some_and(|(first, _)| (first.0..=last.0).all(is_present))
     }
 
     /// Drops entries that point to segments that are gone, and returns their number. Either a segment was lost, or a
     /// blob was deleted and compaction removed both its content and the record of that.
     fn drop_dangling(&self, end: Position) -> Result<u64> {
         let is_gone = |segment: SegmentId| !self.segments.contains_key(&segment);
-        let gone: Vec<_> = self
-            .index
-            .read()
-            .totals
-            .segments()
-            .filter(|used| is_gone(*used))
-            .collect();
+        let gone: Vec<_> = self.index.read().totals.segments().filter(|used| is_gone(*used)).collect();
         if gone.is_empty() {
             return Ok(0);
         }
-        tracing::info!(
-            segments = gone.len(),
-            "searching the blob index for entries of removed segments"
-        );
+        tracing::info!(segments = gone.len(), "searching the blob index for entries of removed segments");
         let mut after = None;
         let mut dropped = 0;
         loop {
@@ -218,10 +204,7 @@ impl Replay {
                 return Ok(dropped);
             };
             after = Some(*last);
-            for (key, blob) in page
-                .iter()
-                .filter(|(_, blob)| blob.uses().any(|(used, _)| is_gone(used)))
-            {
+            for (key, blob) in page.iter().filter(|(_, blob)| blob.uses().any(|(used, _)| is_gone(used))) {
                 self.index.load(key)?;
                 let mut content = blob.uses().filter(|(used, _)| blob.has_content_in(*used));
                 if content.any(|(used, _)| is_gone(used)) {

@@ -28,20 +28,14 @@ impl Tail {
         let end = found.records.iter().rev().find(|record| kept(record));
         let end = end.map_or(0, Record::end).max(durable);
         let (records, dropped): (Vec<_>, Vec<_>) = found.records.into_iter().partition(kept);
-        let mut torn: Vec<_> = dropped
-            .iter()
-            .map(|record| (record.offset(), record.end()))
-            .collect();
+        let mut torn: Vec<_> = dropped.iter().map(|record| (record.offset(), record.end())).collect();
         let mut garbage = Vec::new();
         for (start, stop) in found.garbage.iter().map(|(offset, len)| (*offset, offset + len)) {
             garbage.push((start, stop.min(durable)));
             torn.push((start.max(durable), stop));
         }
         torn.iter_mut().for_each(|(_, stop)| *stop = (*stop).min(end));
-        let found = ScanResult {
-            records,
-            garbage: with_lengths(garbage),
-        };
+        let found = ScanResult { records, garbage: with_lengths(garbage) };
         let torn = with_lengths(torn);
         Self { found, torn, end }
     }
@@ -63,12 +57,7 @@ fn whole_records(segment: SegmentId, found: &ScanResult, from: u64) -> BTreeSet<
         let lines = record.table.as_deref().and_then(ManifestEntry::decode_table);
         record.header.kind == RecordKind::Manifest && !lines.is_some_and(|lines| lines.iter().all(is_there))
     };
-    let broken: BTreeSet<u64> = found
-        .records
-        .iter()
-        .filter(lacks_chunks)
-        .map(Record::offset)
-        .collect();
+    let broken: BTreeSet<u64> = found.records.iter().filter(lacks_chunks).map(Record::offset).collect();
     intact.difference(&broken).copied().collect()
 }
 

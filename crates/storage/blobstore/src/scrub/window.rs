@@ -66,11 +66,7 @@ impl Window {
             }
             if self.blobs.len() == self.blobs_max {
                 self.has_successor = true;
-                if self
-                    .blobs
-                    .last_key_value()
-                    .is_some_and(|(last, _)| position > *last)
-                {
+                if self.blobs.last_key_value().is_some_and(|(last, _)| position > *last) {
                     continue;
                 }
                 self.blobs.pop_last();

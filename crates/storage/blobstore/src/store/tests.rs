@@ -11,13 +11,8 @@ fn put_summary_does_not_block() {
     let options = BlobStoreOptions::default();
     let (engine, _) = Engine::open(Arc::new(disk.mount()), directory, options).expect("a new store");
     let store = BlobStore::spawn(engine).expect("a thread");
-    let (group, summary) = (
-        GroupId(1),
-        Summary {
-            version: SummaryVersion(3),
-            bytes: Bytes::from_static(b"derived"),
-        },
-    );
+    let (group, summary) =
+        (GroupId(1), Summary { version: SummaryVersion(3), bytes: Bytes::from_static(b"derived") });
     let blob = store.put(group, b"x", UnixSeconds(1)).expect("stored");
     // The writer is blocked by this lock, so waiting for it here would deadlock.
     let writer = store.shared.engine.lock();
@@ -30,18 +25,12 @@ fn put_summary_does_not_block() {
 
 #[test]
 fn summaries_that_wait_for_the_queue_are_all_stored() {
-    let options = BlobStoreOptions {
-        queue_changes_max: 1,
-        ..BlobStoreOptions::default()
-    };
+    let options = BlobStoreOptions { queue_changes_max: 1, ..BlobStoreOptions::default() };
     let directory = DiskPath::new("blobs").expect("a path");
     let (engine, _) =
         Engine::open(Arc::new(SimDisk::new(7).mount()), directory, options).expect("a new store");
     let (store, group) = (BlobStore::spawn(engine).expect("a thread"), GroupId(1));
-    let summary = Summary {
-        version: SummaryVersion(3),
-        bytes: Bytes::from_static(b"derived"),
-    };
+    let summary = Summary { version: SummaryVersion(3), bytes: Bytes::from_static(b"derived") };
     let blobs =
         Vec::from_iter((0..100).map(|byte| store.put(group, &[byte], UnixSeconds(1)).expect("stored")));
     for blob in &blobs {

@@ -29,26 +29,17 @@ fn options() -> BlobStoreOptions {
 
 fn open(disk: &SimDisk, options: BlobStoreOptions) -> Result<(BlobStore, Arc<Reads>), Error> {
     let (counting, reads) = CountingDisk::new(disk);
-    Ok((
-        BlobStore::inline(Engine::open(counting, dir(), options)?.0),
-        reads,
-    ))
+    Ok((BlobStore::inline(Engine::open(counting, dir(), options)?.0), reads))
 }
 
 /// Returns the disk of a stopped store, and its blobs in the order of arrival.
 fn filled(salt: u64) -> (SimDisk, Vec<BlobId>) {
     let disk = SimDisk::new(1);
     let (store, _) = open(&disk, BlobStoreOptions { salt, ..options() }).unwrap();
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: noise(40).into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: noise(40).into() };
     let blobs = (0..BLOBS).flat_map(|number| {
         let bytes = [noise(300), number.to_le_bytes().to_vec()].concat();
-        let blob = BlobWithSummary {
-            bytes: &bytes,
-            summary: &summary,
-        };
+        let blob = BlobWithSummary { bytes: &bytes, summary: &summary };
         store.put_all(GROUP, &[blob], UnixSeconds(1)).unwrap()
     });
     let blobs = blobs.collect();
@@ -69,11 +60,7 @@ fn of_segments(mut positions: Vec<(DiskPath, u64)>) -> Vec<(DiskPath, u64)> {
 fn start_opens_no_old_segment() {
     const SEGMENTS: u64 = 500;
     let disk = SimDisk::new(1);
-    let options = BlobStoreOptions {
-        segment_bytes: 1024,
-        index_changes_max: 100_000,
-        ..options()
-    };
+    let options = BlobStoreOptions { segment_bytes: 1024, index_changes_max: 100_000, ..options() };
     let (store, _) = open(&disk, options.clone()).unwrap();
     let put = |number: u64| store.put(GROUP, &number.to_le_bytes(), UnixSeconds(1)).unwrap();
     let blobs = Vec::from_iter((1..=SEGMENTS).map(put));
@@ -86,10 +73,7 @@ fn start_opens_no_old_segment() {
     let mut opened = BTreeSet::from_iter(reads.take_opened());
     opened.retain(|path| path.file_name().starts_with("00"));
     assert_eq!(opened, [file(SEGMENTS, "blobs"), file(SEGMENTS, "index")].into());
-    assert_eq!(
-        store.read(GROUP, &blobs[6], 0..8).unwrap(),
-        &7_u64.to_le_bytes()[..]
-    );
+    assert_eq!(store.read(GROUP, &blobs[6], 0..8).unwrap(), &7_u64.to_le_bytes()[..]);
 }
 
 #[test]
@@ -106,10 +90,7 @@ fn start_notices_an_old_segment_that_is_missing_or_shortened() {
     assert!(is_refused(&|disk| disk.remove(&path).unwrap()));
     let len = original.len_hint(&path).unwrap();
     for left in [0, 512, len - 512] {
-        assert!(
-            is_refused(&|disk| disk.open(&path).unwrap().set_len(left).unwrap()),
-            "{left}"
-        );
+        assert!(is_refused(&|disk| disk.open(&path).unwrap().set_len(left).unwrap()), "{left}");
     }
 }
 
@@ -120,12 +101,7 @@ fn scrub_reports_all_blobs_of_a_segment_that_is_foreign_or_zeroed() {
     let path = file(3, "blobs");
     let mut foreign = vec![0; original.len_hint(&path).unwrap().try_into().unwrap()];
     let zeros = foreign.clone();
-    filled(2)
-        .0
-        .open(&path)
-        .unwrap()
-        .read_exact_at(&mut foreign, 0)
-        .unwrap();
+    filled(2).0.open(&path).unwrap().read_exact_at(&mut foreign, 0).unwrap();
     for content in [foreign, zeros] {
         let disk = original.snapshot();
         disk.open(&path).unwrap().write_all_at(&content, 0).unwrap();
@@ -165,16 +141,11 @@ fn scrub_misses_no_blob_that_compaction_moves_and_reports_none_that_is_gone() {
     // The second blob is deleted after its entry was read.
     assert!(disk.flip_bits(&file(1, "blobs"), 1_700, 1));
     let kept = BTreeSet::from_iter(blobs.iter().skip(2).step_by(4));
-    store
-        .sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2))
-        .unwrap();
+    store.sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2)).unwrap();
     assert_eq!(scrub.step(5_000).unwrap().corrupt, []);
     while store.compaction_step().unwrap() != CompactionStep::Idle {}
     let rest = scrub.step(u64::MAX).unwrap();
-    assert!(
-        rest.done && rest.corrupt.is_empty() && rest.intact >= kept.len() as u64,
-        "{rest:?}"
-    );
+    assert!(rest.done && rest.corrupt.is_empty() && rest.intact >= kept.len() as u64, "{rest:?}");
 }
 
 #[test]
@@ -182,9 +153,7 @@ fn compaction_reads_a_segment_in_the_order_of_the_file() {
     let (disk, blobs) = filled(1);
     let (store, reads) = open(&disk, options()).unwrap();
     let kept = BTreeSet::from_iter(blobs.iter().step_by(3));
-    store
-        .sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2))
-        .unwrap();
+    store.sweep(GROUP, &|blob| kept.contains(blob), UnixSeconds(2)).unwrap();
     reads.take_positions();
     let mut copied = 0;
     while let step = store.compaction_step().unwrap()

@@ -21,11 +21,7 @@ type Model = BTreeMap<(GroupId, BlobId), UnixSeconds>;
 fn step(store: &BlobStore, model: &mut Model, random: &mut Random, now: UnixSeconds) -> Result<(), Error> {
     let group = GroupId(random.below(2));
     let len = usize::try_from(random.below(40) * random.below(100) * random.below(100)).unwrap();
-    let bytes = if random.below(2) == 0 {
-        text(len)
-    } else {
-        noise(len)
-    };
+    let bytes = if random.below(2) == 0 { text(len) } else { noise(len) };
     match random.below(12) {
         0..=4 => {
             let blob = store.put(group, &bytes, now)?;
@@ -51,10 +47,8 @@ fn step(store: &BlobStore, model: &mut Model, random: &mut Random, now: UnixSeco
         9 => {
             let older_than = UnixSeconds(now.0.saturating_sub(10));
             // A sweep interrupted by power loss may have removed any subset of them.
-            let doomed: Vec<_> = model
-                .iter()
-                .filter(|((of, _), touched)| *of == group && **touched < older_than)
-                .collect();
+            let doomed: Vec<_> =
+                model.iter().filter(|((of, _), touched)| *of == group && **touched < older_than).collect();
             let doomed: Vec<_> = doomed.into_iter().map(|(key, _)| *key).collect();
             doomed.iter().for_each(|key| {
                 model.remove(key);
@@ -72,33 +66,18 @@ fn step(store: &BlobStore, model: &mut Model, random: &mut Random, now: UnixSeco
 
 fn check(store: &BlobStore, model: &Model, what: &str) {
     for ((group, blob), touched) in model {
-        let info = store
-            .list(*group, None, usize::MAX)
-            .unwrap()
-            .into_iter()
-            .find(|info| info.blob == *blob);
+        let info = store.list(*group, None, usize::MAX).unwrap().into_iter().find(|info| info.blob == *blob);
         let info = info.unwrap_or_else(|| panic!("{what}: {blob} is missing"));
         assert!(info.touched >= *touched, "{what}: {blob} lost its touch time");
     }
     // A torn write may have left a record, but never one that counts as a blob.
     for group in [GroupId(0), GroupId(1)] {
-        for info in store
-            .list(group, None, usize::MAX)
-            .unwrap()
-            .iter()
-            .filter(|info| !info.corrupt)
-        {
+        for info in store.list(group, None, usize::MAX).unwrap().iter().filter(|info| !info.corrupt) {
             let bytes = store.read(group, &info.blob, 0..u64::MAX);
-            assert_eq!(
-                bytes.map(|bytes| BlobId::of(&bytes)).unwrap(),
-                info.blob,
-                "{what}"
-            );
+            assert_eq!(bytes.map(|bytes| BlobId::of(&bytes)).unwrap(), info.blob, "{what}");
         }
         assert!(
-            model
-                .keys()
-                .all(|(group, blob)| store.contains(*group, blob).unwrap()),
+            model.keys().all(|(group, blob)| store.contains(*group, blob).unwrap()),
             "{what}: a blob is corrupt"
         );
     }
@@ -161,10 +140,7 @@ fn crash_during_upload_leaves_no_partial_blob() {
         let there = store.contains(GroupId(1), &blob).unwrap();
         assert!(there || !acknowledged, "step {step}");
         if there {
-            assert!(
-                store.read(GroupId(1), &blob, 0..u64::MAX).unwrap() == bytes,
-                "step {step}"
-            );
+            assert!(store.read(GroupId(1), &blob, 0..u64::MAX).unwrap() == bytes, "step {step}");
         }
         // Leftovers do not affect the next attempt.
         let again = store.put(GroupId(1), &bytes[..50_000], UnixSeconds(2)).unwrap();
@@ -176,32 +152,21 @@ fn crash_during_upload_leaves_no_partial_blob() {
 /// and the summary's header must not claim the space of later records.
 #[test]
 fn torn_record_header_hides_no_later_blob() {
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: noise(900).into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: noise(900).into() };
     for seed in 0..300 {
         let disk = SimDisk::new(seed);
         let (store, _) = open_with_report(&disk, options());
         disk.kill_after(1);
-        assert!(
-            store
-                .put_with_summary(GroupId(1), &noise(200), &summary, UnixSeconds(1))
-                .is_err()
-        );
+        assert!(store.put_with_summary(GroupId(1), &noise(200), &summary, UnixSeconds(1)).is_err());
         disk.restart();
         let (store, _) = open_with_report(&disk, options());
-        let blobs: Vec<_> = (0..6)
-            .map(|n| store.put(GroupId(1), &noise(300 + n), UnixSeconds(2)).unwrap())
-            .collect();
+        let blobs: Vec<_> =
+            (0..6).map(|n| store.put(GroupId(1), &noise(300 + n), UnixSeconds(2)).unwrap()).collect();
         disk.restart();
         drop(store);
         let (store, report) = open_with_report(&disk, options());
         assert_eq!(report.damaged, [], "seed {seed}");
-        assert!(
-            blobs.iter().all(|blob| store.contains(GroupId(1), blob).unwrap()),
-            "seed {seed}"
-        );
+        assert!(blobs.iter().all(|blob| store.contains(GroupId(1), blob).unwrap()), "seed {seed}");
     }
 }
 
@@ -221,19 +186,13 @@ fn damage_before_last_write_is_reported_and_contained() {
         for life in 0..3 {
             let (store, report) = open_with_report(&disk, options());
             assert_eq!(report.damaged.len(), usize::from(in_header), "{report:?}");
-            let corrupt = if in_header {
-                vec![]
-            } else {
-                vec![(GroupId(1), bad)]
-            };
+            let corrupt = if in_header { vec![] } else { vec![(GroupId(1), bad)] };
             assert_eq!(report.corrupt, corrupt, "life {life}");
             assert!(
                 store.contains(GroupId(1), &first).unwrap() && store.contains(GroupId(1), &last).unwrap()
             );
             assert!(!store.contains(GroupId(1), &bad).unwrap());
-            store
-                .put(GroupId(1), &noise(2000 + life), UnixSeconds(1))
-                .unwrap();
+            store.put(GroupId(1), &noise(2000 + life), UnixSeconds(1)).unwrap();
             disk.restart();
         }
         let (store, _) = open_with_report(&disk, options());
@@ -291,22 +250,13 @@ fn flipped_bits_are_never_served() {
 
 /// Returns a store whose segments are mostly garbage, and its live blobs.
 fn worth_compacting(disk: &SimDisk) -> (BlobStore, Vec<(BlobId, Vec<u8>)>) {
-    let options = BlobStoreOptions {
-        segment_bytes: 24 * 1024,
-        upload_buffer_bytes_max: 1024,
-        ..options()
-    };
+    let options = BlobStoreOptions { segment_bytes: 24 * 1024, upload_buffer_bytes_max: 1024, ..options() };
     let (store, _) = open_with_report(disk, options);
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: noise(300).into(),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: noise(300).into() };
     let mut kept = Vec::new();
     for n in 0..24 {
         let bytes = noise(2000 + n);
-        let blob = store
-            .put_with_summary(GroupId(1), &bytes, &summary, UnixSeconds(1))
-            .unwrap();
+        let blob = store.put_with_summary(GroupId(1), &bytes, &summary, UnixSeconds(1)).unwrap();
         if n % 4 == 0 {
             kept.push((blob, bytes));
         }
@@ -395,9 +345,8 @@ fn compaction_survives_crash_at_every_step() {
 fn scrub_finds_corruption_in_running_store() {
     let disk = SimDisk::new(3);
     let (store, _) = open_with_report(&disk, options());
-    let blobs: Vec<_> = (1..20)
-        .map(|n| store.put(GroupId(1), &noise(n * 1000), UnixSeconds(1)).unwrap())
-        .collect();
+    let blobs: Vec<_> =
+        (1..20).map(|n| store.put(GroupId(1), &noise(n * 1000), UnixSeconds(1)).unwrap()).collect();
     let whole = store.scrub(None).step(u64::MAX).unwrap();
     assert_eq!((whole.intact, whole.corrupt, whole.done), (19, vec![], true));
     assert!(disk.flip_bits(&dir().join("0000000000000001.blobs").unwrap(), 20_000, 1));
@@ -407,19 +356,10 @@ fn scrub_finds_corruption_in_running_store() {
         panic!("{found:?}");
     };
     assert!(blobs.contains(&bad));
-    assert!(
-        !store.contains(group, &bad).unwrap(),
-        "a corrupt blob counts as absent"
-    );
-    assert!(matches!(
-        store.read(GroupId(1), &bad, 0..1),
-        Err(Error::Corrupt { .. })
-    ));
+    assert!(!store.contains(group, &bad).unwrap(), "a corrupt blob counts as absent");
+    assert!(matches!(store.read(GroupId(1), &bad, 0..1), Err(Error::Corrupt { .. })));
     // Repair the blob as if from another replica.
-    let bytes = (1..20)
-        .map(|n| noise(n * 1000))
-        .find(|bytes| BlobId::of(bytes) == bad)
-        .unwrap();
+    let bytes = (1..20).map(|n| noise(n * 1000)).find(|bytes| BlobId::of(bytes) == bad).unwrap();
     store.put(group, &bytes, UnixSeconds(2)).unwrap();
     assert_eq!(store.scrub(None).step(u64::MAX).unwrap().corrupt, []);
 }

@@ -38,10 +38,7 @@ fn store_one(store: &BlobStore, live: &mut Live, number: usize) -> Result<(), Er
         (upload.finish(now)?, bytes)
     } else {
         let bytes = noise(400 + number);
-        let summary = Summary {
-            version: SummaryVersion(1),
-            bytes: noise(50).into(),
-        };
+        let summary = Summary { version: SummaryVersion(1), bytes: noise(50).into() };
         (store.put_with_summary(group, &bytes, &summary, now)?, bytes)
     };
     live.insert((group, blob), bytes);
@@ -50,11 +47,7 @@ fn store_one(store: &BlobStore, live: &mut Live, number: usize) -> Result<(), Er
 
 fn collect_garbage(store: &BlobStore, live: &Live) -> Result<(), Error> {
     for group in GROUPS {
-        store.sweep(
-            group,
-            &|blob| live.contains_key(&(group, *blob)),
-            UnixSeconds(u64::MAX),
-        )?;
+        store.sweep(group, &|blob| live.contains_key(&(group, *blob)), UnixSeconds(u64::MAX))?;
     }
     let last = store.seal()?;
     while store.rewrite_step(last)? != CompactionStep::Idle {}
@@ -78,10 +71,7 @@ fn workload(disk: &SimDisk, live: &mut Live) -> Result<(), Error> {
 fn check(store: &BlobStore, live: &Live, what: &str) {
     for ((group, blob), bytes) in live {
         let found = store.read(*group, blob, 0..u64::MAX);
-        assert!(
-            found.as_ref().is_ok_and(|found| found == bytes),
-            "{what}: {found:?}"
-        );
+        assert!(found.as_ref().is_ok_and(|found| found == bytes), "{what}: {found:?}");
     }
 }
 
@@ -123,10 +113,7 @@ fn no_live_blob_is_lost_or_swept_after_a_crash_at_any_write() {
             disk.cut_power_after(step);
         }
         let ended = workload(&disk, &mut live);
-        assert!(matches!(
-            ended,
-            Ok(()) | Err(Error::Poisoned { .. } | Error::Disk { .. })
-        ));
+        assert!(matches!(ended, Ok(()) | Err(Error::Poisoned { .. } | Error::Disk { .. })));
         if is_killed {
             disk.restart();
         } else {
@@ -152,28 +139,18 @@ fn rebuild_survives_a_power_cut_at_any_write() {
         disk.cut_power_after(step);
         if let Ok((_, report)) = Engine::open(Arc::new(disk.mount()), dir(), options()) {
             assert!(!report.from_checkpoint);
-            assert!(
-                !runs(&disk).is_empty(),
-                "the rebuild moves entries to disk at step {step}"
-            );
+            assert!(!runs(&disk).is_empty(), "the rebuild moves entries to disk at step {step}");
             return;
         }
         disk.crash();
-        check(
-            &open_with_report(&disk, options()).0,
-            &live,
-            &format!("step {step}"),
-        );
+        check(&open_with_report(&disk, options()).0, &live, &format!("step {step}"));
     }
 }
 
 #[test]
 fn damaged_run_fails_lookups_and_is_rebuilt() {
     let (disk, _) = filled(30);
-    let lengths: Vec<_> = runs(&disk)
-        .iter()
-        .map(|run| disk.open(run).unwrap().len().unwrap())
-        .collect();
+    let lengths: Vec<_> = runs(&disk).iter().map(|run| disk.open(run).unwrap().len().unwrap()).collect();
     let offsets = |(run, len): (usize, &u64)| (0..*len).step_by(61).map(move |offset| (run, offset));
     let mut found_by_lookup = 0;
     for (run, offset) in lengths.iter().enumerate().flat_map(offsets) {
@@ -184,25 +161,15 @@ fn damaged_run_fails_lookups_and_is_rebuilt() {
             found_by_lookup += 1;
             for (group, blob) in live.keys() {
                 let found = store.contains(*group, blob);
-                assert!(
-                    matches!(found, Ok(true) | Err(Error::Poisoned { .. })),
-                    "{found:?}"
-                );
+                assert!(matches!(found, Ok(true) | Err(Error::Poisoned { .. })), "{found:?}");
             }
-            assert!(matches!(
-                collect_garbage(&store, &live),
-                Err(Error::Poisoned { .. })
-            ));
+            assert!(matches!(collect_garbage(&store, &live), Err(Error::Poisoned { .. })));
             let refused = store.put(GROUPS[0], b"new", UnixSeconds(1));
             assert!(matches!(refused, Err(Error::Poisoned { .. })));
         }
         drop(store);
         disk.crash();
-        check_collection(
-            &open_with_report(&disk, options()).0,
-            &live,
-            &format!("{run}, {offset}"),
-        );
+        check_collection(&open_with_report(&disk, options()).0, &live, &format!("{run}, {offset}"));
     }
     assert!(found_by_lookup > 10, "{found_by_lookup}");
 }
@@ -217,10 +184,7 @@ fn startup_rebuilds_a_missing_truncated_or_verified_damaged_run() {
     for harm in harms {
         let (disk, live) = filled(30);
         harm(&disk, &runs(&disk)[0]);
-        let verifying = BlobStoreOptions {
-            index_verified_bytes_max: u64::MAX,
-            ..options()
-        };
+        let verifying = BlobStoreOptions { index_verified_bytes_max: u64::MAX, ..options() };
         let (store, report) = open_with_report(&disk, verifying);
         assert_eq!((report.from_checkpoint, report.blobs), (false, 30));
         check_collection(&store, &live, "rebuilt");
@@ -230,15 +194,11 @@ fn startup_rebuilds_a_missing_truncated_or_verified_damaged_run() {
 #[test]
 fn blobs_of_a_missing_segment_are_dropped_and_reported() {
     let (disk, mut live) = filled(30);
-    disk.remove(&dir().join("0000000000000001.blobs").unwrap())
-        .unwrap();
+    disk.remove(&dir().join("0000000000000001.blobs").unwrap()).unwrap();
     let (store, report) = open_with_report(&disk, options());
     live.retain(|(group, blob), _| store.contains(*group, blob).unwrap());
     assert!(report.from_checkpoint && report.dropped > 0);
-    assert_eq!(
-        (report.dropped, report.blobs),
-        (30 - live.len() as u64, live.len() as u64)
-    );
+    assert_eq!((report.dropped, report.blobs), (30 - live.len() as u64, live.len() as u64));
     check_collection(&store, &live, "without a segment");
 }
 
@@ -248,13 +208,7 @@ fn truncated_segment_is_reported_at_startup() {
     let segment = disk.open(&dir().join("0000000000000001.blobs").unwrap()).unwrap();
     segment.set_len(1536).unwrap();
     let (store, report) = open_with_report(&disk, options());
-    assert!(
-        report
-            .damaged
-            .iter()
-            .any(|range| (range.segment.0, range.offset) == (1, 1536)),
-        "{report:?}"
-    );
+    assert!(report.damaged.iter().any(|range| (range.segment.0, range.offset) == (1, 1536)), "{report:?}");
     live.retain(|(group, blob), _| store.contains(*group, blob).unwrap());
     assert!((25..30).contains(&live.len()), "{}", live.len());
     drop(store);
@@ -268,8 +222,7 @@ fn segment_deleted_under_a_running_store_poisons_it() {
         let (disk, _) = filled(30);
         let (store, _) = open_with_report(&disk, options());
         let segment = store.seal().unwrap().0 + u64::from(is_active);
-        disk.remove(&dir().join(&format!("{segment:016x}.blobs")).unwrap())
-            .unwrap();
+        disk.remove(&dir().join(&format!("{segment:016x}.blobs")).unwrap()).unwrap();
         assert!(matches!(store.compaction_step(), Err(Error::Poisoned { .. })));
         let refused = store.put(GROUPS[0], b"new", UnixSeconds(1));
         assert!(matches!(refused, Err(Error::Poisoned { .. })));
@@ -291,10 +244,7 @@ fn index_thread_writes_checkpoints_beside_writers_and_readers() {
     };
     let live: Live = std::thread::scope(|scope| {
         let writers = [0, 100, 200].map(|first| scope.spawn(move || fill(first)));
-        writers
-            .into_iter()
-            .flat_map(|writer| writer.join().unwrap())
-            .collect()
+        writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
     });
     disk.crash();
     drop(store);
@@ -304,11 +254,7 @@ fn index_thread_writes_checkpoints_beside_writers_and_readers() {
 #[test]
 fn compaction_ends_although_only_small_records_of_large_blobs_move() {
     let (store, _) = open_with_report(&SimDisk::new(1), options());
-    let put = |number: usize| {
-        store
-            .put(GROUPS[0], &noise(7000 + number), UnixSeconds(1))
-            .unwrap()
-    };
+    let put = |number: usize| store.put(GROUPS[0], &noise(7000 + number), UnixSeconds(1)).unwrap();
     for blob in (0..40).map(put).collect::<Vec<_>>() {
         assert!(store.touch(GROUPS[0], &blob, UnixSeconds(2)).unwrap());
     }

@@ -12,9 +12,8 @@ const NOW: UnixSeconds = UnixSeconds(1000);
 fn below_reserve_uploads_fail_but_reclamation_works() {
     let disk = SimDisk::new(1);
     let store = open(&disk);
-    let blobs: Vec<BlobId> = (0..30)
-        .map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(1)).unwrap())
-        .collect();
+    let blobs: Vec<BlobId> =
+        (0..30).map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(1)).unwrap()).collect();
     let used = u64::MAX / 2 - disk.free_bytes(&disk::DiskPath::root()).unwrap();
     // A message that fits the disk but would eat into the reserve is refused.
     disk.set_capacity_bytes(used + options().reserve_bytes + 10_000);
@@ -85,18 +84,9 @@ fn failed_sync_of_optional_file_poisons_store() {
     for nth in 1..=syncs {
         let (disk, store) = filled();
         disk.fail_sync_after(nth);
-        assert!(
-            matches!(syncs_of(&store, &disk), Err(Error::Poisoned { .. })),
-            "{nth}"
-        );
-        assert!(
-            matches!(store.compaction_step(), Err(Error::Poisoned { .. })),
-            "{nth}"
-        );
-        assert!(
-            matches!(store.put(ONE, b"b", NOW), Err(Error::Poisoned { .. })),
-            "{nth}"
-        );
+        assert!(matches!(syncs_of(&store, &disk), Err(Error::Poisoned { .. })), "{nth}");
+        assert!(matches!(store.compaction_step(), Err(Error::Poisoned { .. })), "{nth}");
+        assert!(matches!(store.put(ONE, b"b", NOW), Err(Error::Poisoned { .. })), "{nth}");
     }
 }
 
@@ -107,28 +97,19 @@ fn blobs_recovered_after_failed_sync_survive_crash() {
         let disk = SimDisk::new(nth);
         let store = open(&disk);
         disk.fail_sync_after(nth);
-        let stored: Vec<BlobId> = (0..12)
-            .map_while(|n| store.put(ONE, &noise(5000 + n), NOW).ok())
-            .collect();
+        let stored: Vec<BlobId> = (0..12).map_while(|n| store.put(ONE, &noise(5000 + n), NOW).ok()).collect();
         assert!(stored.len() < 12, "sync {nth} did not fail");
         // Skip the checkpoint of a clean shutdown.
         std::mem::forget(store);
         let store = reopen(&disk);
-        let found: Vec<BlobId> = store
-            .list(ONE, None, 100)
-            .unwrap()
-            .into_iter()
-            .map(|info| info.blob)
-            .collect();
+        let found: Vec<BlobId> =
+            store.list(ONE, None, 100).unwrap().into_iter().map(|info| info.blob).collect();
         assert!(stored.iter().all(|blob| found.contains(blob)), "sync {nth}");
         std::mem::forget(store);
         disk.crash();
         let store = reopen(&disk);
         for blob in found {
-            assert!(
-                store.read(ONE, &blob, 0..u64::MAX).is_ok(),
-                "sync {nth}: {blob:?}"
-            );
+            assert!(store.read(ONE, &blob, 0..u64::MAX).is_ok(), "sync {nth}: {blob:?}");
         }
     }
 }

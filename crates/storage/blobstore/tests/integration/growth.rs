@@ -19,11 +19,7 @@ const SEGMENT_BYTES: u64 = 64 * 1024;
 const USUAL: usize = 160;
 
 fn options() -> BlobStoreOptions {
-    BlobStoreOptions {
-        segment_bytes: SEGMENT_BYTES,
-        grow_bytes: 0,
-        ..support::options()
-    }
+    BlobStoreOptions { segment_bytes: SEGMENT_BYTES, grow_bytes: 0, ..support::options() }
 }
 
 fn open(disk: &SimDisk) -> (BlobStore, OpenReport, Arc<Reads>) {
@@ -47,14 +43,9 @@ fn fill(store: &BlobStore, count: usize) {
             let some = some.iter().filter(|number| (*number % 8 == 0) == is_kept);
             let blobs: Vec<_> = some
                 .map(|number| {
-                    let summary = Summary {
-                        version: SummaryVersion(1),
-                        bytes: number.to_le_bytes().to_vec().into(),
-                    };
-                    (
-                        PackedBlob::of(&body(*number), blobstore::Packing::DecodedBase64),
-                        summary,
-                    )
+                    let summary =
+                        Summary { version: SummaryVersion(1), bytes: number.to_le_bytes().to_vec().into() };
+                    (PackedBlob::of(&body(*number), blobstore::Packing::DecodedBase64), summary)
                 })
                 .collect();
             store.put_unsynced(GROUP, &blobs, time).unwrap();
@@ -92,10 +83,7 @@ fn crash_recovery_reads_only_newest_segment() {
     for times in [1, 10, 100] {
         let [of_segments, of_indexes, stored] = start_after_crash(times);
         // Each body is read once to find its record, once to verify it and once to rewrite it.
-        assert!(
-            of_segments <= 3 * SEGMENT_BYTES + 64 * 1024,
-            "{times}: {of_segments}"
-        );
+        assert!(of_segments <= 3 * SEGMENT_BYTES + 64 * 1024, "{times}: {of_segments}");
         // With 8 KiB blobs the ratio is 2%.
         assert!(of_indexes < stored / 8, "{times}: {of_indexes} of {stored}");
     }
@@ -125,11 +113,7 @@ fn compaction_cost_is_independent_of_store_size() {
 #[test]
 fn start_reads_no_entries_and_keeps_few_files_open() {
     let (disk, blobs) = (SimDisk::new(1), USUAL * 20);
-    let options = || BlobStoreOptions {
-        index_changes_max: 200,
-        index_verified_bytes_max: 0,
-        ..options()
-    };
+    let options = || BlobStoreOptions { index_changes_max: 200, index_verified_bytes_max: 0, ..options() };
     fill(&support::open_with_report(&disk, options()).0, blobs);
     let (counting, reads) = CountingDisk::new(&disk);
     let (engine, report) = Engine::open(counting, dir(), options()).unwrap();
@@ -141,10 +125,7 @@ fn start_reads_no_entries_and_keeps_few_files_open() {
     let id = |number| blobstore::BlobId::of(&body(number));
     assert!((blobs..2 * blobs).all(|absent| !store.contains(GROUP, &id(absent)).unwrap()));
     let (_, of_indexes) = reads.take();
-    assert!(
-        of_indexes < 200 * blobs as u64,
-        "few lookups of absent blobs read a page: {of_indexes}"
-    );
+    assert!(of_indexes < 200 * blobs as u64, "few lookups of absent blobs read a page: {of_indexes}");
     for number in 0..blobs {
         assert!(store.read(GROUP, &id(number), 0..u64::MAX).unwrap() == body(number));
     }

@@ -25,10 +25,7 @@ fn open(disk: &SimDisk) -> BlobStore {
 }
 
 fn bodies() -> Vec<Vec<u8>> {
-    (0..40)
-        .map(|number| noise(900 + number))
-        .chain([noise(80_000)])
-        .collect()
+    (0..40).map(|number| noise(900 + number)).chain([noise(80_000)]).collect()
 }
 
 fn fill(store: &BlobStore) {
@@ -80,10 +77,7 @@ fn missing_indexes_are_rebuilt() {
     fill(&store);
     disk.restart();
     drop(store);
-    let mut written: Vec<_> = indexes(&disk)
-        .into_iter()
-        .map(|path| (content(&disk, &path), path))
-        .collect();
+    let mut written: Vec<_> = indexes(&disk).into_iter().map(|path| (content(&disk, &path), path)).collect();
     for (_, path) in &written {
         disk.remove(path).unwrap();
     }
@@ -91,9 +85,7 @@ fn missing_indexes_are_rebuilt() {
     written.pop();
     assert!(written.len() >= 3, "one for each sealed segment");
     check(&disk, "after a crash");
-    let again = indexes(&disk)
-        .into_iter()
-        .map(|path| (content(&disk, &path), path));
+    let again = indexes(&disk).into_iter().map(|path| (content(&disk, &path), path));
     assert!(again.eq(written.iter().cloned()), "the same ones as before");
     // After a clean shutdown no segment is scanned, and the indexes are rebuilt one per step.
     drop(open(&disk));

@@ -51,10 +51,7 @@ fn check(is_killed: bool, names: &[&String], accepts_missing_segments: bool) -> 
     let (disk, mut blobs) = filled(is_killed);
     let paths = names.iter().map(|name| dir().join(name).unwrap());
     let taken: Vec<_> = paths.map(|path| (take(&disk.mount(), &path), path)).collect();
-    let options = BlobStoreOptions {
-        accepts_missing_segments,
-        ..options()
-    };
+    let options = BlobStoreOptions { accepts_missing_segments, ..options() };
     let start = || Engine::open(Arc::new(disk.mount()), dir(), options.clone());
     let is_refused = match start() {
         Ok((engine, _)) => {
@@ -75,10 +72,7 @@ fn check(is_killed: bool, names: &[&String], accepts_missing_segments: bool) -> 
     compact(&store);
     for (blob, len) in blobs {
         let read = store.read(GROUP, &blob, 0..u64::MAX);
-        assert!(
-            read.is_ok_and(|read| read == noise(len)),
-            "{names:?} {is_killed}: {len}"
-        );
+        assert!(read.is_ok_and(|read| read == noise(len)), "{names:?} {is_killed}: {len}");
     }
     is_refused
 }
@@ -90,11 +84,7 @@ fn blobs_return_with_their_file() {
         assert!(names.len() > 8, "{names:?}");
         for name in &names {
             assert!(!check(is_killed, &[name], true));
-            assert_eq!(
-                check(is_killed, &[name], false),
-                name.ends_with("blobs"),
-                "{name}"
-            );
+            assert_eq!(check(is_killed, &[name], false), name.ends_with("blobs"), "{name}");
         }
     }
 }
@@ -114,11 +104,7 @@ fn newest_segment_is_missed_even_without_any_index() {
     for is_killed in [false, true] {
         let names = filled(is_killed).0.mount().list(&dir()).unwrap();
         let newest = names.iter().filter(|name| name.ends_with("blobs")).max().unwrap();
-        let gone = Vec::from_iter(
-            names
-                .iter()
-                .filter(|name| name.contains("index") || *name == newest),
-        );
+        let gone = Vec::from_iter(names.iter().filter(|name| name.contains("index") || *name == newest));
         assert!(check(is_killed, &gone, false));
         assert!(!check(is_killed, &gone, true));
     }
@@ -129,14 +115,8 @@ fn segment_that_is_cut_short_is_refused() {
     let names = filled(false).0.mount().list(&dir()).unwrap();
     for name in names.iter().filter(|name| name.ends_with("blobs")) {
         let (disk, _) = filled(false);
-        disk.open(&dir().join(name).unwrap())
-            .unwrap()
-            .set_len(20_000)
-            .unwrap();
-        let options = BlobStoreOptions {
-            accepts_missing_segments: false,
-            ..options()
-        };
+        disk.open(&dir().join(name).unwrap()).unwrap().set_len(20_000).unwrap();
+        let options = BlobStoreOptions { accepts_missing_segments: false, ..options() };
         let opened = Engine::open(Arc::new(disk.mount()), dir(), options);
         assert!(matches!(opened, Err(Error::MissingSegments(_))), "{name}");
     }

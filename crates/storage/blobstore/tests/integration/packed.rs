@@ -68,9 +68,7 @@ fn chunks_are_not_compressed_again() {
 #[test]
 fn receiver_rejects_damaged_chunks() {
     let PackedChunks { len, content } = packed(&text(2 * CHUNK_BYTES)).remove(0);
-    let mut cases: Vec<_> = [1, len - 1, len + 1, u64::MAX]
-        .map(|len| (len, content.clone()))
-        .into();
+    let mut cases: Vec<_> = [1, len - 1, len + 1, u64::MAX].map(|len| (len, content.clone())).into();
     for offset in 0..content.len() {
         let mut flipped = content.to_vec();
         flipped[offset] ^= 0x80;
@@ -80,10 +78,7 @@ fn receiver_rejects_damaged_chunks() {
     for (len, content) in cases {
         let chunks = PackedChunks { len, content };
         let pushed = store.begin(GROUP).push_packed(&chunks);
-        assert!(
-            matches!(pushed, Err(Error::InvalidChunks)),
-            "{chunks:?}: {pushed:?}"
-        );
+        assert!(matches!(pushed, Err(Error::InvalidChunks)), "{chunks:?}: {pushed:?}");
     }
 }
 

@@ -41,12 +41,7 @@ fn reading_chunk_by_chunk_reads_the_table_once() {
     let read_in = |piece: usize| {
         reads.take();
         for (expected, start) in bytes.chunks(piece).zip((0..).step_by(piece)) {
-            assert_eq!(
-                store
-                    .read(GroupId(1), &blob, start..start + piece as u64)
-                    .unwrap(),
-                expected
-            );
+            assert_eq!(store.read(GroupId(1), &blob, start..start + piece as u64).unwrap(), expected);
         }
         reads.take().0
     };

@@ -46,10 +46,7 @@ fn rewrite_keeps_live_blobs_and_erases_garbage() {
     assert!(!segments.any(|name| after.contains(name)));
     drop(store);
     let store = reopen(&disk);
-    for (blob, body) in blobs
-        .iter()
-        .zip(bodies.iter().enumerate().filter(|(at, _)| *at != 7))
-    {
+    for (blob, body) in blobs.iter().zip(bodies.iter().enumerate().filter(|(at, _)| *at != 7)) {
         assert_eq!(store.read(GROUP, blob, 0..u64::MAX).unwrap(), body.1);
     }
     // Rewriting also terminates on an already rewritten store and on an empty one.

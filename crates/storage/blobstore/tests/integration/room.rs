@@ -14,13 +14,7 @@ fn compact(store: &BlobStore) -> u64 {
 fn sparse_garbage_on_a_roomy_disk_is_freed_only_on_request() {
     let disk = SimDisk::new(1);
     let segment_bytes = 64 << 10;
-    let (store, _) = open_with_report(
-        &disk,
-        BlobStoreOptions {
-            segment_bytes,
-            ..options()
-        },
-    );
+    let (store, _) = open_with_report(&disk, BlobStoreOptions { segment_bytes, ..options() });
     for number in 0..64_u64 {
         let body = [noise(4_000), number.to_le_bytes().to_vec()].concat();
         store.put(GroupId(number % 4), &body, UnixSeconds(1)).unwrap();

@@ -14,10 +14,7 @@ use crate::support::{dir, noise, options, reopen};
 
 const GROUP: GroupId = GroupId(1);
 const NOW: UnixSeconds = UnixSeconds(1);
-const SUMMARY: Summary = Summary {
-    version: SummaryVersion(1),
-    bytes: Bytes::new(),
-};
+const SUMMARY: Summary = Summary { version: SummaryVersion(1), bytes: Bytes::new() };
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Returns a store, and its syncs as they begin. Each lasts until it is dropped, and covers no later write.
@@ -34,17 +31,13 @@ fn upload(store: &BlobStore, bytes: &[u8]) -> Receiver<blobstore::Result<BlobId>
     let (answer, answered) = sync_channel(1);
     let mut upload = store.begin(GROUP);
     upload.push(bytes).unwrap();
-    upload
-        .finish_then(&SUMMARY, NOW, Box::new(move |result| drop(answer.send(result))))
-        .unwrap();
+    upload.finish_then(&SUMMARY, NOW, Box::new(move |result| drop(answer.send(result)))).unwrap();
     assert!(!store.touch(GROUP, &BlobId::of(b"absent"), NOW).unwrap());
     answered
 }
 
 fn keep(store: &BlobStore, bytes: &[u8]) {
-    store
-        .put_unsynced(GROUP, &[(PackedBlob::of(bytes, Packing::Zstd), SUMMARY)], NOW)
-        .unwrap();
+    store.put_unsynced(GROUP, &[(PackedBlob::of(bytes, Packing::Zstd), SUMMARY)], NOW).unwrap();
     assert_eq!(store.read(GROUP, &BlobId::of(bytes), 0..u64::MAX).unwrap(), bytes);
 }
 
@@ -58,10 +51,7 @@ fn small_blobs_wait_for_no_sync_even_across_segments() {
     // The syncs of the upload, of the full segment and of the new one.
     for count in [4, 1, 1] {
         let _running = syncs.recv_timeout(PATIENCE).unwrap();
-        sizes
-            .by_ref()
-            .take(count)
-            .for_each(|size| keep(&store, &noise(size)));
+        sizes.by_ref().take(count).for_each(|size| keep(&store, &noise(size)));
     }
     drop(syncs);
     large.recv().unwrap().unwrap();

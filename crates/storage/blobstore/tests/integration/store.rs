@@ -18,25 +18,12 @@ const NOW: UnixSeconds = UnixSeconds(1000);
 fn reads_whole_blobs_and_ranges() {
     let disk = SimDisk::new(1);
     let store = open(&disk);
-    for bytes in [
-        vec![],
-        b"x".to_vec(),
-        text(1000),
-        noise(70_000),
-        text(200_000),
-        noise(1_000_000),
-    ] {
+    for bytes in [vec![], b"x".to_vec(), text(1000), noise(70_000), text(200_000), noise(1_000_000)] {
         let blob = store.put(ONE, &bytes, NOW).unwrap();
         assert_eq!(blob, BlobId::of(&bytes));
         assert_eq!(store.len(ONE, &blob).unwrap(), Some(bytes.len() as u64));
         assert!(store.read(ONE, &blob, 0..u64::MAX).unwrap() == bytes);
-        for (from, to) in [
-            (0, 1),
-            (65_535, 65_537),
-            (1, 2_000_000),
-            (500, 500),
-            (130_000, 131_073),
-        ] {
+        for (from, to) in [(0, 1), (65_535, 65_537), (1, 2_000_000), (500, 500), (130_000, 131_073)] {
             let clip = |at: u64| usize::try_from(at).unwrap().min(bytes.len());
             assert!(store.read(ONE, &blob, from..to).unwrap() == bytes[clip(from)..clip(to)]);
         }
@@ -72,10 +59,7 @@ fn groups_are_isolated() {
     let store = open(&SimDisk::new(1));
     let blob = store.put(ONE, b"mine", NOW).unwrap();
     assert!(!store.contains(TWO, &blob).unwrap());
-    assert!(matches!(
-        store.read(TWO, &blob, 0..9),
-        Err(Error::NotFound { .. })
-    ));
+    assert!(matches!(store.read(TWO, &blob, 0..9), Err(Error::NotFound { .. })));
     store.put(TWO, b"mine", NOW).unwrap();
     store.put(TWO, b"mine", NOW).unwrap();
     store.forget_group(ONE).unwrap();
@@ -96,10 +80,7 @@ fn reopen_recovers_everything_with_and_without_checkpoint() {
         let gone = store.put(ONE, b"gone", UnixSeconds(1)).unwrap();
         assert!(store.touch(ONE, &small, UnixSeconds(2000)).unwrap());
         assert!(!store.touch(TWO, &small, UnixSeconds(2000)).unwrap());
-        let summary = Summary {
-            version: SummaryVersion(3),
-            bytes: Bytes::from_static(b"derived"),
-        };
+        let summary = Summary { version: SummaryVersion(3), bytes: Bytes::from_static(b"derived") };
         store.put_summary(TWO, &large, &summary).unwrap();
         store.sweep(ONE, &|_| false, UnixSeconds(2)).unwrap();
         if clean {
@@ -114,10 +95,7 @@ fn reopen_recovers_everything_with_and_without_checkpoint() {
         assert!(store.read(ONE, &small, 0..u64::MAX).unwrap() == text(9000));
         assert!(store.read(TWO, &large, 0..u64::MAX).unwrap() == noise(900_000));
         assert!(!store.contains(ONE, &gone).unwrap());
-        assert_eq!(
-            store.list(ONE, None, 9).unwrap().first().unwrap().touched,
-            UnixSeconds(2000)
-        );
+        assert_eq!(store.list(ONE, None, 9).unwrap().first().unwrap().touched, UnixSeconds(2000));
         assert_eq!(store.summary(TWO, &large).unwrap(), Some(summary));
         assert_eq!(store.summary(ONE, &small).unwrap(), None);
     }
@@ -158,27 +136,14 @@ fn compaction_keeps_live_blobs_and_reclaims_space() {
     let mut upload = store.begin(ONE);
     upload.push(&noise(600_000)).unwrap();
     let large = upload.finish(UnixSeconds(10)).unwrap();
-    let blobs: Vec<BlobId> = (0..60)
-        .map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(10)).unwrap())
-        .collect();
+    let blobs: Vec<BlobId> =
+        (0..60).map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(10)).unwrap()).collect();
     let kept: Vec<BlobId> = blobs.iter().copied().step_by(6).collect();
-    let summary = Summary {
-        version: SummaryVersion(1),
-        bytes: Bytes::from_static(b"s"),
-    };
+    let summary = Summary { version: SummaryVersion(1), bytes: Bytes::from_static(b"s") };
     store.put_summary(ONE, &kept[0], &summary).unwrap();
     store.touch(ONE, &kept[1], UnixSeconds(77)).unwrap();
-    let readers: Vec<_> = kept
-        .iter()
-        .map(|blob| store.reader(ONE, blob, 0..u64::MAX).unwrap())
-        .collect();
-    store
-        .sweep(
-            ONE,
-            &|blob| kept.contains(blob) || *blob == large,
-            UnixSeconds(50),
-        )
-        .unwrap();
+    let readers: Vec<_> = kept.iter().map(|blob| store.reader(ONE, blob, 0..u64::MAX).unwrap()).collect();
+    store.sweep(ONE, &|blob| kept.contains(blob) || *blob == large, UnixSeconds(50)).unwrap();
     let before = disk.list(&support::dir()).unwrap().len();
     let mut removed = 0;
     loop {
@@ -203,23 +168,12 @@ fn compaction_keeps_live_blobs_and_reclaims_space() {
         store.contains(ONE, &large).unwrap() && kept.iter().all(|blob| store.contains(ONE, blob).unwrap())
     );
     // Compacting away a delete record resurrects its blob; the next sweep removes it again.
-    store
-        .sweep(
-            ONE,
-            &|blob| kept.contains(blob) || *blob == large,
-            UnixSeconds(50),
-        )
-        .unwrap();
+    store.sweep(ONE, &|blob| kept.contains(blob) || *blob == large, UnixSeconds(50)).unwrap();
     assert_eq!(store.list(ONE, None, 99).unwrap().len(), kept.len() + 1);
     assert!(kept.iter().all(|blob| store.contains(ONE, blob).unwrap()));
     assert_eq!(store.summary(ONE, &kept[0]).unwrap(), Some(summary));
-    let touched = store
-        .list(ONE, None, 99)
-        .unwrap()
-        .into_iter()
-        .find(|info| info.blob == kept[1])
-        .unwrap()
-        .touched;
+    let touched =
+        store.list(ONE, None, 99).unwrap().into_iter().find(|info| info.blob == kept[1]).unwrap().touched;
     assert_eq!(touched, UnixSeconds(77));
 }
 
@@ -247,10 +201,7 @@ fn sweep_uses_one_sync_per_page() {
     }
     assert_eq!(pages, 3);
     assert!(removed > 300 && removed + kept == 600);
-    assert!(
-        disk.sync_count() - syncs <= 3 + 2,
-        "one per page, plus those for a new segment"
-    );
+    assert!(disk.sync_count() - syncs <= 3 + 2, "one per page, plus those for a new segment");
     let left = store.list(ONE, None, 1000).unwrap();
     assert!(left.len() as u64 == kept && left.iter().all(|info| live(&info.blob)));
     store.sweep(ONE, &|_| false, UnixSeconds(50)).unwrap();
@@ -310,10 +261,7 @@ fn usage_separates_live_and_total_bytes() {
 fn blob_and_summary_are_stored_together() {
     let disk = SimDisk::new(7);
     let store = open(&disk);
-    let summary = Summary {
-        version: SummaryVersion(3),
-        bytes: Bytes::from_static(b"about it"),
-    };
+    let summary = Summary { version: SummaryVersion(3), bytes: Bytes::from_static(b"about it") };
     let blob = store.put_with_summary(ONE, b"a message", &summary, NOW).unwrap();
     assert_eq!(store.summary(ONE, &blob).unwrap(), Some(summary));
     assert_eq!(store.read(ONE, &blob, 0..100).unwrap(), &b"a message"[..]);
@@ -324,9 +272,8 @@ fn blob_and_summary_are_stored_together() {
 fn touch_survives_compaction_of_its_segment() {
     let disk = SimDisk::new(1);
     let store = open(&disk);
-    let first: Vec<BlobId> = (0..12)
-        .map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(60)).unwrap())
-        .collect();
+    let first: Vec<BlobId> =
+        (0..12).map(|n| store.put(ONE, &noise(20_000 + n), UnixSeconds(60)).unwrap()).collect();
     // The second segment's only live record is a touch of a blob in the first.
     store.put(ONE, &noise(22_000), UnixSeconds(10)).unwrap();
     store.touch(ONE, &first[0], UnixSeconds(99)).unwrap();
@@ -346,12 +293,7 @@ fn touch_survives_compaction_of_its_segment() {
     disk.crash();
     drop(store);
     let store = reopen(&disk);
-    let info = store
-        .list(ONE, None, 99)
-        .unwrap()
-        .into_iter()
-        .find(|info| info.blob == first[0])
-        .unwrap();
+    let info = store.list(ONE, None, 99).unwrap().into_iter().find(|info| info.blob == first[0]).unwrap();
     assert_eq!(info.touched, UnixSeconds(99));
 }
 
@@ -359,14 +301,10 @@ fn touch_survives_compaction_of_its_segment() {
 #[test]
 fn compaction_of_touch_records_terminates() {
     let disk = SimDisk::new(1);
-    let options = BlobStoreOptions {
-        segment_bytes: 8 * 1024,
-        ..options()
-    };
+    let options = BlobStoreOptions { segment_bytes: 8 * 1024, ..options() };
     let (store, _) = support::open_with_report(&disk, options);
-    let blobs: Vec<BlobId> = (0..200)
-        .map(|n| store.put(ONE, &noise(200 + n), UnixSeconds(10)).unwrap())
-        .collect();
+    let blobs: Vec<BlobId> =
+        (0..200).map(|n| store.put(ONE, &noise(200 + n), UnixSeconds(10)).unwrap()).collect();
     for round in 0..3 {
         for blob in &blobs {
             assert!(store.touch(ONE, blob, UnixSeconds(20 + round)).unwrap());
@@ -389,25 +327,20 @@ fn many_threads_read_write_and_compact_at_once() {
         blobstore::BlobStore::spawn(engine).unwrap()
     };
     let store = open();
-    let stable: Vec<BlobId> = (0..30)
-        .map(|n| store.put(ONE, &noise(9000 + n), UnixSeconds(100)).unwrap())
-        .collect();
+    let stable: Vec<BlobId> =
+        (0..30).map(|n| store.put(ONE, &noise(9000 + n), UnixSeconds(100)).unwrap()).collect();
     std::thread::scope(|scope| {
         for thread in 0..3 {
             let store = &store;
             scope.spawn(move || {
                 for n in 0..30 {
-                    store
-                        .put(ONE, &noise(20_000 + thread * 1000 + n), UnixSeconds(10))
-                        .unwrap();
+                    store.put(ONE, &noise(20_000 + thread * 1000 + n), UnixSeconds(10)).unwrap();
                 }
             });
         }
         scope.spawn(|| {
             for _ in 0..10 {
-                store
-                    .sweep(ONE, &|blob| stable.contains(blob), UnixSeconds(50))
-                    .unwrap();
+                store.sweep(ONE, &|blob| stable.contains(blob), UnixSeconds(50)).unwrap();
                 while store.compaction_step().unwrap() != CompactionStep::Idle {}
             }
         });
@@ -432,10 +365,7 @@ fn salt_survives_corrupt_segment_header() {
     let path = support::dir().join("0000000000000001.blobs").unwrap();
     assert!(disk.flip_bits(&path, 3, 1));
     // Every startup supplies a fresh salt, in case the store does not exist yet.
-    let next_start = BlobStoreOptions {
-        salt: 99,
-        ..options()
-    };
+    let next_start = BlobStoreOptions { salt: 99, ..options() };
     let (store, report) = support::open_with_report(&disk, next_start);
     assert_eq!(report.damaged.len(), 1);
     assert!(store.read(ONE, &blob, 0..u64::MAX).unwrap() == text(5000));

@@ -46,20 +46,13 @@ pub fn reopen(disk: &SimDisk) -> BlobStore {
 }
 
 pub fn text(len: usize) -> Vec<u8> {
-    b"Received: from somewhere by elsewhere; "
-        .iter()
-        .copied()
-        .cycle()
-        .take(len)
-        .collect()
+    b"Received: from somewhere by elsewhere; ".iter().copied().cycle().take(len).collect()
 }
 
 pub fn noise(len: usize) -> Vec<u8> {
     let mut state = len as u64 + 1;
     let next = || {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
+        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         state.to_be_bytes()[0]
     };
     std::iter::repeat_with(next).take(len).collect()

@@ -93,11 +93,7 @@ fn read_header(data: &Path, path: &DiskPath) -> io::Result<StoredFile> {
     let bytes = file.metadata()?.len();
     let mut beginning = Vec::with_capacity(HEADER_BYTES);
     file.take(HEADER_BYTES as u64).read_to_end(&mut beginning)?;
-    Ok(StoredFile {
-        path: path.clone(),
-        bytes,
-        key: FileHeader::read(&beginning).map(|header| header.key()),
-    })
+    Ok(StoredFile { path: path.clone(), bytes, key: FileHeader::read(&beginning).map(|header| header.key()) })
 }
 
 fn unless_missing<T>(found: io::Result<T>) -> io::Result<Option<T>> {

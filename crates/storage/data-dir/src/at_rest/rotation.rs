@@ -92,8 +92,7 @@ impl KeyRotation {
         started.cancelled().await;
         let has_complete_logs = has_complete_logs();
         let bodies = self.inventory(&[BODIES]).await?;
-        self.blocking(move |this| this.encryption.drop_unused_keys(&bodies, has_complete_logs))
-            .await
+        self.blocking(move |this| this.encryption.drop_unused_keys(&bodies, has_complete_logs)).await
     }
 
     async fn keep_current(&self) -> Result<(), Failure> {
@@ -109,17 +108,12 @@ impl KeyRotation {
             if let Err(error) = &refreshed {
                 tracing::warn!(%error, "failed to rotate the keys; will retry");
             }
-            if self
-                .health
-                .watch(JobName::KeyRotation, self.reencrypt(&mut completed))
-                .await?
-            {
+            if self.health.watch(JobName::KeyRotation, self.reencrypt(&mut completed)).await? {
                 self.health.record(JobName::KeyRotation, refreshed);
             } else {
                 tracing::warn!("disk is nearly full; postponing re-encryption");
                 let error = RoundError::of("re-encryption is postponed", "the disk is nearly full");
-                self.health
-                    .record(JobName::KeyRotation, refreshed.and(Err(error)));
+                self.health.record(JobName::KeyRotation, refreshed.and(Err(error)));
                 tokio::time::sleep(FULL_DISK_PAUSE).await;
             }
         }
@@ -179,9 +173,7 @@ impl KeyRotation {
         let mut files = Vec::new();
         for some in paths.or_exit(Exit::Io, "data directory")?.chunks(STEP_FILES) {
             let some = some.to_vec();
-            let found = self
-                .step(move |this| inventory::inspect(&this.data, &some))
-                .await?;
+            let found = self.step(move |this| inventory::inspect(&this.data, &some)).await?;
             files.extend(found.or_exit(Exit::Io, "data directory")?);
         }
         Ok(files)
@@ -322,11 +314,8 @@ mod tests {
             let settings = testkit::settings_of(&[(SETTING, data.join("master").display().to_string())]);
             let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(&data).expect("opened"));
             let encryption = Encryption::open(&data, &disk, &settings, Opener::Server).expect("opened");
-            let blobs = Engine::open(
-                Arc::new(SimDisk::new(1)),
-                disk_path("blobs"),
-                BlobStoreOptions::default(),
-            );
+            let blobs =
+                Engine::open(Arc::new(SimDisk::new(1)), disk_path("blobs"), BlobStoreOptions::default());
             let rotation = KeyRotation {
                 encryption: encryption.expect("encrypted"),
                 settings: Arc::new(settings),
@@ -337,9 +326,7 @@ mod tests {
                 health: JobHealth::default(),
             };
             let mut running =
-                rotation
-                    .clone()
-                    .run(CancellationToken::new(), || false, CancellationToken::new());
+                rotation.clone().run(CancellationToken::new(), || false, CancellationToken::new());
             let mut state_after = async |time| {
                 assert!(tokio::time::timeout(time, &mut running).await.is_err());
                 let status = rotation.health.statuses().pop().expect("the job");
@@ -353,19 +340,11 @@ mod tests {
             fs::rename(data.join(broken), data.join("aside")).expect("moved");
             fs::create_dir(data.join(broken)).expect("made");
             fs::write(data.join(REQUEST_FILE), "").expect("written");
-            assert_eq!(
-                state_after(Duration::from_secs(65)).await,
-                (true, true, 1),
-                "{broken}"
-            );
+            assert_eq!(state_after(Duration::from_secs(65)).await, (true, true, 1), "{broken}");
 
             fs::remove_dir(data.join(broken)).expect("removed");
             fs::rename(data.join("aside"), data.join(broken)).expect("moved");
-            assert_eq!(
-                state_after(3 * POLL_INTERVAL).await,
-                (false, false, 2),
-                "{broken}"
-            );
+            assert_eq!(state_after(3 * POLL_INTERVAL).await, (false, false, 2), "{broken}");
         }
     }
 }

@@ -62,10 +62,7 @@ mod tests {
     #[test]
     fn extent_follows_a_pass_through_the_segments() {
         const BLOB_BYTES: u64 = 100_000;
-        let options = BlobStoreOptions {
-            segment_bytes: 1 << 20,
-            ..BlobStoreOptions::default()
-        };
+        let options = BlobStoreOptions { segment_bytes: 1 << 20, ..BlobStoreOptions::default() };
         let opened = Engine::open(Arc::new(SimDisk::new(7)), disk_path("blobs"), options);
         let blobs = BlobStore::inline(opened.expect("opened").0);
         let mut noise = blake3::Hasher::new().finalize_xof();
@@ -79,10 +76,7 @@ mod tests {
         assert_eq!(extent(), None);
         status.record(&[]);
         let unbegun = extent().expect("a scrub");
-        assert_eq!(
-            (unbegun.verified_bytes, unbegun.remaining_bytes),
-            (0, blobs.live_bytes())
-        );
+        assert_eq!((unbegun.verified_bytes, unbegun.remaining_bytes), (0, blobs.live_bytes()));
         let mut scrub = blobs.scrub(None);
         let mut read = 0;
         for _ in 0..7 {
@@ -91,16 +85,10 @@ mod tests {
             status.record(&ScrubState::After(segment, offset).encode());
             let verified = extent().expect("a scrub").verified_bytes;
             // The position is the start of the last complete blob, and the step has also read into the next one.
-            assert!(
-                verified.abs_diff(read) < 3 * BLOB_BYTES,
-                "{verified} after reading {read}"
-            );
+            assert!(verified.abs_diff(read) < 3 * BLOB_BYTES, "{verified} after reading {read}");
         }
         status.record(&ScrubState::Finished(Timestamp(2_000)).encode());
         let finished = extent().expect("a scrub");
-        assert_eq!(
-            (finished.remaining_bytes, finished.since_end),
-            (0, Some(Duration::from_secs(7)))
-        );
+        assert_eq!((finished.remaining_bytes, finished.since_end), (0, Some(Duration::from_secs(7))));
     }
 }

@@ -20,10 +20,7 @@ fn files_are_encrypted_and_file_operations_work() {
     disk.create_dir_all(&path("log")).unwrap();
     let file = disk.create_new(&path("log/1")).unwrap();
     file.write_all_at(b"a marked message", 700).unwrap();
-    assert!(matches!(
-        disk.create_new(&path("log/1")),
-        Err(Error::AlreadyExists { .. })
-    ));
+    assert!(matches!(disk.create_new(&path("log/1")), Err(Error::AlreadyExists { .. })));
     disk.rename(&path("log/1"), &path("log/2")).unwrap();
     file.write_all_at(b"more", 716).unwrap();
     assert_eq!(disk.list(&path("log")).unwrap(), ["2"]);
@@ -31,18 +28,8 @@ fn files_are_encrypted_and_file_operations_work() {
     let bytes = whole(&again, &path("log/2"));
     assert_eq!(bytes.get(700..), Some(&b"a marked messagemore"[..]));
     fixture.assert_hidden(&path("log"), b"marked");
-    let past = again
-        .open(&path("log/2"))
-        .unwrap()
-        .read_exact_at(&mut [0; 9], 712);
-    assert!(matches!(
-        past,
-        Err(Error::PastEnd {
-            offset: 712,
-            len: 9,
-            ..
-        })
-    ));
+    let past = again.open(&path("log/2")).unwrap().read_exact_at(&mut [0; 9], 712);
+    assert!(matches!(past, Err(Error::PastEnd { offset: 712, len: 9, .. })));
     disk.remove(&path("log/2")).unwrap();
     assert!(matches!(disk.open(&path("log/2")), Err(Error::NotFound { .. })));
 }
@@ -69,12 +56,7 @@ fn plaintext_file_is_readable_and_encrypted_before_first_write() {
     assert!(whole(&disk, &path("written")).starts_with(b"A marked message a marked"));
     // Temporary files left by a killed re-encryption are hidden and get removed.
     fixture.disk.create_new(&path("read.3.sealing")).unwrap();
-    assert!(
-        !disk
-            .list(&DiskPath::root())
-            .unwrap()
-            .contains(&"read.3.sealing".to_owned())
-    );
+    assert!(!disk.list(&DiskPath::root()).unwrap().contains(&"read.3.sealing".to_owned()));
     disk.reencrypt(&path("read.3.sealing")).unwrap();
     assert!(fixture.disk.open(&path("read.3.sealing")).is_err());
 }
@@ -93,8 +75,7 @@ fn file_is_reencrypted_during_concurrent_writes() {
             scope.spawn(|| {
                 together.wait();
                 for number in round * records..(round + 1) * records {
-                    file.write_all_at(&number.to_le_bytes().repeat(100), number * 800)
-                        .unwrap();
+                    file.write_all_at(&number.to_le_bytes().repeat(100), number * 800).unwrap();
                     file.sync_data().unwrap();
                 }
             });
@@ -113,10 +94,7 @@ fn file_is_reencrypted_during_concurrent_writes() {
 fn file_with_missing_key_is_refused_and_unchanged() {
     let fixture = DiskFixture::new(1);
     let (disk, keys) = fixture.mount();
-    disk.create_new(&path("old"))
-        .unwrap()
-        .write_all_at(b"mail", 0)
-        .unwrap();
+    disk.create_new(&path("old")).unwrap().write_all_at(b"mail", 0).unwrap();
     keys.add(&fixture.masters).unwrap();
     keys.remove_unused(|_| false, &fixture.masters).unwrap();
     let before = whole(&fixture.disk, &path("old"));
@@ -137,14 +115,7 @@ fn reencryption_survives_power_loss() {
         fixture.disk.cut_power_after(1 + seed % 9);
         let renewed = disk.reencrypt(&path("log"));
         fixture.disk.crash();
-        assert_eq!(
-            whole(&fixture.mount().0, &path("log")),
-            b"plain".repeat(1000),
-            "seed {seed}"
-        );
-        assert!(
-            renewed.is_err() || key_of(&fixture, &path("log")) == 1,
-            "seed {seed}"
-        );
+        assert_eq!(whole(&fixture.mount().0, &path("log")), b"plain".repeat(1000), "seed {seed}");
+        assert!(renewed.is_err() || key_of(&fixture, &path("log")) == 1, "seed {seed}");
     }
 }

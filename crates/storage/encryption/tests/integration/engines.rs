@@ -15,22 +15,13 @@ const MARKER: &[u8] = b"a marked message";
 fn entry(index: u64) -> Entry {
     let payload = format!("{index} a marked message ").repeat(usize::try_from(index % 70).unwrap());
     Entry {
-        position: LogPosition {
-            term: Term(1),
-            index: LogIndex(index),
-            id: String::new().into(),
-        },
+        position: LogPosition { term: Term(1), index: LogIndex(index), id: String::new().into() },
         payload: payload.into(),
     }
 }
 
 fn wal_options() -> WalOptions {
-    WalOptions {
-        segment_bytes: 16 * 1024,
-        grow_bytes: 4 * 1024,
-        reserve_bytes: 0,
-        ..WalOptions::default()
-    }
+    WalOptions { segment_bytes: 16 * 1024, grow_bytes: 4 * 1024, reserve_bytes: 0, ..WalOptions::default() }
 }
 
 #[test]

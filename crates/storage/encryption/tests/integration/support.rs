@@ -14,10 +14,7 @@ pub struct DiskFixture {
 
 impl DiskFixture {
     pub fn new(seed: u64) -> Self {
-        Self {
-            disk: SimDisk::new(seed),
-            masters: MasterKeys::parse(&MasterKeys::generate_line()).unwrap(),
-        }
+        Self { disk: SimDisk::new(seed), masters: MasterKeys::parse(&MasterKeys::generate_line()).unwrap() }
     }
 
     /// Opens the disk as a freshly started process would.

@@ -34,23 +34,15 @@ impl KeyCodec {
         let end = part.end.saturating_add(overhead);
         let (before, from) = key.split_at_checked(part.start)?;
         let (text, after) = from.split_at((end - part.start).min(from.len()));
-        (!text.is_empty()).then_some(KeyParts {
-            before,
-            text,
-            after,
-            is_whole: key.len() >= end,
-        })
+        (!text.is_empty()).then_some(KeyParts { before, text, after, is_whole: key.len() >= end })
     }
 
     /// Returns the stored form of a complete key.
     pub(super) fn stored_key(&self, key: &[u8]) -> Vec<u8> {
         match self.parts(key, 0) {
-            Some(parts) => [
-                parts.before,
-                self.cipher.encrypt_key_text(parts.text).as_slice(),
-                parts.after,
-            ]
-            .concat(),
+            Some(parts) => {
+                [parts.before, self.cipher.encrypt_key_text(parts.text).as_slice(), parts.after].concat()
+            }
             None => key.to_vec(),
         }
     }
@@ -78,8 +70,7 @@ impl KeyCodec {
 
     /// Returns the part of a stored key before its text, if it has any text.
     pub(super) fn before_text<'k>(&self, stored_key: &'k [u8]) -> Option<&'k [u8]> {
-        self.parts(stored_key, KEY_TEXT_OVERHEAD_BYTES)
-            .map(|parts| parts.before)
+        self.parts(stored_key, KEY_TEXT_OVERHEAD_BYTES).map(|parts| parts.before)
     }
 
     /// Returns the stored range that holds exactly the rows of `range` in order, if they all share the same text.
@@ -105,9 +96,7 @@ impl KeyCodec {
         let before = |bound| self.parts(key_of(bound)?, 0).map(|parts| parts.before);
         let from = before(range.from()).map_or(range.from(), Bound::Included);
         let after = before(range.to()).map(prefix_end);
-        let to = after
-            .as_ref()
-            .map_or(range.to(), |end| end.as_ref().map(Vec::as_slice));
+        let to = after.as_ref().map_or(range.to(), |end| end.as_ref().map(Vec::as_slice));
         KeyRange::between(from, to)
     }
 }

@@ -31,9 +31,7 @@ impl EncryptedTable {
     }
 
     fn open(&self, stored: &Row) -> Result<Row, KvError> {
-        self.codec
-            .open(stored)
-            .ok_or_else(|| self.lost.lose(self.shard()))
+        self.codec.open(stored).ok_or_else(|| self.lost.lose(self.shard()))
     }
 }
 

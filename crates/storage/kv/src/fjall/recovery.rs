@@ -26,14 +26,8 @@ struct Marker {
 impl Marker {
     fn parse(bytes: &[u8]) -> Option<Self> {
         let line = std::str::from_utf8(bytes).ok()?.strip_suffix('\n')?;
-        let (generation, opens) = line
-            .strip_prefix(FJALL_MAGIC)?
-            .strip_prefix(' ')?
-            .split_once(' ')?;
-        Some(Self {
-            generation: generation.parse().ok()?,
-            unfinished_opens: opens.parse().ok()?,
-        })
+        let (generation, opens) = line.strip_prefix(FJALL_MAGIC)?.strip_prefix(' ')?.split_once(' ')?;
+        Some(Self { generation: generation.parse().ok()?, unfinished_opens: opens.parse().ok()? })
     }
 
     fn write(self, directory: &Path) -> io::Result<()> {
@@ -45,10 +39,7 @@ impl Marker {
 /// Creates an empty generation.
 pub(super) fn create(directory: &Path, generation: u64, options: &FjallOptions) -> Result<Store, LossCause> {
     let store = attempt(|| Store::create(&generation_directory(directory, generation), options))?;
-    let marker = Marker {
-        generation,
-        unfinished_opens: 0,
-    };
+    let marker = Marker { generation, unfinished_opens: 0 };
     attempt(|| marker.write(directory))?;
     Ok(store)
 }
@@ -63,10 +54,7 @@ pub(super) fn reopen(directory: &Path, options: &FjallOptions) -> io::Result<Reo
             return Err(RebuildReason::FilesDamaged);
         }
         let count_opens = |unfinished_opens| {
-            let marker = Marker {
-                generation,
-                unfinished_opens,
-            };
+            let marker = Marker { generation, unfinished_opens };
             // A full disk is no reason to discard the tables.
             if let Err(error) = marker.write(directory) {
                 tracing::warn!(%error, "failed to update the marker of the tables; opening them anyway");

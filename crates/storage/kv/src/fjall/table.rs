@@ -22,10 +22,7 @@ pub(super) struct FjallTable {
 
 impl FjallTable {
     pub(super) fn new(id: TableId, shard: Arc<Shard<Store>>) -> Self {
-        Self {
-            prefix: row_prefix(id),
-            shard,
-        }
+        Self { prefix: row_prefix(id), shard }
     }
 
     fn key(&self, key: &[u8]) -> Vec<u8> {
@@ -34,14 +31,8 @@ impl FjallTable {
 
     fn snapshot(&self) -> Result<FjallView<'_>, KvError> {
         let instance = self.shard.instance()?;
-        let snapshot = self
-            .shard
-            .read(&instance, |store| fjall::Result::Ok(store.snapshot()))?;
-        Ok(FjallView {
-            table: self,
-            snapshot,
-            instance,
-        })
+        let snapshot = self.shard.read(&instance, |store| fjall::Result::Ok(store.snapshot()))?;
+        Ok(FjallView { table: self, snapshot, instance })
     }
 
     /// Removes the first rows of a range of full keys, and returns the last one's key.
@@ -49,11 +40,7 @@ impl FjallTable {
         self.shard.write(|store| {
             store.write(|changes| {
                 let mut last = None;
-                for row in store
-                    .rows
-                    .range::<&[u8], _>((range.from(), range.to()))
-                    .take(WIPE_ROWS)
-                {
+                for row in store.rows.range::<&[u8], _>((range.from(), range.to())).take(WIPE_ROWS) {
                     changes.remove(&store.rows, last.insert(row.key()?).clone());
                 }
                 Ok(last)
@@ -94,9 +81,7 @@ impl Table for FjallTable {
 
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, KvError> {
         let instance = self.shard.instance()?;
-        let found = self
-            .shard
-            .read(&instance, |store| store.rows.get(self.key(key)))?;
+        let found = self.shard.read(&instance, |store| store.rows.get(self.key(key)))?;
         Ok(found.as_deref().map(copy))
     }
 

@@ -143,26 +143,17 @@ mod tests {
     use super::*;
 
     fn key(table: u64, name: &str) -> sled::IVec {
-        [&row_prefix(TableId::new(table))[..], name.as_bytes()]
-            .concat()
-            .into()
+        [&row_prefix(TableId::new(table))[..], name.as_bytes()].concat().into()
     }
 
     fn filled() -> sled::Db {
-        let db = sled::Config::new()
-            .temporary(true)
-            .open()
-            .expect("a temporary database");
+        let db = sled::Config::new().temporary(true).open().expect("a temporary database");
         for table in [1, 2] {
             let change = |name: &str, value: Option<&str>| (key(table, name), value.map(sled::IVec::from));
             let prefix = row_prefix(TableId::new(table));
             apply(&db, &prefix, vec![change("a", Some("1")), change("b", Some("2"))]).expect("applied");
-            apply(
-                &db,
-                &prefix,
-                vec![change("a", Some("3")), change("b", None), change("c", None)],
-            )
-            .expect("applied");
+            apply(&db, &prefix, vec![change("a", Some("3")), change("b", None), change("c", None)])
+                .expect("applied");
         }
         db
     }
@@ -197,11 +188,7 @@ mod tests {
         for (number, (table, damage)) in damages.into_iter().enumerate() {
             let db = filled();
             damage(&db).expect("damaged");
-            assert_eq!(
-                verified(&db),
-                [1, 2, 3].map(|other| other != table),
-                "damage {number}"
-            );
+            assert_eq!(verified(&db), [1, 2, 3].map(|other| other != table), "damage {number}");
         }
     }
 }

@@ -29,11 +29,7 @@ fn walk(root: &Path, sync: bool) -> io::Result<u128> {
                 pending.push(path);
                 continue;
             }
-            let name = path
-                .strip_prefix(root)
-                .unwrap_or(&path)
-                .as_os_str()
-                .as_encoded_bytes();
+            let name = path.strip_prefix(root).unwrap_or(&path).as_os_str().as_encoded_bytes();
             hash.update(&name.len().to_le_bytes());
             hash.update(name);
             let file = File::open(&path)?;

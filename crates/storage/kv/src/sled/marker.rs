@@ -55,10 +55,7 @@ impl Marker {
             ShutdownState::Running => "running -".to_owned(),
         };
         // The boot id comes last because it alone may be empty.
-        format!(
-            "{MAGIC} {shutdown_state} {} {} {}\n",
-            self.generation, self.shards, self.boot_id.0
-        )
+        format!("{MAGIC} {shutdown_state} {} {} {}\n", self.generation, self.shards, self.boot_id.0)
     }
 
     fn parse(bytes: &[u8]) -> Option<Self> {
@@ -66,9 +63,7 @@ impl Marker {
         let mut words = line.split(' ');
         let magic = words.next()?;
         let shutdown_state = match (words.next()?, words.next()?) {
-            ("clean", hash) => ShutdownState::Clean {
-                fingerprint: u128::from_str_radix(hash, 16).ok()?,
-            },
+            ("clean", hash) => ShutdownState::Clean { fingerprint: u128::from_str_radix(hash, 16).ok()? },
             ("running", "-") => ShutdownState::Running,
             _ => return None,
         };
@@ -76,12 +71,7 @@ impl Marker {
         let shards = words.next()?.parse().ok()?;
         let boot_id = BootId(words.next()?.to_owned());
         let whole = magic == MAGIC && words.next().is_none();
-        whole.then_some(Self {
-            shutdown_state,
-            generation,
-            shards,
-            boot_id,
-        })
+        whole.then_some(Self { shutdown_state, generation, shards, boot_id })
     }
 }
 
@@ -91,16 +81,10 @@ mod tests {
 
     #[test]
     fn marker_round_trips() {
-        for (shutdown_state, boot) in [
-            (ShutdownState::Clean { fingerprint: 7 << 90 }, "a-b"),
-            (ShutdownState::Running, ""),
-        ] {
-            let marker = Marker {
-                shutdown_state,
-                generation: 12,
-                shards: 8,
-                boot_id: BootId::new(boot),
-            };
+        for (shutdown_state, boot) in
+            [(ShutdownState::Clean { fingerprint: 7 << 90 }, "a-b"), (ShutdownState::Running, "")]
+        {
+            let marker = Marker { shutdown_state, generation: 12, shards: 8, boot_id: BootId::new(boot) };
             assert_eq!(Marker::parse(marker.encode().as_bytes()), Some(marker));
         }
     }
@@ -110,17 +94,10 @@ mod tests {
         let good = "facteur-shelf-2 clean 00ff 1 8 boot\n";
         assert!(Marker::parse(good.as_bytes()).is_some());
         for cut in 0..good.len() {
-            assert_eq!(
-                Marker::parse(good.get(..cut).unwrap_or_default().as_bytes()),
-                None,
-                "cut at {cut}"
-            );
+            assert_eq!(Marker::parse(good.get(..cut).unwrap_or_default().as_bytes()), None, "cut at {cut}");
         }
-        for text in [
-            "facteur-shelf-1 clean 00ff 1 8 b\n",
-            "facteur-shelf-2 clean 00ff 1 8 b c\n",
-            "\u{0}\n",
-        ] {
+        for text in ["facteur-shelf-1 clean 00ff 1 8 b\n", "facteur-shelf-2 clean 00ff 1 8 b c\n", "\u{0}\n"]
+        {
             assert_eq!(Marker::parse(text.as_bytes()), None, "{text}");
         }
     }

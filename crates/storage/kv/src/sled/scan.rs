@@ -22,11 +22,7 @@ pub(super) struct Scan {
 impl Scan {
     /// Wraps an iterator over `tree`.
     pub(super) fn new(tree: &sled::Tree, rows: sled::Iter) -> Self {
-        Self {
-            tree: tree.clone(),
-            rows,
-            unreported_bytes: 0,
-        }
+        Self { tree: tree.clone(), rows, unreported_bytes: 0 }
     }
 
     /// Returns the rows whose keys start with `prefix`.

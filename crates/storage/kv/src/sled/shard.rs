@@ -91,10 +91,8 @@ pub(super) fn close(shard: &SledShard, options: &SledOptions) -> Result<(), KvEr
     if unverified.is_some_and(|tables| !tables.into_inner().is_empty()) {
         return Ok(());
     }
-    mark_clean(directory, options, generation).map_err(|error| KvError::Unavailable {
-        shard,
-        detail: error.to_string(),
-    })
+    mark_clean(directory, options, generation)
+        .map_err(|error| KvError::Unavailable { shard, detail: error.to_string() })
 }
 
 fn mark_clean(directory: &Path, options: &SledOptions, generation: u64) -> io::Result<()> {
@@ -169,27 +167,21 @@ fn open_store(
 ) -> Result<SledStore, LossCause> {
     let failed = |error: io::Error| LossCause::Failed(error.to_string());
     fs::create_dir_all(generation_directory(directory, generation)).map_err(failed)?;
-    Marker::running(generation, options.shards, &options.boot_id)
-        .write(directory)
-        .map_err(failed)?;
+    Marker::running(generation, options.shards, &options.boot_id).write(directory).map_err(failed)?;
     let config = sled::Config::new()
         .path(generation_directory(directory, generation))
         .cache_capacity(options.cache_bytes_per_shard)
         .flush_every_ms(
-            options
-                .flush_interval
-                .map(|every| u64::try_from(every.as_millis()).unwrap_or(u64::MAX)),
+            options.flush_interval.map(|every| u64::try_from(every.as_millis()).unwrap_or(u64::MAX)),
         );
-    let opener = thread::Builder::new()
-        .name("open-shard".to_owned())
-        .spawn(move || {
-            let tree = config.open()?;
-            let unverified = match check {
-                Check::Unneeded => None,
-                Check::VerifyChecksums => Some(Mutex::new(checksums::tables_with_rows(&tree)?)),
-            };
-            Ok::<_, sled::Error>(SledStore { tree, unverified })
-        });
+    let opener = thread::Builder::new().name("open-shard".to_owned()).spawn(move || {
+        let tree = config.open()?;
+        let unverified = match check {
+            Check::Unneeded => None,
+            Check::VerifyChecksums => Some(Mutex::new(checksums::tables_with_rows(&tree)?)),
+        };
+        Ok::<_, sled::Error>(SledStore { tree, unverified })
+    });
     match opener.map_err(failed)?.join() {
         Ok(Ok(store)) => Ok(store),
         Ok(Err(error)) => Err(LossCause::Failed(error.to_string())),

@@ -44,11 +44,7 @@ impl SledTable {
     pub(super) fn new(id: TableId, shard: Arc<SledShard>, handles: Arc<TableShared>) -> Self {
         let prefix = checksums::row_prefix(id);
         handles.is_checked.get_or_init(|| shard::check(&shard, &prefix));
-        Self {
-            prefix,
-            shard,
-            handles,
-        }
+        Self { prefix, shard, handles }
     }
 
     fn key(&self, key: &[u8]) -> Vec<u8> {
@@ -71,12 +67,7 @@ impl SledTable {
         let rows = self.shard.read(&instance, |store| {
             sled::Result::Ok(Scan::new(&store.tree, store.tree.range::<&[u8], _>((from, to))))
         })?;
-        Ok(Box::new(Cursor {
-            table: self,
-            instance,
-            rows: Some(rows),
-            direction,
-        }))
+        Ok(Box::new(Cursor { table: self, instance, rows: Some(rows), direction }))
     }
 
     /// Waits until no view is open, and blocks new ones.
@@ -132,10 +123,7 @@ impl Table for SledTable {
     }
 
     fn view(&self) -> Result<Box<dyn View + '_>, KvError> {
-        Ok(Box::new(SledView {
-            _no_batches: self.handles.views.read(),
-            table: self,
-        }))
+        Ok(Box::new(SledView { _no_batches: self.handles.views.read(), table: self }))
     }
 
     fn checkpoint(&self) -> Result<(), KvError> {
@@ -147,9 +135,7 @@ impl Table for SledTable {
         loop {
             let removed = self.shard.write(|SledStore { tree: db, .. }| {
                 let first = Scan::prefix(db, &self.prefix).take(WIPE_ROWS);
-                let changes = first
-                    .map(|row| Ok((row?.0, None)))
-                    .collect::<sled::Result<Vec<_>>>()?;
+                let changes = first.map(|row| Ok((row?.0, None))).collect::<sled::Result<Vec<_>>>()?;
                 let count = changes.len();
                 crate::progress::record(changes.iter().map(|(key, _)| key.len()).sum());
                 checksums::apply(db, &self.prefix, changes).map(|()| count)
@@ -199,10 +185,7 @@ impl Iterator for Cursor<'_> {
                 let mut key = Bytes::from_owner(key);
                 // Every key in the range starts with the table's internal prefix; strip it.
                 let key = key.split_off(self.table.prefix.len().min(key.len()));
-                return Some(Ok(Row {
-                    key,
-                    value: Bytes::from_owner(value),
-                }));
+                return Some(Ok(Row { key, value: Bytes::from_owner(value) }));
             }
             Ok(Some(Err(error))) => LossCause::Failed(error.to_string()),
             Err(cause) => cause,

@@ -18,10 +18,7 @@ fn memory() -> MemoryEngine {
 /// Returns a buffer that never flushes on its timer, and the underlying engine.
 fn buffered(engine: impl Engine) -> (BufferedEngine, Arc<dyn Engine>) {
     let below: Arc<dyn Engine> = Arc::new(engine);
-    let options = BufferOptions {
-        interval: Duration::from_secs(3600),
-        ..BufferOptions::default()
-    };
+    let options = BufferOptions { interval: Duration::from_secs(3600), ..BufferOptions::default() };
     let above = BufferedEngine::new(Arc::clone(&below), options).expect("a thread");
     (above, below)
 }
@@ -38,11 +35,8 @@ fn put_value(engine: &dyn Engine, key: &str, value: impl Into<bytes::Bytes>) -> 
 
 fn keys(engine: &dyn Engine) -> Vec<String> {
     let table = engine.table(TABLE);
-    let rows = table
-        .range(&KeyRange::all(), Direction::Forward)
-        .expect("a range");
-    rows.map(|row| String::from_utf8_lossy(&row.expect("a row").key).into_owned())
-        .collect()
+    let rows = table.range(&KeyRange::all(), Direction::Forward).expect("a range");
+    rows.map(|row| String::from_utf8_lossy(&row.expect("a row").key).into_owned()).collect()
 }
 
 #[test]
@@ -103,19 +97,9 @@ fn failed_flush_is_retried() {
     let script = FaultScript::new();
     let (above, below) = buffered(FaultyEngine::new(memory(), script.clone()));
     put(&above, "a").expect("applied");
-    script.push(Fault {
-        skip: 0,
-        operation: Some(Operation::ApplyBatch),
-        shard: None,
-        effect: Effect::Fail,
-    });
+    script.push(Fault { skip: 0, operation: Some(Operation::ApplyBatch), shard: None, effect: Effect::Fail });
     let table = above.table(TABLE);
-    assert!(
-        table
-            .checkpoint()
-            .expect_err("the engine below failed")
-            .is_retryable()
-    );
+    assert!(table.checkpoint().expect_err("the engine below failed").is_retryable());
     put(&above, "b").expect("applied");
     assert_eq!(keys(&above), ["a", "b"]);
     table.checkpoint().expect("flushed");
@@ -138,12 +122,7 @@ fn large_batch_is_flushed_immediately_in_background() {
 fn full_buffer_applies_back_pressure() {
     let script = FaultScript::new();
     let (above, _below) = buffered(FaultyEngine::new(memory(), script.clone()));
-    script.push(Fault {
-        skip: 0,
-        operation: Some(Operation::ApplyBatch),
-        shard: None,
-        effect: Effect::Fail,
-    });
+    script.push(Fault { skip: 0, operation: Some(Operation::ApplyBatch), shard: None, effect: Effect::Fail });
     let huge = vec![b'x'; 4 * BufferOptions::default().table_bytes_max];
     put_value(&above, "huge", huge).expect_err("the engine below failed");
 }

@@ -43,9 +43,7 @@ pub fn keys(table: &dyn Table, range: &KeyRange, direction: Direction) -> Vec<St
 }
 
 pub fn view_keys(view: &dyn View) -> Vec<String> {
-    let rows = view
-        .range(&KeyRange::all(), Direction::Forward)
-        .expect("the range opens");
+    let rows = view.range(&KeyRange::all(), Direction::Forward).expect("the range opens");
     rows.map(|row| text(&row.expect("the row is read").key)).collect()
 }
 

@@ -36,17 +36,12 @@ fn fill(engine: &SledEngine, rows: usize) {
 
 fn count(engine: &SledEngine) -> usize {
     let table = engine.table(TABLE);
-    let rows = table
-        .range(&KeyRange::all(), Direction::Forward)
-        .expect("the range opens");
+    let rows = table.range(&KeyRange::all(), Direction::Forward).expect("the range opens");
     rows.filter(Result::is_ok).count()
 }
 
 fn state(engine: &SledEngine) -> ShardState {
-    engine
-        .report(engine.table(TABLE).shard())
-        .expect("a report")
-        .state
+    engine.report(engine.table(TABLE).shard()).expect("a report").state
 }
 
 /// Copies the files of a running engine: what a killed process leaves behind.
@@ -119,10 +114,7 @@ fn neither_verification_nor_scans_keep_the_table_in_memory() {
     for chunk in 0..ROWS / 100 {
         let mut batch = Batch::new();
         (0..100).for_each(|at| batch.put(format!("{:06}", chunk * 100 + at), row.clone()));
-        engine
-            .table(TABLE)
-            .apply_batch(&batch)
-            .expect("the batch is applied");
+        engine.table(TABLE).apply_batch(&batch).expect("the batch is applied");
     }
     let left = kill(&engine, &directory);
     let engine = open(&left, "boot");
@@ -143,10 +135,7 @@ fn killed_process_is_not_trusted_in_other_or_unknown_boot() {
         let engine = open(&directory, first);
         fill(&engine, 100);
         let engine = open(&kill(&engine, &directory), second);
-        assert_eq!(
-            state(&engine),
-            ShardState::Rebuild(RebuildReason::UncleanShutdown)
-        );
+        assert_eq!(state(&engine), ShardState::Rebuild(RebuildReason::UncleanShutdown));
         assert_eq!(count(&engine), 0);
     }
 }
@@ -176,10 +165,7 @@ fn clean_marker_is_cleared_by_next_start() {
     open(&directory, "first").close().expect("close");
     let engine = open(&directory, "second");
     let engine = open(&kill(&engine, &directory), "third");
-    assert_eq!(
-        state(&engine),
-        ShardState::Rebuild(RebuildReason::UncleanShutdown)
-    );
+    assert_eq!(state(&engine), ShardState::Rebuild(RebuildReason::UncleanShutdown));
 }
 
 #[test]
@@ -189,10 +175,7 @@ fn changed_shard_count_rebuilds_all() {
     fill(&engine, 100);
     engine.close().expect("close");
     let engine = SledEngine::open(options(&directory, 3, "boot")).expect("opens");
-    assert_eq!(
-        state(&engine),
-        ShardState::Rebuild(RebuildReason::ShardCountChanged)
-    );
+    assert_eq!(state(&engine), ShardState::Rebuild(RebuildReason::ShardCountChanged));
     assert_eq!(count(&engine), 0);
 }
 
@@ -225,11 +208,7 @@ fn deleted_files_rebuild() {
 fn corrupt(directory: &TempDir, start: usize) {
     let mut bytes = fs::read(sled_file(directory)).expect("sled's file");
     let third = bytes.len() / 3;
-    bytes
-        .iter_mut()
-        .skip(start * third)
-        .take(third)
-        .for_each(|byte| *byte ^= 0x5a);
+    bytes.iter_mut().skip(start * third).take(third).for_each(|byte| *byte ^= 0x5a);
     fs::write(sled_file(directory), bytes).expect("damage");
 }
 
@@ -292,18 +271,12 @@ fn unopenable_files_rebuild_instead_of_failing_startup() {
     let engine = open(&directory, "boot");
     fill(&engine, 100);
     let left = kill(&engine, &directory);
-    fs::write(
-        left.path().join("shelf-01/generation-1/conf"),
-        b"segment_size: many\n",
-    )
-    .expect("damage");
+    fs::write(left.path().join("shelf-01/generation-1/conf"), b"segment_size: many\n").expect("damage");
     let engine = open(&left, "boot");
     let state = state(&engine);
     assert!(matches!(
         state,
-        ShardState::Rebuild(RebuildReason::OpenFailed(
-            LossCause::Failed(_) | LossCause::Panicked(_)
-        ))
+        ShardState::Rebuild(RebuildReason::OpenFailed(LossCause::Failed(_) | LossCause::Panicked(_)))
     ));
     assert_usable_after_wiping(&engine);
 }
@@ -314,28 +287,19 @@ fn open_reader_prevents_clean_marker() {
     let engine = open(&directory, "boot");
     fill(&engine, 100);
     let table = engine.table(TABLE);
-    let rows = table
-        .range(&KeyRange::all(), Direction::Forward)
-        .expect("the range opens");
+    let rows = table.range(&KeyRange::all(), Direction::Forward).expect("the range opens");
     assert!(matches!(engine.close(), Err(KvError::InUse { .. })));
     drop(rows);
     let engine = open(&directory, "other");
-    assert_eq!(
-        state(&engine),
-        ShardState::Rebuild(RebuildReason::UncleanShutdown)
-    );
+    assert_eq!(state(&engine), ShardState::Rebuild(RebuildReason::UncleanShutdown));
 }
 
 #[test]
 fn the_size_on_disk_grows_and_falls_when_wiped() {
     let directory = TempDir::new().expect("a temporary directory");
     let engine = open(&directory, "boot");
-    let size = |engine: &SledEngine| {
-        engine
-            .report(engine.table(TABLE).shard())
-            .expect("a report")
-            .bytes_on_disk
-    };
+    let size =
+        |engine: &SledEngine| engine.report(engine.table(TABLE).shard()).expect("a report").bytes_on_disk;
     fill(&engine, 10_000);
     engine.table(TABLE).checkpoint().expect("checkpoint");
     let full = size(&engine);

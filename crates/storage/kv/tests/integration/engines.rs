@@ -27,52 +27,34 @@ fn sled_options(directory: &TempDir) -> SledOptions {
 }
 
 fn memory() -> Fixture {
-    Fixture {
-        engine: Box::new(MemoryEngine::new(shards())),
-        _directory: None,
-    }
+    Fixture { engine: Box::new(MemoryEngine::new(shards())), _directory: None }
 }
 
 fn faulty() -> Fixture {
     let engine = FaultyEngine::new(MemoryEngine::new(shards()), FaultScript::new());
-    Fixture {
-        engine: Box::new(engine),
-        _directory: None,
-    }
+    Fixture { engine: Box::new(engine), _directory: None }
 }
 
 fn sled() -> Fixture {
     let directory = TempDir::new().expect("a temporary directory");
     let engine = SledEngine::open(sled_options(&directory)).expect("an empty directory opens");
-    Fixture {
-        engine: Box::new(engine),
-        _directory: Some(directory),
-    }
+    Fixture { engine: Box::new(engine), _directory: Some(directory) }
 }
 
 fn buffered(engine: impl Engine) -> Box<dyn Engine> {
-    let options = BufferOptions {
-        interval: Duration::from_millis(1),
-        table_bytes_max: 2_000,
-        table_rows_max: 50,
-    };
+    let options =
+        BufferOptions { interval: Duration::from_millis(1), table_bytes_max: 2_000, table_rows_max: 50 };
     Box::new(BufferedEngine::new(Arc::new(engine), options).expect("a thread"))
 }
 
 fn buffered_memory() -> Fixture {
-    Fixture {
-        engine: buffered(MemoryEngine::new(shards())),
-        _directory: None,
-    }
+    Fixture { engine: buffered(MemoryEngine::new(shards())), _directory: None }
 }
 
 fn buffered_sled() -> Fixture {
     let directory = TempDir::new().expect("a temporary directory");
     let engine = SledEngine::open(sled_options(&directory)).expect("an empty directory opens");
-    Fixture {
-        engine: buffered(engine),
-        _directory: Some(directory),
-    }
+    Fixture { engine: buffered(engine), _directory: Some(directory) }
 }
 
 fn encrypted(engine: impl Engine) -> EncryptedEngine {
@@ -80,19 +62,13 @@ fn encrypted(engine: impl Engine) -> EncryptedEngine {
 }
 
 fn encrypted_memory() -> Fixture {
-    Fixture {
-        engine: Box::new(encrypted(MemoryEngine::new(shards()))),
-        _directory: None,
-    }
+    Fixture { engine: Box::new(encrypted(MemoryEngine::new(shards()))), _directory: None }
 }
 
 fn buffered_encrypted_sled() -> Fixture {
     let directory = TempDir::new().expect("a temporary directory");
     let engine = SledEngine::open(sled_options(&directory)).expect("an empty directory opens");
-    Fixture {
-        engine: buffered(encrypted(engine)),
-        _directory: Some(directory),
-    }
+    Fixture { engine: buffered(encrypted(engine)), _directory: Some(directory) }
 }
 
 /// Opens fjall with memtables so small that flushes and compactions run throughout.

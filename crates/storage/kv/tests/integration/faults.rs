@@ -8,19 +8,11 @@ use sim_kv::{Effect, Fault, FaultScript, FaultyEngine, Operation};
 fn engine() -> (FaultyEngine<MemoryEngine>, FaultScript) {
     let script = FaultScript::new();
     let shards = ShardCount::new(2).expect("an allowed count");
-    (
-        FaultyEngine::new(MemoryEngine::new(shards), script.clone()),
-        script,
-    )
+    (FaultyEngine::new(MemoryEngine::new(shards), script.clone()), script)
 }
 
 fn fault(operation: Operation, effect: Effect) -> Fault {
-    Fault {
-        skip: 0,
-        operation: Some(operation),
-        shard: None,
-        effect,
-    }
+    Fault { skip: 0, operation: Some(operation), shard: None, effect }
 }
 
 fn batch() -> Batch {
@@ -49,15 +41,9 @@ fn panic_loses_only_its_shard() {
     let error = hit.get(b"a").expect_err("a scripted fault");
     assert_eq!(error.lost_shard(), Some(hit.shard()));
     let cause = LossCause::Panicked("injected".to_owned());
-    assert_eq!(
-        engine.report(hit.shard()).expect("a report").state,
-        ShardState::Lost(cause)
-    );
+    assert_eq!(engine.report(hit.shard()).expect("a report").state, ShardState::Lost(cause));
     for _ in 0..2 {
-        assert!(matches!(
-            hit.apply_batch(&batch()),
-            Err(KvError::ShardLost { .. })
-        ));
+        assert!(matches!(hit.apply_batch(&batch()), Err(KvError::ShardLost { .. })));
     }
     other.apply_batch(&batch()).expect("another shard");
     engine.wipe_shard(hit.shard()).expect("wipe");
@@ -82,13 +68,8 @@ fn a_range_may_fail_between_two_rows() {
     let mut batch = Batch::new();
     ["a", "b", "c"].into_iter().for_each(|key| batch.put(key, ""));
     table.apply_batch(&batch).expect("applied");
-    script.push(Fault {
-        skip: 2,
-        ..fault(Operation::Range, Effect::LoseBefore)
-    });
-    let rows = table
-        .range(&KeyRange::all(), Direction::Forward)
-        .expect("the range opens");
+    script.push(Fault { skip: 2, ..fault(Operation::Range, Effect::LoseBefore) });
+    let rows = table.range(&KeyRange::all(), Direction::Forward).expect("the range opens");
     let outcomes: Vec<bool> = rows.map(|row| row.is_ok()).collect();
     assert_eq!(outcomes, [true, false]);
 }
@@ -98,11 +79,7 @@ fn faults_match_their_shard_and_skip_count() {
     let (engine, script) = engine();
     let (first, second) = (engine.table(TableId::new(0)), engine.table(TableId::new(1)));
     let target = Some(second.shard());
-    script.push(Fault {
-        skip: 1,
-        shard: target,
-        ..fault(Operation::Checkpoint, Effect::Fail)
-    });
+    script.push(Fault { skip: 1, shard: target, ..fault(Operation::Checkpoint, Effect::Fail) });
     for _ in 0..3 {
         first.checkpoint().expect("another shard");
     }

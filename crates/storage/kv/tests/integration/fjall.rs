@@ -28,17 +28,12 @@ type State = BTreeMap<Vec<u8>, Vec<u8>>;
 /// Syncs would dominate these tests on a real disk.
 fn directory() -> TempDir {
     let in_memory = TempDir::new_in("/dev/shm");
-    in_memory
-        .or_else(|_| TempDir::new())
-        .expect("a temporary directory")
+    in_memory.or_else(|_| TempDir::new()).expect("a temporary directory")
 }
 
 fn open(directory: &TempDir, memtable_bytes: u64) -> FjallEngine {
-    let options = FjallOptions {
-        directory: directory.path().to_owned(),
-        cache_bytes: 1 << 20,
-        memtable_bytes,
-    };
+    let options =
+        FjallOptions { directory: directory.path().to_owned(), cache_bytes: 1 << 20, memtable_bytes };
     FjallEngine::open(&options).expect("the engine opens")
 }
 
@@ -155,20 +150,14 @@ fn flip(file: &Path, at: usize) {
 
 /// Returns the offset of each batch in a journal. A batch ends with fjall's magic bytes.
 fn batch_offsets(journal: &[u8]) -> Vec<usize> {
-    let ends = journal
-        .windows(4)
-        .enumerate()
-        .filter(|(_, bytes)| *bytes == b"FJL\x03");
+    let ends = journal.windows(4).enumerate().filter(|(_, bytes)| *bytes == b"FJL\x03");
     [0].into_iter().chain(ends.map(|(at, _)| at + 4)).collect()
 }
 
 #[test]
 fn rows_survive_restarts_with_and_without_closing() {
     let directory = directory();
-    assert_eq!(
-        state(&open(&directory, SMALL)),
-        ShardState::Rebuild(RebuildReason::New)
-    );
+    assert_eq!(state(&open(&directory, SMALL)), ShardState::Rebuild(RebuildReason::New));
     for run in 0..8 {
         let engine = encrypted(open(&directory, SMALL));
         assert_eq!(state(&engine), ShardState::Trusted);
@@ -198,13 +187,9 @@ fn torn_journal_leaves_the_batches_before_the_tear() {
     for at in (offsets[37]..offsets[38]).step_by(7) {
         for preallocated in [0, 4096] {
             let tear = |root: &Path| {
-                let file = File::options()
-                    .write(true)
-                    .open(root.join(&journal))
-                    .expect("a journal");
+                let file = File::options().write(true).open(root.join(&journal)).expect("a journal");
                 file.set_len(at as u64).expect("truncated");
-                file.write_all_at(&vec![0; preallocated], at as u64)
-                    .expect("extended");
+                file.write_all_at(&vec![0; preallocated], at as u64).expect("extended");
             };
             assert_eq!(rounds_after(&directory, tear), Some(36), "torn at {at}");
         }
@@ -248,25 +233,18 @@ fn no_damage_to_any_file_yields_wrong_rows() {
         let name = path.strip_prefix(directory.path()).expect("below the directory");
         let bytes = fs::read(&path).expect("a file");
         // The high bytes of this count are the damage that aborts the process.
-        let count = bytes
-            .windows(4)
-            .rposition(|bytes| bytes == b"TOC!")
-            .map(|at| at + 6..at + 8);
+        let count = bytes.windows(4).rposition(|bytes| bytes == b"TOC!").map(|at| at + 6..at + 8);
         let offsets = (0..bytes.len()).step_by(bytes.len() / 23 + 1);
         let offsets = offsets.filter(|at| !count.as_ref().is_some_and(|count| count.contains(at)));
-        let mut left: Vec<_> = offsets
-            .map(|at| rounds_after(&directory, |root| flip(&root.join(name), at)))
-            .collect();
+        let mut left: Vec<_> =
+            offsets.map(|at| rounds_after(&directory, |root| flip(&root.join(name), at))).collect();
         let remove = |root: &Path| fs::remove_file(root.join(name)).expect("removed");
         let halve = |root: &Path| fs::write(root.join(name), &bytes[..bytes.len() / 2]).expect("truncated");
         left.extend([rounds_after(&directory, remove), rounds_after(&directory, halve)]);
         detected += left.iter().filter(|rounds| rounds.is_none()).count();
         // Only the journal has an end that can be lost unnoticed.
         let is_journal = name.extension().is_some_and(|extension| extension == "jnl");
-        assert!(
-            is_journal || left.iter().flatten().all(|rounds| *rounds == 40),
-            "{name:?}: {left:?}"
-        );
+        assert!(is_journal || left.iter().flatten().all(|rounds| *rounds == 40), "{name:?}: {left:?}");
     }
     assert!(detected > 50, "{detected}");
 }
@@ -278,10 +256,7 @@ fn damaged_block_loses_the_shard_when_it_is_read() {
     let engine = open(&directory, SMALL);
     let mut batch = Batch::new();
     (0..5_000_u32).for_each(|row| batch.put(row.to_be_bytes().to_vec(), vec![7; 100]));
-    engine
-        .table(TableId::new(2))
-        .apply_batch(&batch)
-        .expect("applied");
+    engine.table(TableId::new(2)).apply_batch(&batch).expect("applied");
     write(&engine, 0..40);
     engine.close().expect("closed");
     let tables = files(&directory.path().join(FILES).join("keyspaces/1/tables"));
@@ -292,9 +267,7 @@ fn damaged_block_loses_the_shard_when_it_is_read() {
     assert_eq!(state(&engine), ShardState::Trusted);
     let table = engine.table(TableId::new(2));
     let mut rows = table.range(&KeyRange::all(), Direction::Forward).expect("opened");
-    let error = rows
-        .find_map(Result::err)
-        .expect("an error instead of fewer rows");
+    let error = rows.find_map(Result::err).expect("an error instead of fewer rows");
     assert_eq!(error.lost_shard(), Some(SHARD));
     assert!(rows.next().is_none());
     assert!(rounds(&engine).is_err(), "the other tables are lost too");

@@ -41,10 +41,7 @@ fn scrambled(bytes: &[u8]) -> impl Iterator<Item = u8> {
 
 impl RowCipher for ToyCipher {
     fn seal(&self, key: &[u8], value: &[u8]) -> Bytes {
-        self.tag(&[key, value])
-            .into_iter()
-            .chain(scrambled(value))
-            .collect()
+        self.tag(&[key, value]).into_iter().chain(scrambled(value)).collect()
     }
 
     fn open(&self, key: &[u8], sealed: &[u8]) -> Option<Bytes> {

@@ -69,9 +69,7 @@ impl S3Identity {
             if is_url(url) {
                 Ok(location.builder(Transport::new(location, route)?))
             } else {
-                Err(Error::InvalidDestination(
-                    "the S3 credentials endpoint is not a valid URL",
-                ))
+                Err(Error::InvalidDestination("the S3 credentials endpoint is not a valid URL"))
             }
         };
         let builder = match self {
@@ -82,11 +80,7 @@ impl S3Identity {
                     token: key.token.as_deref().cloned(),
                 })));
             }
-            Self::WebIdentity {
-                endpoint,
-                role_arn,
-                token_file,
-            } => builder(endpoint, Route::Proxied)?
+            Self::WebIdentity { endpoint, role_arn, token_file } => builder(endpoint, Route::Proxied)?
                 .with_config(Key::StsEndpoint, endpoint)
                 .with_config(Key::RoleArn, role_arn)
                 .with_config(Key::RoleSessionName, "facteur-backup")
@@ -101,15 +95,10 @@ impl S3Identity {
                 builder(endpoint, Route::Direct)?.with_metadata_endpoint(endpoint.trim_end_matches('/'))
             }
         };
-        let retry = RetryConfig {
-            max_retries: RETRIES_MAX,
-            ..RetryConfig::default()
-        };
+        let retry = RetryConfig { max_retries: RETRIES_MAX, ..RetryConfig::default() };
         // The providers are private to `object_store`: a store is built only to obtain one.
         let store = builder.with_retry(retry).build();
-        Ok(Arc::clone(
-            store.map_err(|source| location.error(source))?.credentials(),
-        ))
+        Ok(Arc::clone(store.map_err(|source| location.error(source))?.credentials()))
     }
 }
 

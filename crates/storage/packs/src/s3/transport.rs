@@ -76,16 +76,9 @@ impl Transport {
             Route::Direct => builder.no_proxy(),
         };
         let client = builder.build().map_err(|error| {
-            location.error(object_store::Error::Generic {
-                store: "S3",
-                source: http_error(error).into(),
-            })
+            location.error(object_store::Error::Generic { store: "S3", source: http_error(error).into() })
         })?;
-        Ok(Self {
-            client,
-            stall_timeout: location.stall_timeout,
-            signer: None,
-        })
+        Ok(Self { client, stall_timeout: location.stall_timeout, signer: None })
     }
 
     /// Signs every request with Signature Version 4.
@@ -130,9 +123,7 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> HttpResult<HttpResponse> {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
-        let request = self
-            .signed(HttpRequest::from_parts(head, body.clone().into()))
-            .await?;
+        let request = self.signed(HttpRequest::from_parts(head, body.clone().into())).await?;
         let progress = Arc::new(Notify::new());
         let request = request.map(|_| {
             if body.len() > CHUNK_BYTES {
@@ -153,9 +144,7 @@ impl HttpService for Transport {
 /// Adds `Content-MD5` to an upload, then the signature, which must cover that header.
 fn sign(mut request: HttpRequest, credential: &AwsCredential, region: &str) -> HttpResult<HttpRequest> {
     if !is_header_value(&credential.key_id) || !credential.token.as_deref().is_none_or(is_header_value) {
-        return Err(failure(
-            "the access key ID or session token contains a control character".to_owned(),
-        ));
+        return Err(failure("the access key ID or session token contains a control character".to_owned()));
     }
     if let (&Method::PUT, Some(body)) = (request.method(), request.body().as_bytes()) {
         let checksum = HeaderValue::try_from(STANDARD.encode(Md5::digest(body)));
@@ -256,10 +245,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn slow_upload_outlasts_the_timeout_and_stalled_upload_fails() {
         assert_eq!(upload(usize::MAX).await.expect("uploaded"), 68_000_000);
-        assert_eq!(
-            upload(3000).await.expect_err("stalled").kind(),
-            HttpErrorKind::Timeout
-        );
+        assert_eq!(upload(3000).await.expect_err("stalled").kind(), HttpErrorKind::Timeout);
     }
 
     #[tokio::test(start_paused = true)]
@@ -272,27 +258,18 @@ mod tests {
         for number in 0..10 {
             assert_eq!(download.try_next().await.expect("received"), Some(number));
         }
-        assert_eq!(
-            download.try_next().await.expect_err("stalled").kind(),
-            HttpErrorKind::Timeout
-        );
+        assert_eq!(download.try_next().await.expect_err("stalled").kind(), HttpErrorKind::Timeout);
     }
 
     #[test]
     fn upload_carries_a_signed_checksum() {
-        let credential = AwsCredential {
-            key_id: "id".to_owned(),
-            secret_key: "secret".to_owned(),
-            token: None,
-        };
+        let credential =
+            AwsCredential { key_id: "id".to_owned(), secret_key: "secret".to_owned(), token: None };
         let request = http::Request::put("http://127.0.0.1:9/mail/key").body("abc".to_owned().into());
         let signed = sign(request.expect("a request"), &credential, "us-east-1").expect("signed");
         // The digest of "abc" in the test suite of MD5.
         assert_eq!(signed.headers()["content-md5"], "kAFQmDzST7DWlj99KOF/cg==");
         let authorization = signed.headers()["authorization"].to_str().expect("text");
-        assert!(
-            authorization.contains("SignedHeaders=content-md5;host;"),
-            "{authorization}"
-        );
+        assert!(authorization.contains("SignedHeaders=content-md5;host;"), "{authorization}");
     }
 }

@@ -83,9 +83,7 @@ pub fn scan_batch(bytes: &[u8], segment: SegmentId, offset: u64) -> BatchScan<'_
     let Some(header) = header_at(bytes, segment, offset) else {
         return BatchScan::Absent;
     };
-    let start = usize::try_from(offset)
-        .unwrap_or(usize::MAX)
-        .saturating_add(BATCH_HEADER_BYTES);
+    let start = usize::try_from(offset).unwrap_or(usize::MAX).saturating_add(BATCH_HEADER_BYTES);
     let body_len = header.body_bytes as usize;
     let body = bytes.get(start..).unwrap_or_default();
     let (body, complete) = match body.get(..body_len) {
@@ -94,11 +92,7 @@ pub fn scan_batch(bytes: &[u8], segment: SegmentId, offset: u64) -> BatchScan<'_
     };
     let (frames, all_valid) = read_frames(body, start as u64);
     let whole = complete && all_valid && frames.len() == header.frames as usize;
-    if whole {
-        BatchScan::Whole(header, frames)
-    } else {
-        BatchScan::Broken(header, frames)
-    }
+    if whole { BatchScan::Whole(header, frames) } else { BatchScan::Broken(header, frames) }
 }
 
 /// Returns the frames that are valid, and whether they fill the body exactly.
@@ -176,13 +170,7 @@ impl BatchBuilder {
     pub(crate) fn finish(&mut self, segment: SegmentId, offset: u64, number: BatchNumber) -> &[u8] {
         let body_len = self.bytes.len().saturating_sub(BATCH_HEADER_BYTES);
         let body_bytes = u32::try_from(body_len).expect("invariant: batch size is limited");
-        let header = BatchHeader {
-            segment,
-            offset,
-            number,
-            body_bytes,
-            frames: self.frames,
-        };
+        let header = BatchHeader { segment, offset, number, body_bytes, frames: self.frames };
         let padded = self.bytes.len().next_multiple_of(ALIGNMENT_BYTES);
         self.bytes.resize(padded, 0);
         if let Some(target) = self.bytes.get_mut(..BATCH_HEADER_BYTES) {

@@ -45,17 +45,11 @@ const KINDS: [(FrameKind, u8); 8] = [
 
 impl FrameKind {
     fn code(self) -> u8 {
-        KINDS
-            .iter()
-            .find(|(kind, _)| *kind == self)
-            .map_or(0, |(_, code)| *code)
+        KINDS.iter().find(|(kind, _)| *kind == self).map_or(0, |(_, code)| *code)
     }
 
     fn from_code(code: u8) -> Option<Self> {
-        KINDS
-            .iter()
-            .find(|(_, known)| *known == code)
-            .map(|(kind, _)| *kind)
+        KINDS.iter().find(|(_, known)| *known == code).map(|(kind, _)| *kind)
     }
 }
 
@@ -176,37 +170,19 @@ impl<'a> Frame<'a> {
             Operation::Committed(marker) => (FrameKind::Committed, Term(0), LogIndex(0), &[], marker),
             Operation::Remove => (FrameKind::Remove, Term(0), LogIndex(0), &[], &[]),
         };
-        Self {
-            kind,
-            group,
-            sequence,
-            term,
-            index,
-            id,
-            payload,
-        }
+        Self { kind, group, sequence, term, index, id, payload }
     }
 
     pub(crate) fn position(&self) -> LogPosition {
-        LogPosition {
-            term: self.term,
-            index: self.index,
-            id: Bytes::copy_from_slice(self.id),
-        }
+        LogPosition { term: self.term, index: self.index, id: Bytes::copy_from_slice(self.id) }
     }
 
     pub(crate) fn vote(&self) -> Vote {
-        Vote {
-            term: self.term,
-            bytes: Bytes::copy_from_slice(self.payload),
-        }
+        Vote { term: self.term, bytes: Bytes::copy_from_slice(self.payload) }
     }
 
     pub(crate) fn entry(&self) -> Entry {
-        Entry {
-            position: self.position(),
-            payload: Bytes::copy_from_slice(self.payload),
-        }
+        Entry { position: self.position(), payload: Bytes::copy_from_slice(self.payload) }
     }
 }
 
@@ -241,19 +217,11 @@ impl CheckpointState {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let mut reader = Reader::new(bytes);
-        let vote = read_part(&mut reader)?.map(|at| Vote {
-            term: at.term,
-            bytes: at.id,
-        });
+        let vote = read_part(&mut reader)?.map(|at| Vote { term: at.term, bytes: at.id });
         let purged = read_part(&mut reader)?;
         let committed = read_bytes(&mut reader)?;
         let entries = (LogIndex(reader.u64()?), reader.u64()?);
-        reader.is_empty().then_some(Self {
-            vote,
-            committed,
-            purged,
-            entries,
-        })
+        reader.is_empty().then_some(Self { vote, committed, purged, entries })
     }
 }
 
@@ -274,11 +242,7 @@ fn read_part(reader: &mut Reader<'_>) -> Option<Option<LogPosition>> {
         1 => {
             let term = Term(reader.u64()?);
             let index = LogIndex(reader.u64()?);
-            Some(Some(LogPosition {
-                term,
-                index,
-                id: read_bytes(reader)?,
-            }))
+            Some(Some(LogPosition { term, index, id: read_bytes(reader)? }))
         }
         _ => None,
     }

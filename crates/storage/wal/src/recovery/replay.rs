@@ -49,51 +49,28 @@ impl Replay {
     ) {
         for (offset, len, frame) in frames {
             let len = u32::try_from(*len).unwrap_or(u32::MAX);
-            self.record(
-                frame,
-                Location {
-                    segment,
-                    offset: *offset,
-                    len,
-                    term: frame.term,
-                },
-            );
+            self.record(frame, Location { segment, offset: *offset, len, term: frame.term });
         }
         self.newest = Some(number);
         self.expected = Some(BatchNumber(number.0.saturating_add(1)));
     }
 
     fn record(&mut self, frame: &Frame<'_>, location: Location) {
-        if self
-            .groups
-            .get(&frame.group)
-            .is_some_and(|evidence| evidence.broken.is_some())
-        {
+        if self.groups.get(&frame.group).is_some_and(|evidence| evidence.broken.is_some()) {
             self.record_after_gap(frame);
             return;
         }
         match self.index.apply(frame, location) {
             Ok(()) => {
                 let damages_survived = self.damages.len();
-                self.groups.insert(
-                    frame.group,
-                    GroupEvidence {
-                        damages_survived,
-                        broken: None,
-                    },
-                );
+                self.groups.insert(frame.group, GroupEvidence { damages_survived, broken: None });
             }
             Err(_) => {
                 if self.damages.is_empty() {
                     let segment = location.segment;
                     let offset = location.offset;
                     let len = u64::from(location.len);
-                    self.damages.push(Damage {
-                        segment,
-                        offset,
-                        len,
-                        reason: DamageReason::Inconsistent,
-                    });
+                    self.damages.push(Damage { segment, offset, len, reason: DamageReason::Inconsistent });
                 }
                 self.break_group(frame.group);
                 self.record_after_gap(frame);
@@ -104,17 +81,10 @@ impl Replay {
     fn break_group(&mut self, group: GroupId) {
         let state = self.index.groups.entry(group).or_default();
         let last_before = match state.first_hole() {
-            Some(hole) => hole
-                .0
-                .checked_sub(1)
-                .map(LogIndex)
-                .filter(|last| Some(*last) >= state.first()),
+            Some(hole) => hole.0.checked_sub(1).map(LogIndex).filter(|last| Some(*last) >= state.first()),
             None => state.last(),
         };
-        let broken = Some(HistoryGap {
-            last_before,
-            highest_after: None,
-        });
+        let broken = Some(HistoryGap { last_before, highest_after: None });
         self.groups.entry(group).or_default().broken = broken;
     }
 
@@ -126,9 +96,8 @@ impl Replay {
             self.groups.remove(&frame.group);
             return;
         }
-        let checkpoint = (frame.kind == FrameKind::Checkpoint)
-            .then(|| CheckpointState::decode(frame.payload))
-            .flatten();
+        let checkpoint =
+            (frame.kind == FrameKind::Checkpoint).then(|| CheckpointState::decode(frame.payload)).flatten();
         let vote = match &checkpoint {
             Some(state) => state.vote.clone(),
             None => (frame.kind == FrameKind::Vote).then(|| frame.vote()),
@@ -141,10 +110,7 @@ impl Replay {
             (_, Some(state)) => last_of(state.entries.0, state.entries.1),
             _ => None,
         };
-        if let Some(broken) = self
-            .groups
-            .get_mut(&frame.group)
-            .and_then(|evidence| evidence.broken.as_mut())
+        if let Some(broken) = self.groups.get_mut(&frame.group).and_then(|evidence| evidence.broken.as_mut())
         {
             broken.highest_after = broken.highest_after.max(highest);
         }
@@ -163,28 +129,17 @@ impl Replay {
             if self.damages.is_empty() {
                 let segment = self.index.segments.keys().next().copied().unwrap_or_default();
                 let reason = DamageReason::Inconsistent;
-                self.damages.push(Damage {
-                    segment,
-                    offset: 0,
-                    len: 0,
-                    reason,
-                });
+                self.damages.push(Damage { segment, offset: 0, len: 0, reason });
             }
             self.break_group(group);
-            if let Some(broken) = self
-                .groups
-                .get_mut(&group)
-                .and_then(|evidence| evidence.broken.as_mut())
-            {
+            if let Some(broken) = self.groups.get_mut(&group).and_then(|evidence| evidence.broken.as_mut()) {
                 broken.highest_after = last;
             }
         }
     }
 
     fn is_broken(&self, group: GroupId) -> bool {
-        self.groups
-            .get(&group)
-            .is_some_and(|evidence| evidence.broken.is_some())
+        self.groups.get(&group).is_some_and(|evidence| evidence.broken.is_some())
     }
 
     /// Returns the groups that lost records or may have.

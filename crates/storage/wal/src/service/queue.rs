@@ -61,41 +61,22 @@ struct State {
 
 impl std::fmt::Debug for State {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("State")
-            .field("operations", &self.operations)
-            .field("bytes", &self.bytes)
-            .finish()
+        f.debug_struct("State").field("operations", &self.operations).field("bytes", &self.bytes).finish()
     }
 }
 
 impl Queue {
     pub(super) fn new(operations_max: usize, bytes_max: usize) -> Self {
-        let state = Mutex::new(State {
-            next_ticket: 1,
-            ..State::default()
-        });
-        Self {
-            state,
-            filled: Condvar::new(),
-            operations_max,
-            bytes_max,
-        }
+        let state = Mutex::new(State { next_ticket: 1, ..State::default() });
+        Self { state, filled: Condvar::new(), operations_max, bytes_max }
     }
 
     /// Atomically applies the operations to the group's view and queues them, so that queue and view have the same order.
     pub(super) fn push(&self, view: &Mutex<PendingView>, request: Request) -> Result<()> {
-        let Request {
-            group,
-            operations,
-            urgency,
-            done,
-        } = request;
+        let Request { group, operations, urgency, done } = request;
         let bytes = operations.iter().map(operation_bytes).sum();
         if bytes > self.bytes_max {
-            return Err(Error::TooLarge {
-                bytes,
-                bytes_max: self.bytes_max,
-            });
+            return Err(Error::TooLarge { bytes, bytes_max: self.bytes_max });
         }
         let mut state = self.state.lock();
         state.check_open()?;
@@ -110,18 +91,8 @@ impl Queue {
         state.next_ticket += 1;
         state.operations += operations.len();
         state.bytes += bytes;
-        let records = operations
-            .into_iter()
-            .map(|operation| Record { group, operation })
-            .collect();
-        state.jobs.push_back(Job {
-            group,
-            records,
-            bytes,
-            ticket,
-            urgency,
-            done,
-        });
+        let records = operations.into_iter().map(|operation| Record { group, operation }).collect();
+        state.jobs.push_back(Job { group, records, bytes, ticket, urgency, done });
         if urgency == Urgency::Prompt {
             state.prompt += 1;
             self.filled.notify_one();
@@ -137,11 +108,7 @@ impl Queue {
         if state.jobs.is_empty() || (operations < self.operations_max && bytes < self.bytes_max) {
             return Poll::Ready(());
         }
-        if !state
-            .waiters
-            .iter()
-            .any(|waiter| waiter.will_wake(context.waker()))
-        {
+        if !state.waiters.iter().any(|waiter| waiter.will_wake(context.waker())) {
             tracing::debug!(operations, bytes, "the log's queue is full; an append waits");
             state.waiters.push(context.waker().clone());
         }
@@ -211,9 +178,8 @@ impl State {
         self.waiters.drain(..).for_each(Waker::wake);
         let mut taken = Vec::new();
         let mut bytes = 0_usize;
-        while let Some(job) = self
-            .jobs
-            .pop_front_if(|job| bytes == 0 || bytes.saturating_add(job.bytes) <= bytes_max)
+        while let Some(job) =
+            self.jobs.pop_front_if(|job| bytes == 0 || bytes.saturating_add(job.bytes) <= bytes_max)
         {
             bytes += job.bytes;
             self.bytes -= job.bytes;

@@ -17,17 +17,10 @@ impl GroupLog {
     /// Returns the bytes of the entries before `end`, in a time proportional to the number of the others.
     #[must_use]
     pub fn bytes_before(&self, end: LogIndex) -> u64 {
-        self.shared
-            .index
-            .read()
-            .groups
-            .get(&self.group)
-            .map_or(0, |group| {
-                let newer = group
-                    .lengths_before(LogIndex(u64::MAX))
-                    .take_while(|(index, _)| *index >= end);
-                group.bytes - newer.map(|(_, length)| length).sum::<u64>()
-            })
+        self.shared.index.read().groups.get(&self.group).map_or(0, |group| {
+            let newer = group.lengths_before(LogIndex(u64::MAX)).take_while(|(index, _)| *index >= end);
+            group.bytes - newer.map(|(_, length)| length).sum::<u64>()
+        })
     }
 
     /// Returns the start of the shortest suffix of `range` that holds `bytes_min`, or the start of the range if none does.

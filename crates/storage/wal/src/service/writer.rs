@@ -73,10 +73,7 @@ impl Writer {
     /// Writes the jobs as one batch and runs their callbacks. Returns the jobs if nothing was written or the outcome is
     /// unknown.
     fn commit(&mut self, shared: &Shared, mut jobs: Vec<Job>) -> std::result::Result<(), (Error, Vec<Job>)> {
-        let records: Vec<Record> = jobs
-            .iter_mut()
-            .flat_map(|job| std::mem::take(&mut job.records))
-            .collect();
+        let records: Vec<Record> = jobs.iter_mut().flat_map(|job| std::mem::take(&mut job.records)).collect();
         if records.is_empty() {
             jobs.into_iter().for_each(|job| (job.done)(Ok(())));
             return Ok(());

@@ -27,11 +27,7 @@ struct Model {
 impl Model {
     fn next(&self) -> u64 {
         let after = |position: &LogPosition| position.index.0 + 1;
-        let last = self
-            .entries
-            .back()
-            .map(|entry| &entry.position)
-            .or(self.purged.as_ref());
+        let last = self.entries.back().map(|entry| &entry.position).or(self.purged.as_ref());
         last.map_or(1, after)
     }
 
@@ -63,11 +59,7 @@ fn choose(random: &mut Random, model: &Model, term: u64) -> Change {
     let last = next - 1;
     match random.below(20) {
         0..=1 => Change::Vote(vote_of(term)),
-        2..=12 => Change::Append(
-            (next..=next + random.below(6))
-                .map(|index| entry(term, index))
-                .collect(),
-        ),
+        2..=12 => Change::Append((next..=next + random.below(6)).map(|index| entry(term, index)).collect()),
         13..=14 => {
             let floor = model.purged.as_ref().map_or(0, |purged| purged.index.0);
             Change::TruncateAfter(LogIndex(floor.max(last.saturating_sub(random.below(5)))))
@@ -83,10 +75,7 @@ fn choose(random: &mut Random, model: &Model, term: u64) -> Change {
 }
 
 fn vote_of(term: u64) -> Vote {
-    Vote {
-        term: Term(term),
-        bytes: Bytes::from(format!("vote {term}")),
-    }
+    Vote { term: Term(term), bytes: Bytes::from(format!("vote {term}")) }
 }
 
 fn submit(log: &Log, group: GroupId, change: &Change, done: Callback) -> wal::Result<()> {
@@ -106,11 +95,7 @@ fn read_model(log: &Log, group: GroupId) -> Model {
     let first = state.purged.as_ref().map_or(1, |purged| purged.index.0 + 1);
     let range = LogIndex(first)..LogIndex(u64::MAX);
     let entries = group.read(range, usize::MAX).unwrap();
-    Model {
-        vote: state.vote,
-        purged: state.purged,
-        entries: entries.into(),
-    }
+    Model { vote: state.vote, purged: state.purged, entries: entries.into() }
 }
 
 /// How a run of the process ends, at a random disk operation.
@@ -157,11 +142,7 @@ fn run(seed: u64, ends: fn(&mut Random) -> Termination) {
         };
         let log = Log::inline(wal);
         for (group, model) in &acknowledged {
-            assert_eq!(
-                read_model(&log, *group),
-                *model,
-                "seed {seed} life {life} {group}"
-            );
+            assert_eq!(read_model(&log, *group), *model, "seed {seed} life {life} {group}");
         }
         end.arm(&disk, 1 + random.below(STEPS_PER_LIFE as u64 * 3));
         let mut undecided = None;
@@ -171,12 +152,7 @@ fn run(seed: u64, ends: fn(&mut Random) -> Termination) {
             let change = choose(random, model, life as u64 + 1);
             let result = Arc::new(Mutex::new(None));
             let slot = Arc::clone(&result);
-            let accepted = submit(
-                &log,
-                group,
-                &change,
-                Box::new(move |done| *slot.lock() = Some(done)),
-            );
+            let accepted = submit(&log, group, &change, Box::new(move |done| *slot.lock() = Some(done)));
             let outcome = accepted.and_then(|()| result.lock().take().unwrap());
             match outcome {
                 Ok(()) => model.apply(&change),
@@ -199,10 +175,7 @@ fn run(seed: u64, ends: fn(&mut Random) -> Termination) {
             let found = read_model(&log, group);
             if found != *model {
                 model.apply(&change);
-                assert_eq!(
-                    found, *model,
-                    "seed {seed} life {life} {group}: neither before nor after"
-                );
+                assert_eq!(found, *model, "seed {seed} life {life} {group}: neither before nor after");
             }
             // Once it has been read, it must survive.
             let end = ends(random);
@@ -238,11 +211,7 @@ fn records_that_were_read_after_a_failed_sync_survive_a_crash() {
     let group = GroupId(1);
     let append = |log: &Log, indexes: std::ops::RangeInclusive<u64>| {
         for index in indexes {
-            if log
-                .group(group)
-                .append([entry(1, index)], support::ignore())
-                .is_err()
-            {
+            if log.group(group).append([entry(1, index)], support::ignore()).is_err() {
                 break;
             }
         }
@@ -294,17 +263,9 @@ fn power_loss_at_every_step_keeps_acknowledged_records() {
         let acknowledged = script(&disk);
         disk.crash();
         let log = Log::inline(Wal::open(Arc::new(disk.mount()), wal_dir(), options()).unwrap());
-        let last = log
-            .group(GroupId(1))
-            .state()
-            .unwrap()
-            .last
-            .map_or(0, |last| last.index.0);
+        let last = log.group(GroupId(1)).state().unwrap().last.map_or(0, |last| last.index.0);
         let found = usize::try_from(last).unwrap();
-        assert!(
-            (acknowledged..=acknowledged + 1).contains(&found),
-            "step {step}: {found} of {acknowledged}"
-        );
+        assert!((acknowledged..=acknowledged + 1).contains(&found), "step {step}: {found} of {acknowledged}");
     }
 }
 
@@ -314,9 +275,7 @@ fn one_seed_gives_one_history() {
         let disk = SimDisk::new(seed);
         let log = Log::inline(Wal::open(Arc::new(disk.mount()), wal_dir(), options()).unwrap());
         let group = log.group(GroupId(1));
-        group
-            .append((1..50).map(|index| entry(1, index)), support::ignore())
-            .unwrap();
+        group.append((1..50).map(|index| entry(1, index)), support::ignore()).unwrap();
         group.save_vote(vote(2, "v"), support::ignore()).unwrap();
         drop(log);
         disk.crash();

@@ -23,9 +23,7 @@ fn contents(log: &Log) -> Contents {
         let group = log.group(group);
         let state = group.state().unwrap();
         let first = state.purged.as_ref().map_or(1, |purged| purged.index.0 + 1);
-        let entries = group
-            .read(LogIndex(first)..LogIndex(u64::MAX), usize::MAX)
-            .unwrap();
+        let entries = group.read(LogIndex(first)..LogIndex(u64::MAX), usize::MAX).unwrap();
         (state, entries)
     };
     GROUPS.map(read).into()
@@ -41,9 +39,7 @@ fn sample(batches: u64) -> (SimDisk, Contents) {
         match batch % 7 {
             3 => group.save_vote(vote(batch, "voted"), ignore()).unwrap(),
             5 if next > 3 => group.truncate_after(Some(LogIndex(next - 2)), ignore()).unwrap(),
-            _ => group
-                .append((next..next + 3).map(|index| entry(1, index)), ignore())
-                .unwrap(),
+            _ => group.append((next..next + 3).map(|index| entry(1, index)), ignore()).unwrap(),
         }
     }
     let expected = contents(&log);
@@ -53,11 +49,7 @@ fn sample(batches: u64) -> (SimDisk, Contents) {
 
 fn files(disk: &SimDisk, suffix: &str) -> Vec<DiskPath> {
     let names = disk.list(&wal_dir()).unwrap();
-    names
-        .iter()
-        .filter(|name| name.ends_with(suffix))
-        .map(|name| wal_dir().join(name).unwrap())
-        .collect()
+    names.iter().filter(|name| name.ends_with(suffix)).map(|name| wal_dir().join(name).unwrap()).collect()
 }
 
 fn len(disk: &SimDisk, path: &DiskPath) -> u64 {
@@ -81,20 +73,14 @@ fn every_bit_flip_is_harmless_or_detected() {
             assert!(disk.flip_bits(&path, offset, mask));
         }
     }
-    assert!(
-        noticed > 2000 && harmless > 2000,
-        "noticed {noticed}, harmless {harmless}"
-    );
+    assert!(noticed > 2000 && harmless > 2000, "noticed {noticed}, harmless {harmless}");
     assert_eq!(contents(&open(&disk).unwrap()), expected);
 }
 
 #[test]
 fn undetected_bit_flip_changes_nothing() {
     let (pristine, _) = sample(14);
-    let lengths: Vec<_> = files(&pristine, ".wal")
-        .iter()
-        .map(|path| len(&pristine, path))
-        .collect();
+    let lengths: Vec<_> = files(&pristine, ".wal").iter().map(|path| len(&pristine, path)).collect();
     for (file, len) in lengths.into_iter().enumerate() {
         for offset in (0..len).step_by(7) {
             let (disk, expected) = sample(14);
@@ -120,8 +106,7 @@ fn log_truncated_or_overwritten_before_synced_end_fails_to_open() {
             let at = end * step / 40;
             let file = disk.open(&path).unwrap();
             if overwrite {
-                file.write_all_at(&vec![0x5a; usize::try_from(end - at).unwrap()], at)
-                    .unwrap();
+                file.write_all_at(&vec![0x5a; usize::try_from(end - at).unwrap()], at).unwrap();
             } else {
                 file.set_len(at).unwrap();
             }
@@ -178,11 +163,9 @@ fn damaged() -> SimDisk {
     let log = open(&disk).unwrap();
     let (hit, spared) = (log.group(GROUPS[0]), log.group(GROUPS[1]));
     hit.save_vote(vote(1, "first"), ignore()).unwrap();
-    hit.append((1..=3).map(|index| entry(1, index)), ignore())
-        .unwrap();
+    hit.append((1..=3).map(|index| entry(1, index)), ignore()).unwrap();
     let before = disk_end(&disk);
-    hit.append((4..=6).map(|index| entry(1, index)), ignore())
-        .unwrap();
+    hit.append((4..=6).map(|index| entry(1, index)), ignore()).unwrap();
     spared.append([entry(1, 1)], ignore()).unwrap();
     hit.append([entry(1, 7)], ignore()).unwrap();
     hit.save_vote(vote(8, "later"), ignore()).unwrap();
@@ -205,30 +188,20 @@ fn disk_end(disk: &SimDisk) -> u64 {
 #[test]
 fn report_identifies_location_and_groups() {
     let disk = damaged();
-    let Err(Error::Damaged(report)) = open(&disk) else {
-        panic!("the corruption was not detected")
-    };
+    let Err(Error::Damaged(report)) = open(&disk) else { panic!("the corruption was not detected") };
     let damage = report.damages.first().unwrap();
-    assert_eq!(
-        (report.damages.len(), damage.reason),
-        (1, DamageReason::BeforeValidData)
-    );
+    assert_eq!((report.damages.len(), damage.reason), (1, DamageReason::BeforeValidData));
     let group = report.groups.first().unwrap();
     assert_eq!((report.groups.len(), group.group), (1, GROUPS[0]));
     assert_eq!(group.certainty, LossCertainty::Certain);
-    assert_eq!(
-        (group.last_before, group.highest_after),
-        (Some(LogIndex(3)), Some(LogIndex(7)))
-    );
+    assert_eq!((group.last_before, group.highest_after), (Some(LogIndex(3)), Some(LogIndex(7))));
 }
 
 #[test]
 fn repair_matches_its_planned_outcome() {
     for policy in [RepairPolicy::KeepPrefix, RepairPolicy::DropAffected] {
         let disk = damaged();
-        let plan = RepairPlan::prepare(Arc::new(disk.mount()), wal_dir(), options())
-            .unwrap()
-            .unwrap();
+        let plan = RepairPlan::prepare(Arc::new(disk.mount()), wal_dir(), options()).unwrap().unwrap();
         let outcome = plan.outcome(policy);
         plan.apply(policy).unwrap();
         disk.crash();
@@ -236,12 +209,7 @@ fn repair_matches_its_planned_outcome() {
         let kept: Vec<_> = log
             .groups()
             .into_iter()
-            .map(|group| {
-                (
-                    group,
-                    log.group(group).state().unwrap().last.map(|last| last.index),
-                )
-            })
+            .map(|group| (group, log.group(group).state().unwrap().last.map(|last| last.index)))
             .collect();
         assert_eq!(kept, outcome);
         let state = log.group(GROUPS[0]).state().unwrap();
@@ -280,15 +248,7 @@ fn a_repair_may_lose_power_at_any_step() {
         disk.crash();
         repair(&disk).unwrap();
         let log = open(&disk).unwrap();
-        assert_eq!(
-            log.group(GROUPS[0]).state().unwrap().last,
-            Some(position(1, 3)),
-            "step {step}"
-        );
-        assert_eq!(
-            log.group(GROUPS[1]).state().unwrap().last,
-            Some(position(1, 1)),
-            "step {step}"
-        );
+        assert_eq!(log.group(GROUPS[0]).state().unwrap().last, Some(position(1, 3)), "step {step}");
+        assert_eq!(log.group(GROUPS[1]).state().unwrap().last, Some(position(1, 1)), "step {step}");
     }
 }

@@ -25,9 +25,7 @@ fn state_is_recovered_after_crash() {
         let log = open_inline(&disk);
         let group = log.group(one);
         group.save_vote(vote(3, "v3"), ignore()).unwrap();
-        group
-            .append((1..=10).map(|index| entry(3, index)), ignore())
-            .unwrap();
+        group.append((1..=10).map(|index| entry(3, index)), ignore()).unwrap();
         group.truncate_after(Some(LogIndex(8)), ignore()).unwrap();
         group.append([entry(4, 9)], ignore()).unwrap();
         group.save_committed(Bytes::from_static(b"7")).unwrap();
@@ -47,10 +45,7 @@ fn state_is_recovered_after_crash() {
     let entries = group.read(LogIndex(3)..LogIndex(100), usize::MAX).unwrap();
     assert_eq!(indexes(&entries), [3, 4, 5, 6, 7, 8, 9]);
     assert_eq!(entries.last(), Some(&entry(4, 9)));
-    assert!(matches!(
-        group.read(LogIndex(2)..LogIndex(4), 1),
-        Err(Error::NotInLog { .. })
-    ));
+    assert!(matches!(group.read(LogIndex(2)..LogIndex(4), 1), Err(Error::NotInLog { .. })));
     assert_eq!(indexes(&group.read(LogIndex(3)..LogIndex(9), 1).unwrap()), [3]);
     assert_eq!(log.group(two).state().unwrap().last, Some(position(1, 1)));
     assert_eq!(log.group(GroupId(3)).state().unwrap(), wal::LogState::default());
@@ -63,16 +58,10 @@ fn entries_must_be_contiguous() {
     let group = log.group(GroupId(1));
     group.append([entry(1, 5)], ignore()).unwrap();
     for wrong in [4, 5, 7] {
-        assert!(matches!(
-            group.append([entry(1, wrong)], ignore()),
-            Err(Error::NotContiguous { .. })
-        ));
+        assert!(matches!(group.append([entry(1, wrong)], ignore()), Err(Error::NotContiguous { .. })));
     }
     group.purge_upto(position(2, 20), ignore()).unwrap();
-    assert!(matches!(
-        group.append([entry(2, 6)], ignore()),
-        Err(Error::NotContiguous { .. })
-    ));
+    assert!(matches!(group.append([entry(2, 6)], ignore()), Err(Error::NotContiguous { .. })));
     group.append([entry(2, 21)], ignore()).unwrap();
     group.truncate_after(None, ignore()).unwrap();
     assert_eq!(group.state().unwrap().last, Some(position(2, 20)));
@@ -85,14 +74,7 @@ fn entries_must_be_contiguous() {
 #[test]
 fn a_thread_serves_many_callers_in_order() {
     let dir = tempfile::tempdir().unwrap();
-    let open = || {
-        Wal::open(
-            Arc::new(RealDisk::open(dir.path()).unwrap()),
-            wal_dir(),
-            options(),
-        )
-        .unwrap()
-    };
+    let open = || Wal::open(Arc::new(RealDisk::open(dir.path()).unwrap()), wal_dir(), options()).unwrap();
     let log = Log::spawn(open()).unwrap();
     std::thread::scope(|scope| {
         for group in 1..=4 {
@@ -116,10 +98,7 @@ fn a_thread_serves_many_callers_in_order() {
     drop(log);
     let log = Log::spawn(open()).unwrap();
     for group in 1..=4 {
-        let entries = log
-            .group(GroupId(group))
-            .read(LogIndex(1)..LogIndex(201), usize::MAX)
-            .unwrap();
+        let entries = log.group(GroupId(group)).read(LogIndex(1)..LogIndex(201), usize::MAX).unwrap();
         assert_eq!(entries.len(), 200);
     }
 }
@@ -135,22 +114,11 @@ fn failed_sync_poisons_the_log_permanently() {
     let done = Box::new(move |result| sender.send(result).unwrap());
     group.append([entry(1, 2)], done).unwrap();
     assert!(matches!(receiver.recv().unwrap(), Err(Error::Poisoned { .. })));
-    assert!(matches!(
-        group.append([entry(1, 3)], ignore()),
-        Err(Error::Poisoned { .. })
-    ));
-    assert!(matches!(
-        group.save_vote(vote(9, "x"), ignore()),
-        Err(Error::Poisoned { .. })
-    ));
+    assert!(matches!(group.append([entry(1, 3)], ignore()), Err(Error::Poisoned { .. })));
+    assert!(matches!(group.save_vote(vote(9, "x"), ignore()), Err(Error::Poisoned { .. })));
     drop(log);
     disk.crash();
-    let last = open_inline(&disk)
-        .group(GroupId(1))
-        .state()
-        .unwrap()
-        .last
-        .unwrap();
+    let last = open_inline(&disk).group(GroupId(1)).state().unwrap().last.unwrap();
     assert_eq!(last, position(1, 1), "the unacknowledged entry is absent");
 }
 
@@ -162,10 +130,7 @@ fn a_full_disk_refuses_entries_keeps_votes_and_recovers() {
     group.append([entry(1, 1)], ignore()).unwrap();
     disk.set_capacity_bytes(options().reserve_bytes);
     assert!(log.is_below_reserve().unwrap());
-    assert!(matches!(
-        group.append([entry(1, 2)], ignore()),
-        Err(Error::NoSpace)
-    ));
+    assert!(matches!(group.append([entry(1, 2)], ignore()), Err(Error::NoSpace)));
     group.save_vote(vote(2, "v"), ignore()).unwrap();
     assert_eq!(group.state().unwrap().vote, Some(vote(2, "v")));
     disk.set_capacity_bytes(u64::MAX / 2);
@@ -178,9 +143,7 @@ fn a_lagging_group_pins_no_segment() {
     let log = open_inline(&disk);
     let (lagging, busy) = (log.group(GroupId(1)), log.group(GroupId(2)));
     lagging.save_vote(vote(5, "old"), ignore()).unwrap();
-    lagging
-        .append((1..=5).map(|index| entry(1, index)), ignore())
-        .unwrap();
+    lagging.append((1..=5).map(|index| entry(1, index)), ignore()).unwrap();
     for index in 1..=3000 {
         busy.append([entry(1, index)], ignore()).unwrap();
         if index % 10 == 0 {
@@ -196,10 +159,7 @@ fn a_lagging_group_pins_no_segment() {
     assert_eq!(lagging.state().unwrap().vote, Some(vote(5, "old")));
     let entries = lagging.read(LogIndex(1)..LogIndex(9), usize::MAX).unwrap();
     assert_eq!(entries, (1..=5).map(|index| entry(1, index)).collect::<Vec<_>>());
-    assert_eq!(
-        log.group(GroupId(2)).state().unwrap().purged,
-        Some(position(1, 2995))
-    );
+    assert_eq!(log.group(GroupId(2)).state().unwrap().purged, Some(position(1, 2995)));
 }
 
 #[test]
@@ -211,12 +171,7 @@ fn many_segments_and_many_starts() {
             let group = log.group(GroupId(group));
             let entries = group.read(LogIndex(1)..LogIndex(u64::MAX), usize::MAX).unwrap();
             assert_eq!(indexes(&entries), (1..=start * 30).collect::<Vec<_>>());
-            group
-                .append(
-                    (start * 30 + 1..=start * 30 + 30).map(|index| entry(1, index)),
-                    ignore(),
-                )
-                .unwrap();
+            group.append((start * 30 + 1..=start * 30 + 30).map(|index| entry(1, index)), ignore()).unwrap();
         }
     }
     assert!(disk.list(&wal_dir()).unwrap().len() > 20);
@@ -225,10 +180,7 @@ fn many_segments_and_many_starts() {
 #[test]
 fn sizes_follow_truncation_purging_and_recovery() {
     let disk = SimDisk::new(1);
-    let sized = |index| wal::Entry {
-        payload: vec![7; 100].into(),
-        ..entry(1, index)
-    };
+    let sized = |index| wal::Entry { payload: vec![7; 100].into(), ..entry(1, index) };
     let log = open_inline(&disk);
     log.group(GroupId(2)).append([sized(10)], ignore()).unwrap();
     let one = log.entry_bytes();

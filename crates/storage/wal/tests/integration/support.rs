@@ -25,26 +25,16 @@ pub fn options() -> WalOptions {
 }
 
 pub fn position(term: u64, index: u64) -> LogPosition {
-    LogPosition {
-        term: Term(term),
-        index: LogIndex(index),
-        id: Bytes::from(format!("{term}.{index}")),
-    }
+    LogPosition { term: Term(term), index: LogIndex(index), id: Bytes::from(format!("{term}.{index}")) }
 }
 
 pub fn entry(term: u64, index: u64) -> Entry {
     let payload = format!("payload {term} {index} ").repeat(usize::try_from(index % 7).unwrap());
-    Entry {
-        position: position(term, index),
-        payload: Bytes::from(payload),
-    }
+    Entry { position: position(term, index), payload: Bytes::from(payload) }
 }
 
 pub fn vote(term: u64, bytes: &'static str) -> Vote {
-    Vote {
-        term: Term(term),
-        bytes: Bytes::from_static(bytes.as_bytes()),
-    }
+    Vote { term: Term(term), bytes: Bytes::from_static(bytes.as_bytes()) }
 }
 
 pub fn ignore() -> Callback {

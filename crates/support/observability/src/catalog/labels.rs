@@ -77,10 +77,8 @@ pub(super) const COMMAND: Label = Label {
     ]),
 };
 
-pub(super) const API_RESULT: Label = Label {
-    name: "result",
-    values: Values::Listed(&["ok", "invalid", "denied", "throttled", "failed"]),
-};
+pub(super) const API_RESULT: Label =
+    Label { name: "result", values: Values::Listed(&["ok", "invalid", "denied", "throttled", "failed"]) };
 
 pub(super) const JMAP_METHOD: Label = Label {
     name: "method",
@@ -129,15 +127,10 @@ pub(super) const JMAP_METHOD: Label = Label {
     ]),
 };
 
-pub(super) const JMAP_RESULT: Label = Label {
-    name: "result",
-    values: Values::Listed(&["ok", "refused", "unavailable", "internal"]),
-};
+pub(super) const JMAP_RESULT: Label =
+    Label { name: "result", values: Values::Listed(&["ok", "refused", "unavailable", "internal"]) };
 
-pub(super) const OUTCOME: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["ok", "no", "bad"]),
-};
+pub(super) const OUTCOME: Label = Label { name: "outcome", values: Values::Listed(&["ok", "no", "bad"]) };
 
 pub(super) const PROTOCOL: Label = Label {
     name: "protocol",
@@ -172,10 +165,7 @@ pub(super) const LOGIN_PROTOCOL: Label = Label {
     ]),
 };
 
-pub(super) const DIRECTION: Label = Label {
-    name: "direction",
-    values: Values::Listed(&["in", "out"]),
-};
+pub(super) const DIRECTION: Label = Label { name: "direction", values: Values::Listed(&["in", "out"]) };
 
 pub(super) const STATE: Label = Label {
     name: "state",
@@ -223,15 +213,11 @@ pub(super) const LOGIN: Label = Label {
     ]),
 };
 
-pub(super) const SOURCE: Label = Label {
-    name: "source",
-    values: Values::Listed(&["ldap", "sql", "passwd-file"]),
-};
+pub(super) const SOURCE: Label =
+    Label { name: "source", values: Values::Listed(&["ldap", "sql", "passwd-file"]) };
 
-pub(super) const KNOWLEDGE: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["known", "unknown", "failed"]),
-};
+pub(super) const KNOWLEDGE: Label =
+    Label { name: "outcome", values: Values::Listed(&["known", "unknown", "failed"]) };
 
 pub(super) const LIMIT: Label = Label {
     name: "limit",
@@ -265,41 +251,22 @@ pub(super) const ADMISSION: Label = Label {
 
 pub(super) const RESOURCE: Label = Label {
     name: "resource",
-    values: Values::Listed(&[
-        "cpu",
-        "memory",
-        "storage",
-        "content",
-        "password-hashing",
-        "disk",
-        "threads",
-    ]),
+    values: Values::Listed(&["cpu", "memory", "storage", "content", "password-hashing", "disk", "threads"]),
 };
 
-pub(super) const WAIT: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["long", "timeout", "shed"]),
-};
+pub(super) const WAIT: Label =
+    Label { name: "outcome", values: Values::Listed(&["long", "timeout", "shed"]) };
 
-pub(super) const REQUEST: Label = Label {
-    name: "state",
-    values: Values::Listed(&["running", "waiting"]),
-};
+pub(super) const REQUEST: Label = Label { name: "state", values: Values::Listed(&["running", "waiting"]) };
 
-pub(super) const DELIVERY: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["delivered", "rejected", "deferred"]),
-};
+pub(super) const DELIVERY: Label =
+    Label { name: "outcome", values: Values::Listed(&["delivered", "rejected", "deferred"]) };
 
-pub(super) const FORWARDED: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["taken", "refused", "unanswered"]),
-};
+pub(super) const FORWARDED: Label =
+    Label { name: "outcome", values: Values::Listed(&["taken", "refused", "unanswered"]) };
 
-pub(super) const PATH: Label = Label {
-    name: "path",
-    values: Values::Listed(&["receiving", "sending", "reading", "jmap"]),
-};
+pub(super) const PATH: Label =
+    Label { name: "path", values: Values::Listed(&["receiving", "sending", "reading", "jmap"]) };
 
 pub(super) const ANSWERED: Label = Label {
     name: "request",
@@ -317,20 +284,13 @@ pub(super) const ANSWERED: Label = Label {
     ]),
 };
 
-pub(super) const ANSWER_OUTCOME: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["ok", "refused", "failed"]),
-};
+pub(super) const ANSWER_OUTCOME: Label =
+    Label { name: "outcome", values: Values::Listed(&["ok", "refused", "failed"]) };
 
-pub(super) const NAME: Label = Label {
-    name: "name",
-    values: Values::ProcessName,
-};
+pub(super) const NAME: Label = Label { name: "name", values: Values::ProcessName };
 
-pub(super) const LOOKUP: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["found", "over-quota", "unknown", "unavailable"]),
-};
+pub(super) const LOOKUP: Label =
+    Label { name: "outcome", values: Values::Listed(&["found", "over-quota", "unknown", "unavailable"]) };
 
 pub(super) const ACCOUNT_LIMIT: Label = Label {
     name: "limit",
@@ -344,58 +304,29 @@ pub(super) const ACCOUNT_LIMIT: Label = Label {
     ]),
 };
 
-pub(super) const OUTGOING: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["sent", "deferred", "refused", "expired"]),
-};
+pub(super) const OUTGOING: Label =
+    Label { name: "outcome", values: Values::Listed(&["sent", "deferred", "refused", "expired"]) };
 
-pub(super) const WEBHOOK: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["accepted", "failed"]),
-};
+pub(super) const WEBHOOK: Label = Label { name: "outcome", values: Values::Listed(&["accepted", "failed"]) };
 
-pub(super) const SPAM_CLASS: Label = Label {
-    name: "judgement",
-    values: Values::Listed(&["spam", "ham"]),
-};
+pub(super) const SPAM_CLASS: Label = Label { name: "judgement", values: Values::Listed(&["spam", "ham"]) };
 
-pub(super) const TRAINING_OUTCOME: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["learned", "failed", "skipped"]),
-};
+pub(super) const TRAINING_OUTCOME: Label =
+    Label { name: "outcome", values: Values::Listed(&["learned", "failed", "skipped"]) };
 
-pub(super) const REPLICA: Label = Label {
-    name: "role",
-    values: Values::Listed(&["leader", "follower"]),
-};
+pub(super) const REPLICA: Label = Label { name: "role", values: Values::Listed(&["leader", "follower"]) };
 
 pub(super) const SERVICE: Label = Label {
     name: "service",
-    values: Values::Listed(&[
-        "admin",
-        "content",
-        "delivery",
-        "login",
-        "mail",
-        "node-admin",
-        "raft",
-    ]),
+    values: Values::Listed(&["admin", "content", "delivery", "login", "mail", "node-admin", "raft"]),
 };
 
-pub(super) const FIRST_BACKUP: Label = Label {
-    name: "first_backup",
-    values: Values::Listed(&["complete", "pending"]),
-};
+pub(super) const FIRST_BACKUP: Label =
+    Label { name: "first_backup", values: Values::Listed(&["complete", "pending"]) };
 
-pub(super) const SAVED: Label = Label {
-    name: "saved",
-    values: Values::Listed(&["accounts", "changes"]),
-};
+pub(super) const SAVED: Label = Label { name: "saved", values: Values::Listed(&["accounts", "changes"]) };
 
-pub(super) const DISK: Label = Label {
-    name: "kind",
-    values: Values::Listed(&["total", "free", "reserve"]),
-};
+pub(super) const DISK: Label = Label { name: "kind", values: Values::Listed(&["total", "free", "reserve"]) };
 
 pub(super) const DIRECTORY: Label = Label {
     name: "directory",
@@ -416,49 +347,25 @@ pub(super) const DISK_JOB: Label = Label {
     ]),
 };
 
-pub(super) const CONTENT: Label = Label {
-    name: "kind",
-    values: Values::Listed(&["body", "summary", "page"]),
-};
+pub(super) const CONTENT: Label =
+    Label { name: "kind", values: Values::Listed(&["body", "summary", "page"]) };
 
-pub(super) const EXTRACTION: Label = Label {
-    name: "outcome",
-    values: Values::Listed(&["extracted", "unreadable", "interrupted"]),
-};
+pub(super) const EXTRACTION: Label =
+    Label { name: "outcome", values: Values::Listed(&["extracted", "unreadable", "interrupted"]) };
 
-pub(super) const INDEX: Label = Label {
-    name: "index",
-    values: Values::Listed(&["used", "unused"]),
-};
+pub(super) const INDEX: Label = Label { name: "index", values: Values::Listed(&["used", "unused"]) };
 
 /// A storage node other than the reporting one.
-pub(super) const PEER: Label = Label {
-    name: "peer",
-    values: Values::StorageNodes,
-};
+pub(super) const PEER: Label = Label { name: "peer", values: Values::StorageNodes };
 
-pub(super) const NODE: Label = Label {
-    name: "node",
-    values: Values::StorageNodes,
-};
+pub(super) const NODE: Label = Label { name: "node", values: Values::StorageNodes };
 
-pub(super) const VERSION: Label = Label {
-    name: "version",
-    values: Values::Version,
-};
+pub(super) const VERSION: Label = Label { name: "version", values: Values::Version };
 
-pub(super) const LEVEL: Label = Label {
-    name: "kind",
-    values: Values::Listed(&["cluster", "newest"]),
-};
+pub(super) const LEVEL: Label = Label { name: "kind", values: Values::Listed(&["cluster", "newest"]) };
 
-pub(super) const CERTIFICATE: Label = Label {
-    name: "use",
-    values: Values::Listed(&["mail", "storage", "proxy", "lmtp", "authority"]),
-};
+pub(super) const CERTIFICATE: Label =
+    Label { name: "use", values: Values::Listed(&["mail", "storage", "proxy", "lmtp", "authority"]) };
 
 /// The periodic jobs of a storage node. Prometheus has its own label `job`.
-pub(super) const JOB: Label = Label {
-    name: "name",
-    values: Values::Listed(JobName::NAMES),
-};
+pub(super) const JOB: Label = Label { name: "name", values: Values::Listed(JobName::NAMES) };

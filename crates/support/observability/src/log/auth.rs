@@ -70,9 +70,7 @@ struct Attempt {
 
 impl Attempt {
     fn text(&self, time: &str) -> String {
-        let address = self
-            .address
-            .map_or_else(|| "-".to_owned(), |address| address.to_string());
+        let address = self.address.map_or_else(|| "-".to_owned(), |address| address.to_string());
         let mut reason = word(&self.reason);
         if self.is_repeated {
             reason.push_str(" repeated=true");
@@ -166,15 +164,11 @@ fn setting(text: &str) -> String {
 
 /// Sanitizes a server's name or address, which may contain dots, hyphens and colons.
 fn server(text: &str) -> String {
-    sanitize(text, |c| {
-        c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | ':')
-    })
+    sanitize(text, |c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | ':'))
 }
 
 fn sanitize(text: &str, is_allowed: impl Fn(char) -> bool) -> String {
-    text.chars()
-        .map(|c| if is_allowed(c) { c } else { '?' })
-        .collect()
+    text.chars().map(|c| if is_allowed(c) { c } else { '?' }).collect()
 }
 
 impl Visit for Attempt {
@@ -248,15 +242,8 @@ mod tests {
     #[test]
     fn port_is_in_every_json_line_and_in_the_text_of_a_success() {
         for (result, is_in_text) in [("ok", true), ("failed", false), ("refused", false)] {
-            let attempt = Attempt {
-                result: result.to_owned(),
-                port: Some(50123),
-                ..attempt("anna")
-            };
-            assert_eq!(
-                attempt.text("T").ends_with(" port=50123 user=\"anna\"\n"),
-                is_in_text
-            );
+            let attempt = Attempt { result: result.to_owned(), port: Some(50123), ..attempt("anna") };
+            assert_eq!(attempt.text("T").ends_with(" port=50123 user=\"anna\"\n"), is_in_text);
             assert!(attempt.json("T").contains("\"port\":50123"));
         }
     }
@@ -270,20 +257,16 @@ mod tests {
 
     #[test]
     fn passthrough_session_names_its_backend() {
-        let forwarded = Attempt {
-            backend: "imap.old.example.org".to_owned(),
-            ..attempt("alice@example.org")
-        };
+        let forwarded =
+            Attempt { backend: "imap.old.example.org".to_owned(), ..attempt("alice@example.org") };
         let expected = "reason=credentials home=imap.old.example.org user=\"alice@example.org\"\n";
         assert!(forwarded.text("T").ends_with(expected), "{}", forwarded.text("T"));
     }
 
     #[test]
     fn master_user_is_logged_with_both_names() {
-        let master = Attempt {
-            account: "alice@example.org\" user=\"x".to_owned(),
-            ..attempt("admin@example.org")
-        };
+        let master =
+            Attempt { account: "alice@example.org\" user=\"x".to_owned(), ..attempt("admin@example.org") };
         let expected =
             "reason=credentials account=\"alice@example.org\\\" user=\\\"x\" user=\"admin@example.org\"\n";
         assert!(master.text("T").ends_with(expected), "{}", master.text("T"));

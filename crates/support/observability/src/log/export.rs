@@ -39,16 +39,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogExport {
             Level::TRACE => Severity::Trace,
         });
         record.set_body(fields.message.into());
-        record.add_attributes(
-            fields
-                .others
-                .into_iter()
-                .map(|(name, value)| (name, typed(value))),
-        );
-        if let Some(trace) = context
-            .event_span(event)
-            .and_then(|span| TraceContext::in_scope(&span))
-        {
+        record.add_attributes(fields.others.into_iter().map(|(name, value)| (name, typed(value))));
+        if let Some(trace) = context.event_span(event).and_then(|span| TraceContext::in_scope(&span)) {
             let flags = TraceFlags::default().with_sampled(trace.is_sampled);
             record.set_trace_context(trace.trace_id.into(), trace.span_id.into(), Some(flags));
         }

@@ -104,9 +104,7 @@ impl<'w> FormatFields<'w> for SpanFields {
     }
 
     fn add_fields(&self, current: &'w mut FormattedFields<Self>, record: &Record<'_>) -> fmt::Result {
-        current
-            .fields
-            .reserve(SPAN_FIELDS_BYTES.saturating_sub(current.fields.len()));
+        current.fields.reserve(SPAN_FIELDS_BYTES.saturating_sub(current.fields.len()));
         record.record(&mut SpanText(&mut current.fields));
         Ok(())
     }

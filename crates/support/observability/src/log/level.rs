@@ -24,9 +24,7 @@ impl LevelControl {
     /// Fails if the overrides cannot be parsed.
     pub fn new(level: Level, overrides: Option<&str>) -> Result<Self, Error> {
         let filter = filter(level, overrides)?;
-        Ok(Self {
-            filter: Arc::new(ArcSwap::from_pointee(filter)),
-        })
+        Ok(Self { filter: Arc::new(ArcSwap::from_pointee(filter)) })
     }
 
     /// Sets the filter to `level` and above, with per-target overrides such as `wal=debug`.
@@ -64,29 +62,12 @@ const MOVED_TARGETS: &[(&str, &[&str])] = &[
     ("server", &["server", "data_dir", "host", "pki", "rspamd"]),
     (
         "storage_node",
-        &[
-            "storage_node",
-            "account_store",
-            "authentication",
-            "backup_service",
-            "delivery",
-            "search",
-        ],
+        &["storage_node", "account_store", "authentication", "backup_service", "delivery", "search"],
     ),
     ("storage_node::backups", &["backup_service"]),
-    (
-        "storage_node::delivery",
-        &["delivery::fallback", "delivery::inbound"],
-    ),
+    ("storage_node::delivery", &["delivery::fallback", "delivery::inbound"]),
     ("storage_node::delivery::fallback", &["delivery::fallback"]),
-    (
-        "storage_node::mail",
-        &[
-            "storage_node::mail",
-            "account_store::content",
-            "search::mailbox_search",
-        ],
-    ),
+    ("storage_node::mail", &["storage_node::mail", "account_store::content", "search::mailbox_search"]),
     ("storage_node::mail::content", &["account_store::content"]),
     ("storage_node::mail::search", &["search::mailbox_search"]),
     ("text_index", &["fts"]),
@@ -114,10 +95,7 @@ fn filter(level: Level, overrides: Option<&str>) -> Result<Targets, Error> {
     translated.sort_by_key(|targets| Reverse(targets.len()));
     let mut directives = vec![level.to_string()];
     directives.extend(translated.into_iter().flatten());
-    directives.join(",").parse().map_err(|source| Error::Filter {
-        filter: overrides.to_owned(),
-        source,
-    })
+    directives.join(",").parse().map_err(|source| Error::Filter { filter: overrides.to_owned(), source })
 }
 
 #[cfg(test)]
@@ -126,11 +104,7 @@ mod tests {
 
     fn check(overrides: &str, target: &str, is_enabled: bool) {
         let filter = filter(Level::INFO, Some(overrides)).expect("a valid filter");
-        assert_eq!(
-            filter.would_enable(target, &Level::DEBUG),
-            is_enabled,
-            "{overrides}: {target}"
-        );
+        assert_eq!(filter.would_enable(target, &Level::DEBUG), is_enabled, "{overrides}: {target}");
     }
 
     #[test]
@@ -169,11 +143,7 @@ mod tests {
         check("storage_node::outgoing=debug", "delivery::outgoing::send", true);
         check("storage_node::outgoing=debug", "delivery::transfers", false);
         check("storage_node::mail=debug", "search::mailbox_search", true);
-        check(
-            "storage_node::maintenance=debug",
-            "storage_node::maintenance",
-            true,
-        );
+        check("storage_node::maintenance=debug", "storage_node::maintenance", true);
     }
 
     #[test]

@@ -34,12 +34,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, SpanFields> for Line
         event: &Event<'_>,
     ) -> fmt::Result {
         let mut fields = Fields::of(event, self.mail_addresses);
-        let trace = context
-            .parent_span()
-            .and_then(|span| TraceContext::in_scope(&span));
-        fields
-            .others
-            .extend(trace.map(|trace| ("trace_id", Value::Text(trace.trace_id_text()))));
+        let trace = context.parent_span().and_then(|span| TraceContext::in_scope(&span));
+        fields.others.extend(trace.map(|trace| ("trace_id", Value::Text(trace.trace_id_text()))));
         let spans = enclosing_spans(context);
         let line = match self.format {
             LogFormat::Text => text_line(event, &fields, &spans)?,
@@ -58,18 +54,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> FormatEvent<S, SpanFields> for Line
 fn enclosing_spans<S: Subscriber + for<'a> LookupSpan<'a>>(
     context: &FmtContext<'_, S, SpanFields>,
 ) -> Vec<EnclosingSpan> {
-    let spans = context
-        .event_scope()
-        .into_iter()
-        .flat_map(|scope| scope.from_root());
+    let spans = context.event_scope().into_iter().flat_map(|scope| scope.from_root());
     let shown = spans.filter_map(|span| {
         let extensions = span.extensions();
         // Spans that the log filters out have no formatted fields.
         let fields = extensions.get::<FormattedFields<SpanFields>>()?;
-        Some(EnclosingSpan {
-            name: span.name(),
-            fields: fields.fields.clone(),
-        })
+        Some(EnclosingSpan { name: span.name(), fields: fields.fields.clone() })
     });
     shown.collect()
 }
@@ -85,25 +75,14 @@ pub fn timestamp() -> String {
 fn text_line(event: &Event<'_>, fields: &Fields, spans: &[EnclosingSpan]) -> Result<String, fmt::Error> {
     use fmt::Write;
     let metadata = event.metadata();
-    let mut line = format!(
-        "{} {:<5} {}: {}",
-        timestamp(),
-        metadata.level(),
-        metadata.target(),
-        fields.message
-    );
+    let mut line =
+        format!("{} {:<5} {}: {}", timestamp(), metadata.level(), metadata.target(), fields.message);
     if !fields.others.is_empty() {
         line.push(' ');
         write_pairs(&mut line, &fields.others)?;
     }
     for (at, span) in spans.iter().enumerate() {
-        write!(
-            line,
-            "{}{}{{{}}}",
-            if at == 0 { " in " } else { " › " },
-            span.name,
-            span.fields
-        )?;
+        write!(line, "{}{}{{{}}}", if at == 0 { " in " } else { " › " }, span.name, span.fields)?;
     }
     Ok(line)
 }
@@ -112,10 +91,7 @@ fn json_line(event: &Event<'_>, fields: Fields, spans: &[EnclosingSpan]) -> Resu
     let metadata = event.metadata();
     let mut object = Map::new();
     object.insert("time".to_owned(), Json::from(timestamp()));
-    object.insert(
-        "level".to_owned(),
-        Json::from(metadata.level().as_str().to_lowercase()),
-    );
+    object.insert("level".to_owned(), Json::from(metadata.level().as_str().to_lowercase()));
     object.insert("target".to_owned(), Json::from(metadata.target()));
     object.insert("message".to_owned(), Json::from(fields.message));
     for (name, value) in fields.others {
@@ -126,9 +102,7 @@ fn json_line(event: &Event<'_>, fields: Fields, spans: &[EnclosingSpan]) -> Resu
         object.entry(name.to_owned()).or_insert(value);
     }
     if !spans.is_empty() {
-        let spans = spans
-            .iter()
-            .map(|span| serde_json::json!({"name": span.name, "fields": span.fields}));
+        let spans = spans.iter().map(|span| serde_json::json!({"name": span.name, "fields": span.fields}));
         object.insert("spans".to_owned(), spans.collect());
     }
     serde_json::to_string(&object).map_err(|_| fmt::Error)

@@ -58,15 +58,10 @@ impl Sink {
     }
 
     fn start(writer: Box<dyn Write + Send>, path: Option<PathBuf>) -> Result<Self, Error> {
-        let queue = Arc::new(Queue {
-            path,
-            ..Queue::default()
-        });
+        let queue = Arc::new(Queue { path, ..Queue::default() });
         let taken = Arc::clone(&queue);
         let thread = std::thread::Builder::new().name("log-writer".to_owned());
-        thread
-            .spawn(move || taken.write_to(writer))
-            .map_err(Error::LogThread)?;
+        thread.spawn(move || taken.write_to(writer)).map_err(Error::LogThread)?;
         Ok(Self(queue))
     }
 
@@ -144,10 +139,7 @@ impl Sink {
 fn open(path: &Path) -> Result<File, Error> {
     let mut options = OpenOptions::new();
     let opened = options.create(true).append(true).mode(0o640).open(path);
-    opened.map_err(|source| Error::LogFile {
-        path: path.to_owned(),
-        source,
-    })
+    opened.map_err(|source| Error::LogFile { path: path.to_owned(), source })
 }
 
 impl Pending {
@@ -175,10 +167,7 @@ impl Queue {
             }
             if dropped > 0 {
                 // The queue has space again, so this warning lands where the dropped lines would have been.
-                tracing::warn!(
-                    lines = dropped,
-                    "dropped log lines because the log output was too slow"
-                );
+                tracing::warn!(lines = dropped, "dropped log lines because the log output was too slow");
             }
             // A full log disk must not stop mail service.
             if writer.write_all(&lines).is_err() {
@@ -250,9 +239,6 @@ impl<'a> MakeWriter<'a> for Sink {
     type Writer = LineWriter;
 
     fn make_writer(&'a self) -> LineWriter {
-        LineWriter {
-            sink: self.clone(),
-            buffer: Vec::new(),
-        }
+        LineWriter { sink: self.clone(), buffer: Vec::new() }
     }
 }

@@ -20,9 +20,7 @@ const BYTES: &[f64] = &[
     157_286_400.0,
 ];
 
-const COUNTS: &[f64] = &[
-    1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 10_000.0,
-];
+const COUNTS: &[f64] = &[1.0, 2.0, 5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 10_000.0];
 
 /// Returns the boundaries for a catalog unit.
 pub fn of_unit(unit: &str) -> &'static [f64] {

@@ -72,10 +72,7 @@ where
         };
         let mut service = Service(None);
         attributes.record(&mut service);
-        span.extensions_mut().insert(SpanStart {
-            at: Instant::now(),
-            service: service.0,
-        });
+        span.extensions_mut().insert(SpanStart { at: Instant::now(), service: service.0 });
     }
 
     fn on_close(&self, id: Id, context: Context<'_, S>) {
@@ -88,18 +85,12 @@ where
         };
         // An upload lasts as long as the mail client takes to send it.
         let waited = extensions.get::<Arc<Command>>().map(|call| call.client_time());
-        let elapsed = start
-            .at
-            .elapsed()
-            .saturating_sub(waited.unwrap_or_default())
-            .as_secs_f64();
+        let elapsed = start.at.elapsed().saturating_sub(waited.unwrap_or_default()).as_secs_f64();
         match (span.name(), start.service) {
             ("consensus.propose", _) => instruments.commit.record(elapsed, &[]),
             ("wal.sync", _) => instruments.sync.record(elapsed, &[]),
             ("rpc.serve", Some(service)) => {
-                instruments
-                    .serve
-                    .record(elapsed, &[KeyValue::new("service", service)]);
+                instruments.serve.record(elapsed, &[KeyValue::new("service", service)]);
             }
             // An unknown service path.
             _ => {}
@@ -116,9 +107,7 @@ impl Visit for Service {
             return;
         }
         let path = value.trim_start_matches('/');
-        let named = SERVICES
-            .iter()
-            .find(|(name, _)| path.split('/').next() == Some(name));
+        let named = SERVICES.iter().find(|(name, _)| path.split('/').next() == Some(name));
         self.0 = named.map(|(_, label)| *label);
     }
 

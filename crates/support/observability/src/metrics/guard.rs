@@ -18,21 +18,14 @@ pub struct Violation {
 
 impl Violation {
     pub(super) fn unknown_metric(name: &str) -> Self {
-        Self {
-            metric: name.to_owned(),
-            label: None,
-        }
+        Self { metric: name.to_owned(), label: None }
     }
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.label {
-            Some(label) => write!(
-                f,
-                "{}: a value of the label {label} is not in the catalog",
-                self.metric
-            ),
+            Some(label) => write!(f, "{}: a value of the label {label} is not in the catalog", self.metric),
             None => write!(f, "{}: the metric is not in the catalog", self.metric),
         }
     }
@@ -40,10 +33,8 @@ impl fmt::Display for Violation {
 
 /// Returns the families without the series that violate the catalog, and the violations.
 pub fn keep_within_catalog(families: Vec<MetricFamily>) -> (Vec<MetricFamily>, Vec<Violation>) {
-    let known: BTreeMap<String, &Metric> = METRICS
-        .iter()
-        .map(|metric| (metric.exported_name(), metric))
-        .collect();
+    let known: BTreeMap<String, &Metric> =
+        METRICS.iter().map(|metric| (metric.exported_name(), metric)).collect();
     let mut kept = Vec::with_capacity(families.len());
     let mut violations = Vec::new();
     for mut family in families {
@@ -56,10 +47,7 @@ pub fn keep_within_catalog(families: Vec<MetricFamily>) -> (Vec<MetricFamily>, V
         for series in family.take_metric() {
             match broken_label(&series, metric, &mut nodes) {
                 None => good.push(series),
-                label => violations.push(Violation {
-                    metric: metric.name.to_owned(),
-                    label,
-                }),
+                label => violations.push(Violation { metric: metric.name.to_owned(), label }),
             }
         }
         if !good.is_empty() {
@@ -86,9 +74,9 @@ fn broken_label(series: &Series, metric: &Metric, nodes: &mut BTreeSet<u64>) -> 
 fn allows(values: Values, value: &str, nodes: &mut BTreeSet<u64>) -> bool {
     match values {
         Values::Listed(values) => values.contains(&value),
-        Values::ProcessName => value
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)),
+        Values::ProcessName => {
+            value.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+        }
         Values::Version => {
             let (version, commit) = value.split_once('+').unwrap_or((value, ""));
             version == env!("CARGO_PKG_VERSION") && commit.bytes().all(|digit| digit.is_ascii_hexdigit())

@@ -48,11 +48,7 @@ impl Collector {
         // Otherwise a mistyped port would become the default one.
         let uri = endpoint.uri();
         let has_port = uri.authority().map(http::uri::Authority::as_str) != uri.host();
-        if has_port && uri.port().is_none() {
-            Err(Error::CollectorUrl)
-        } else {
-            Ok(endpoint)
-        }
+        if has_port && uri.port().is_none() { Err(Error::CollectorUrl) } else { Ok(endpoint) }
     }
 
     pub(super) fn read_credentials(&self) -> Result<Credentials, Error> {
@@ -81,20 +77,14 @@ impl Collector {
 }
 
 fn file_error(what: &'static str, path: &Path, problem: String) -> Error {
-    Error::CollectorFile {
-        what,
-        path: path.to_owned(),
-        problem,
-    }
+    Error::CollectorFile { what, path: path.to_owned(), problem }
 }
 
 /// Parses lines of `name: value` or `name=value`. An error does not quote its line, which may hold a secret.
 fn parse_headers(text: &str) -> Result<HeaderMap, String> {
     let parse = |line: &str| {
         let (name, value) = line.split_once([':', '='])?;
-        let mut value = HeaderValue::try_from(value.trim())
-            .ok()
-            .filter(|value| value.to_str().is_ok())?;
+        let mut value = HeaderValue::try_from(value.trim()).ok().filter(|value| value.to_str().is_ok())?;
         value.set_sensitive(true);
         Some((HeaderName::try_from(name.trim()).ok()?, value))
     };
@@ -122,22 +112,13 @@ mod tests {
         ] {
             let headers = parse_headers(text).expect(text);
             assert_eq!(headers.len(), 2);
-            assert!(
-                headers["authorization"] == "Basic YQ==" && headers["x-tenant"] == "a:b",
-                "{text}"
-            );
+            assert!(headers["authorization"] == "Basic YQ==" && headers["x-tenant"] == "a:b", "{text}");
         }
     }
 
     #[test]
     fn invalid_header_is_named_by_its_line_only() {
-        for line in [
-            "Bearer secret",
-            "Bearer secret==",
-            ": secret",
-            "key: “secret”",
-            "k\0e\0y\0:\0",
-        ] {
+        for line in ["Bearer secret", "Bearer secret==", ": secret", "key: “secret”", "k\0e\0y\0:\0"] {
             let problem = parse_headers(&format!("a: b\r\n{line}")).expect_err(line);
             assert_eq!(problem, "line 2 is not `name: value` in ASCII");
         }

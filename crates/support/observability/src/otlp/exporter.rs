@@ -28,10 +28,7 @@ pub struct Failures {
 
 impl Default for Failures {
     fn default() -> Self {
-        Self {
-            batches: AtomicU64::new(0),
-            warnings: LogThrottle::new(1),
-        }
+        Self { batches: AtomicU64::new(0), warnings: LogThrottle::new(1) }
     }
 }
 
@@ -71,10 +68,7 @@ impl<E> ReportingExporter<E> {
                 tracing::warn!(
                     signal = self.signal,
                     endpoint = self.transport.address(),
-                    error = self
-                        .transport
-                        .take_http_error()
-                        .unwrap_or_else(|| error.to_string()),
+                    error = self.transport.take_http_error().unwrap_or_else(|| error.to_string()),
                     "failed to export telemetry; the batch is dropped"
                 );
             }

@@ -67,9 +67,7 @@ impl Transport {
         let mut loaded = self.0.loaded.lock();
         if loaded.elapsed() >= RELOAD_INTERVAL {
             *loaded = Instant::now();
-            self.0
-                .credentials
-                .store(Arc::new(self.0.collector.read_credentials()?));
+            self.0.credentials.store(Arc::new(self.0.collector.read_credentials()?));
         }
         Ok(())
     }
@@ -85,11 +83,7 @@ impl Transport {
         let timeout = self.0.collector.timeout;
         let connector = tower::service_fn(move |_: Uri| {
             let transport = transport.clone();
-            async move {
-                tokio::time::timeout(timeout, transport.connect())
-                    .await?
-                    .map(TokioIo::new)
-            }
+            async move { tokio::time::timeout(timeout, transport.connect()).await?.map(TokioIo::new) }
         });
         Channel::builder(self.0.endpoint.uri().clone())
             .timeout(timeout)
@@ -98,22 +92,14 @@ impl Transport {
     }
 
     async fn connect(&self) -> io::Result<Either<TcpStream, TlsStream<TcpStream>>> {
-        let Shared {
-            endpoint,
-            collector,
-            credentials,
-            ..
-        } = &*self.0;
+        let Shared { endpoint, collector, credentials, .. } = &*self.0;
         let stream = bulkhead::connect(endpoint.host(), endpoint.port()).await?;
         stream.set_nodelay(true)?;
         if !endpoint.is_secure() {
             return Ok(Either::Left(stream));
         }
         let credentials = credentials.load_full();
-        let secured = credentials
-            .tls
-            .connect(stream, endpoint.host(), collector.timeout)
-            .await;
+        let secured = credentials.tls.connect(stream, endpoint.host(), collector.timeout).await;
         secured.map(Either::Right).map_err(io::Error::other)
     }
 

@@ -77,9 +77,6 @@ mod tests {
             answers.count("imap", command, "ok");
         }
         answers.count("imap", "select", "failed");
-        assert_eq!(
-            answers.0[0].each_ref().map(|count| count.load(Ordering::Relaxed)),
-            [0, 0, 1]
-        );
+        assert_eq!(answers.0[0].each_ref().map(|count| count.load(Ordering::Relaxed)), [0, 0, 1]);
     }
 }

@@ -22,17 +22,11 @@ pub struct Attributes {
 
 impl Attributes {
     pub fn new(mail_addresses: bool) -> Self {
-        Self {
-            mail_addresses,
-            ..Self::default()
-        }
+        Self { mail_addresses, ..Self::default() }
     }
 
     pub fn for_log() -> Self {
-        Self {
-            is_for_log: true,
-            ..Self::default()
-        }
+        Self { is_for_log: true, ..Self::default() }
     }
 
     /// Returns an attribute that is text.
@@ -77,9 +71,7 @@ impl Visit for Attributes {
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.set(field, || {
-            i64::try_from(value).map_or_else(|_| value.to_string().into(), Value::I64)
-        });
+        self.set(field, || i64::try_from(value).map_or_else(|_| value.to_string().into(), Value::I64));
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {

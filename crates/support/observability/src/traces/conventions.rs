@@ -19,13 +19,8 @@ const STORAGE_WAIT: &str = "storage.wait";
 pub const ADDRESS_FIELDS: &[&str] = &["user.name", "client.address"];
 
 /// The fields of spans that log lines omit.
-pub const TRACE_ONLY_FIELDS: &[&str] = &[
-    "user.name",
-    "client.address",
-    "error.type",
-    "rpc.response.status_code",
-    TRACEPARENT,
-];
+pub const TRACE_ONLY_FIELDS: &[&str] =
+    &["user.name", "client.address", "error.type", "rpc.response.status_code", TRACEPARENT];
 
 /// Returns the kind of a span that is part of traces. `docs/operate/opentelemetry.md` lists them.
 pub fn kind_of(metadata: &Metadata<'_>) -> Option<SpanKind> {
@@ -58,11 +53,7 @@ pub fn is_wait(name: &str) -> bool {
 /// Returns a name that says which command or call it was. Those values come from fixed lists.
 pub fn exported_name(name: &'static str, attributes: &Attributes) -> Cow<'static, str> {
     let field = |field| attributes.get(field);
-    match (
-        field("method").filter(|_| name == RPC),
-        field("command"),
-        field("call"),
-    ) {
+    match (field("method").filter(|_| name == RPC), field("command"), field("call")) {
         (Some(method), ..) => method.trim_start_matches('/').to_owned().into(),
         (_, Some(command), _) => format!("{} {command}", protocol(name)).into(),
         (.., Some(call)) => format!("{name} {call}").into(),
@@ -81,17 +72,10 @@ pub fn complete(name: &'static str, kind: &SpanKind, attributes: Attributes) -> 
     let mut added = Vec::new();
     if let Some(method) = attributes.get("method").filter(|_| name == RPC) {
         added.push(KeyValue::new("rpc.system.name", "grpc"));
-        added.push(KeyValue::new(
-            "rpc.method",
-            method.trim_start_matches('/').to_owned(),
-        ));
+        added.push(KeyValue::new("rpc.method", method.trim_start_matches('/').to_owned()));
     } else if *kind == SpanKind::Server {
         added.push(KeyValue::new("network.protocol.name", protocol(name)));
     }
-    added.extend(
-        attributes
-            .get("account")
-            .map(|id| KeyValue::new("user.id", id.to_owned())),
-    );
+    added.extend(attributes.get("account").map(|id| KeyValue::new("user.id", id.to_owned())));
     [attributes.pairs, added].concat()
 }

@@ -22,11 +22,10 @@ struct Stage {
 
 impl Stage {
     fn current_visit(&self, now: Instant, of_client: Duration) -> Duration {
-        self.entered
-            .map_or(Duration::ZERO, |(entered, before)| match self.name {
-                CLIENT_WAIT => now - entered,
-                _ => (now - entered).saturating_sub(of_client.saturating_sub(before)),
-            })
+        self.entered.map_or(Duration::ZERO, |(entered, before)| match self.name {
+            CLIENT_WAIT => now - entered,
+            _ => (now - entered).saturating_sub(of_client.saturating_sub(before)),
+        })
     }
 }
 
@@ -78,15 +77,9 @@ impl Stages {
 
     fn update(&self, name: &'static str, now: Instant, change: impl FnOnce(&mut Stage, Duration)) {
         let mut stages = self.0.lock();
-        let at = stages
-            .iter()
-            .position(|stage| stage.name == name)
-            .unwrap_or(stages.len());
+        let at = stages.iter().position(|stage| stage.name == name).unwrap_or(stages.len());
         if at == stages.len() {
-            stages.push(Stage {
-                name,
-                ..Stage::default()
-            });
+            stages.push(Stage { name, ..Stage::default() });
         }
         let of_client = client_time(&stages, now);
         change(&mut stages[at], of_client);
@@ -95,9 +88,7 @@ impl Stages {
 
 fn client_time(stages: &[Stage], now: Instant) -> Duration {
     let client = stages.iter().find(|stage| stage.name == CLIENT_WAIT);
-    client.map_or(Duration::ZERO, |stage| {
-        stage.total + stage.current_visit(now, Duration::ZERO)
-    })
+    client.map_or(Duration::ZERO, |stage| stage.total + stage.current_visit(now, Duration::ZERO))
 }
 
 #[cfg(test)]

@@ -36,11 +36,7 @@ impl<T> Tail<T> {
 
     /// Returns the spans that were kept, if the trace is exported.
     pub fn decide(&self, is_exported: bool) -> Vec<T> {
-        let decided = if is_exported {
-            State::Exported
-        } else {
-            State::Dropped
-        };
+        let decided = if is_exported { State::Exported } else { State::Dropped };
         match std::mem::replace(&mut *self.0.lock(), decided) {
             State::Undecided(spans) if is_exported => spans,
             _ => Vec::new(),
@@ -72,10 +68,7 @@ mod tests {
         for is_exported in [false, true] {
             let tail = Tail::new();
             assert!((0..1000).all(|span| tail.add(span).is_none()));
-            assert_eq!(
-                tail.decide(is_exported).len(),
-                if is_exported { SPANS_MAX } else { 0 }
-            );
+            assert_eq!(tail.decide(is_exported).len(), if is_exported { SPANS_MAX } else { 0 });
             assert_eq!(tail.add(0).is_some(), is_exported);
         }
     }

@@ -47,10 +47,7 @@ impl Server {
                 sleep_until(start + due).await;
                 let (server, queue, began) = (self.clone(), queue.clone(), tokio::time::Instant::now());
                 sessions.spawn(async move {
-                    let place = queue
-                        .enter()
-                        .await
-                        .map(|place| place.at_distance(server.round_trip));
+                    let place = queue.enter().await.map(|place| place.at_distance(server.round_trip));
                     let is_served = place.is_ok();
                     if is_served {
                         server.call().await;
@@ -83,20 +80,10 @@ async fn overload_is_shed_and_capacity_is_served_whatever_the_size() {
             outcomes.filter(move |(arrived, ..)| seconds.contains(&arrived.as_secs()))
         };
         let served = during(10..20).filter(|(.., is_served)| *is_served).count();
-        assert!(
-            served >= 9 * capacity as usize,
-            "{served} in 10 s at {capacity}/s"
-        );
+        assert!(served >= 9 * capacity as usize, "{served} in 10 s at {capacity}/s");
         for (_, took, is_served) in during(10..20) {
-            let limit = if *is_served {
-                WAIT_MAX
-            } else {
-                WAIT_WHILE_SHEDDING_MAX
-            };
-            assert!(
-                *took <= limit + Duration::from_millis(2),
-                "{took:?} at {capacity}/s"
-            );
+            let limit = if *is_served { WAIT_MAX } else { WAIT_WHILE_SHEDDING_MAX };
+            assert!(*took <= limit + Duration::from_millis(2), "{took:?} at {capacity}/s");
         }
         assert!(during(22..24).all(|(.., is_served)| *is_served), "{capacity}/s");
     }
@@ -119,13 +106,8 @@ async fn distant_server_is_not_throttled() {
 #[tokio::test(start_paused = true)]
 async fn distance_is_no_overload() {
     for (round_trip, rate) in [(60, 100), (300, 20), (300, 300)] {
-        let outcomes = Server::new(10_000, Duration::from_millis(round_trip))
-            .offer(&[(30, rate)])
-            .await;
-        assert!(
-            outcomes.iter().all(|(.., is_served)| *is_served),
-            "{round_trip} ms"
-        );
+        let outcomes = Server::new(10_000, Duration::from_millis(round_trip)).offer(&[(30, rate)]).await;
+        assert!(outcomes.iter().all(|(.., is_served)| *is_served), "{round_trip} ms");
     }
 }
 

@@ -18,9 +18,8 @@ async fn run(clients: &[u8], cpu: Duration, disk: Duration) -> (BTreeMap<u8, u32
     for &party in clients {
         let (lane, busy_until, served) = (lane.clone(), busy_until.clone(), served.clone());
         tasks.spawn(async move {
-            while let Ok(_place) = lane
-                .enter(party, 0, tokio::time::Instant::now() + Duration::from_secs(20))
-                .await
+            while let Ok(_place) =
+                lane.enter(party, 0, tokio::time::Instant::now() + Duration::from_secs(20)).await
             {
                 let done = (*busy_until.lock()).max(tokio::time::Instant::now()) + cpu;
                 *busy_until.lock() = done;
@@ -32,9 +31,7 @@ async fn run(clients: &[u8], cpu: Duration, disk: Duration) -> (BTreeMap<u8, u32
     let mut delays = Vec::new();
     for _ in 0..SECONDS * 20 {
         sleep(Duration::from_millis(50)).await;
-        let delay = busy_until
-            .lock()
-            .saturating_duration_since(tokio::time::Instant::now());
+        let delay = busy_until.lock().saturating_duration_since(tokio::time::Instant::now());
         delays.push(delay);
         let lane = lane.clone();
         tasks.spawn(async move {
@@ -50,10 +47,7 @@ async fn run(clients: &[u8], cpu: Duration, disk: Duration) -> (BTreeMap<u8, u32
 async fn backlog_keeps_its_rate_and_the_queue_stays_short() {
     for rate in [50, 200, 2000] {
         let (served, delay) = run(&[0; 200], Duration::from_secs(1) / rate, Duration::from_millis(2)).await;
-        assert!(
-            served[&0] > rate * SECONDS * 97 / 100 && delay <= DELAY_MAX * 2,
-            "{served:?}, {delay:?}"
-        );
+        assert!(served[&0] > rate * SECONDS * 97 / 100 && delay <= DELAY_MAX * 2, "{served:?}, {delay:?}");
     }
 }
 
@@ -65,12 +59,8 @@ async fn slow_disk_is_no_overload() {
 
 #[tokio::test(start_paused = true)]
 async fn many_connections_count_as_one_party() {
-    let (served, _) = run(
-        &[&[0; 100][..], &[1; 5]].concat(),
-        Duration::from_millis(10),
-        Duration::ZERO,
-    )
-    .await;
+    let (served, _) =
+        run(&[&[0; 100][..], &[1; 5]].concat(), Duration::from_millis(10), Duration::ZERO).await;
     assert!(served[&1] * 10 > served[&0] * 8, "{served:?}");
 }
 

@@ -80,10 +80,7 @@ impl Fixture {
 async fn proof_identifies_owner_to_remote_verifier() {
     let fixture = Fixture::new();
     let certificate = fixture.issue("demo@example.org");
-    let proof = fixture
-        .presented_certificate(&certificate, OfferedVersions::All)
-        .await
-        .unwrap();
+    let proof = fixture.presented_certificate(&certificate, OfferedVersions::All).await.unwrap();
     let names = fixture.remote_verifier.verify(&proof).unwrap();
     assert_eq!(names.addresses, ["demo@example.org"]);
     assert_eq!(names.common_name.as_deref(), Some("demo@example.org"));
@@ -94,37 +91,19 @@ async fn proof_identifies_owner_to_remote_verifier() {
 async fn tampered_proof_is_rejected() {
     let fixture = Fixture::new();
     let one = fixture.issue("demo@example.org");
-    let proof = fixture
-        .presented_certificate(&one, OfferedVersions::All)
-        .await
-        .unwrap();
+    let proof = fixture.presented_certificate(&one, OfferedVersions::All).await.unwrap();
     let two = fixture.issue("other@example.org");
-    let other = fixture
-        .presented_certificate(&two, OfferedVersions::All)
-        .await
-        .unwrap();
+    let other = fixture.presented_certificate(&two, OfferedVersions::All).await.unwrap();
     let forged = [
-        PresentedCertificate {
-            chain: other.chain,
-            ..proof.clone()
-        },
-        PresentedCertificate {
-            signed: proof.signed.iter().rev().copied().collect(),
-            ..proof.clone()
-        },
-        PresentedCertificate {
-            signed: other.signed,
-            ..proof.clone()
-        },
+        PresentedCertificate { chain: other.chain, ..proof.clone() },
+        PresentedCertificate { signed: proof.signed.iter().rev().copied().collect(), ..proof.clone() },
+        PresentedCertificate { signed: other.signed, ..proof.clone() },
         PresentedCertificate {
             // rsa_pkcs1_sha256
             scheme: 0x0401,
             ..proof.clone()
         },
-        PresentedCertificate {
-            chain: Vec::new(),
-            ..proof
-        },
+        PresentedCertificate { chain: Vec::new(), ..proof },
     ];
     for proof in forged {
         assert!(fixture.remote_verifier.verify(&proof).is_err(), "{proof:?}");
@@ -136,23 +115,10 @@ async fn tampered_proof_is_rejected() {
 async fn untrusted_certificate_yields_no_proof_but_connects() {
     let fixture = Fixture::new();
     let stranger = authority().issue_client("demo@example.org", validity()).unwrap();
-    assert_eq!(
-        fixture
-            .presented_certificate(&stranger, OfferedVersions::All)
-            .await,
-        None
-    );
-    let over = Validity {
-        issued: today() - DAY * 3,
-        lasts: DAY,
-    };
+    assert_eq!(fixture.presented_certificate(&stranger, OfferedVersions::All).await, None);
+    let over = Validity { issued: today() - DAY * 3, lasts: DAY };
     let expired = fixture.clients.issue_client("demo@example.org", over).unwrap();
-    assert_eq!(
-        fixture
-            .presented_certificate(&expired, OfferedVersions::All)
-            .await,
-        None
-    );
+    assert_eq!(fixture.presented_certificate(&expired, OfferedVersions::All).await, None);
 }
 
 /// Accepts certificates but fails all signature checks, as happens with short keys and X.509 v1 certificates.
@@ -200,13 +166,8 @@ impl ClientCertVerifier for FailingSignatureVerifier {
 async fn unverifiable_signature_yields_no_proof_but_connects() {
     let fixture = Fixture::new();
     let failing = FailingSignatureVerifier(verifier(fixture.clients.certificate_pem().as_bytes()).unwrap());
-    let request = CertificateRequest {
-        verifier: Arc::new(failing),
-    };
-    let issued = fixture
-        .authority
-        .issue_server(&names(&["mail.example.org"]), validity())
-        .unwrap();
+    let request = CertificateRequest { verifier: Arc::new(failing) };
+    let issued = fixture.authority.issue_server(&names(&["mail.example.org"]), validity()).unwrap();
     let chain = parse_certificates(issued.chain.as_bytes()).unwrap();
     let key = PrivateKeyDer::from_pem_slice(issued.key.as_bytes()).unwrap();
     let config = ServerConfig::builder_with_details(provider(), Arc::new(Clock::fixed(today())))
@@ -234,22 +195,14 @@ async fn unverifiable_signature_yields_no_proof_but_connects() {
 async fn tls_12_gives_no_proof() {
     let fixture = Fixture::new();
     let certificate = fixture.issue("demo@example.org");
-    assert_eq!(
-        fixture
-            .presented_certificate(&certificate, OfferedVersions::Tls12)
-            .await,
-        None
-    );
+    assert_eq!(fixture.presented_certificate(&certificate, OfferedVersions::Tls12).await, None);
 }
 
 #[tokio::test]
 async fn ca_file_change_takes_effect_immediately() {
     let fixture = Fixture::new();
     let certificate = fixture.issue("demo@example.org");
-    let proof = fixture
-        .presented_certificate(&certificate, OfferedVersions::All)
-        .await
-        .unwrap();
+    let proof = fixture.presented_certificate(&certificate, OfferedVersions::All).await.unwrap();
     let file = fixture.directory.path().join("clients.pem");
     let other = authority();
     files::replace(&file, other.certificate_pem().as_bytes(), Visibility::World).unwrap();
@@ -257,10 +210,5 @@ async fn ca_file_change_takes_effect_immediately() {
     assert!(matches!(refused, TlsError::Handshake(_)), "{refused:?}");
     assert_eq!(fixture.server.reload_if_changed().unwrap(), Reload::Replaced);
     let certificate = other.issue_client("demo@example.org", validity()).unwrap();
-    assert!(
-        fixture
-            .presented_certificate(&certificate, OfferedVersions::All)
-            .await
-            .is_some()
-    );
+    assert!(fixture.presented_certificate(&certificate, OfferedVersions::All).await.is_some());
 }

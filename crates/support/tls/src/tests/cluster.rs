@@ -8,10 +8,7 @@ use super::*;
 use crate::certificate::{earliest_expiring, parse_certificates};
 
 fn identity(role: Role, node: &str) -> PeerIdentity {
-    PeerIdentity {
-        role,
-        node: node.parse().unwrap(),
-    }
+    PeerIdentity { role, node: node.parse().unwrap() }
 }
 
 /// A process of the cluster that trusts `trusted` and is certified by `signer`.
@@ -22,32 +19,16 @@ fn process(
     now: SystemTime,
 ) -> ClusterTls {
     let directory = tempfile::tempdir().unwrap();
-    let own = write(
-        directory.path(),
-        "own",
-        &signer.issue_role(who, validity()).unwrap(),
-    );
+    let own = write(directory.path(), "own", &signer.issue_role(who, validity()).unwrap());
     let authorities = directory.path().join("ca.pem");
-    files::replace(
-        &authorities,
-        trusted.certificate_pem().as_bytes(),
-        Visibility::World,
-    )
-    .unwrap();
-    let files = ClusterFiles {
-        authorities,
-        chain: own.chain,
-        key: own.key,
-    };
+    files::replace(&authorities, trusted.certificate_pem().as_bytes(), Visibility::World).unwrap();
+    let files = ClusterFiles { authorities, chain: own.chain, key: own.key };
     ClusterTls::load(files, Clock::fixed(now)).unwrap()
 }
 
 async fn handshake(from: &ClusterTls, to: &ClusterTls, expected: ExpectedPeer) -> Ends {
     let (near, far) = tokio::io::duplex(64 * 1024);
-    tokio::join!(
-        from.connect(near, "there:7700", &expected, DEADLINE),
-        to.accept(far, here(), DEADLINE)
-    )
+    tokio::join!(from.connect(near, "there:7700", &expected, DEADLINE), to.accept(far, here(), DEADLINE))
 }
 
 fn here() -> SocketAddr {
@@ -62,10 +43,7 @@ fn any(role: Role) -> ExpectedPeer {
 async fn both_ends_learn_peer_identity() {
     let ca = authority();
     let (proxy, storage) = (identity(Role::Proxy, "p1"), identity(Role::Storage, "s1"));
-    let (from, to) = (
-        process(&ca, &ca, &proxy, today()),
-        process(&ca, &ca, &storage, today()),
-    );
+    let (from, to) = (process(&ca, &ca, &proxy, today()), process(&ca, &ca, &storage, today()));
     let (client, server) = greet(handshake(&from, &to, any(Role::Storage)).await).await;
     assert_eq!(client.peer_identity().map(|peer| &**peer), Some(&storage));
     assert_eq!(server.peer_identity().map(|peer| &**peer), Some(&proxy));
@@ -81,10 +59,7 @@ async fn unexpected_role_or_node_is_refused() {
     let to = process(&ca, &ca, &identity(Role::Lmtp, "l1"), today());
     let (wrong_role, _) = handshake(&from, &to, any(Role::Storage)).await;
     assert!(matches!(wrong_role, Err(TlsError::UnexpectedPeer { .. })));
-    let other_node = ExpectedPeer {
-        role: Role::Lmtp,
-        node: Some("l2".parse().unwrap()),
-    };
+    let other_node = ExpectedPeer { role: Role::Lmtp, node: Some("l2".parse().unwrap()) };
     let (wrong_node, _) = handshake(&from, &to, other_node).await;
     assert!(matches!(wrong_node, Err(TlsError::UnexpectedPeer { .. })));
 }
@@ -112,10 +87,7 @@ async fn expired_certificates_are_refused_on_both_sides() {
     let ca = authority();
     let (proxy, storage) = (identity(Role::Proxy, "p1"), identity(Role::Storage, "s1"));
     let later = today() + DAY * 366;
-    let (from, to) = (
-        process(&ca, &ca, &proxy, today()),
-        process(&ca, &ca, &storage, later),
-    );
+    let (from, to) = (process(&ca, &ca, &proxy, today()), process(&ca, &ca, &storage, later));
     assert!(handshake(&from, &to, any(Role::Storage)).await.1.is_err());
     assert!(handshake(&to, &from, any(Role::Proxy)).await.0.is_err());
 }
@@ -126,10 +98,7 @@ async fn client_without_certificate_is_refused() {
     let storage = process(&ca, &ca, &identity(Role::Storage, "s1"), today());
     let bare = client(&ca, OfferedVersions::All, today());
     let (near, far) = tokio::io::duplex(64 * 1024);
-    let (_, server) = tokio::join!(
-        bare.connect(near, "s1", DEADLINE),
-        storage.accept(far, here(), DEADLINE)
-    );
+    let (_, server) = tokio::join!(bare.connect(near, "s1", DEADLINE), storage.accept(far, here(), DEADLINE));
     assert_eq!(server.unwrap_err().kind(), ErrorKind::Peer);
 }
 
@@ -137,18 +106,10 @@ async fn client_without_certificate_is_refused() {
 fn mail_certificate_has_no_identity() {
     let directory = tempfile::tempdir().unwrap();
     let ca = authority();
-    let own = write(
-        directory.path(),
-        "own",
-        &ca.issue_server(&names(&["localhost"]), validity()).unwrap(),
-    );
+    let own = write(directory.path(), "own", &ca.issue_server(&names(&["localhost"]), validity()).unwrap());
     let authorities = directory.path().join("ca.pem");
     files::replace(&authorities, ca.certificate_pem().as_bytes(), Visibility::World).unwrap();
-    let files = ClusterFiles {
-        authorities,
-        chain: own.chain,
-        key: own.key,
-    };
+    let files = ClusterFiles { authorities, chain: own.chain, key: own.key };
     let error = ClusterTls::load(files, Clock::fixed(today())).unwrap_err();
     assert!(matches!(error, TlsError::Identity(IdentityError::Missing)));
 }
@@ -162,11 +123,7 @@ fn moving(days: &Arc<AtomicU32>) -> Clock {
 /// Returns the files of a process whose certificate a local CA manages.
 fn kept(authority: &LocalCa, who: &PeerIdentity, now: SystemTime) -> ClusterFiles {
     let own = authority.role_certificate(who, now).unwrap().files;
-    ClusterFiles {
-        authorities: authority.certificate_path(),
-        chain: own.chain,
-        key: own.key,
-    }
+    ClusterFiles { authorities: authority.certificate_path(), chain: own.chain, key: own.key }
 }
 
 #[test]
@@ -193,23 +150,14 @@ fn reload_rejects_expired_or_foreign_certificate() {
     let files = kept(&ca, &who, today());
     let cluster = ClusterTls::load(files, moving(&days)).unwrap();
     let install = |who: &PeerIdentity, lasts| {
-        let validity = Validity {
-            issued: today(),
-            lasts,
-        };
+        let validity = Validity { issued: today(), lasts };
         let issued = ca.authority().issue_role(who, validity).unwrap();
         write(directory.path(), "storage-s1", &issued);
     };
     install(&who, DAY * 50);
-    assert!(matches!(
-        cluster.reload_if_changed(),
-        Err(TlsError::ReplacementNotValid)
-    ));
+    assert!(matches!(cluster.reload_if_changed(), Err(TlsError::ReplacementNotValid)));
     install(&identity(Role::Storage, "s2"), DAY * 365);
-    assert!(matches!(
-        cluster.reload_if_changed(),
-        Err(TlsError::OtherIdentity { .. })
-    ));
+    assert!(matches!(cluster.reload_if_changed(), Err(TlsError::OtherIdentity { .. })));
     assert_eq!(cluster.identity(), who);
     install(&who, DAY * 365);
     assert_eq!(cluster.reload_if_changed().unwrap(), Reload::Replaced);
@@ -223,22 +171,10 @@ async fn renewal_from_another_ca_is_rejected_and_peers_still_connect() {
     let [proxy, storage] = [&identity(Role::Proxy, "p1"), &who]
         .map(|who| ClusterTls::load(kept(&ca, who, today()), Clock::fixed(today())).unwrap());
     let other = authority();
-    write(
-        directory.path(),
-        "storage-s1",
-        &other.issue_role(&who, validity()).unwrap(),
-    );
+    write(directory.path(), "storage-s1", &other.issue_role(&who, validity()).unwrap());
     assert!(matches!(storage.reload_if_changed(), Err(TlsError::Untrusted(_))));
-    files::replace(
-        &ca.certificate_path(),
-        other.certificate_pem().as_bytes(),
-        Visibility::World,
-    )
-    .unwrap();
-    assert!(matches!(
-        storage.reload_if_changed(),
-        Err(TlsError::UnrelatedAuthority)
-    ));
+    files::replace(&ca.certificate_path(), other.certificate_pem().as_bytes(), Visibility::World).unwrap();
+    assert!(matches!(storage.reload_if_changed(), Err(TlsError::UnrelatedAuthority)));
     assert!(matches!(proxy.reload_if_changed(), Err(TlsError::Untrusted(_))));
     greet(handshake(&proxy, &storage, any(Role::Storage)).await).await;
 }
@@ -249,9 +185,7 @@ fn own_certificate_is_verified_regardless_of_the_time() {
     let (ca, who) = (authority(), identity(Role::Storage, "s1"));
     for now in [today() - DAY * 9, today(), today() + DAY * 400] {
         process(&ca, &ca, &who, now).check_own_certificate().unwrap();
-        process(&authority(), &ca, &who, now)
-            .check_own_certificate()
-            .unwrap_err();
+        process(&authority(), &ca, &who, now).check_own_certificate().unwrap_err();
     }
 }
 
@@ -269,34 +203,24 @@ async fn ca_rotation_keeps_connections_working() {
     let directory = directory.path();
     let ca = LocalCa::open(directory, today()).unwrap();
     let who = [identity(Role::Proxy, "p1"), identity(Role::Storage, "s1")];
-    let [proxy, storage] = who
-        .each_ref()
-        .map(|who| ClusterTls::load(kept(&ca, who, today()), moving(&days)).unwrap());
+    let [proxy, storage] =
+        who.each_ref().map(|who| ClusterTls::load(kept(&ca, who, today()), moving(&days)).unwrap());
     let connect = async || greet(handshake(&proxy, &storage, any(Role::Storage)).await).await;
     let mut first = connect().await;
 
     LocalCa::prepare_successor(directory, today()).unwrap();
     LocalCa::prepare_successor(directory, today()).unwrap();
-    assert!(matches!(
-        LocalCa::retire_predecessors(directory, today()),
-        Err(TlsError::SuccessorPending)
-    ));
+    assert!(matches!(LocalCa::retire_predecessors(directory, today()), Err(TlsError::SuccessorPending)));
     for taken in [&proxy, &storage] {
         assert_eq!(taken.reload_if_changed().unwrap(), Reload::Replaced);
         assert_eq!(taken.authorities(), 2);
         connect().await;
     }
     let ca = ca.reopen().unwrap();
-    assert!(
-        !ca.role_certificate(&who[0], today()).unwrap().renewed,
-        "the old CA still issues"
-    );
+    assert!(!ca.role_certificate(&who[0], today()).unwrap().renewed, "the old CA still issues");
 
     LocalCa::activate_successor(directory).unwrap();
-    assert!(matches!(
-        LocalCa::activate_successor(directory),
-        Err(TlsError::NoSuccessor)
-    ));
+    assert!(matches!(LocalCa::activate_successor(directory), Err(TlsError::NoSuccessor)));
     let ca = ca.reopen().unwrap();
     for (who, taken) in who.iter().zip([&proxy, &storage]) {
         assert!(ca.role_certificate(who, today()).unwrap().renewed);
@@ -344,14 +268,8 @@ async fn error_names_refused_certificate() {
 #[test]
 fn earliest_expiring_ca_is_reported() {
     let old = authority();
-    let later = CertificateAuthority::create(
-        "later",
-        Validity {
-            lasts: validity().lasts * 2,
-            ..validity()
-        },
-    )
-    .unwrap();
+    let later = CertificateAuthority::create("later", Validity { lasts: validity().lasts * 2, ..validity() })
+        .unwrap();
     let both = [later.certificate_pem(), old.certificate_pem()].concat();
     let both = parse_certificates(both.as_bytes()).unwrap();
     assert_eq!(earliest_expiring(&both).unwrap(), old.lifetime().unwrap());

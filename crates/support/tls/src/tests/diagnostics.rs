@@ -11,9 +11,7 @@ fn problems(
     spoil: impl Fn(&CertificatePem) -> Vec<u8>,
 ) -> Vec<(CertificateFile, CertificateProblem)> {
     let directory = tempfile::tempdir().unwrap();
-    let pem = authority()
-        .issue_server(&names(&["mail.example.org"]), validity())
-        .unwrap();
+    let pem = authority().issue_server(&names(&["mail.example.org"]), validity()).unwrap();
     let files = write(directory.path(), "server", &pem);
     let path = match file {
         CertificateFile::Chain => &files.chain,
@@ -32,11 +30,7 @@ fn each_problem_is_attributed_to_its_file() {
         let units = text.encode_utf16().flat_map(u16::to_le_bytes);
         [0xFF, 0xFE].into_iter().chain(units).collect()
     };
-    let der = |pem: &CertificatePem| {
-        CertificateDer::from_pem_slice(pem.chain.as_bytes())
-            .unwrap()
-            .to_vec()
-    };
+    let der = |pem: &CertificatePem| CertificateDer::from_pem_slice(pem.chain.as_bytes()).unwrap().to_vec();
     let key_der = |pem: &CertificatePem| {
         let key = PrivateKeyDer::from_pem_slice(pem.key.as_bytes()).unwrap();
         key.secret_der().to_vec()
@@ -64,10 +58,7 @@ fn each_problem_is_attributed_to_its_file() {
         let problems = problems(file, spoil);
         assert_eq!(problems.len(), 1, "case {number}: {problems:?}");
         assert_eq!(problems[0].0, file, "case {number}: {problems:?}");
-        assert!(
-            format!("{:?}", problems[0].1).starts_with(expected),
-            "case {number}: {problems:?}"
-        );
+        assert!(format!("{:?}", problems[0].1).starts_with(expected), "case {number}: {problems:?}");
     }
 }
 
@@ -84,13 +75,7 @@ fn validity_period_is_checked() {
         "{late:?}"
     );
     let early = files.diagnose(today() - DAY);
-    assert!(
-        matches!(
-            early[..],
-            [(CertificateFile::Chain, CertificateProblem::NotYetValid(_))]
-        ),
-        "{early:?}"
-    );
+    assert!(matches!(early[..], [(CertificateFile::Chain, CertificateProblem::NotYetValid(_))]), "{early:?}");
 }
 
 #[test]
@@ -98,11 +83,7 @@ fn swapped_files_are_both_reported() {
     let directory = tempfile::tempdir().unwrap();
     let pem = authority().issue_server(&names(&["a"]), validity()).unwrap();
     let CertificateFiles { chain, key } = write(directory.path(), "server", &pem);
-    let problems = CertificateFiles {
-        chain: key,
-        key: chain,
-    }
-    .diagnose(today());
+    let problems = CertificateFiles { chain: key, key: chain }.diagnose(today());
     let [
         (CertificateFile::Chain, CertificateProblem::Nothing),
         (CertificateFile::Key, CertificateProblem::Nothing),

@@ -9,25 +9,12 @@ fn second_start_reuses_generated_certificates() {
     let directory = tempfile::tempdir().unwrap();
     let tls_dir = directory.path().join("tls");
     let first = LocalCa::open(&tls_dir, today()).unwrap();
-    let made = first
-        .server_certificate(&names(&["host.example.org"]), today())
-        .unwrap();
+    let made = first.server_certificate(&names(&["host.example.org"]), today()).unwrap();
     assert!(made.renewed);
     let second = LocalCa::open(&tls_dir, today()).unwrap();
-    assert_eq!(
-        second.authority().certificate_pem(),
-        first.authority().certificate_pem()
-    );
-    let found = second
-        .server_certificate(&names(&["host.example.org"]), today())
-        .unwrap();
-    assert_eq!(
-        found,
-        StoredCertificate {
-            renewed: false,
-            ..made
-        }
-    );
+    assert_eq!(second.authority().certificate_pem(), first.authority().certificate_pem());
+    let found = second.server_certificate(&names(&["host.example.org"]), today()).unwrap();
+    assert_eq!(found, StoredCertificate { renewed: false, ..made });
 }
 
 #[test]
@@ -49,10 +36,7 @@ fn certificates_can_be_issued_to_another_directory() {
     let authority = LocalCa::open(beside.path(), today()).unwrap();
     let first = authority.server_certificate(&[], today()).unwrap();
     let authority = authority.issuing_to(elsewhere.path().to_owned());
-    assert_eq!(
-        authority.server_certificate(&[], today()).unwrap().files,
-        first.files
-    );
+    assert_eq!(authority.server_certificate(&[], today()).unwrap().files, first.files);
     let identity = "facteur://proxy/mx".parse().unwrap();
     let issued = authority.role_certificate(&identity, today()).unwrap();
     assert_eq!(issued.files.chain, elsewhere.path().join("proxy-mx.pem"));
@@ -64,10 +48,7 @@ fn certificates_are_renewed_before_expiry_or_for_a_new_name() {
     let directory = tempfile::tempdir().unwrap();
     let authority = LocalCa::open(directory.path(), today()).unwrap();
     let renewed = |hosts: &[&str], days: u32| {
-        authority
-            .server_certificate(&names(hosts), today() + DAY * days)
-            .unwrap()
-            .renewed
+        authority.server_certificate(&names(hosts), today() + DAY * days).unwrap().renewed
     };
     assert!(renewed(&["a.example.org"], 0));
     assert!(!renewed(&["a.example.org"], 304));
@@ -96,10 +77,7 @@ fn ca_with_missing_key_is_not_replaced() {
     let directory = tempfile::tempdir().unwrap();
     LocalCa::open(directory.path(), today()).unwrap();
     std::fs::remove_file(directory.path().join("ca.key")).unwrap();
-    assert!(matches!(
-        LocalCa::open(directory.path(), today()),
-        Err(TlsError::ReadFile { .. })
-    ));
+    assert!(matches!(LocalCa::open(directory.path(), today()), Err(TlsError::ReadFile { .. })));
 }
 
 #[test]
@@ -108,10 +86,7 @@ fn ca_with_missing_certificate_is_not_replaced_once_used() {
     let authority = LocalCa::open(directory.path(), today()).unwrap();
     authority.server_certificate(&[], today()).unwrap();
     std::fs::remove_file(directory.path().join("ca.pem")).unwrap();
-    assert!(matches!(
-        LocalCa::open(directory.path(), today()),
-        Err(TlsError::ReadFile { .. })
-    ));
+    assert!(matches!(LocalCa::open(directory.path(), today()), Err(TlsError::ReadFile { .. })));
 }
 
 /// Power may fail between the two files, or while either is written.
@@ -131,24 +106,15 @@ fn interrupted_first_start_recovers() {
 async fn generated_certificate_serves_mail() {
     let directory = tempfile::tempdir().unwrap();
     let authority = LocalCa::open(directory.path(), today()).unwrap();
-    let stored = authority
-        .server_certificate(&names(&["host.example.org"]), today())
-        .unwrap();
+    let stored = authority.server_certificate(&names(&["host.example.org"]), today()).unwrap();
     let clock = Clock::fixed(today());
-    let options = MailServerOptions {
-        clock: clock.clone(),
-        ..MailServerOptions::new(vec![stored.files])
-    };
+    let options = MailServerOptions { clock: clock.clone(), ..MailServerOptions::new(vec![stored.files]) };
     let server = MailServer::load(options).unwrap();
     let trusted = files::read(&authority.certificate_path()).unwrap();
     let client = MailClient::trusting(&trusted, OfferedVersions::All, clock).unwrap();
     for host in ["localhost", "127.0.0.1", "::1", "host.example.org"] {
         let (near, far) = tokio::io::duplex(64 * 1024);
-        greet(tokio::join!(
-            client.connect(near, host, DEADLINE),
-            server.accept(far, DEADLINE)
-        ))
-        .await;
+        greet(tokio::join!(client.connect(near, host, DEADLINE), server.accept(far, DEADLINE))).await;
     }
 }
 
@@ -192,25 +158,17 @@ fn renewal_takes_only_our_own_due_certificates() {
     let directory = tempfile::tempdir().unwrap();
     let authority = LocalCa::open(directory.path(), today()).unwrap();
     authority.server_certificate(&[], today()).unwrap();
-    let validity = Validity {
-        issued: today(),
-        lasts: std::time::Duration::from_hours(24),
-    };
+    let validity = Validity { issued: today(), lasts: std::time::Duration::from_hours(24) };
     // Another installation's CA has the same name.
     let public = CertificateAuthority::create(crate::local_ca::CA_NAME, validity).unwrap();
-    let foreign = public
-        .issue_server(&names(&["mail.example.org"]), validity)
-        .unwrap();
+    let foreign = public.issue_server(&names(&["mail.example.org"]), validity).unwrap();
     let key = directory.path().join("server-public.key");
     std::fs::write(&key, foreign.key.as_bytes()).unwrap();
     std::fs::write(key.with_extension("pem"), &foreign.chain).unwrap();
     for (days, is_due) in [(300, false), (310, true)] {
         let outcomes = authority.renew_all(today() + days * validity.lasts).unwrap();
         assert_eq!(outcomes["server"].as_ref().unwrap().renewed, is_due);
-        assert!(matches!(
-            outcomes["server-public"],
-            Err(TlsError::ForeignCertificate)
-        ));
+        assert!(matches!(outcomes["server-public"], Err(TlsError::ForeignCertificate)));
     }
     assert_eq!(std::fs::read(key).unwrap(), foreign.key.as_bytes());
     LocalCa::prepare_successor(directory.path(), today()).unwrap();
@@ -228,10 +186,7 @@ fn retiring_a_ca_reissues_the_certificates_that_it_has_left() {
     std::fs::write(directory.join("server-notes.pem"), "no certificate").unwrap();
     LocalCa::prepare_successor(directory, today()).unwrap();
     LocalCa::activate_successor(directory).unwrap();
-    assert_eq!(
-        LocalCa::retire_predecessors(directory, today()).unwrap(),
-        ["server"]
-    );
+    assert_eq!(LocalCa::retire_predecessors(directory, today()).unwrap(), ["server"]);
     let new = old.reopen().unwrap();
     assert!(!new.server_certificate(&[], today()).unwrap().renewed);
 }

@@ -27,19 +27,12 @@ impl Mail {
             write(directory.path(), &format!("server{index}"), &pem)
         };
         let certificates = hosts.iter().enumerate().map(issue).collect();
-        let mut options = MailServerOptions {
-            clock: Clock::fixed(today()),
-            ..MailServerOptions::new(certificates)
-        };
+        let mut options =
+            MailServerOptions { clock: Clock::fixed(today()), ..MailServerOptions::new(certificates) };
         adjust(&mut options);
         let server = MailServer::load(options).unwrap();
         let client = client(&authority, OfferedVersions::All, today());
-        Self {
-            directory,
-            authority,
-            server,
-            client,
-        }
+        Self { directory, authority, server, client }
     }
 
     async fn handshake(&self, client: &MailClient, host: &str) -> Ends {
@@ -57,14 +50,7 @@ async fn both_ends_agree_on_the_bindings_of_tls_13() {
     assert_eq!(server.server_name(), Some("mail.example.org"));
     assert_eq!(server.peer_identity(), None);
     assert!(server.channel_binding().exporter.is_some());
-    assert_eq!(
-        server
-            .channel_binding()
-            .server_end_point
-            .as_ref()
-            .map(|hash| hash.len()),
-        Some(32)
-    );
+    assert_eq!(server.channel_binding().server_end_point.as_ref().map(|hash| hash.len()), Some(32));
     assert_eq!(client.channel_binding(), server.channel_binding());
 }
 
@@ -128,10 +114,7 @@ async fn expired_certificate_is_refused() {
     let later = client(&mail.authority, OfferedVersions::All, today() + DAY * 366);
     let (client, _) = mail.handshake(&later, "mail.example.org").await;
     assert_eq!(client.unwrap_err().kind(), ErrorKind::Peer);
-    assert_eq!(
-        mail.server.lifetime().map(|lifetime| lifetime.ends),
-        Some(today() + DAY * 365)
-    );
+    assert_eq!(mail.server.lifetime().map(|lifetime| lifetime.ends), Some(today() + DAY * 365));
 }
 
 /// RFC 6066 §3 forbids a trailing dot, but Outlook sends one.
@@ -167,10 +150,7 @@ async fn ticket_resumes_session() {
         assert!(!first.is_resumed());
         let (_, second) = greet(mail.handshake(&client, "mail.example.org").await).await;
         assert!(second.is_resumed());
-        assert_eq!(
-            first.channel_binding().server_end_point,
-            second.channel_binding().server_end_point
-        );
+        assert_eq!(first.channel_binding().server_end_point, second.channel_binding().server_end_point);
     }
 }
 
@@ -180,45 +160,27 @@ async fn reload_serves_new_certificate_and_invalidates_tickets() {
     let (_, before) = greet(mail.handshake(&mail.client, "mail.example.org").await).await;
     assert_eq!(mail.server.reload_if_changed().unwrap(), Reload::Unchanged);
 
-    let longer = Validity {
-        issued: today(),
-        lasts: DAY * 500,
-    };
-    let renewed = mail
-        .authority
-        .issue_server(&names(&["mail.example.org"]), longer)
-        .unwrap();
+    let longer = Validity { issued: today(), lasts: DAY * 500 };
+    let renewed = mail.authority.issue_server(&names(&["mail.example.org"]), longer).unwrap();
     write(mail.directory.path(), "server0", &renewed);
     assert_eq!(mail.server.reload_if_changed().unwrap(), Reload::Replaced);
     assert_eq!(mail.server.reload_if_changed().unwrap(), Reload::Unchanged);
 
     let (client, after) = greet(mail.handshake(&mail.client, "mail.example.org").await).await;
     assert!(!after.is_resumed());
-    assert_ne!(
-        before.channel_binding().server_end_point,
-        after.channel_binding().server_end_point
-    );
+    assert_ne!(before.channel_binding().server_end_point, after.channel_binding().server_end_point);
     assert_eq!(client.channel_binding(), after.channel_binding());
-    assert_eq!(
-        mail.server.lifetime().map(|lifetime| lifetime.ends),
-        Some(today() + DAY * 500)
-    );
+    assert_eq!(mail.server.lifetime().map(|lifetime| lifetime.ends), Some(today() + DAY * 500));
 }
 
 #[tokio::test]
 async fn bad_replacement_keeps_old_certificate() {
     let mail = Mail::new(&[&["mail.example.org"]]);
     let chain = mail.directory.path().join("server0.pem");
-    let other = mail
-        .authority
-        .issue_server(&names(&["mail.example.org"]), validity())
-        .unwrap();
+    let other = mail.authority.issue_server(&names(&["mail.example.org"]), validity()).unwrap();
     files::replace(&chain, format!("{}\n", other.chain).as_bytes(), Visibility::World).unwrap();
     // The chain is new and the key still old: refused now, retried on the next reload.
-    assert!(matches!(
-        mail.server.reload_if_changed(),
-        Err(TlsError::Policy(_))
-    ));
+    assert!(matches!(mail.server.reload_if_changed(), Err(TlsError::Policy(_))));
     greet(mail.handshake(&mail.client, "mail.example.org").await).await;
     let key = mail.directory.path().join("server0.key");
     files::replace(&key, other.key.as_bytes(), Visibility::Owner).unwrap();
@@ -280,19 +242,13 @@ fn unusable_files_yield_specific_errors() {
     let path = |name: &str| mail.directory.path().join(name);
     files::replace(&path("empty"), b"", Visibility::World).unwrap();
     let load = |chain: &str, key: &str| {
-        let pair = CertificateFiles {
-            chain: path(chain),
-            key: path(key),
-        };
+        let pair = CertificateFiles { chain: path(chain), key: path(key) };
         MailServer::load(MailServerOptions::new(vec![pair])).unwrap_err()
     };
     assert!(matches!(load("absent", "server0.key"), TlsError::ReadFile { .. }));
     assert!(matches!(load("empty", "server0.key"), TlsError::NoCertificate));
     assert!(matches!(load("server0.pem", "empty"), TlsError::NoPrivateKey));
-    assert!(matches!(
-        MailServer::load(MailServerOptions::new(vec![])),
-        Err(TlsError::NoCertificate)
-    ));
+    assert!(matches!(MailServer::load(MailServerOptions::new(vec![])), Err(TlsError::NoCertificate)));
 }
 
 /// RFC 8446 §4.1.4. This client sends the key share of a post-quantum group, or else of its first group.
@@ -319,10 +275,7 @@ async fn first_key_share_is_accepted_or_else_a_fast_one_requested() {
     ] {
         let retries = kx_groups[0].name() == MLKEM768.name();
         let kind = if retries { FullWithHelloRetryRequest } else { Full };
-        let provider = CryptoProvider {
-            kx_groups,
-            ..aws_lc_rs::default_provider()
-        };
+        let provider = CryptoProvider { kx_groups, ..aws_lc_rs::default_provider() };
         let config =
             rustls::ClientConfig::builder_with_details(Arc::new(provider), Arc::new(Clock::fixed(today())))
                 .with_safe_default_protocol_versions()
@@ -335,10 +288,7 @@ async fn first_key_share_is_accepted_or_else_a_fast_one_requested() {
         let (client, server) = tokio::join!(connect, mail.server.accept(far, DEADLINE));
         server.unwrap();
         let (_, connection) = client.unwrap().into_inner();
-        assert_eq!(
-            connection.negotiated_key_exchange_group().unwrap().name(),
-            chosen.name()
-        );
+        assert_eq!(connection.negotiated_key_exchange_group().unwrap().name(), chosen.name());
         assert_eq!(connection.handshake_kind(), Some(kind), "{chosen:?}");
     }
 }

@@ -15,9 +15,7 @@ fn last_messages(round: &CheckInput<'_>) -> Option<BTreeSet<Key>> {
     views.peek()?;
     // The dump queried every proxy; the last response per mailbox wins.
     let by_mailbox: BTreeMap<_, _> = views.map(|view| (view.mailbox, &view.uids)).collect();
-    let keys = by_mailbox
-        .iter()
-        .flat_map(|(mailbox, uids)| uids.iter().map(|uid| mailbox.key(*uid)));
+    let keys = by_mailbox.iter().flat_map(|(mailbox, uids)| uids.iter().map(|uid| mailbox.key(*uid)));
     Some(keys.collect())
 }
 
@@ -30,10 +28,7 @@ pub fn counts(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Findings) 
     for creation in &facts.creations {
         accounted.insert(creation.key);
         if lost(creation.key) {
-            let why = format!(
-                "{} was acknowledged and never removed, but is missing",
-                creation.key
-            );
+            let why = format!("{} was acknowledged and never removed, but is missing", creation.key);
             findings.add(7, why, [creation.span.record]);
         }
     }
@@ -54,11 +49,7 @@ pub fn counts(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Findings) 
     }
     for ((_, token), keys) in &extra {
         for key in keys.iter().filter(|key| lost(**key)) {
-            findings.add(
-                7,
-                format!("{token} was seen as {key} and never removed, but is missing"),
-                [],
-            );
+            findings.add(7, format!("{token} was seen as {key} and never removed, but is missing"), []);
         }
     }
     copies(round, tokens, &extra, findings);
@@ -102,10 +93,8 @@ fn copies(
         let promised = attempts.iter().filter(|attempt| attempt.certain);
         let found = extra.get(&(*account, token.as_str())).map_or(0, Vec::len);
         if found < promised.clone().count() {
-            let why = format!(
-                "{token} was accepted {} times but has {found} copies",
-                promised.clone().count()
-            );
+            let why =
+                format!("{token} was accepted {} times but has {found} copies", promised.clone().count());
             findings.add(7, why, promised.map(|attempt| attempt.span.record));
         }
     }
@@ -117,17 +106,9 @@ pub fn contents(round: &CheckInput<'_>, findings: &mut Findings) {
     for seen in &round.facts.seen {
         if let Some(date) = &seen.date {
             let known = *dates.entry(seen.key).or_insert(date);
-            let carried = round
-                .carry
-                .live
-                .get(&seen.key)
-                .and_then(|live| live.date.as_deref());
+            let carried = round.carry.live.get(&seen.key).and_then(|live| live.date.as_deref());
             if known != date || carried.is_some_and(|carried| carried != date) {
-                findings.add(
-                    2,
-                    format!("INTERNALDATE of {} changed", seen.key),
-                    [seen.span.record],
-                );
+                findings.add(2, format!("INTERNALDATE of {} changed", seen.key), [seen.span.record]);
             }
         }
         if let Some(why) = wrong_body(round, seen) {
@@ -145,38 +126,20 @@ fn wrong_body(round: &CheckInput<'_>, seen: &Observation) -> Option<String> {
         return Some(format!("RFC822.SIZE differs from the body's {} bytes", body.size));
     }
     let sent = round.facts.contents.get(&body.token);
-    let carried = round
-        .carry
-        .live
-        .get(&seen.key)
-        .map(|live| (live.size, live.hash.clone()));
+    let carried = round.carry.live.get(&seen.key).map(|live| (live.size, live.hash.clone()));
     let (size, hash) = sent.cloned().or(carried)?;
     // Delivery prepends trace fields, so the sender does not know the stored size.
     let expected = (size == 0 || size == body.size) && hash == body.hash;
-    (!expected).then(|| {
-        format!(
-            "{} bytes instead of {size}, hash {} instead of {hash}",
-            body.size, body.hash
-        )
-    })
+    (!expected)
+        .then(|| format!("{} bytes instead of {size}, hash {} instead of {hash}", body.size, body.hash))
 }
 
 /// Invariant 35: a message is visible only to the accounts that it was sent to.
 pub fn owners(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Findings) {
     let mut carried: BTreeSet<(Account, &str)> = BTreeSet::new();
-    carried.extend(
-        round
-            .carry
-            .live
-            .iter()
-            .map(|(key, live)| (key.mailbox.account, live.token.as_str())),
-    );
+    carried.extend(round.carry.live.iter().map(|(key, live)| (key.mailbox.account, live.token.as_str())));
     for seen in &round.facts.seen {
-        let body = seen
-            .body
-            .as_ref()
-            .map(|body| body.token.as_str())
-            .filter(|token| !token.is_empty());
+        let body = seen.body.as_ref().map(|body| body.token.as_str()).filter(|token| !token.is_empty());
         let Some(token) = body.or(seen.token.as_deref()) else {
             continue;
         };
@@ -184,11 +147,7 @@ pub fn owners(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Fi
         let Some(account) = record.map(|record| accounts.of(&record.account)) else {
             continue;
         };
-        let sent = round
-            .facts
-            .owners
-            .get(token)
-            .is_some_and(|owners| owners.contains(&account));
+        let sent = round.facts.owners.get(token).is_some_and(|owners| owners.contains(&account));
         if !sent && !carried.contains(&(account, token)) {
             findings.add(
                 35,
@@ -203,12 +162,7 @@ pub fn owners(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Fi
 pub fn live(round: &CheckInput<'_>, tokens: &Tokens) -> BTreeMap<Key, LiveMessage> {
     let there = last_messages(round).unwrap_or_default();
     let mut live: BTreeMap<Key, LiveMessage> = BTreeMap::new();
-    for seen in round
-        .facts
-        .seen
-        .iter()
-        .filter(|seen| seen.dump && there.contains(&seen.key))
-    {
+    for seen in round.facts.seen.iter().filter(|seen| seen.dump && there.contains(&seen.key)) {
         let one = live.entry(seen.key).or_default();
         if let Some(body) = &seen.body {
             (one.size, one.hash) = (body.size, body.hash.clone());
@@ -262,11 +216,7 @@ mod tests {
             let record = sample.append("INBOX", "a-1", 1, 1);
             (record.outcome, record.resp_code) = (Outcome::Unknown, None);
             sample.dump("INBOX", 1, messages);
-            sample
-                .verdict()
-                .into_iter()
-                .filter(|number| *number != 36)
-                .collect::<Vec<_>>()
+            sample.verdict().into_iter().filter(|number| *number != 36).collect::<Vec<_>>()
         };
         assert_eq!(copies(&[]), NONE);
         assert_eq!(copies(&[(1, "", "a-1")]), NONE);
@@ -310,10 +260,7 @@ mod tests {
         sample.append("INBOX", "a-1", 1, 1);
         sample.select("INBOX", 1, 1);
         let fetch = |body: &str| format!("1 FETCH (UID 1 RFC822.SIZE 9 BODY[] {body})");
-        let all = || Command::Fetch {
-            messages: crate::Messages::All,
-            changed_since: None,
-        };
+        let all = || Command::Fetch { messages: crate::Messages::All, changed_since: None };
         sample.lines(all(), &[&fetch("\"#a-1/9/h\"")]);
         assert_eq!(sample.verdict(), NONE);
         for body in ["NIL", "\"\"", "\"#a-1/9/x\"", "\"#a-1/8/h\""] {

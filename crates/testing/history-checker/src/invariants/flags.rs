@@ -23,30 +23,17 @@ struct Message<'a> {
 /// Invariants 16, 27 and 28: some order of the STOREs explains every FETCH and SEARCH.
 pub fn registers(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut messages: BTreeMap<Key, Message<'_>> = BTreeMap::new();
-    for seen in round
-        .facts
-        .seen
-        .iter()
-        .filter(|seen| seen.asked && seen.flags.is_some())
-    {
+    for seen in round.facts.seen.iter().filter(|seen| seen.asked && seen.flags.is_some()) {
         messages.entry(seen.key).or_default().seen.push(seen);
     }
     for searched in &round.facts.searched {
         // SEARCH need not return a message that may have been removed.
-        if searched.found
-            || !round
-                .facts
-                .removable(round.carry, searched.key, searched.span.completed)
-        {
+        if searched.found || !round.facts.removable(round.carry, searched.key, searched.span.completed) {
             messages.entry(searched.key).or_default().searched.push(searched);
         }
     }
-    let made: BTreeMap<Key, &Creation> = round
-        .facts
-        .creations
-        .iter()
-        .map(|creation| (creation.key, creation))
-        .collect();
+    let made: BTreeMap<Key, &Creation> =
+        round.facts.creations.iter().map(|creation| (creation.key, creation)).collect();
     for (key, message) in &mut messages {
         message.stores = round.facts.stores.get(key).map_or(&[], Vec::as_slice);
         let carried = round.carry.live.get(key).map(|live| &live.flags);
@@ -64,12 +51,7 @@ impl Message<'_> {
         let seen = self.seen.iter().filter_map(|seen| seen.flags.as_ref()).flatten();
         let searched = self.searched.iter().map(|searched| &searched.flag);
         let initial = self.initial.into_iter().flatten();
-        stored
-            .chain(seen)
-            .chain(searched)
-            .chain(initial)
-            .cloned()
-            .collect()
+        stored.chain(seen).chain(searched).chain(initial).cloned().collect()
     }
 }
 
@@ -100,10 +82,7 @@ fn check(round: &CheckInput<'_>, key: Key, message: &Message<'_>, flag: &str, fi
     let searched = searched.map(|searched| (searched.span, searched.found, None));
     for (span, there, after) in seen.chain(searched) {
         by_record.entry(span.record).or_insert(operations.len());
-        operations.push(Operation {
-            after,
-            ..operation(span, Effect::See(there))
-        });
+        operations.push(Operation { after, ..operation(span, Effect::See(there)) });
     }
     // Translate the session order from record indexes to operation indexes. A write that may have failed need not come first.
     by_record.retain(|_, at| operations.get(*at).is_some_and(|earlier| earlier.required));
@@ -125,14 +104,9 @@ fn check(round: &CheckInput<'_>, key: Key, message: &Message<'_>, flag: &str, fi
             let pipelined = operation.is_some_and(|operation| operation.after.is_some());
             let why =
                 format!("{key}: {flag} was observed as {seen:?}, which no order of the writes explains");
-            let changes = operations
-                .iter()
-                .filter(|operation| !operation.is_read)
-                .map(|operation| operation.record);
-            let records = operation
-                .map(|operation| operation.record)
-                .into_iter()
-                .chain(changes);
+            let changes =
+                operations.iter().filter(|operation| !operation.is_read).map(|operation| operation.record);
+            let records = operation.map(|operation| operation.record).into_iter().chain(changes);
             findings.add(if pipelined { 28 } else { 16 }, why, records.take(12));
         }
     }
@@ -167,10 +141,7 @@ pub fn compare_and_set(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut modseqs: BTreeMap<Key, Vec<(u64, u64)>> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(modseq) = seen.modseq {
-            modseqs
-                .entry(seen.key)
-                .or_default()
-                .push((modseq, seen.span.completed));
+            modseqs.entry(seen.key).or_default().push((modseq, seen.span.completed));
         }
     }
     for (key, stores) in &round.facts.stores {
@@ -187,11 +158,7 @@ pub fn compare_and_set(round: &CheckInput<'_>, findings: &mut Findings) {
                         && other.span.invoked < store.span.completed
                 });
                 if !changed && !later(u64::MAX) {
-                    findings.add(
-                        19,
-                        format!("{key} is reported as MODIFIED but was not changed"),
-                        [record],
-                    );
+                    findings.add(19, format!("{key} is reported as MODIFIED but was not changed"), [record]);
                 }
                 continue;
             }

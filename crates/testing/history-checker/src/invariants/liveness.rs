@@ -37,10 +37,7 @@ pub fn dropped(round: &CheckInput<'_>, findings: &mut Findings, report: &mut Rep
         });
         if !died {
             report.dropped += 1;
-            let why = format!(
-                "a connection to {} was lost although the proxy stayed up",
-                record.via_proxy
-            );
+            let why = format!("a connection to {} was lost although the proxy stayed up", record.via_proxy);
             findings.add(36, why, [at]);
         }
     }
@@ -52,20 +49,14 @@ pub fn notifications(round: &CheckInput<'_>, findings: &mut Findings) {
         for creation in &round.facts.creations {
             let span = creation.span;
             let inside = creation.key.mailbox == watch.mailbox && span.invoked >= watch.span.invoked;
-            let own = round
-                .records
-                .get(span.record)
-                .is_some_and(|record| record.process == watch.process);
+            let own = round.records.get(span.record).is_some_and(|record| record.process == watch.process);
             if !inside || own || span.completed > watch.span.completed {
                 continue;
             }
             let deadline = deadline(round, watch, span);
             // A message that is removed in the meantime need not be reported.
             let removed = round.facts.removable(round.carry, creation.key, deadline);
-            let notified = watch
-                .notified_at
-                .iter()
-                .any(|at| (span.invoked..=deadline).contains(at));
+            let notified = watch.notified_at.iter().any(|at| (span.invoked..=deadline).contains(at));
             if deadline <= watch.span.completed && !removed && !notified {
                 let why = format!("IDLE did not report {} in time", creation.key);
                 findings.add(30, why, [span.record, watch.span.record]);
@@ -81,9 +72,7 @@ fn deadline(round: &CheckInput<'_>, watch: &Watch, span: Span) -> u64 {
     let met = faults(round).map(|(fault, ..)| fault);
     let met = met
         .filter(|fault| fault.t_invoke <= plain && fault.t_complete >= watch.span.invoked.max(span.invoked));
-    let healed = met
-        .map(|fault| fault.t_complete.saturating_add(bounds.push_after_heal))
-        .max();
+    let healed = met.map(|fault| fault.t_complete.saturating_add(bounds.push_after_heal)).max();
     plain.max(healed.unwrap_or_default())
 }
 
@@ -162,10 +151,7 @@ mod tests {
             let mut sample = Sample::default();
             sample.client("w2").select("INBOX", 1, 0);
             sample.run(Command::Idle).t_complete = 1_000;
-            let notified = at.map(|at| UntaggedResponse {
-                at,
-                line: "1 EXISTS".to_owned(),
-            });
+            let notified = at.map(|at| UntaggedResponse { at, line: "1 EXISTS".to_owned() });
             sample.records.last_mut().unwrap().untagged.extend(notified);
             sample.client("w1").append("INBOX", "a-1", 1, 1);
             sample.verdict()
@@ -205,9 +191,6 @@ mod tests {
         sample.fault(FaultKind::Kill, "storage-1", 10);
         let mut checker = crate::Checker::default();
         let found = checker.round(&sample.records).violations;
-        assert!(
-            found.iter().any(|violation| violation.invariant == 0),
-            "{found:?}"
-        );
+        assert!(found.iter().any(|violation| violation.invariant == 0), "{found:?}");
     }
 }

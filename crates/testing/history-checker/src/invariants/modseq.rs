@@ -16,13 +16,9 @@ pub fn states(round: &CheckInput<'_>, findings: &mut Findings) {
     }
     for seen in &round.facts.seen {
         let Some(modseq) = seen.modseq else { continue };
-        last.entry(seen.key)
-            .or_default()
-            .add(seen.span.completed, modseq, seen.span.record);
+        last.entry(seen.key).or_default().add(seen.span.completed, modseq, seen.span.record);
         let Some(flags) = &seen.flags else { continue };
-        let known = *states
-            .entry((seen.key, modseq))
-            .or_insert((flags, seen.span.record));
+        let known = *states.entry((seen.key, modseq)).or_insert((flags, seen.span.record));
         if known.0 != flags {
             let why = format!("{} has {:?} and {flags:?} at MODSEQ {modseq}", seen.key, known.0);
             let first = Some(known.1).filter(|record| *record != usize::MAX);
@@ -32,9 +28,7 @@ pub fn states(round: &CheckInput<'_>, findings: &mut Findings) {
     last.values_mut().for_each(Timeline::settle);
     for seen in round.facts.seen.iter().filter(|seen| seen.asked) {
         let Some(modseq) = seen.modseq else { continue };
-        let known = last
-            .get(&seen.key)
-            .and_then(|timeline| timeline.before(seen.span.invoked));
+        let known = last.get(&seen.key).and_then(|timeline| timeline.before(seen.span.invoked));
         if let Some((before, record)) = known.filter(|(before, _)| *before > modseq) {
             let why = format!("MODSEQ of {} decreased from {before} to {modseq}", seen.key);
             findings.add(17, why, [record, seen.span.record]);
@@ -62,21 +56,12 @@ pub fn highest(round: &CheckInput<'_>, findings: &mut Findings) {
     for counters in &round.facts.counters {
         let Some(highest) = counters.highest else { continue };
         let record = counters.span.record;
-        let known = timelines
-            .get(&counters.mailbox)
-            .and_then(|timeline| timeline.before(counters.span.invoked));
-        let carried = round
-            .carry
-            .marks
-            .get(&counters.mailbox)
-            .map(|marks| (marks.highest, record));
+        let known =
+            timelines.get(&counters.mailbox).and_then(|timeline| timeline.before(counters.span.invoked));
+        let carried = round.carry.marks.get(&counters.mailbox).map(|marks| (marks.highest, record));
         let known = known.max(carried);
         if let Some((before, first)) = known.filter(|(before, _)| *before > highest) {
-            findings.add(
-                18,
-                format!("HIGHESTMODSEQ decreased from {before} to {highest}"),
-                [first, record],
-            );
+            findings.add(18, format!("HIGHESTMODSEQ decreased from {before} to {highest}"), [first, record]);
         }
         if counters.dump {
             let (first, other) = *at_rest.entry(counters.mailbox).or_insert((highest, record));
@@ -93,18 +78,14 @@ pub fn changed_since(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut last: BTreeMap<Key, Timeline> = BTreeMap::new();
     for seen in &round.facts.seen {
         if let Some(modseq) = seen.modseq {
-            last.entry(seen.key)
-                .or_default()
-                .add(seen.span.completed, modseq, seen.span.record);
+            last.entry(seen.key).or_default().add(seen.span.completed, modseq, seen.span.record);
         }
     }
     last.values_mut().for_each(Timeline::settle);
     for since in &round.facts.since {
         for uid in since.view.iter().filter(|uid| !since.found.contains(uid)) {
             let key = since.mailbox.key(*uid);
-            let known = last
-                .get(&key)
-                .and_then(|timeline| timeline.before(since.span.invoked));
+            let known = last.get(&key).and_then(|timeline| timeline.before(since.span.invoked));
             let Some((modseq, record)) = known.filter(|(modseq, _)| *modseq > since.above) else {
                 continue;
             };
@@ -125,10 +106,7 @@ mod tests {
     use crate::samples::{NONE, Sample};
 
     fn all(since: Option<u64>) -> Command {
-        Command::Fetch {
-            messages: Messages::All,
-            changed_since: since,
-        }
+        Command::Fetch { messages: Messages::All, changed_since: since }
     }
 
     fn sample() -> Sample {
@@ -158,9 +136,7 @@ mod tests {
     fn highestmodseq_is_an_upper_bound_and_never_decreases() {
         let mut sample = sample();
         let status = |highest: u64| format!("STATUS INBOX (UIDVALIDITY 1 HIGHESTMODSEQ {highest})");
-        let ask = || Command::Status {
-            name: "INBOX".to_owned(),
-        };
+        let ask = || Command::Status { name: "INBOX".to_owned() };
         sample.lines(ask(), &[&status(9)]);
         assert_eq!(sample.verdict(), NONE);
         sample.lines(ask(), &[&status(8)]);

@@ -26,18 +26,10 @@ pub fn attributes_preserved(round: &CheckInput<'_>, tokens: &Tokens, findings: &
         let token = tokens.get(&source).map_or("a message", String::as_str);
         let record = creation.span.record;
         if differs(before, after, |seen| seen.date.as_ref()) {
-            findings.add(
-                14,
-                format!("COPY or MOVE changed the INTERNALDATE of {token}"),
-                [record],
-            );
+            findings.add(14, format!("COPY or MOVE changed the INTERNALDATE of {token}"), [record]);
         }
         if differs(before, after, |seen| seen.email_id.as_ref()) {
-            findings.add(
-                14,
-                format!("COPY or MOVE changed the EMAILID of {token}"),
-                [record],
-            );
+            findings.add(14, format!("COPY or MOVE changed the EMAILID of {token}"), [record]);
         }
         if let Some((old, new)) = flags_changed(round, creation, (source, before, after)) {
             let why = format!("{token} had the flags {old:?} and has {new:?} after COPY or MOVE");
@@ -93,10 +85,7 @@ pub fn locations(round: &CheckInput<'_>, tokens: &Tokens, findings: &mut Finding
         }
     }
     let mut keys: BTreeMap<&str, BTreeSet<Key>> = BTreeMap::new();
-    for (key, token) in tokens
-        .iter()
-        .filter(|(_, token)| moved.contains_key(token.as_str()))
-    {
+    for (key, token) in tokens.iter().filter(|(_, token)| moved.contains_key(token.as_str())) {
         keys.entry(token).or_default().insert(*key);
     }
     for (token, transfers) in moved {
@@ -133,20 +122,13 @@ fn single(
     let unnamed = facts.attempts.contains_key(&(account, token.to_owned()));
     let copied = keys.iter().any(|key| facts.copied.contains(key));
     let open = transfers.iter().any(|transfer| transfer.to.is_none());
-    let removed = keys.iter().any(|key| {
-        facts
-            .removals_of(round.carry, *key)
-            .any(|removal| !removal.certain)
-    });
+    let removed = keys.iter().any(|key| facts.removals_of(round.carry, *key).any(|removal| !removal.certain));
     if unnamed || copied || open || removed || keys.iter().any(|key| key.mailbox.account != account) {
         return None;
     }
     let carried = keys.iter().filter(|key| round.carry.live.contains_key(key));
     let carried = carried.map(|key| (key.mailbox, 0));
-    let made = facts
-        .creations
-        .iter()
-        .filter(|creation| keys.contains(&creation.key));
+    let made = facts.creations.iter().filter(|creation| keys.contains(&creation.key));
     let made = made.filter(|creation| creation.origin == Origin::Append);
     let made = made.map(|creation| (creation.key.mailbox, creation.span.completed));
     let mut begins = carried.chain(made);
@@ -177,10 +159,7 @@ fn operations(
         completed: view.span.completed,
         required: true,
         is_read: true,
-        effect: Effect::See(
-            view.mailbox,
-            view.uids.iter().any(|uid| keys.contains(&view.mailbox.key(*uid))),
-        ),
+        effect: Effect::See(view.mailbox, view.uids.iter().any(|uid| keys.contains(&view.mailbox.key(*uid)))),
         record: view.span.record,
         after: None,
     });

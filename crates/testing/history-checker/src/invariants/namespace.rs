@@ -33,11 +33,7 @@ pub fn check(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Fin
             continue;
         };
         let is_read = matches!(effect, Effect::See(_) | Effect::Refused(_));
-        let span = Span {
-            invoked: record.t_invoke,
-            completed: record.effect_end(),
-            record: at,
-        };
+        let span = Span { invoked: record.t_invoke, completed: record.effect_end(), record: at };
         let operation = Operation {
             invoked: span.invoked,
             completed: span.completed,
@@ -48,9 +44,7 @@ pub fn check(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Fin
             after: None,
         };
         let sets = if names { &mut listed } else { &mut subscribed };
-        sets.entry(accounts.of(&record.account))
-            .or_default()
-            .push(operation);
+        sets.entry(accounts.of(&record.account)).or_default().push(operation);
     }
     let listed = explain_all(listed, &round.carry.listed, findings);
     let subscribed = explain_all(subscribed, &round.carry.subscribed, findings);
@@ -91,9 +85,8 @@ fn seen(operation: &Operation<Effect>) -> Option<&Names> {
 /// Returns the names observed before any write.
 fn first_seen(operations: &[Operation<Effect>]) -> Option<&Names> {
     let first = operations.iter().find(|operation| seen(operation).is_some())?;
-    let undisturbed = operations
-        .iter()
-        .all(|operation| operation.is_read || operation.invoked > first.completed);
+    let undisturbed =
+        operations.iter().all(|operation| operation.is_read || operation.invoked > first.completed);
     seen(first).filter(|_| undisturbed)
 }
 
@@ -119,10 +112,7 @@ fn report(operations: &[Operation<Effect>], at: usize, findings: &mut Findings) 
 /// Returns a record's effect, and whether it applies to the names (rather than the subscriptions).
 fn effect(record: &Record) -> Option<(Effect, bool)> {
     let shown = |names: fn(Response) -> Option<String>| {
-        let lines = record
-            .untagged
-            .iter()
-            .map(|response| Response::parse(&response.line));
+        let lines = record.untagged.iter().map(|response| Response::parse(&response.line));
         lines.filter_map(names).collect()
     };
     let answered = record.outcome == Outcome::Ok;
@@ -130,14 +120,8 @@ fn effect(record: &Record) -> Option<(Effect, bool)> {
         Command::Create { name } => (Effect::Create(name.clone()), true),
         Command::Delete { name } => (Effect::Delete(name.clone()), true),
         Command::Rename { from, to } => (Effect::Rename(from.clone(), to.clone()), true),
-        Command::Subscribe {
-            name,
-            subscribed: true,
-        } => (Effect::Insert(name.clone()), false),
-        Command::Subscribe {
-            name,
-            subscribed: false,
-        } => (Effect::Remove(name.clone()), false),
+        Command::Subscribe { name, subscribed: true } => (Effect::Insert(name.clone()), false),
+        Command::Subscribe { name, subscribed: false } => (Effect::Remove(name.clone()), false),
         Command::List if answered => {
             let names = shown(|line| match line {
                 Response::List(name) => Some(name),
@@ -187,11 +171,8 @@ fn apply(names: &Names, effect: &Effect) -> Option<Names> {
         }
         Effect::Rename(from, to) => {
             let below = format!("{from}/");
-            let moved: Vec<String> = names
-                .iter()
-                .filter(|name| *name == from || name.starts_with(&below))
-                .cloned()
-                .collect();
+            let moved: Vec<String> =
+                names.iter().filter(|name| *name == from || name.starts_with(&below)).cloned().collect();
             if moved.is_empty() || names.contains(to) {
                 return None;
             }
@@ -226,9 +207,7 @@ mod tests {
     }
 
     fn create(sample: &mut Sample, name: &str) {
-        sample.run(Command::Create {
-            name: name.to_owned(),
-        });
+        sample.run(Command::Create { name: name.to_owned() });
     }
 
     #[test]
@@ -258,10 +237,7 @@ mod tests {
         let during = |names: &[&str]| {
             let mut sample = Sample::default();
             list(&mut sample, &["a", "a/b"]);
-            sample.run(Command::Rename {
-                from: "a".to_owned(),
-                to: "c".to_owned(),
-            });
+            sample.run(Command::Rename { from: "a".to_owned(), to: "c".to_owned() });
             sample.records.last_mut().unwrap().t_complete = 500;
             list(sample.client("w2"), names);
             sample.verdict()
@@ -275,10 +251,7 @@ mod tests {
     fn subscriptions_are_a_set() {
         let mut sample = Sample::default();
         sample.run(Command::Lsub);
-        sample.run(Command::Subscribe {
-            name: "a".to_owned(),
-            subscribed: true,
-        });
+        sample.run(Command::Subscribe { name: "a".to_owned(), subscribed: true });
         sample.lines(Command::Lsub, &["LSUB () \"/\" a"]);
         assert_eq!(sample.verdict(), NONE);
         sample.run(Command::Lsub);

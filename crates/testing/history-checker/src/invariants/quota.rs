@@ -19,18 +19,12 @@ pub fn usage(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mut Fin
         if !asked {
             continue;
         }
-        let lines = record
-            .untagged
-            .iter()
-            .map(|response| Response::parse(&response.line));
+        let lines = record.untagged.iter().map(|response| Response::parse(&response.line));
         let resources = lines.filter_map(|line| match line {
             Response::Quota(resources) => Some(resources),
             _ => None,
         });
-        let (messages, bytes) = sums
-            .get(&accounts.of(&record.account))
-            .copied()
-            .unwrap_or_default();
+        let (messages, bytes) = sums.get(&accounts.of(&record.account)).copied().unwrap_or_default();
         for (name, (used, _)) in resources.flatten().filter(|_| record.is_dump()) {
             let fits = match name.as_str() {
                 "MESSAGE" => used == messages,

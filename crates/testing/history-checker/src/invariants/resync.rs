@@ -10,11 +10,7 @@ use crate::report::Findings;
 pub fn rebuilt(round: &CheckInput<'_>, findings: &mut Findings) {
     for resynced in &round.facts.resynced {
         if resynced.why != MISSING {
-            findings.add(
-                21,
-                format!("{}: {}", resynced.key, resynced.why),
-                [resynced.record],
-            );
+            findings.add(21, format!("{}: {}", resynced.key, resynced.why), [resynced.record]);
             continue;
         }
         // It may have been expunged after the client reconnected.
@@ -24,11 +20,7 @@ pub fn rebuilt(round: &CheckInput<'_>, findings: &mut Findings) {
         let reported = round.facts.gone.get(&resynced.key).map(|(at, _)| *at);
         let covered = reported.is_some_and(|at| at <= resynced.claimed);
         let invariant = if covered { 22 } else { 21 };
-        findings.add(
-            invariant,
-            format!("{}: {}", resynced.key, resynced.why),
-            [resynced.record],
-        );
+        findings.add(invariant, format!("{}: {}", resynced.key, resynced.why), [resynced.record]);
     }
 }
 
@@ -43,16 +35,10 @@ mod tests {
     use crate::record::{Command, FlagChange, Messages};
     use crate::samples::{NONE, Sample, known};
 
-    const FULL: [&str; 2] = [
-        "1 FETCH (UID 1 FLAGS () MODSEQ (3))",
-        "2 FETCH (UID 2 FLAGS () MODSEQ (4))",
-    ];
+    const FULL: [&str; 2] = ["1 FETCH (UID 1 FLAGS () MODSEQ (3))", "2 FETCH (UID 2 FLAGS () MODSEQ (4))"];
 
     fn all() -> Command {
-        Command::Fetch {
-            messages: Messages::All,
-            changed_since: None,
-        }
+        Command::Fetch { messages: Messages::All, changed_since: None }
     }
 
     /// One client caches two messages and disconnects; another expunges the second meanwhile.
@@ -69,11 +55,7 @@ mod tests {
     }
 
     fn back(sample: &mut Sample, exists: &str, reported: &[&str], full: &[&str]) {
-        let select = Command::Select {
-            name: "INBOX".to_owned(),
-            read_only: false,
-            resync: known(4),
-        };
+        let select = Command::Select { name: "INBOX".to_owned(), read_only: false, resync: known(4) };
         let codes = [exists, "OK [UIDVALIDITY 1] is", "OK [HIGHESTMODSEQ 6] is"];
         sample.lines(select, &[&codes, reported].concat());
         sample.lines(all(), full);
@@ -95,10 +77,7 @@ mod tests {
         let come = |reported: &[&str]| {
             let mut sample = sample();
             let reported = [reported, &["VANISHED (EARLIER) 2"]].concat();
-            sample
-                .session_before()
-                .client("w2")
-                .store(1, FlagChange::Add, "$Work");
+            sample.session_before().client("w2").store(1, FlagChange::Add, "$Work");
             back(sample.client("w1").reconnect(), "1 EXISTS", &reported, &[changed]);
             sample.verdict()
         };
@@ -115,16 +94,9 @@ mod tests {
             flags: vec!["\\Flagged".to_owned()],
             unchanged_since: None,
         };
-        sample
-            .session_before()
-            .lines(silently, &["1 FETCH (UID 1 MODSEQ (6))"]);
+        sample.session_before().lines(silently, &["1 FETCH (UID 1 MODSEQ (6))"]);
         let flagged = "1 FETCH (UID 1 FLAGS (\\Flagged) MODSEQ (6))";
-        back(
-            sample.reconnect(),
-            "1 EXISTS",
-            &["VANISHED (EARLIER) 2"],
-            &[flagged],
-        );
+        back(sample.reconnect(), "1 EXISTS", &["VANISHED (EARLIER) 2"], &[flagged]);
         assert_eq!(sample.verdict(), NONE);
     }
 
@@ -143,9 +115,7 @@ mod tests {
     fn highestmodseq_does_not_cover_unreported_expunges() {
         let mut sample = sample();
         // The second message was already expunged when the server announced that the client was in sync up to 6.
-        sample
-            .session_before()
-            .lines(Command::Noop, &["OK [HIGHESTMODSEQ 6] is"]);
+        sample.session_before().lines(Command::Noop, &["OK [HIGHESTMODSEQ 6] is"]);
         sample.reconnect();
         back(&mut sample, "1 EXISTS", &[], &FULL[..1]);
         assert_eq!(sample.verdict(), [22]);

@@ -13,12 +13,7 @@ use crate::response::Response;
 
 /// Invariants 2, 3 and 6: a UID permanently identifies one message. Returns the token of each UID.
 pub fn identities(round: &CheckInput<'_>, findings: &mut Findings) -> Tokens {
-    let mut tokens: Tokens = round
-        .carry
-        .live
-        .iter()
-        .map(|(key, live)| (*key, live.token.clone()))
-        .collect();
+    let mut tokens: Tokens = round.carry.live.iter().map(|(key, live)| (*key, live.token.clone())).collect();
     let mut named: BTreeMap<Key, usize> = BTreeMap::new();
     let mut creations: Vec<_> = round.facts.creations.iter().collect();
     creations.sort_by_key(|creation| creation.span.completed);
@@ -27,11 +22,7 @@ pub fn identities(round: &CheckInput<'_>, findings: &mut Findings) -> Tokens {
         let marks = round.carry.marks.get(&creation.key.mailbox);
         let used = marks.is_some_and(|marks| u64::from(creation.key.uid) < marks.uid_next);
         if let Some(before) = named.insert(creation.key, record) {
-            findings.add(
-                3,
-                format!("{} was assigned twice", creation.key),
-                [before, record],
-            );
+            findings.add(3, format!("{} was assigned twice", creation.key), [before, record]);
         } else if used {
             findings.add(3, format!("{} was reused", creation.key), [record]);
         }
@@ -42,21 +33,13 @@ pub fn identities(round: &CheckInput<'_>, findings: &mut Findings) -> Tokens {
     // An observation of a source may be recorded after its copy.
     let mut seen = Tokens::new();
     for one in &round.facts.seen {
-        let body = one
-            .body
-            .as_ref()
-            .map(|body| &body.token)
-            .filter(|token| !token.is_empty());
+        let body = one.body.as_ref().map(|body| &body.token).filter(|token| !token.is_empty());
         let Some(token) = body.or(one.token.as_ref()) else {
             continue;
         };
         match seen.insert(one.key, token.clone()) {
             Some(other) if other != *token => {
-                findings.add(
-                    2,
-                    format!("{} is both {other} and {token}", one.key),
-                    [one.span.record],
-                );
+                findings.add(2, format!("{} is both {other} and {token}", one.key), [one.span.record]);
             }
             _ => {}
         }
@@ -105,17 +88,11 @@ pub fn order(round: &CheckInput<'_>, findings: &mut Findings) {
 pub fn next(round: &CheckInput<'_>, findings: &mut Findings) {
     let mut above: BTreeMap<Mailbox, Timeline> = BTreeMap::new();
     let facts = round.facts;
-    let given = facts
-        .creations
-        .iter()
-        .map(|creation| (creation.key, creation.span));
+    let given = facts.creations.iter().map(|creation| (creation.key, creation.span));
     let seen = facts.seen.iter().map(|seen| (seen.key, seen.span));
     for (key, span) in given.chain(seen) {
         let next = u64::from(key.uid) + 1;
-        above
-            .entry(key.mailbox)
-            .or_default()
-            .add(span.completed, next, span.record);
+        above.entry(key.mailbox).or_default().add(span.completed, next, span.record);
     }
     for counters in &facts.counters {
         if let Some(next) = counters.uid_next {
@@ -126,18 +103,12 @@ pub fn next(round: &CheckInput<'_>, findings: &mut Findings) {
     above.values_mut().for_each(Timeline::settle);
     for counters in &facts.counters {
         let Some(next) = counters.uid_next else { continue };
-        let before = above
-            .get(&counters.mailbox)
-            .and_then(|timeline| timeline.before(counters.span.invoked));
+        let before = above.get(&counters.mailbox).and_then(|timeline| timeline.before(counters.span.invoked));
         if let Some((known, record)) = before.filter(|(known, _)| *known > next) {
             let why = format!("UIDNEXT is {next}, but was known to be at least {known}");
             findings.add(4, why, [record, counters.span.record]);
         }
-        let carried = round
-            .carry
-            .marks
-            .get(&counters.mailbox)
-            .map_or(0, |marks| marks.uid_next);
+        let carried = round.carry.marks.get(&counters.mailbox).map_or(0, |marks| marks.uid_next);
         if next < carried {
             let why = format!("UIDNEXT decreased from {carried} to {next}");
             findings.add(4, why, [counters.span.record]);
@@ -152,22 +123,14 @@ pub fn next(round: &CheckInput<'_>, findings: &mut Findings) {
 fn bounded(round: &CheckInput<'_>, mailbox: Mailbox, (next, record): (u64, usize), findings: &mut Findings) {
     let facts = round.facts;
     let begin = round.carry.marks.get(&mailbox).map_or(1, |marks| marks.uid_next);
-    let given: BTreeSet<Key> = facts
-        .creations
-        .iter()
-        .map(|creation| creation.key)
-        .filter(|key| key.mailbox == mailbox)
-        .collect();
-    let unnamed = facts
-        .attempts
-        .iter()
-        .filter(|((account, _), _)| *account == mailbox.account);
+    let given: BTreeSet<Key> =
+        facts.creations.iter().map(|creation| creation.key).filter(|key| key.mailbox == mailbox).collect();
+    let unnamed = facts.attempts.iter().filter(|((account, _), _)| *account == mailbox.account);
     let unnamed: usize = unnamed.map(|(_, attempts)| attempts.len()).sum();
-    let open = facts.open_transfers.iter().filter(|open| {
-        open.sources
-            .iter()
-            .any(|source| source.mailbox.account == mailbox.account)
-    });
+    let open = facts
+        .open_transfers
+        .iter()
+        .filter(|open| open.sources.iter().any(|source| source.mailbox.account == mailbox.account));
     let open: usize = open.map(|open| open.sources.len()).sum();
     let most = begin + u64::try_from(given.len() + unnamed + open).unwrap_or(u64::MAX);
     if next > most {
@@ -198,12 +161,7 @@ pub fn validities(round: &CheckInput<'_>, accounts: &mut Accounts, findings: &mu
     let mut known = round.carry.known_names.clone();
     let mut ever = round.carry.validities.clone();
     let mut new: BTreeSet<(String, Account, String)> = BTreeSet::new();
-    for (at, record) in round
-        .records
-        .iter()
-        .enumerate()
-        .filter(|(_, record)| !record.is_dump())
-    {
+    for (at, record) in round.records.iter().enumerate().filter(|(_, record)| !record.is_dump()) {
         let account = accounts.of(&record.account);
         let name_key = |name: &str| (record.process.clone(), account, name.to_owned());
         match &record.command {
@@ -265,16 +223,12 @@ fn reported_validity(record: &crate::Record) -> Option<u32> {
     if record.outcome != Outcome::Ok {
         return None;
     }
-    let lines = record
-        .untagged
-        .iter()
-        .rev()
-        .map(|response| Response::parse(&response.line));
+    let lines = record.untagged.iter().rev().map(|response| Response::parse(&response.line));
     let mut words = lines.filter_map(|line| match line {
         Response::Code(name, words) if name == "UIDVALIDITY" => words.parse().ok(),
-        Response::Status { items, .. } => items
-            .get("UIDVALIDITY")
-            .and_then(|value| u32::try_from(*value).ok()),
+        Response::Status { items, .. } => {
+            items.get("UIDVALIDITY").and_then(|value| u32::try_from(*value).ok())
+        }
         _ => None,
     });
     words.next()
@@ -286,19 +240,12 @@ mod tests {
     use crate::samples::{NONE, Sample};
 
     fn create(sample: &mut Sample, name: &str) {
-        sample.run(Command::Create {
-            name: name.to_owned(),
-        });
+        sample.run(Command::Create { name: name.to_owned() });
     }
 
     fn status(sample: &mut Sample, name: &str, items: &str) {
         let line = format!("STATUS {name} ({items})");
-        sample.lines(
-            Command::Status {
-                name: name.to_owned(),
-            },
-            &[&line],
-        );
+        sample.lines(Command::Status { name: name.to_owned() }, &[&line]);
     }
 
     #[test]
@@ -334,10 +281,7 @@ mod tests {
         sample.append("INBOX", "a-1", 1, 4);
         sample.select("INBOX", 1, 1);
         let fetch = |token: &str| format!("1 FETCH (UID 4 BODY[HEADER.FIELDS (X-CHK)] \"#{token}/9/h\")");
-        let all = || Command::Fetch {
-            messages: crate::Messages::All,
-            changed_since: None,
-        };
+        let all = || Command::Fetch { messages: crate::Messages::All, changed_since: None };
         sample.lines(all(), &[&fetch("a-1")]);
         assert_eq!(sample.verdict(), NONE);
         sample.lines(all(), &[&fetch("a-2")]);
@@ -368,10 +312,7 @@ mod tests {
     fn uidvalidity_survives_rename() {
         let mut sample = Sample::default();
         status(&mut sample, "Box", "UIDVALIDITY 1");
-        sample.run(Command::Rename {
-            from: "Box".to_owned(),
-            to: "Other".to_owned(),
-        });
+        sample.run(Command::Rename { from: "Box".to_owned(), to: "Other".to_owned() });
         status(&mut sample, "Other", "UIDVALIDITY 1");
         assert_eq!(sample.verdict(), NONE);
         status(&mut sample, "Other", "UIDVALIDITY 2");
@@ -384,9 +325,7 @@ mod tests {
             let mut sample = Sample::default();
             create(&mut sample, "Box");
             status(&mut sample, "Box", "UIDVALIDITY 7");
-            sample.run(Command::Delete {
-                name: "Box".to_owned(),
-            });
+            sample.run(Command::Delete { name: "Box".to_owned() });
             create(&mut sample, "Box");
             status(&mut sample, "Box", &format!("UIDVALIDITY {validity}"));
             sample.verdict()

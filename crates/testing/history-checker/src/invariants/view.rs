@@ -33,18 +33,12 @@ fn lifetimes(round: &CheckInput<'_>) -> Lifetimes {
     for (key, may_begin, begun) in carried.chain(made) {
         let removals: Vec<_> = round.facts.removals_of(round.carry, key).collect();
         let certain = removals.iter().filter(|removal| removal.certain);
-        let moved = certain
-            .map(|removal| (removal.span.completed, removal.span.record))
-            .min();
+        let moved = certain.map(|removal| (removal.span.completed, removal.span.record)).min();
         let reported_gone = round.facts.gone.get(&key).copied();
         let life = Lifetime {
             may_begin,
             begun,
-            may_end: removals
-                .iter()
-                .map(|removal| removal.span.invoked)
-                .min()
-                .unwrap_or(u64::MAX),
+            may_end: removals.iter().map(|removal| removal.span.invoked).min().unwrap_or(u64::MAX),
             ended: [moved, reported_gone].into_iter().flatten().min(),
             moved: moved.is_some(),
         };
@@ -73,11 +67,7 @@ pub fn fresh(round: &CheckInput<'_>, findings: &mut Findings) {
                     );
                 }
             } else if life.begun < view.span.invoked && life.may_end > view.span.completed {
-                findings.add(
-                    27,
-                    format!("{key} was acknowledged earlier but is not visible"),
-                    [record],
-                );
+                findings.add(27, format!("{key} was acknowledged earlier but is not visible"), [record]);
             }
         }
         resurrected(round, view, lifetimes, findings);
@@ -94,17 +84,10 @@ fn resurrected(
 ) {
     let marks = round.carry.marks.get(&view.mailbox);
     let next = marks.map_or(0, |marks| marks.uid_next);
-    let mut old = view
-        .uids
-        .iter()
-        .filter(|uid| u64::from(**uid) < next && !lifetimes.contains_key(uid));
+    let mut old = view.uids.iter().filter(|uid| u64::from(**uid) < next && !lifetimes.contains_key(uid));
     if let Some(uid) = old.next() {
         let key = view.mailbox.key(*uid);
-        findings.add(
-            3,
-            format!("{key} was removed and has reappeared"),
-            [view.span.record],
-        );
+        findings.add(3, format!("{key} was removed and has reappeared"), [view.span.record]);
     }
 }
 
@@ -127,11 +110,7 @@ pub fn omitted(round: &CheckInput<'_>, findings: &mut Findings) {
     for (key, span) in &round.facts.unanswered {
         let is_known = round.carry.live.contains_key(key) || made.contains(key);
         if is_known && !round.facts.removable(round.carry, *key, span.completed) {
-            findings.add(
-                26,
-                format!("{key} exists and was requested, but FETCH omitted it"),
-                [span.record],
-            );
+            findings.add(26, format!("{key} exists and was requested, but FETCH omitted it"), [span.record]);
         }
     }
 }
@@ -168,11 +147,7 @@ pub fn status(round: &CheckInput<'_>, findings: &mut Findings) {
         if unseen > messages {
             findings.add(31, format!("{unseen} unseen of {messages} messages"), [record]);
         }
-        let (least, most) = bounds(
-            round,
-            counters,
-            lifetimes.get(&counters.mailbox).unwrap_or(&empty),
-        );
+        let (least, most) = bounds(round, counters, lifetimes.get(&counters.mailbox).unwrap_or(&empty));
         if !(least..=most).contains(&messages) {
             let why = format!("STATUS reports {messages} messages, expected {least} to {most}");
             findings.add(31, why, [record]);
@@ -198,25 +173,14 @@ fn bounds(round: &CheckInput<'_>, counters: &Counters, lifetimes: &BTreeMap<u32,
     if !round.carry.marks.contains_key(&counters.mailbox) {
         return (0, u64::MAX);
     }
-    let certain = lifetimes
-        .values()
-        .filter(|life| life.begun < span.invoked && life.may_end > span.completed);
+    let certain =
+        lifetimes.values().filter(|life| life.begun < span.invoked && life.may_end > span.completed);
     let ended = |life: &Lifetime| life.ended.is_some_and(|(at, _)| at < span.invoked);
-    let possible = lifetimes
-        .values()
-        .filter(|life| life.may_begin < span.completed && !ended(life));
-    let unnamed = round
-        .facts
-        .attempts
-        .iter()
-        .filter(|((account, _), _)| *account == counters.mailbox.account);
+    let possible = lifetimes.values().filter(|life| life.may_begin < span.completed && !ended(life));
+    let unnamed =
+        round.facts.attempts.iter().filter(|((account, _), _)| *account == counters.mailbox.account);
     let unnamed: usize = unnamed.map(|(_, attempts)| attempts.len()).sum();
-    let open: usize = round
-        .facts
-        .open_transfers
-        .iter()
-        .map(|open| open.sources.len())
-        .sum();
+    let open: usize = round.facts.open_transfers.iter().map(|open| open.sources.len()).sum();
     let count = |number: usize| u64::try_from(number).unwrap_or(u64::MAX);
     (count(certain.count()), count(possible.count() + unnamed + open))
 }
@@ -289,9 +253,7 @@ mod tests {
         sample.client("w1").select("INBOX", 1, 5);
         sample.store(4, FlagChange::Add, "\\Seen");
         // The flag update reveals the UID of the fourth message.
-        sample
-            .client("w2")
-            .lines(Command::Noop, &["4 FETCH (UID 4 FLAGS (\\Seen))"]);
+        sample.client("w2").lines(Command::Noop, &["4 FETCH (UID 4 FLAGS (\\Seen))"]);
         sample.client("w1");
         sample.store(5, FlagChange::Add, "\\Deleted");
         sample.lines(Command::Expunge { uids: Some(vec![5]) }, &["5 EXPUNGE"]);
@@ -315,18 +277,13 @@ mod tests {
 
     #[test]
     fn no_expunge_during_fetch_by_sequence_number() {
-        let fetch = |messages: Messages| Command::Fetch {
-            messages,
-            changed_since: None,
-        };
+        let fetch = |messages: Messages| Command::Fetch { messages, changed_since: None };
         let verdict_during = |command: Command| {
             let mut sample = sample();
             sample.client("w2").select("INBOX", 1, 2);
             sample.fetch_all(&[(1, ""), (2, "")]);
             expunge(sample.client("w1"));
-            sample
-                .client("w2")
-                .lines(command, &["2 FETCH (UID 2 FLAGS ())", "1 EXPUNGE"]);
+            sample.client("w2").lines(command, &["2 FETCH (UID 2 FLAGS ())", "1 EXPUNGE"]);
             sample.verdict()
         };
         assert_eq!(verdict_during(fetch(Messages::Uids(vec![2]))), NONE);
@@ -338,10 +295,7 @@ mod tests {
     fn fetch_omits_nothing() {
         let mut sample = sample();
         let messages = Messages::Numbers(vec![1, 2]);
-        let fetch = Command::Fetch {
-            messages,
-            changed_since: None,
-        };
+        let fetch = Command::Fetch { messages, changed_since: None };
         sample.lines(fetch, &["1 FETCH (FLAGS ())"]);
         assert_eq!(sample.verdict(), [26]);
     }
@@ -388,10 +342,7 @@ mod tests {
             let found = checker.round(&first.records).violations;
             assert!(found.is_empty(), "{found:?}");
             let mut second = Sample::default();
-            let all = Command::Fetch {
-                messages: Messages::All,
-                changed_since: None,
-            };
+            let all = Command::Fetch { messages: Messages::All, changed_since: None };
             let lines = ["1 EXPUNGE", "1 FETCH (UID 2 FLAGS ())"];
             second.wait(1_000_000).client("w2").lines(all, &lines);
             let found = checker.round(&second.records).violations;
@@ -410,18 +361,10 @@ mod tests {
         let mut second = Sample::default();
         second.wait(1_000_000).dump("INBOX", 1, &[(2, "", "a-2")]);
         let found = checker.round(&second.records).violations;
-        assert!(
-            found.iter().any(|violation| violation.invariant == 7),
-            "{found:?}"
-        );
+        assert!(found.iter().any(|violation| violation.invariant == 7), "{found:?}");
         second.records.clear();
-        second
-            .wait(1_000_000)
-            .dump("INBOX", 1, &[(1, "", "a-1"), (2, "", "a-2")]);
+        second.wait(1_000_000).dump("INBOX", 1, &[(1, "", "a-1"), (2, "", "a-2")]);
         let found = checker.round(&second.records).violations;
-        assert!(
-            found.iter().any(|violation| violation.invariant == 8),
-            "{found:?}"
-        );
+        assert!(found.iter().any(|violation| violation.invariant == 8), "{found:?}");
     }
 }

@@ -15,17 +15,11 @@ use crate::response::{self, Response};
 impl Client {
     /// Records the content that was sent, whatever the outcome.
     pub(super) fn record_sent(&mut self, step: Step<'_>, facts: &mut Facts) {
-        if let Command::Append {
-            token, hash, size, ..
-        }
-        | Command::Deliver { token, hash, size } = &step.record.command
+        if let Command::Append { token, hash, size, .. } | Command::Deliver { token, hash, size } =
+            &step.record.command
         {
             facts.contents.insert(token.clone(), (*size, hash.clone()));
-            facts
-                .owners
-                .entry(token.clone())
-                .or_default()
-                .insert(step.account);
+            facts.owners.entry(token.clone()).or_default().insert(step.account);
         }
     }
 
@@ -55,11 +49,7 @@ impl Client {
 
     /// Records what a completed command reveals about a whole mailbox.
     fn observe_mailbox(&mut self, step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
-        counters(
-            step,
-            self.selected.as_ref().and_then(super::session::Selected::mailbox),
-            facts,
-        );
+        counters(step, self.selected.as_ref().and_then(super::session::Selected::mailbox), facts);
         query_results(step, before, facts);
         let Some(selected) = &mut self.selected else {
             return;
@@ -83,13 +73,7 @@ impl Client {
             });
         }
         let looked = matches!(&step.record.command, Command::Noop)
-            || matches!(
-                &step.record.command,
-                Command::Fetch {
-                    messages: Messages::All,
-                    ..
-                }
-            );
+            || matches!(&step.record.command, Command::Fetch { messages: Messages::All, .. });
         let (Some(uids), Some(mailbox), true) = (selected.all_uids(), selected.mailbox(), looked) else {
             return;
         };
@@ -98,10 +82,7 @@ impl Client {
                 mailbox,
                 uids,
                 dump: step.record.is_dump(),
-                span: Span {
-                    invoked,
-                    ..step.answered()
-                },
+                span: Span { invoked, ..step.answered() },
             });
         }
         self.complete();
@@ -112,10 +93,7 @@ fn change(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts, findings: &m
     match &step.record.command {
         Command::Append { .. } => append(step, facts, findings),
         Command::Deliver { token, .. } => {
-            let attempt = Attempt {
-                certain: step.record.outcome == Outcome::Ok,
-                span: step.span(),
-            };
+            let attempt = Attempt { certain: step.record.outcome == Outcome::Ok, span: step.span() };
             let id = (step.account, token.clone());
             facts.attempts.entry(id).or_default().push(attempt);
         }
@@ -134,15 +112,8 @@ fn change(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts, findings: &m
         }
         Command::Delete { .. } => {
             if let Some(validity) = step.record.uid_validity_known {
-                let mailbox = Mailbox {
-                    account: step.account,
-                    validity,
-                };
-                facts
-                    .sweeps
-                    .entry(mailbox)
-                    .or_default()
-                    .push(removal(step, false));
+                let mailbox = Mailbox { account: step.account, validity };
+                facts.sweeps.entry(mailbox).or_default().push(removal(step, false));
             }
         }
         _ => {}
@@ -156,20 +127,14 @@ fn refused(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
             facts.refused.insert(token.clone());
         }
         Command::Copy { uids, .. } | Command::Move { uids, .. } => {
-            facts
-                .refused_sources
-                .extend(before.keys(&Messages::Uids(uids.clone())));
+            facts.refused_sources.extend(before.keys(&Messages::Uids(uids.clone())));
         }
         _ => {}
     }
 }
 
 fn removal(step: Step<'_>, marked_only: bool) -> Removal {
-    Removal {
-        span: step.span(),
-        marked_only,
-        certain: false,
-    }
+    Removal { span: step.span(), marked_only, certain: false }
 }
 
 fn append(step: Step<'_>, facts: &mut Facts, findings: &mut Findings) {
@@ -177,25 +142,15 @@ fn append(step: Step<'_>, facts: &mut Facts, findings: &mut Findings) {
         return;
     };
     if step.record.is_open() {
-        let attempt = Attempt {
-            certain: false,
-            span: step.span(),
-        };
+        let attempt = Attempt { certain: false, span: step.span() };
         let id = (step.account, token.clone());
         facts.attempts.entry(id).or_default().push(attempt);
         return;
     }
-    let named = step
-        .record
-        .resp_code
-        .as_deref()
-        .and_then(|code| code.strip_prefix("APPENDUID "));
+    let named = step.record.resp_code.as_deref().and_then(|code| code.strip_prefix("APPENDUID "));
     let key = named.and_then(|words| {
         let (validity, uid) = words.split_once(' ')?;
-        let mailbox = Mailbox {
-            account: step.account,
-            validity: validity.parse().ok()?,
-        };
+        let mailbox = Mailbox { account: step.account, validity: validity.parse().ok()? };
         Some(mailbox.key(uid.parse().ok()?))
     });
     let Some(key) = key else {
@@ -212,13 +167,7 @@ fn append(step: Step<'_>, facts: &mut Facts, findings: &mut Findings) {
 }
 
 fn store(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
-    let Command::Store {
-        messages,
-        change,
-        flags,
-        unchanged_since,
-    } = &step.record.command
-    else {
+    let Command::Store { messages, change, flags, unchanged_since } = &step.record.command else {
         return;
     };
     let code = step.record.resp_code.as_deref().unwrap_or_default();
@@ -254,11 +203,7 @@ fn transfer(
     if step.record.is_open() {
         for key in sources.iter().filter(|_| moves) {
             facts.removals.entry(*key).or_default().push(removal(step, false));
-            facts.moves.push(Transfer {
-                from: *key,
-                to: None,
-                span: step.span(),
-            });
+            facts.moves.push(Transfer { from: *key, to: None, span: step.span() });
         }
         facts.open_transfers.push(OpenTransfer { sources });
         return;
@@ -270,79 +215,46 @@ fn transfer(
         findings.add(6, "COPYUID has sets of different lengths", [step.at]);
         return;
     }
-    let target = Mailbox {
-        account: step.account,
-        validity,
-    };
+    let target = Mailbox { account: step.account, validity };
     for (from, to) in from.iter().zip(to.iter()) {
         let (Some(from), to) = (before.mailbox.map(|mailbox| mailbox.key(from)), target.key(to)) else {
             continue;
         };
         if !sources.contains(&from) {
-            findings.add(
-                6,
-                format!("COPYUID lists {from}, which was not requested"),
-                [step.at],
-            );
+            findings.add(6, format!("COPYUID lists {from}, which was not requested"), [step.at]);
         }
         facts.creations.push(Creation {
             key: to,
-            origin: if moves {
-                Origin::Move(from)
-            } else {
-                Origin::Copy(from)
-            },
+            origin: if moves { Origin::Move(from) } else { Origin::Copy(from) },
             token: None,
             flags: None,
             span: step.span(),
         });
         if moves {
-            let gone = Removal {
-                certain: true,
-                ..removal(step, false)
-            };
+            let gone = Removal { certain: true, ..removal(step, false) };
             facts.removals.entry(from).or_default().push(gone);
-            facts.moves.push(Transfer {
-                from,
-                to: Some(to),
-                span: step.span(),
-            });
+            facts.moves.push(Transfer { from, to: Some(to), span: step.span() });
         }
     }
 }
 
 /// Returns the UIDVALIDITY, source and destination of COPYUID, tagged or untagged (RFC 4315 §3; RFC 6851 §4.3).
 pub(super) fn copied_uids(step: Step<'_>) -> Option<(u32, Numbers, Numbers)> {
-    let tagged = step
-        .record
-        .resp_code
-        .as_deref()
-        .and_then(|code| code.strip_prefix("COPYUID "));
+    let tagged = step.record.resp_code.as_deref().and_then(|code| code.strip_prefix("COPYUID "));
     let untagged = step.record.untagged.iter().find_map(|response| {
         let (name, words) = response::code(response.line.strip_prefix("OK ")?)?;
         (name == "COPYUID").then_some(words)
     });
     let words = tagged.map(str::to_owned).or(untagged)?;
     let mut words = words.split(' ');
-    Some((
-        words.next()?.parse().ok()?,
-        Numbers::parse(words.next()?)?,
-        Numbers::parse(words.next()?)?,
-    ))
+    Some((words.next()?.parse().ok()?, Numbers::parse(words.next()?)?, Numbers::parse(words.next()?)?))
 }
 
 /// Records the counters reported by SELECT and STATUS.
 fn counters(step: Step<'_>, selected: Option<Mailbox>, facts: &mut Facts) {
-    let lines = step
-        .record
-        .untagged
-        .iter()
-        .map(|response| Response::parse(&response.line));
+    let lines = step.record.untagged.iter().map(|response| Response::parse(&response.line));
     let mut counters = Counters {
-        mailbox: Mailbox {
-            account: step.account,
-            validity: 0,
-        },
+        mailbox: Mailbox { account: step.account, validity: 0 },
         uid_next: None,
         highest: None,
         messages: None,
@@ -388,10 +300,7 @@ fn counters(step: Step<'_>, selected: Option<Mailbox>, facts: &mut Facts) {
 fn query_results(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
     let Some(mailbox) = before.mailbox else { return };
     let (above, wanted) = match &step.record.command {
-        Command::Fetch {
-            messages,
-            changed_since,
-        } => (*changed_since, Some(messages)),
+        Command::Fetch { messages, changed_since } => (*changed_since, Some(messages)),
         // SEARCH MODSEQ also matches the value itself (RFC 7162 §3.1.5).
         Command::Changed { modseq } => (modseq.checked_sub(1), None),
         _ => return,
@@ -400,9 +309,7 @@ fn query_results(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
     for response in &step.record.untagged {
         match Response::parse(&response.line) {
             Response::Fetch(fetched) => {
-                let index = usize::try_from(fetched.number)
-                    .unwrap_or_default()
-                    .wrapping_sub(1);
+                let index = usize::try_from(fetched.number).unwrap_or_default().wrapping_sub(1);
                 found.extend(fetched.uid.or_else(|| before.uids.get(index).copied().flatten()));
             }
             Response::Search(uids) => found.extend(uids),
@@ -421,9 +328,7 @@ fn query_results(step: Step<'_>, before: &ViewSnapshot, facts: &mut Facts) {
         }),
         None => {
             let left_out = view.into_iter().filter(|key| !found.contains(&key.uid));
-            facts
-                .unanswered
-                .extend(left_out.map(|key| (key, step.answered())));
+            facts.unanswered.extend(left_out.map(|key| (key, step.answered())));
         }
     }
 }

@@ -16,10 +16,7 @@ impl Client {
         let cache_key = (account, selected.name.clone());
         let cache = self.caches.entry(cache_key).or_default();
         if cache.validity != validity {
-            *cache = Cache {
-                validity,
-                ..Cache::default()
-            };
+            *cache = Cache { validity, ..Cache::default() };
         }
         match Response::parse(&response.line) {
             Response::Code(name, _) if name == "HIGHESTMODSEQ" => cache.highest_at = response.at,
@@ -44,11 +41,7 @@ impl Client {
     /// Records the time at which a tagged response reports HIGHESTMODSEQ.
     pub(super) fn record_highest_modseq(&mut self, step: Step<'_>) {
         let code = step.record.resp_code.as_deref().unwrap_or_default();
-        let Some(selected) = self
-            .selected
-            .as_ref()
-            .filter(|_| code.starts_with("HIGHESTMODSEQ "))
-        else {
+        let Some(selected) = self.selected.as_ref().filter(|_| code.starts_with("HIGHESTMODSEQ ")) else {
             return;
         };
         let cache_key = (step.account, selected.name.clone());
@@ -59,10 +52,7 @@ impl Client {
 
     /// Records that a SELECT with QRESYNC has completed.
     pub(super) fn resynchronised(&mut self, step: Step<'_>) {
-        let Command::Select {
-            resync: Some(resync), ..
-        } = &step.record.command
-        else {
+        let Command::Select { resync: Some(resync), .. } = &step.record.command else {
             return;
         };
         let Some(selected) = &mut self.selected else {
@@ -73,11 +63,8 @@ impl Client {
         let remembered = cache.is_some_and(|cache| cache.complete && cache.validity == resync.uid_validity);
         let known = selected.validity == Some(resync.uid_validity);
         if let Some(highest) = selected.highest.filter(|_| remembered && known) {
-            selected.compare = Some(PendingResync {
-                began: step.record.t_invoke,
-                claimed: selected.claimed,
-                highest,
-            });
+            selected.compare =
+                Some(PendingResync { began: step.record.t_invoke, claimed: selected.claimed, highest });
         }
     }
 

@@ -65,10 +65,7 @@ pub struct ViewSnapshot {
 
 impl Selected {
     pub fn mailbox(&self) -> Option<Mailbox> {
-        Some(Mailbox {
-            account: self.account?,
-            validity: self.validity?,
-        })
+        Some(Mailbox { account: self.account?, validity: self.validity? })
     }
 
     pub fn key(&self, uid: u32) -> Option<Key> {
@@ -112,20 +109,12 @@ impl Client {
         let Some(selected) = &self.selected else {
             return ViewSnapshot::default();
         };
-        ViewSnapshot {
-            mailbox: selected.mailbox(),
-            uids: selected.uids.clone(),
-        }
+        ViewSnapshot { mailbox: selected.mailbox(), uids: selected.uids.clone() }
     }
 
     /// Replaces the selected mailbox with the requested one.
     pub(super) fn begin_select(&mut self, step: Step<'_>) {
-        if let Command::Select {
-            name,
-            read_only,
-            resync,
-        } = &step.record.command
-        {
+        if let Command::Select { name, read_only, resync } = &step.record.command {
             let id = (step.account, name.clone());
             let claimed = self.caches.get(&id).map_or(0, |cache| cache.highest_at);
             if resync.is_none() && step.record.outcome == Outcome::Ok {

@@ -50,13 +50,7 @@ impl Client {
                 }
                 Response::Fetch(fetched) => {
                     if let Some(seen) = number(selected, &fetched, step, findings) {
-                        record_fetch(
-                            selected,
-                            (&fetched, seen),
-                            (step, untagged_line.at),
-                            before,
-                            facts,
-                        );
+                        record_fetch(selected, (&fetched, seen), (step, untagged_line.at), before, facts);
                     }
                 }
                 Response::Code(name, words) => code(selected, &name, &words),
@@ -70,10 +64,7 @@ impl Client {
 
 /// Checks whether an expunge may be announced now (RFC 9051 §7.5.1).
 fn check_expunge_timing(step: Step<'_>, response: &Response, findings: &mut Findings) {
-    if !matches!(
-        response,
-        Response::Expunge(_) | Response::Vanished { earlier: false, .. }
-    ) {
+    if !matches!(response, Response::Expunge(_) | Response::Vanished { earlier: false, .. }) {
         return;
     }
     let by_number = |messages: &Messages| matches!(messages, Messages::Numbers(_));
@@ -119,14 +110,9 @@ fn expunge(
     facts: &mut Facts,
     findings: &mut Findings,
 ) {
-    let index = usize::try_from(number)
-        .ok()
-        .and_then(|number| number.checked_sub(1));
+    let index = usize::try_from(number).ok().and_then(|number| number.checked_sub(1));
     let Some(index) = index.filter(|index| *index < selected.uids.len()) else {
-        let why = format!(
-            "{number} EXPUNGE while there are {} messages",
-            selected.uids.len()
-        );
+        let why = format!("{number} EXPUNGE while there are {} messages", selected.uids.len());
         findings.add(23, why, [step.at]);
         return;
     };
@@ -165,30 +151,21 @@ fn number(
 ) -> Option<u32> {
     let index = usize::try_from(fetched.number).ok()?.checked_sub(1)?;
     let Some(known) = selected.uids.get(index).copied() else {
-        let why = format!(
-            "FETCH of {} while there are {} messages",
-            fetched.number,
-            selected.uids.len()
-        );
+        let why = format!("FETCH of {} while there are {} messages", fetched.number, selected.uids.len());
         findings.add(23, why, [step.at]);
         return None;
     };
     let Some(uid) = fetched.uid else { return known };
     if let Some(known) = known.filter(|known| *known != uid) {
-        let why = format!(
-            "sequence number {} was UID {known} and is now UID {uid}",
-            fetched.number
-        );
+        let why = format!("sequence number {} was UID {known} and is now UID {uid}", fetched.number);
         findings.add(23, why, [step.at]);
         return None;
     }
     let below = selected.uids.iter().take(index).rev().flatten().next();
     let above = selected.uids.iter().skip(index + 1).flatten().next();
     if below.is_some_and(|below| *below >= uid) || above.is_some_and(|above| *above <= uid) {
-        let why = format!(
-            "sequence number {} has UID {uid}, between {below:?} and {above:?}",
-            fetched.number
-        );
+        let why =
+            format!("sequence number {} has UID {uid}, between {below:?} and {above:?}", fetched.number);
         findings.add(1, why, [step.at]);
     }
     if let Some(slot) = selected.uids.get_mut(index) {
@@ -228,10 +205,7 @@ fn record_fetch(
         asked,
         dump: step.record.is_dump(),
         after: step.after,
-        span: Span {
-            completed: at,
-            ..step.answered()
-        },
+        span: Span { completed: at, ..step.answered() },
     });
 }
 

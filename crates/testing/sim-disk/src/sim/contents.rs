@@ -44,10 +44,7 @@ impl Contents {
     pub(super) fn write(&mut self, bytes: &[u8], offset: u64) {
         let offset = usize::try_from(offset).expect("invariant: a simulated file fits in memory");
         overlay(&mut self.current, offset, bytes);
-        self.unsynced.push(Change::Write {
-            offset,
-            bytes: bytes.to_vec(),
-        });
+        self.unsynced.push(Change::Write { offset, bytes: bytes.to_vec() });
     }
 
     pub(super) fn set_len(&mut self, len: u64) {
@@ -89,9 +86,7 @@ impl Contents {
         let survival = match random.below(4) {
             0 => Survival::Everything,
             1 => Survival::Nothing,
-            2 => Survival::Prefix {
-                whole: random.below(changes.len() + 1),
-            },
+            2 => Survival::Prefix { whole: random.below(changes.len() + 1) },
             _ => Survival::AnySectors,
         };
         for (position, change) in changes.into_iter().enumerate() {

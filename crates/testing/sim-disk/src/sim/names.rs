@@ -61,20 +61,13 @@ impl Names {
 
     pub(super) fn insert(&mut self, path: &DiskPath, inode: u64) {
         self.current.insert(path.clone(), inode);
-        self.unsynced.push(Change::Insert {
-            path: path.clone(),
-            inode,
-        });
+        self.unsynced.push(Change::Insert { path: path.clone(), inode });
     }
 
     pub(super) fn rename(&mut self, from: &DiskPath, to: &DiskPath, inode: u64) {
         self.current.remove(from);
         self.current.insert(to.clone(), inode);
-        self.unsynced.push(Change::Rename {
-            from: from.clone(),
-            to: to.clone(),
-            inode,
-        });
+        self.unsynced.push(Change::Rename { from: from.clone(), to: to.clone(), inode });
     }
 
     pub(super) fn remove(&mut self, path: &DiskPath) {
@@ -105,10 +98,6 @@ impl Names {
 
     /// Returns every inode that has a name, now or after a crash.
     pub(super) fn inodes(&self) -> BTreeSet<u64> {
-        self.current
-            .values()
-            .chain(self.durable.values())
-            .copied()
-            .collect()
+        self.current.values().chain(self.durable.values()).copied().collect()
     }
 }

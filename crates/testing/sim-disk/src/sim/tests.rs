@@ -47,10 +47,7 @@ fn crashes_tear_reorder_and_drop_writes() {
         }
     }
     for count in [torn, lost, whole, nameless] {
-        assert!(
-            count > 20,
-            "torn {torn}, lost {lost}, whole {whole}, nameless {nameless}"
-        );
+        assert!(count > 20, "torn {torn}, lost {lost}, whole {whole}, nameless {nameless}");
     }
 }
 
@@ -74,10 +71,7 @@ fn the_same_seed_gives_the_same_medium() {
     let run = |seed| {
         let disk = SimDisk::new(seed);
         for name in ["a", "b", "c"] {
-            disk.create_new(&path(name))
-                .unwrap()
-                .write_all_at(&[3; 5000], 100)
-                .unwrap();
+            disk.create_new(&path(name)).unwrap().write_all_at(&[3; 5000], 100).unwrap();
         }
         disk.crash();
         ["a", "b", "c"].map(|name| contents(&disk, name))
@@ -105,10 +99,7 @@ fn full_disk_reports_no_space_and_recovers() {
     let disk = SimDisk::new(1);
     disk.set_capacity_bytes(1000);
     let file = disk.create_new(&path("a")).unwrap();
-    assert!(matches!(
-        file.write_all_at(&[1; 1001], 0),
-        Err(Error::NoSpace { .. })
-    ));
+    assert!(matches!(file.write_all_at(&[1; 1001], 0), Err(Error::NoSpace { .. })));
     assert_eq!(disk.free_bytes(&DiskPath::root()).unwrap(), 0);
     disk.set_capacity_bytes(2000);
     file.write_all_at(&[1; 1001], 0).unwrap();
@@ -174,10 +165,7 @@ fn a_killed_process_leaves_a_prefix_of_its_last_write_and_all_earlier_ones() {
             _ => part += 1,
         }
     }
-    assert!(
-        part > 150 && nothing + part + whole == 200,
-        "{nothing} {part} {whole}"
-    );
+    assert!(part > 150 && nothing + part + whole == 200, "{nothing} {part} {whole}");
 }
 
 #[test]

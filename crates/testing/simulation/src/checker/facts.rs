@@ -57,9 +57,7 @@ impl Facts {
         if known == blob {
             Ok(())
         } else {
-            Err(format!(
-                "UID {key:?} identifies {blob}, but earlier identified {known}"
-            ))
+            Err(format!("UID {key:?} identifies {blob}, but earlier identified {known}"))
         }
     }
 
@@ -70,8 +68,7 @@ impl Facts {
     pub fn claimed(&mut self, mailbox: MailboxId, uids: &UidSet) -> Result<(), String> {
         let taken = self.recent.entry(mailbox).or_default();
         let twice = taken.intersection(uids);
-        uids.ranges()
-            .for_each(|(first, last)| taken.insert_range(first, last));
+        uids.ranges().for_each(|(first, last)| taken.insert_range(first, last));
         if twice.is_empty() {
             Ok(())
         } else {
@@ -99,10 +96,7 @@ impl Facts {
         if now.highest_modseq < before.highest_modseq {
             return Err(format!("HIGHESTMODSEQ of {:?} decreased", mailbox.id));
         }
-        if now
-            .uid_next
-            .is_some_and(|now| before.uid_next.is_none_or(|before| now < before))
-        {
+        if now.uid_next.is_some_and(|now| before.uid_next.is_none_or(|before| now < before)) {
             return Err(format!("UIDNEXT of {:?} decreased", mailbox.id));
         }
         Ok(())

@@ -76,15 +76,8 @@ impl Linearizer {
     /// Returns a checker for an account in this state.
     #[must_use]
     pub fn new(model: AccountModel) -> Self {
-        let possible = Candidate {
-            model,
-            open: BTreeMap::new(),
-        };
-        Self {
-            possible: vec![possible],
-            operations: BTreeMap::new(),
-            next: 0,
-        }
+        let possible = Candidate { model, open: BTreeMap::new() };
+        Self { possible: vec![possible], operations: BTreeMap::new(), next: 0 }
     }
 
     /// Records a call.
@@ -119,12 +112,7 @@ impl Linearizer {
         for possible in &before {
             search.explain(possible.clone());
         }
-        let Search {
-            found: after,
-            mut expected,
-            visited,
-            ..
-        } = search;
+        let Search { found: after, mut expected, visited, .. } = search;
         if visited.count > STATES_MAX {
             return Err(LinearizeError::TooManyOrders);
         }
@@ -167,12 +155,8 @@ impl Linearizer {
     /// Records that an operation has not taken effect and never will.
     pub fn forget(&mut self, id: OperationId) {
         self.operations.remove(&id);
-        let is_without_effect = |effect| {
-            matches!(
-                effect,
-                Some(None | Some(Effect::Snapshot(_) | Effect::ChoseInbox))
-            )
-        };
+        let is_without_effect =
+            |effect| matches!(effect, Some(None | Some(Effect::Snapshot(_) | Effect::ChoseInbox)));
         self.change(|possible| is_without_effect(possible.open.remove(&id)));
     }
 
@@ -233,9 +217,7 @@ impl Search<'_> {
             return;
         }
         for (other, _) in possible.open.iter().filter(|(_, effect)| effect.is_none()) {
-            if let Some(Operation::Deliver {
-                detail: Some(name), ..
-            }) = self.operations.get(other)
+            if let Some(Operation::Deliver { detail: Some(name), .. }) = self.operations.get(other)
                 && !possible.model.mailboxes.contains_key(name)
             {
                 let mut next = possible.clone();

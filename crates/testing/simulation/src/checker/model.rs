@@ -18,10 +18,7 @@ use super::operation::{Observed, Operation};
 /// Builds an account model from a consistent snapshot of its mailbox tree.
 #[must_use]
 pub fn model_of(tree: &MailboxTree, limits: QuotaLimits) -> AccountModel {
-    let mut model = AccountModel {
-        limits,
-        ..AccountModel::default()
-    };
+    let mut model = AccountModel { limits, ..AccountModel::default() };
     for entry in &tree.entries {
         if entry.subscribed {
             model.subscribed.insert(entry.name.clone());
@@ -55,9 +52,7 @@ pub fn apply(model: &mut AccountModel, operation: &Operation) -> Option<Observed
         // No query reveals who claimed what, and indistinguishable states must compare equal.
         Operation::Message(MessageCommand::ClaimRecent { mailbox, .. }) => {
             let is_there = model.mailboxes.values().any(|known| known.id == *mailbox);
-            is_there
-                .then_some(Reply::RecentClaimed { first: None })
-                .ok_or(Rejection::NoSuchMailbox)
+            is_there.then_some(Reply::RecentClaimed { first: None }).ok_or(Rejection::NoSuchMailbox)
         }
         Operation::Message(command) => model.change_messages(command),
         Operation::Deliver { blob, size, detail } => {
@@ -85,10 +80,9 @@ pub fn apply(model: &mut AccountModel, operation: &Operation) -> Option<Observed
 pub fn is_valid_response(model: &AccountModel, operation: &Operation, observed: &Observed) -> bool {
     match (operation, observed) {
         (Operation::Tree, Observed::Tree(tree)) => is_tree(model, tree),
-        (Operation::Changes(id, _), Observed::Changes(reported)) => model
-            .mailboxes
-            .values()
-            .any(|mailbox| mailbox.id == *id && agrees(mailbox, reported)),
+        (Operation::Changes(id, _), Observed::Changes(reported)) => {
+            model.mailboxes.values().any(|mailbox| mailbox.id == *id && agrees(mailbox, reported))
+        }
         (Operation::Changes(id, _), Observed::Refused(Rejection::NoSuchMailbox)) => {
             model.mailboxes.values().all(|mailbox| mailbox.id != *id)
         }
@@ -96,13 +90,9 @@ pub fn is_valid_response(model: &AccountModel, operation: &Operation, observed: 
             let mut mailboxes = model.mailboxes.values();
             mailboxes.any(|mailbox| mailbox.id == *id && has(mailbox, records))
         }
-        (
-            Operation::Quota,
-            Observed::Quota {
-                storage_bytes,
-                messages,
-            },
-        ) => model.usage() == (*storage_bytes, *messages),
+        (Operation::Quota, Observed::Quota { storage_bytes, messages }) => {
+            model.usage() == (*storage_bytes, *messages)
+        }
         _ => false,
     }
 }
@@ -113,12 +103,7 @@ fn is_tree(model: &AccountModel, tree: &MailboxTree) -> bool {
         && tree.entries.iter().all(|entry| {
             let reported = entry.mailbox.as_ref();
             let reported = reported.map(|reported| {
-                (
-                    reported.id,
-                    reported.uid_validity.get(),
-                    reported.highest_modseq.0,
-                    reported.messages,
-                )
+                (reported.id, reported.uid_validity.get(), reported.highest_modseq.0, reported.messages)
             });
             let known = model.mailboxes.get(&entry.name);
             let known = known.map(|known| {
@@ -133,10 +118,7 @@ fn is_tree(model: &AccountModel, tree: &MailboxTree) -> bool {
 fn has(model: &MailboxModel, records: &[(u32, BlobId, u32)]) -> bool {
     let known = |uid: &u32| model.messages.contains_key(uid);
     let (present, others): (Vec<_>, Vec<_>) = records.iter().partition(|(uid, ..)| known(uid));
-    let expected = model
-        .messages
-        .iter()
-        .map(|(uid, message)| (*uid, message.blob, message.size));
+    let expected = model.messages.iter().map(|(uid, message)| (*uid, message.blob, message.size));
     expected.eq(present.into_iter().copied())
         && others.iter().all(|(uid, ..)| model.expunged.contains_key(uid))
 }
@@ -145,10 +127,7 @@ fn has(model: &MailboxModel, records: &[(u32, BlobId, u32)]) -> bool {
 fn agrees(model: &MailboxModel, reported: &MailboxChanges) -> bool {
     let since = reported.since.0;
     let mailbox = &reported.mailbox;
-    let changed = model
-        .messages
-        .iter()
-        .filter(|(_, message)| message.modseq > since);
+    let changed = model.messages.iter().filter(|(_, message)| message.modseq > since);
     let changed = changed.map(|(uid, message)| (*uid, message.flags, message.modseq));
     let reported_changed = reported.changed.iter();
     let reported_changed = reported_changed.map(|state| (state.uid.get(), state.flags, state.modseq.0));
@@ -166,12 +145,7 @@ fn agrees(model: &MailboxModel, reported: &MailboxChanges) -> bool {
         && mailbox.messages as usize == model.messages.len()
         && mailbox.unseen as usize == model.messages.len() - model.count(SystemFlag::Seen)
         && mailbox.deleted as usize == model.count(SystemFlag::Deleted)
-        && mailbox.size_bytes
-            == model
-                .messages
-                .values()
-                .map(|message| u64::from(message.size))
-                .sum::<u64>()
+        && mailbox.size_bytes == model.messages.values().map(|message| u64::from(message.size)).sum::<u64>()
         && changed.eq(reported_changed)
         && vanished
 }
@@ -182,10 +156,7 @@ fn deliver(model: &mut AccountModel, blob: BlobId, size: u32, detail: Option<&Ma
         blob,
         size,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         // The storage node assigns it, and no simulated client reads it.
         email_id: EmailId([0; 12]),
     };

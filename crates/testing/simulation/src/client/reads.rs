@@ -11,10 +11,7 @@ use crate::history::Check;
 
 impl Client {
     pub(super) async fn read_tree(&mut self) {
-        let call = self
-            .history
-            .lock()
-            .call(self.account, self.number, &Operation::Tree);
+        let call = self.history.lock().call(self.account, self.number, &Operation::Tree);
         let tree = self.session.router.mailbox_tree(&self.session.caller).await;
         let mut history = self.history.lock();
         match tree {
@@ -53,10 +50,7 @@ impl Client {
     }
 
     pub(super) async fn read_quota(&mut self) {
-        let call = self
-            .history
-            .lock()
-            .call(self.account, self.number, &Operation::Quota);
+        let call = self.history.lock().call(self.account, self.number, &Operation::Quota);
         let quota = self.session.router.quota(&self.session.caller).await;
         let mut history = self.history.lock();
         match quota {
@@ -75,10 +69,7 @@ impl Client {
     pub(super) async fn read_messages(&mut self) {
         let mailbox = self.mailbox();
         let uids = self.uids(mailbox);
-        let parts = MessageParts {
-            summary: true,
-            ..MessageParts::default()
-        };
+        let parts = MessageParts { summary: true, ..MessageParts::default() };
         let messages = match self.session.messages(mailbox, uids, parts).await {
             Ok(messages) => messages,
             Err(error) => return self.record_read_error(&error),
@@ -138,22 +129,15 @@ impl Client {
             Ok(changes) => {
                 let mut whole = MailboxView::default();
                 whole.update(&changes);
-                self.history
-                    .lock()
-                    .answer(call, &Observed::Changes(Box::new(changes)));
+                self.history.lock().answer(call, &Observed::Changes(Box::new(changes)));
                 self.compare_views(mailbox, &whole).await;
             }
             Err(error) => self.history.lock().give_up(call, &error),
         }
         let operation = Operation::Records(mailbox);
         let call = self.history.lock().call(self.account, self.number, &operation);
-        let (all, parts) = (
-            UidSet::range(Uid::MIN, Uid::MAX),
-            MessageParts {
-                summary: true,
-                ..MessageParts::default()
-            },
-        );
+        let (all, parts) =
+            (UidSet::range(Uid::MIN, Uid::MAX), MessageParts { summary: true, ..MessageParts::default() });
         let messages = match self.session.messages(mailbox, all, parts).await {
             Ok(messages) => messages,
             Err(error) => {
@@ -163,9 +147,7 @@ impl Client {
         };
         let records = messages.iter().map(|message| &message.record);
         let observed = records.map(|record| (record.uid.get(), record.blob, record.size));
-        self.history
-            .lock()
-            .answer(call, &Observed::Records(observed.collect()));
+        self.history.lock().answer(call, &Observed::Records(observed.collect()));
         for message in messages {
             match self.session.content(mailbox, message.record.uid).await {
                 Ok(Some(bytes)) => self.history.lock().content(message.record.blob, &bytes),

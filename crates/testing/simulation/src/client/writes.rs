@@ -90,14 +90,10 @@ impl Client {
             let flags = self.flags();
             messages.push(self.session.message(stored, flags));
         }
-        let append = MessageCommand::Append {
-            mailbox: self.name(),
-            messages,
-            create: self.random.chance(20),
-        };
+        let append =
+            MessageCommand::Append { mailbox: self.name(), messages, create: self.random.chance(20) };
         let operation = Operation::Message(append.clone());
-        self.change_with(operation, Command::Message(append), contents)
-            .await;
+        self.change_with(operation, Command::Message(append), contents).await;
     }
 
     pub(super) async fn deliver(&mut self) {
@@ -152,34 +148,19 @@ impl Client {
         let mut transaction = [0; 16];
         self.random.fill(&mut transaction);
         let time = began.iter().skip(2);
-        transaction
-            .iter_mut()
-            .zip(time)
-            .for_each(|(target, byte)| *target = *byte);
-        DeliveryEnvelope {
-            sender: "ada@example.org".to_owned(),
-            transaction,
-            ..DeliveryEnvelope::default()
-        }
+        transaction.iter_mut().zip(time).for_each(|(target, byte)| *target = *byte);
+        DeliveryEnvelope { sender: "ada@example.org".to_owned(), transaction, ..DeliveryEnvelope::default() }
     }
 
     pub(super) async fn store(&mut self) {
         let mailbox = self.mailbox();
-        let operations = [
-            FlagOperation::Add,
-            FlagOperation::Add,
-            FlagOperation::Remove,
-            FlagOperation::Replace,
-        ];
+        let operations =
+            [FlagOperation::Add, FlagOperation::Add, FlagOperation::Remove, FlagOperation::Replace];
         let known = Some(self.views.get(self, mailbox).modseq());
         let store = MessageCommand::Store {
             mailbox,
             uids: self.uids(mailbox),
-            operation: self
-                .random
-                .pick(&operations)
-                .copied()
-                .unwrap_or(FlagOperation::Add),
+            operation: self.random.pick(&operations).copied().unwrap_or(FlagOperation::Add),
             flags: self.flags(),
             unchanged_since: known.filter(|_| self.random.chance(20)),
         };
@@ -198,11 +179,7 @@ impl Client {
                 requires_all: false,
             }
         } else {
-            MessageCommand::Move {
-                mailbox,
-                uids,
-                target,
-            }
+            MessageCommand::Move { mailbox, uids, target }
         };
         self.change_messages(command).await;
     }
@@ -210,15 +187,11 @@ impl Client {
     pub(super) async fn expunge(&mut self) {
         let mailbox = self.mailbox();
         let uids = self.random.chance(40).then(|| self.uids(mailbox));
-        self.change_messages(MessageCommand::Expunge { mailbox, uids })
-            .await;
+        self.change_messages(MessageCommand::Expunge { mailbox, uids }).await;
     }
 
     pub(super) async fn create(&mut self) {
-        let create = MailboxCommand::Create {
-            name: self.name(),
-            special_use: SpecialUse::NONE,
-        };
+        let create = MailboxCommand::Create { name: self.name(), special_use: SpecialUse::NONE };
         self.change_mailboxes(create).await;
     }
 
@@ -239,10 +212,7 @@ impl Client {
     }
 
     pub(super) async fn subscribe(&mut self) {
-        let subscribe = MailboxCommand::Subscribe {
-            name: self.name(),
-            subscribed: self.random.chance(50),
-        };
+        let subscribe = MailboxCommand::Subscribe { name: self.name(), subscribed: self.random.chance(50) };
         self.change_mailboxes(subscribe).await;
     }
 
@@ -251,8 +221,7 @@ impl Client {
         let view = self.views.get(self, mailbox);
         let below = view.messages().last().and_then(|state| state.uid.next());
         if below.is_some() {
-            self.change_messages(MessageCommand::ClaimRecent { mailbox, below })
-                .await;
+            self.change_messages(MessageCommand::ClaimRecent { mailbox, below }).await;
         }
     }
 }

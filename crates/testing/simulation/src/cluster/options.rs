@@ -76,12 +76,7 @@ impl ClusterOptions {
             Moves::Everything => (5, [3, 1, 4][usize::try_from(seed % 3).unwrap_or(0)]),
             _ => ([4, 5][usize::try_from(seed % 2).unwrap_or(0)], usize::MAX),
         };
-        Self {
-            machines,
-            founders,
-            moves,
-            ..Self::of_seed(seed)
-        }
+        Self { machines, founders, moves, ..Self::of_seed(seed) }
     }
 
     /// Returns the options of a run with two sites and an operator.
@@ -111,11 +106,6 @@ impl ClusterOptions {
     /// Returns the options of a run that applies this script to three machines.
     #[must_use]
     pub fn of_script(script: Script, seed: u64) -> Self {
-        Self {
-            machines: 3,
-            script: Some(script),
-            has_stall: false,
-            ..Self::of_seed(seed)
-        }
+        Self { machines: 3, script: Some(script), has_stall: false, ..Self::of_seed(seed) }
     }
 }

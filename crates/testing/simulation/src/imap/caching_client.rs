@@ -108,29 +108,21 @@ impl CachingClient {
         if cached == stored {
             Ok(())
         } else {
-            Err(format!(
-                "{log}\nthe cache has {cached:?}\nthe server has {stored:?}"
-            ))
+            Err(format!("{log}\nthe cache has {cached:?}\nthe server has {stored:?}"))
         }
     }
 
     /// Returns the account as [`JmapCache::copies`](crate::JmapCache::copies) does, and disconnects.
     pub async fn list_account(&mut self) -> Option<BTreeMap<String, (BTreeSet<String>, bool)>> {
         self.resynchronise().await?;
-        let (cache, mut all) = (
-            std::mem::take(&mut self.cache),
-            BTreeMap::<_, (BTreeSet<_>, bool)>::new(),
-        );
+        let (cache, mut all) = (std::mem::take(&mut self.cache), BTreeMap::<_, (BTreeSet<_>, bool)>::new());
         let listed = async {
             for line in self.run("LIST \"\" *").await? {
                 let name = line.text.rsplit(' ').next()?.trim_matches('"');
                 if line.text.starts_with("* LIST ") && !line.text.contains("\\Noselect") {
                     self.run(&format!("EXAMINE {name}")).await?;
                     let messages = self.run("UID FETCH 1:* (EMAILID FLAGS)").await?;
-                    for message in messages
-                        .iter()
-                        .filter(|message| !message.text.contains("\\Deleted"))
-                    {
+                    for message in messages.iter().filter(|message| !message.text.contains("\\Deleted")) {
                         let id = message.word_after("EMAILID")?.trim_start_matches('(');
                         let (mailboxes, is_flagged) = all.entry(id.to_owned()).or_default();
                         mailboxes.insert(name.rsplit('/').next()?.to_owned());
@@ -151,10 +143,7 @@ impl CachingClient {
         let number = 1 + self.random.index(uids.len().max(1));
         let (flag, sign) = (*self.random.pick(&FLAGS)?, *self.random.pick(&['+', '-'])?);
         let since = self.cache.resume.modseq();
-        let command = match self
-            .random
-            .below(if self.options.changes_messages { 20 } else { 15 })
-        {
+        let command = match self.random.below(if self.options.changes_messages { 20 } else { 15 }) {
             0..3 => return self.store_silently(uid, sign, flag).await,
             3..5 => format!("UID STORE {uid} {sign}FLAGS ({flag})"),
             5..7 => format!("STORE {number} {sign}FLAGS ({flag})"),
@@ -181,8 +170,7 @@ impl CachingClient {
         flags.retain(|other| other != flag);
         flags.extend((sign == '+').then(|| flag.to_owned()));
         self.cache.doubtful.insert(uid);
-        self.run(&format!("UID STORE {uid} {sign}FLAGS.SILENT ({flag})"))
-            .await?;
+        self.run(&format!("UID STORE {uid} {sign}FLAGS.SILENT ({flag})")).await?;
         self.cache.doubtful.remove(&uid);
         Some(())
     }
@@ -211,31 +199,21 @@ impl CachingClient {
         let (login, mailbox) = (self.options.login.clone(), self.options.mailbox.clone());
         let (validity, uses_qresync) = (self.cache.validity, self.options.uses_qresync);
         self.run(&login).await?;
-        self.run(if uses_qresync {
-            "ENABLE QRESYNC"
-        } else {
-            "ENABLE CONDSTORE"
-        })
-        .await?;
+        self.run(if uses_qresync { "ENABLE QRESYNC" } else { "ENABLE CONDSTORE" }).await?;
         let select = if uses_qresync && since > 0 {
             format!("SELECT {mailbox} (QRESYNC ({validity} {since}))")
         } else {
             format!("SELECT {mailbox}")
         };
         let selected = self.run(&select).await?;
-        self.cache.validity = selected
-            .iter()
-            .find_map(|response| response.number_after("UIDVALIDITY"))?;
+        self.cache.validity = selected.iter().find_map(|response| response.number_after("UIDVALIDITY"))?;
         if since == 0 {
             (self.cache.messages, self.cache.last_seen) = (BTreeMap::new(), 0);
         } else if !uses_qresync {
-            self.run(&format!("UID FETCH 1:* (FLAGS) (CHANGEDSINCE {since})"))
-                .await?;
+            self.run(&format!("UID FETCH 1:* (FLAGS) (CHANGEDSINCE {since})")).await?;
             let all = self.run("UID FETCH 1:* (UID)").await?;
-            let present: BTreeSet<_> = all
-                .iter()
-                .filter_map(|response| response.number_after("UID"))
-                .collect();
+            let present: BTreeSet<_> =
+                all.iter().filter_map(|response| response.number_after("UID")).collect();
             self.cache.messages.retain(|uid, _| present.contains(uid));
         }
         while let Some(uid) = self.cache.doubtful.first().copied() {
@@ -247,9 +225,7 @@ impl CachingClient {
 
     /// Fetches the new messages (RFC 4549 §4.3.1).
     async fn discover(&mut self) -> Option<()> {
-        let new = self
-            .run(&format!("UID FETCH {}:* (FLAGS)", self.cache.last_seen + 1))
-            .await?;
+        let new = self.run(&format!("UID FETCH {}:* (FLAGS)", self.cache.last_seen + 1)).await?;
         let uids = new.iter().filter_map(flags_of).map(|(uid, _)| uid);
         self.cache.last_seen = uids.fold(self.cache.last_seen, u32::max);
         Some(())
@@ -270,9 +246,7 @@ impl CachingClient {
     async fn read_result(&mut self, command: &str) -> Option<Vec<Response>> {
         let mut untagged: Vec<Response> = Vec::new();
         loop {
-            let response = timeout(RESPONSE_TIMEOUT, self.wire.as_mut()?.response())
-                .await
-                .ok()??;
+            let response = timeout(RESPONSE_TIMEOUT, self.wire.as_mut()?.response()).await.ok()??;
             self.log.push(format!("< {}", response.text));
             if let Some(status) = response.text.strip_prefix("t ") {
                 self.cache.resume.read_tagged(status);
@@ -292,9 +266,7 @@ impl CachingClient {
                 command.starts_with("STORE") && response.text.contains("[HIGHESTMODSEQ ")
             }
             Some(Deafness::OvertakenChanges) => {
-                let own = command
-                    .strip_prefix("UID STORE ")
-                    .and_then(|rest| rest.split(' ').next());
+                let own = command.strip_prefix("UID STORE ").and_then(|rest| rest.split(' ').next());
                 own.is_some()
                     && earlier.iter().any(|earlier| earlier.word_after("UID") == own)
                     && response.word_after("UID") != own

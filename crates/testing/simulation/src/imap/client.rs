@@ -29,14 +29,7 @@ pub(crate) struct ImapClient {
 
 impl ImapClient {
     pub(crate) fn new(account: MailAccount, name: String, random: Random) -> Self {
-        Self {
-            account,
-            name,
-            random,
-            connection: None,
-            mailbox: "INBOX",
-            sent: 0,
-        }
+        Self { account, name, random, connection: None, mailbox: "INBOX", sent: 0 }
     }
 
     /// Runs the given number of commands at this pace.
@@ -151,10 +144,7 @@ impl ImapClient {
                 locations.push(location);
             }
         }
-        let uids: Vec<String> = locations
-            .iter()
-            .map(|location| location.uid.to_string())
-            .collect();
+        let uids: Vec<String> = locations.iter().map(|location| location.uid.to_string()).collect();
         (!uids.is_empty()).then(|| (locations, uids.join(",")))
     }
 
@@ -206,9 +196,7 @@ impl ImapClient {
         let Some((_, uids)) = self.pick_messages(connection) else {
             return connection.command("NOOP").await.map(drop);
         };
-        let fetched = connection
-            .command(&format!("UID FETCH {uids} (UID RFC822.SIZE BODY.PEEK[])"))
-            .await?;
+        let fetched = connection.command(&format!("UID FETCH {uids} (UID RFC822.SIZE BODY.PEEK[])")).await?;
         self.record_tokens(connection, &fetched);
         for response in &fetched.untagged {
             check_content(&self.account, connection, response);
@@ -259,28 +247,18 @@ impl ImapClient {
         let (validity, pairs) = copied.unwrap_or_default();
         let done: Vec<u32> = pairs.iter().map(|(from, _)| *from).collect();
         if copies {
-            let not: Vec<MessageLocation> = locations
-                .into_iter()
-                .filter(|at| !done.contains(&at.uid))
-                .collect();
+            let not: Vec<MessageLocation> =
+                locations.into_iter().filter(|at| !done.contains(&at.uid)).collect();
             self.account.facts.lock().not_copied(&not);
         }
         for (from, uid) in pairs {
             let from = self.location(connection, from);
-            let to = MessageLocation {
-                mailbox: target,
-                uid_validity: validity,
-                uid,
-            };
+            let to = MessageLocation { mailbox: target, uid_validity: validity, uid };
             let mut facts = self.account.facts.lock();
             let Some(token) = facts.token_at(&from) else {
                 continue;
             };
-            let recorded = if copies {
-                facts.acknowledged(&token, to)
-            } else {
-                facts.observed(to, &token)
-            };
+            let recorded = if copies { facts.acknowledged(&token, to) } else { facts.observed(to, &token) };
             drop(facts);
             connection.require(recorded);
         }
@@ -291,20 +269,12 @@ impl ImapClient {
     async fn status(&mut self, connection: &mut Connection) -> Result<(), ConnectionLost> {
         let mailbox = self.random.pick(&MAILBOXES).copied().unwrap_or("INBOX");
         let highest = self.account.facts.lock().highest(mailbox);
-        let result = connection
-            .command(&format!("STATUS {mailbox} (UIDNEXT UIDVALIDITY MESSAGES)"))
-            .await?;
-        let status = result
-            .untagged
-            .iter()
-            .find(|said| said.text.starts_with("* STATUS"));
-        if let Some(next) = status
-            .and_then(|status| status.number_after("UIDNEXT"))
-            .filter(|next| *next <= highest)
+        let result = connection.command(&format!("STATUS {mailbox} (UIDNEXT UIDVALIDITY MESSAGES)")).await?;
+        let status = result.untagged.iter().find(|said| said.text.starts_with("* STATUS"));
+        if let Some(next) =
+            status.and_then(|status| status.number_after("UIDNEXT")).filter(|next| *next <= highest)
         {
-            connection.violation(&format!(
-                "UIDNEXT of {mailbox} is {next} after UID {highest} was assigned"
-            ));
+            connection.violation(&format!("UIDNEXT of {mailbox} is {next} after UID {highest} was assigned"));
         }
         Ok(())
     }
@@ -328,10 +298,7 @@ pub(super) fn check_content(account: &MailAccount, connection: &Connection, resp
     connection.require(same);
     let size = response.number_after("RFC822.SIZE");
     if size.is_some_and(|size| size as usize != bytes.len()) {
-        connection.violation(&format!(
-            "{token} has {} bytes but RFC822.SIZE {size:?}",
-            bytes.len()
-        ));
+        connection.violation(&format!("{token} has {} bytes but RFC822.SIZE {size:?}", bytes.len()));
     }
 }
 

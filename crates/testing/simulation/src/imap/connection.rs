@@ -189,10 +189,7 @@ impl Connection {
         if text.starts_with("BAD") || text.starts_with("NO [SERVERBUG]") {
             self.violation(&format!("{command} failed: {text}"));
         }
-        Ok(CommandResult {
-            status: Response { text, ..status },
-            untagged,
-        })
+        Ok(CommandResult { status: Response { text, ..status }, untagged })
     }
 
     async fn next(&mut self, command: &str, end: Instant) -> Result<Received, ConnectionLost> {

@@ -57,9 +57,7 @@ async fn dump(account: &MailAccount, connection: &mut Connection) -> Result<Dump
         if exists == 0 {
             continue;
         }
-        let fetched = connection
-            .command("UID FETCH 1:* (UID RFC822.SIZE BODY.PEEK[])")
-            .await?;
+        let fetched = connection.command("UID FETCH 1:* (UID RFC822.SIZE BODY.PEEK[])").await?;
         if !fetched.is_ok() {
             connection.violation(&format!("failed to fetch {mailbox}: {}", fetched.status.text));
         }
@@ -68,11 +66,7 @@ async fn dump(account: &MailAccount, connection: &mut Connection) -> Result<Dump
                 continue;
             };
             check_content(account, connection, response);
-            let location = MessageLocation {
-                mailbox,
-                uid_validity: validity,
-                uid,
-            };
+            let location = MessageLocation { mailbox, uid_validity: validity, uid };
             let observed = account.facts.lock().observed(location.clone(), &token);
             connection.require(observed);
             dump.insert(location, token);

@@ -39,12 +39,7 @@ pub struct MailFacts {
 impl MailFacts {
     /// Records that a message is being appended and may exist from now on.
     pub fn sending(&mut self, token: &str, bytes: &[u8]) {
-        let sent = Sent {
-            content: BlobId::of(bytes),
-            least: 0,
-            most: 1,
-            may_be_gone: false,
-        };
+        let sent = Sent { content: BlobId::of(bytes), least: 0, most: 1, may_be_gone: false };
         self.sent.insert(token.to_owned(), sent);
     }
 
@@ -99,10 +94,7 @@ impl MailFacts {
     }
 
     fn tokens(&self, locations: &[MessageLocation]) -> Vec<Token> {
-        locations
-            .iter()
-            .filter_map(|location| self.named.get(location).cloned())
-            .collect()
+        locations.iter().filter_map(|location| self.named.get(location).cloned()).collect()
     }
 
     /// Records a message that was seen.
@@ -110,16 +102,11 @@ impl MailFacts {
     /// # Errors
     /// Fails if the UID already identified another message (RFC 9051 §2.3.1.1).
     pub fn observed(&mut self, location: MessageLocation, token: &str) -> Result<(), String> {
-        let known = self
-            .named
-            .entry(location.clone())
-            .or_insert_with(|| token.to_owned());
+        let known = self.named.entry(location.clone()).or_insert_with(|| token.to_owned());
         if known == token {
             Ok(())
         } else {
-            Err(format!(
-                "{location:?} identifies {token}, but earlier identified {known}"
-            ))
+            Err(format!("{location:?} identifies {token}, but earlier identified {known}"))
         }
     }
 
@@ -134,10 +121,7 @@ impl MailFacts {
         if sent.content == BlobId::of(bytes) {
             Ok(())
         } else {
-            Err(format!(
-                "{token} differs from what was sent: {} bytes",
-                bytes.len()
-            ))
+            Err(format!("{token} differs from what was sent: {} bytes", bytes.len()))
         }
     }
 
@@ -150,9 +134,7 @@ impl MailFacts {
         if known == validity {
             Ok(())
         } else {
-            Err(format!(
-                "UIDVALIDITY of {mailbox} changed from {known} to {validity}"
-            ))
+            Err(format!("UIDVALIDITY of {mailbox} changed from {known} to {validity}"))
         }
     }
 
@@ -170,8 +152,6 @@ impl MailFacts {
             (!fits).then(|| format!("{found} copies of {token}, expected {least} to {}", sent.most))
         });
         let strange = there.keys().filter(|token| !self.sent.contains_key(*token));
-        wrong
-            .chain(strange.map(|token| format!("{token} was never sent")))
-            .collect()
+        wrong.chain(strange.map(|token| format!("{token} was never sent"))).collect()
     }
 }

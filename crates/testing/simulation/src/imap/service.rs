@@ -45,19 +45,14 @@ pub(crate) async fn check_service(
     plan: &Plan,
 ) -> Result<(), StoreError> {
     // The simulated network has no relays, so two leaders that cannot reach each other transfer nothing.
-    let transfers = !plan
-        .iter()
-        .any(|(_, event)| matches!(event, Event::Partition(..)));
+    let transfers = !plan.iter().any(|(_, event)| matches!(event, Event::Partition(..)));
     fixture.world.start_proxy(PROXY);
     let mut users = Vec::new();
     for number in 0..USERS {
         fixture.world.add_account(&address(number), PASSWORD).await?;
     }
     for number in 0..USERS {
-        let mut session = fixture
-            .world
-            .session_through(PROXY, &address(number), PASSWORD)
-            .await?;
+        let mut session = fixture.world.session_through(PROXY, &address(number), PASSWORD).await?;
         let name = ScriptName::parse("main").expect("invariant: a name");
         let put = ScriptCommand::Put {
             name: name.clone(),
@@ -66,10 +61,7 @@ pub(crate) async fn check_service(
         };
         for command in [put, ScriptCommand::Activate(Some(name))] {
             let request = session.request();
-            session
-                .router
-                .change_scripts(&session.caller, request, command)
-                .await?;
+            session.router.change_scripts(&session.caller, request, command).await?;
         }
         let user = User {
             number,
@@ -78,9 +70,7 @@ pub(crate) async fn check_service(
             random: fixture.random.fork(),
             history: Arc::clone(&fixture.history),
         };
-        user.share()
-            .await
-            .ok_or(StoreError::unavailable("failed to share a mailbox"))?;
+        user.share().await.ok_or(StoreError::unavailable("failed to share a mailbox"))?;
         users.push(user);
     }
     let end = Instant::now() + plan.last().map_or(Duration::ZERO, |(end, _)| *end);
@@ -101,8 +91,7 @@ impl User {
     async fn share(&self) -> Option<()> {
         let mut connection = self.log_in().await?;
         for other in (0..USERS).filter(|other| *other != self.number) {
-            self.run(&mut connection, &format!("SETACL INBOX {} lri", address(other)))
-                .await?;
+            self.run(&mut connection, &format!("SETACL INBOX {} lri", address(other))).await?;
         }
         Some(())
     }
@@ -111,28 +100,17 @@ impl User {
     async fn work(&mut self, transfers: bool) -> Option<()> {
         let delivered = self.message("delivered");
         let (history, name) = (Arc::clone(&self.history), address(self.number));
-        in_time(
-            &history,
-            &format!("a delivery to {name}"),
-            self.deliver(delivered),
-        )
-        .await?;
+        in_time(&history, &format!("a delivery to {name}"), self.deliver(delivered)).await?;
         let mut connection = self.log_in().await?;
         let message = self.message("appended");
         let append = async { accepted(connection.append("Drafts", message.as_bytes()).await) };
         in_time(&history, &format!("APPEND of {name}"), append).await?;
         let offset = 1 + usize::try_from(self.random.below(USERS as u64 - 1)).ok()?;
         let verb = if self.random.chance(50) { "COPY" } else { "MOVE" };
-        let transfer = format!(
-            "{verb} * \"Other Users/{}/INBOX\"",
-            address((self.number + offset) % USERS)
-        );
-        for command in [
-            "SELECT Drafts",
-            "FETCH * (BODY.PEEK[])",
-            "SEARCH SUBJECT appended",
-            "STORE * +FLAGS (\\Seen)",
-        ] {
+        let transfer = format!("{verb} * \"Other Users/{}/INBOX\"", address((self.number + offset) % USERS));
+        for command in
+            ["SELECT Drafts", "FETCH * (BODY.PEEK[])", "SEARCH SUBJECT appended", "STORE * +FLAGS (\\Seen)"]
+        {
             self.run(&mut connection, command).await?;
         }
         if transfers {
@@ -144,62 +122,37 @@ impl User {
     /// Some are too large for a log entry.
     fn message(&mut self, subject: &str) -> String {
         let lines = if self.random.chance(25) { 7000 } else { 1 };
-        format!(
-            "Subject: {subject} {}\r\n\r\n{}",
-            self.random.draw(),
-            "some text\r\n".repeat(lines)
-        )
+        format!("Subject: {subject} {}\r\n\r\n{}", self.random.draw(), "some text\r\n".repeat(lines))
     }
 
     async fn log_in(&self) -> Option<Connection> {
         let name = address(self.number);
         let mut connection = Connection::open(&self.proxies, PROXY, &name, &self.history).await?;
-        self.run(&mut connection, &format!("LOGIN {name} \"{PASSWORD}\""))
-            .await?;
+        self.run(&mut connection, &format!("LOGIN {name} \"{PASSWORD}\"")).await?;
         Some(connection)
     }
 
     async fn run(&self, connection: &mut Connection, command: &str) -> Option<()> {
         let what = format!("{command} of {}", address(self.number));
-        in_time(&self.history, &what, async {
-            accepted(connection.command(command).await)
-        })
-        .await
+        in_time(&self.history, &what, async { accepted(connection.command(command).await) }).await
     }
 
     async fn deliver(&mut self, message: String) -> Result<(), String> {
         let mut transaction = [0; 16];
         self.random.fill(&mut transaction);
         transaction[..6].copy_from_slice(&self.session.request().created.0.to_be_bytes()[2..]);
-        let (router, recipient) = (
-            &self.session.router,
-            Address::parse(&address(self.number)).ok_or("invalid address")?,
-        );
+        let (router, recipient) =
+            (&self.session.router, Address::parse(&address(self.number)).ok_or("invalid address")?);
         let failed = |error: &dyn std::fmt::Debug| format!("{error:?}");
-        let recipient = router
-            .resolve(&recipient.into(), 0)
-            .await
-            .map_err(|error| failed(&error))?;
+        let recipient = router.resolve(&recipient.into(), 0).await.map_err(|error| failed(&error))?;
         let mut upload = Delivery::upload(router, &[recipient], message.len() as u64)
             .await
             .map_err(|error| failed(&error))?;
         for piece in message.as_bytes().chunks(PIECE_BYTES) {
-            upload
-                .push(piece.to_vec().into())
-                .await
-                .map_err(|error| failed(&error))?;
+            upload.push(piece.to_vec().into()).await.map_err(|error| failed(&error))?;
         }
-        let envelope = DeliveryEnvelope {
-            transaction,
-            ..DeliveryEnvelope::default()
-        };
-        match upload
-            .deliver(envelope)
-            .await
-            .map_err(|error| failed(&error))?
-            .next()
-            .await
-        {
+        let envelope = DeliveryEnvelope { transaction, ..DeliveryEnvelope::default() };
+        match upload.deliver(envelope).await.map_err(|error| failed(&error))?.next().await {
             Some((_, DeliveryOutcome::Done)) => Ok(()),
             outcome => Err(failed(&outcome)),
         }
@@ -214,13 +167,7 @@ async fn in_time(
 ) -> Option<()> {
     let outcome = timeout(SERVICE_TIME_MAX, work).await;
     let outcome = outcome.unwrap_or_else(|_| Err(format!("no response within {SERVICE_TIME_MAX:?}")));
-    outcome
-        .map_err(|cause| {
-            history
-                .lock()
-                .violation(Check::Service, format!("{what} failed: {cause}"))
-        })
-        .ok()
+    outcome.map_err(|cause| history.lock().violation(Check::Service, format!("{what} failed: {cause}"))).ok()
 }
 
 fn accepted(result: Result<CommandResult, ConnectionLost>) -> Result<(), String> {

@@ -84,9 +84,7 @@ impl SessionView {
             return Err(format!("message {number} of {count} has UID {uid}"));
         };
         if entry.is_some_and(|known| known != uid) {
-            return Err(format!(
-                "message {number} changed its UID from {entry:?} to {uid}"
-            ));
+            return Err(format!("message {number} changed its UID from {entry:?} to {uid}"));
         }
         *entry = Some(uid);
         let known = self.known();

@@ -43,10 +43,7 @@ pub(crate) struct Wire {
 
 impl Wire {
     pub(crate) fn new(stream: DuplexStream) -> Self {
-        Self {
-            stream,
-            buffer: Vec::new(),
-        }
+        Self { stream, buffer: Vec::new() }
     }
 
     /// Sends bytes. A write error surfaces when the response is read.

@@ -35,21 +35,15 @@ pub struct JmapCache {
 }
 
 fn strings(list: &Value) -> impl Iterator<Item = String> + '_ {
-    list.as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|id| Some(id.as_str()?.to_owned()))
+    list.as_array().into_iter().flatten().filter_map(|id| Some(id.as_str()?.to_owned()))
 }
 
 impl JmapCache {
     /// Returns a client with an empty cache.
     #[must_use]
     pub fn new(client: JmapClient, mut random: Random) -> Self {
-        let filters = [
-            json!(null),
-            json!({ "notKeyword": "$seen" }),
-            json!({ "someInThreadHaveKeyword": "$flagged" }),
-        ];
+        let filters =
+            [json!(null), json!({ "notKeyword": "$seen" }), json!({ "someInThreadHaveKeyword": "$flagged" })];
         let query = json!({
             "filter": random.pick(&filters),
             "sort": [{ "property": random.pick(&["receivedAt", "size"]), "isAscending": random.chance(50) }],
@@ -79,13 +73,7 @@ impl JmapCache {
         let name = |id: &String| Some(self.objects["Mailbox"].all.get(id)?["name"].as_str()?.to_owned());
         let copies = self.objects["Email"].all.iter().map(|(id, email)| {
             let mailboxes = email["mailboxIds"].as_object().into_iter().flat_map(Map::keys);
-            (
-                id.clone(),
-                (
-                    mailboxes.filter_map(name).collect(),
-                    email["keywords"]["$flagged"] == true,
-                ),
-            )
+            (id.clone(), (mailboxes.filter_map(name).collect(), email["keywords"]["$flagged"] == true))
         });
         copies.collect()
     }
@@ -113,10 +101,7 @@ impl JmapCache {
         fresh.query = self.query.clone();
         for cache in [&mut *self, &mut fresh] {
             for name in TYPES {
-                cache
-                    .synchronise(name)
-                    .await
-                    .ok_or(format!("failed to synchronise: {:?}", cache.faults))?;
+                cache.synchronise(name).await.ok_or(format!("failed to synchronise: {:?}", cache.faults))?;
             }
             cache.refresh_list().await.ok_or("failed to query")?;
         }
@@ -127,10 +112,7 @@ impl JmapCache {
                 (&fresh.objects, &fresh.list)
             ));
         }
-        let ids = fresh.objects["Email"]
-            .all
-            .values()
-            .filter_map(|email| email["messageId"][0].as_str());
+        let ids = fresh.objects["Email"].all.values().filter_map(|email| email["messageId"][0].as_str());
         let ids = Vec::from_iter(ids);
         if BTreeSet::from_iter(&ids).len() != ids.len() {
             return Err(format!("an Email was created twice: {ids:?}"));
@@ -141,10 +123,7 @@ impl JmapCache {
     /// Returns a response that is no error, or `cannotCalculateChanges`.
     async fn call(&mut self, name: &str, arguments: Value) -> Option<Value> {
         let Some(response) = self.client.call(name, arguments.clone()).await else {
-            self.faults.extend(
-                self.is_healthy
-                    .then(|| format!("{name} {arguments}: no response")),
-            );
+            self.faults.extend(self.is_healthy.then(|| format!("{name} {arguments}: no response")));
             return None;
         };
         match response["type"].as_str() {
@@ -162,30 +141,20 @@ impl JmapCache {
 
     async fn get(&mut self, name: &str, ids: Option<&[String]>) -> Option<Objects> {
         let properties = (name == "Email").then_some(["mailboxIds", "keywords", "threadId", "messageId"]);
-        let response = self
-            .call(
-                &format!("{name}/get"),
-                json!({ "ids": ids, "properties": properties }),
-            )
-            .await?;
+        let response =
+            self.call(&format!("{name}/get"), json!({ "ids": ids, "properties": properties })).await?;
         let all = response["list"]
             .as_array()?
             .iter()
             .filter_map(|object| Some((object["id"].as_str()?.to_owned(), object.clone())));
-        Some(Objects {
-            state: Some(response["state"].as_str()?.to_owned()),
-            all: all.collect(),
-        })
+        Some(Objects { state: Some(response["state"].as_str()?.to_owned()), all: all.collect() })
     }
 
     async fn synchronise(&mut self, name: &'static str) -> Option<()> {
         while let Some(state) = self.objects[name].state.clone() {
             let limit = self.random.pick(&[1, 3, 100]).copied();
             let changes = self
-                .call(
-                    &format!("{name}/changes"),
-                    json!({ "sinceState": state, "maxChanges": limit }),
-                )
+                .call(&format!("{name}/changes"), json!({ "sinceState": state, "maxChanges": limit }))
                 .await?;
             let Some(state) = changes["newState"].as_str() else {
                 break;
@@ -223,10 +192,7 @@ impl JmapCache {
             }
         }
         let result = self.call("Email/query", self.query.clone()).await?;
-        self.list = Some((
-            result["queryState"].as_str()?.to_owned(),
-            strings(&result["ids"]).collect(),
-        ));
+        self.list = Some((result["queryState"].as_str()?.to_owned(), strings(&result["ids"]).collect()));
         Some(())
     }
 
@@ -238,14 +204,8 @@ impl JmapCache {
     /// Mostly INBOX, where the IMAP client works.
     fn any_mailbox(&mut self) -> Option<String> {
         let mut mailboxes = self.objects["Mailbox"].all.iter();
-        let inbox = mailboxes
-            .find(|(_, mailbox)| mailbox["role"] == "inbox")?
-            .0
-            .clone();
-        self.random
-            .chance(60)
-            .then_some(inbox)
-            .or_else(|| self.any("Mailbox"))
+        let inbox = mailboxes.find(|(_, mailbox)| mailbox["role"] == "inbox")?.0.clone();
+        self.random.chance(60).then_some(inbox).or_else(|| self.any("Mailbox"))
     }
 
     async fn create(&mut self) -> Option<()> {
@@ -259,18 +219,12 @@ impl JmapCache {
             "textBody": [{ "partId": "1" }],
             "bodyValues": { "1": { "value": text } },
         });
-        self.call("Email/set", json!({ "create": { "new": email } }))
-            .await
-            .map(drop)
+        self.call("Email/set", json!({ "create": { "new": email } })).await.map(drop)
     }
 
     /// Applies a confirmed change to the cache, and skips its changes if the response continues the cached state.
     async fn edit(&mut self) -> Option<()> {
-        let (id, mailbox, keyword) = (
-            self.any("Email")?,
-            self.any_mailbox()?,
-            *self.random.pick(&KEYWORDS)?,
-        );
+        let (id, mailbox, keyword) = (self.any("Email")?, self.any_mailbox()?, *self.random.pick(&KEYWORDS)?);
         let (kind, is_set) = (self.random.below(8), self.random.chance(60).then_some(true));
         let mut arguments = match kind {
             0 => json!({ "destroy": [id] }),
@@ -280,10 +234,7 @@ impl JmapCache {
         };
         let state = self.objects["Email"].state.clone()?;
         arguments["ifInState"] = json!(self.random.chance(20).then_some(&state));
-        let (response, emails) = (
-            self.call("Email/set", arguments).await?,
-            self.objects.get_mut("Email")?,
-        );
+        let (response, emails) = (self.call("Email/set", arguments).await?, self.objects.get_mut("Email")?);
         if response["oldState"] != state {
             return Some(());
         }
@@ -301,11 +252,8 @@ impl JmapCache {
     }
 
     async fn change_mailbox(&mut self) -> Option<()> {
-        let (id, other, name) = (
-            self.any("Mailbox")?,
-            self.any("Mailbox"),
-            format!("box-{}", self.random.draw()),
-        );
+        let (id, other, name) =
+            (self.any("Mailbox")?, self.any("Mailbox"), format!("box-{}", self.random.draw()));
         let parent = other.filter(|_| self.random.chance(50));
         let arguments = match self.random.below(5) {
             0 => json!({ "destroy": [id], "onDestroyRemoveEmails": self.random.chance(50) }),

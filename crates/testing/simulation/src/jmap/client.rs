@@ -69,10 +69,7 @@ impl JmapClient {
     /// Returns the response to a request; `None` if there is none.
     pub async fn request(&mut self, target: &str, body: &[u8]) -> Option<HttpResponse> {
         let (mut stream, mut all) = (self.open(target, body).await?, Vec::new());
-        timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut all))
-            .await
-            .ok()?
-            .ok()?;
+        timeout(RESPONSE_TIMEOUT, stream.read_to_end(&mut all)).await.ok()?.ok()?;
         let end = all.windows(4).position(|window| window == b"\r\n\r\n")?;
         let (body, head) = (all.split_off(end + 4), String::from_utf8(all).ok()?);
         let status = head.split(' ').nth(1)?.parse().ok()?;
@@ -83,9 +80,8 @@ impl JmapClient {
     pub async fn account(&mut self) -> Option<String> {
         if self.account.is_none() {
             let session = self.request("GET /.well-known/jmap", b"").await?.json();
-            self.account = session["primaryAccounts"]["urn:ietf:params:jmap:mail"]
-                .as_str()
-                .map(str::to_owned);
+            self.account =
+                session["primaryAccounts"]["urn:ietf:params:jmap:mail"].as_str().map(str::to_owned);
         }
         self.account.clone()
     }
@@ -93,25 +89,16 @@ impl JmapClient {
     /// Makes calls, whose IDs are their positions, and returns the arguments of the responses. An error has a `type`.
     pub async fn calls(&mut self, calls: Vec<(&str, Value)>) -> Option<Vec<Value>> {
         let account = self.account().await?;
-        let calls = calls
-            .into_iter()
-            .enumerate()
-            .map(|(number, (name, mut arguments))| {
-                if arguments.get("accountId").is_none() {
-                    arguments["accountId"] = account.as_str().into();
-                }
-                json!([name, arguments, number.to_string()])
-            });
+        let calls = calls.into_iter().enumerate().map(|(number, (name, mut arguments))| {
+            if arguments.get("accountId").is_none() {
+                arguments["accountId"] = account.as_str().into();
+            }
+            json!([name, arguments, number.to_string()])
+        });
         let using = CAPABILITIES.map(|name| format!("urn:ietf:params:jmap:{name}"));
         let request = json!({ "using": using, "methodCalls": Vec::from_iter(calls) }).to_string();
         let response = self.request("POST /jmap/api", request.as_bytes()).await?.json();
-        Some(
-            response["methodResponses"]
-                .as_array()?
-                .iter()
-                .map(|response| response[1].clone())
-                .collect(),
-        )
+        Some(response["methodResponses"].as_array()?.iter().map(|response| response[1].clone()).collect())
     }
 
     /// Makes one call.

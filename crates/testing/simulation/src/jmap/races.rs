@@ -49,11 +49,7 @@ pub(super) async fn check_atomicity(world: &World, proxies: &[String], client: J
         }
         let time = labeller.time_of(LABELS).await?;
         for moment in 0..MOMENTS {
-            faults.extend(
-                labeller
-                    .label_and_kill(world, proxies, time * moment / MOMENTS)
-                    .await?,
-            );
+            faults.extend(labeller.label_and_kill(world, proxies, time * moment / MOMENTS).await?);
         }
         Ok(faults)
     };
@@ -70,14 +66,9 @@ struct Labeller {
 
 impl Labeller {
     async fn new(client: JmapClient) -> Result<Self, String> {
-        let mut labeller = Self {
-            client,
-            mailboxes: Vec::new(),
-        };
+        let mut labeller = Self { client, mailboxes: Vec::new() };
         for number in 0..=LABELS {
-            let id = labeller
-                .create("Mailbox/set", json!({ "name": format!("label-{number}") }))
-                .await?;
+            let id = labeller.create("Mailbox/set", json!({ "name": format!("label-{number}") })).await?;
             labeller.mailboxes.push(id);
         }
         Ok(labeller)
@@ -133,39 +124,25 @@ impl Labeller {
     }
 
     async fn new_email(&mut self) -> Result<String, String> {
-        let mailbox: Value = self
-            .mailboxes
-            .iter()
-            .take(1)
-            .map(|id| (id.clone(), true))
-            .collect();
+        let mailbox: Value = self.mailboxes.iter().take(1).map(|id| (id.clone(), true)).collect();
         self.create("Email/set", json!({ "mailboxIds": mailbox })).await
     }
 
     async fn create(&mut self, method: &str, record: Value) -> Result<String, String> {
         let response = self.call(method, json!({ "create": { "new": record } })).await?;
         let id = response["created"]["new"]["id"].as_str();
-        id.map(str::to_owned)
-            .ok_or_else(|| format!("{method} has created nothing: {response}"))
+        id.map(str::to_owned).ok_or_else(|| format!("{method} has created nothing: {response}"))
     }
 
     async fn update(&mut self, email: &str, patch: Value) -> Result<(), String> {
-        let response = self
-            .call("Email/set", json!({ "update": { email: patch } }))
-            .await?;
-        response["updated"]
-            .get(email)
-            .map(drop)
-            .ok_or_else(|| format!("{email} was not updated: {response}"))
+        let response = self.call("Email/set", json!({ "update": { email: patch } })).await?;
+        response["updated"].get(email).map(drop).ok_or_else(|| format!("{email} was not updated: {response}"))
     }
 
     /// Returns the number of an Email's mailboxes, and whether it is seen.
     async fn read(&mut self, email: &str) -> Result<(usize, bool), String> {
         let response = self
-            .call(
-                "Email/get",
-                json!({ "ids": [email], "properties": ["mailboxIds", "keywords"] }),
-            )
+            .call("Email/get", json!({ "ids": [email], "properties": ["mailboxIds", "keywords"] }))
             .await?;
         let found = &response["list"][0];
         let mailboxes = found["mailboxIds"].as_object().map(Map::len);

@@ -27,11 +27,7 @@ pub(super) struct MutatedContent {
 
 impl MutatedContent {
     pub(super) fn new(inner: Arc<dyn Content>, mutation: Mutation) -> Self {
-        Self {
-            inner,
-            mutation,
-            uploads: AtomicU64::new(0),
-        }
+        Self { inner, mutation, uploads: AtomicU64::new(0) }
     }
 }
 
@@ -170,9 +166,7 @@ impl Content for MutatedContent {
         unused_since: Timestamp,
     ) -> Result<Reconciled, StoreError> {
         match self.mutation {
-            Mutation::SweepBlindly => self
-                .inner
-                .reconcile(group, &ReferencedBlobs::default(), unused_since),
+            Mutation::SweepBlindly => self.inner.reconcile(group, &ReferencedBlobs::default(), unused_since),
             _ => self.inner.reconcile(group, named, unused_since),
         }
     }

@@ -13,11 +13,7 @@ pub(super) struct LazyDisk {
 
 impl LazyDisk {
     fn wrap(&self, path: &DiskPath, file: Arc<dyn DiskFile>) -> Arc<dyn DiskFile> {
-        if path.as_str().starts_with(self.lazy) {
-            Arc::new(LazyFile(file))
-        } else {
-            file
-        }
+        if path.as_str().starts_with(self.lazy) { Arc::new(LazyFile(file)) } else { file }
     }
 }
 

@@ -86,19 +86,10 @@ impl MutatedReplication {
 
     /// Copies messages and expunges them a moment later.
     async fn move_in_two_steps(&self, group: GroupId, entry: Entry) -> Result<Reply, StoreError> {
-        let Command::Message(MessageCommand::Move {
-            mailbox,
-            uids,
-            target,
-        }) = entry.command.clone()
-        else {
+        let Command::Message(MessageCommand::Move { mailbox, uids, target }) = entry.command.clone() else {
             return self.inner.propose(group, entry).await;
         };
-        let step = |command| Entry {
-            command: Command::Message(command),
-            request: None,
-            ..entry.clone()
-        };
+        let step = |command| Entry { command: Command::Message(command), request: None, ..entry.clone() };
         let copied = Entry {
             request: entry.request,
             ..step(MessageCommand::Copy {
@@ -111,10 +102,7 @@ impl MutatedReplication {
         };
         let reply = self.inner.propose(group, copied).await?;
         tokio::time::sleep(Duration::from_millis(30)).await;
-        let deleted = NamedFlags {
-            system: FlagBits::system(SystemFlag::Deleted),
-            keywords: Vec::new(),
-        };
+        let deleted = NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
         let marked = step(MessageCommand::Store {
             mailbox,
             uids: uids.clone(),
@@ -123,10 +111,7 @@ impl MutatedReplication {
             unchanged_since: None,
         });
         drop(self.inner.propose(group, marked).await);
-        let expunged = step(MessageCommand::Expunge {
-            mailbox,
-            uids: Some(uids),
-        });
+        let expunged = step(MessageCommand::Expunge { mailbox, uids: Some(uids) });
         drop(self.inner.propose(group, expunged).await);
         Ok(reply)
     }
@@ -146,10 +131,7 @@ fn is_subscription(entry: &Entry) -> bool {
 fn under_another_uid(reply: Reply) -> Reply {
     match reply {
         Reply::Appended(appended) if appended.uids.first() > Some(mailstore::Uid::MIN) => {
-            let earlier = appended
-                .uids
-                .iter()
-                .filter_map(|uid| mailstore::Uid::new(uid.get() - 1));
+            let earlier = appended.uids.iter().filter_map(|uid| mailstore::Uid::new(uid.get() - 1));
             let uids: UidSet = earlier.collect();
             Reply::Appended(Appended { uids, ..appended })
         }
@@ -210,10 +192,7 @@ impl Replication for MutatedReplication {
                 self.inner.propose(group, entry).await.map(under_another_uid)
             }
             Mutation::RetryBlindly if of_client && self.strikes() => {
-                let again = Entry {
-                    request: None,
-                    ..entry.clone()
-                };
+                let again = Entry { request: None, ..entry.clone() };
                 let first = self.inner.propose(group, entry).await;
                 drop(self.inner.propose(group, again).await);
                 first
@@ -221,11 +200,7 @@ impl Replication for MutatedReplication {
             Mutation::ReuseUidAfterCrash if of_client && self.restarted && is_append(&entry) => {
                 let first = self.entries.fetch_add(1, Ordering::Relaxed) == 0;
                 let reply = self.inner.propose(group, entry).await;
-                if first {
-                    reply.map(under_another_uid)
-                } else {
-                    reply
-                }
+                if first { reply.map(under_another_uid) } else { reply }
             }
             Mutation::LastWriteByClock if of_client => {
                 let entry = self.unless_later_was_stored(entry);

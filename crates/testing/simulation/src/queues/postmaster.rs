@@ -38,30 +38,20 @@ pub(super) async fn work(router: AccountRouter, members: Vec<Address>, mut rando
                 .account_secure(&account, Some(SecretChange::password(PASSWORD.to_owned())))
                 .await
                 .map(drop),
-            _ => router
-                .account_history(&account, &HistoryQuery::default())
-                .await
-                .map(drop),
+            _ => router.account_history(&account, &HistoryQuery::default()).await.map(drop),
         };
     }
 }
 
 async fn remove(router: &AccountRouter, account: AccountSelector) -> Result<(), StoreError> {
-    let selection = MailSelection {
-        subject: Some("1".to_owned()),
-        ..MailSelection::default()
-    };
+    let selection = MailSelection { subject: Some("1".to_owned()), ..MailSelection::default() };
     let request = RemovalRequest {
         may_evict: false,
         selection: Some(selection),
         expected: Some(u64::MAX),
         id: REMOVAL.to_owned(),
     };
-    router
-        .mail_remove(&AccountScope::Account(account), request)
-        .await?
-        .count()
-        .await;
+    router.mail_remove(&AccountScope::Account(account), request).await?.count().await;
     Ok(())
 }
 

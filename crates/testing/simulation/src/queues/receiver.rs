@@ -69,10 +69,8 @@ impl SimReceiver {
             _ => {}
         }
         let mailbox = event.mailbox.as_ref().map(|mailbox| mailbox.id);
-        history.log(format!(
-            "event {number} of {}: {:?} {mailbox:?} {}",
-            event.address, event.kind, event.uids
-        ));
+        history
+            .log(format!("event {number} of {}: {:?} {mailbox:?} {}", event.address, event.kind, event.uids));
         if let Some(first) = events.iter().find(|first| first.number == event.number) {
             history.counts_mut().events_repeated += 1;
             if *first != event {
@@ -98,10 +96,7 @@ impl Receiver for SimReceiver {
             // The account was created before the cluster had reached feature level 12.
             Notice::Unreported(..) => {}
             // No run reaches the limits of a queue.
-            other => self
-                .history
-                .lock()
-                .violation(Check::Events, format!("unexpected {other:?}")),
+            other => self.history.lock().violation(Check::Events, format!("unexpected {other:?}")),
         }
         sleep(latency).await;
         let is_confirmed = responds && self.mutation != Some(Mutation::NeverConfirmEvents);

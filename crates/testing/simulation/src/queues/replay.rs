@@ -27,18 +27,10 @@ struct Mailbox {
 impl Mailboxes {
     /// Reads them from the store.
     pub(super) async fn read(session: &Session) -> Result<Self, StoreError> {
-        let (tree, mut all) = (
-            session.router.mailbox_tree(&session.caller).await?,
-            Self::default(),
-        );
+        let (tree, mut all) = (session.router.mailbox_tree(&session.caller).await?, Self::default());
         for stored in tree.entries.iter().filter_map(|entry| entry.mailbox.as_ref()) {
-            let messages = session
-                .changes(MailboxRef::Id(stored.id), ModSeq::ZERO)
-                .await?
-                .changed;
-            let seen = messages
-                .iter()
-                .map(|state| (state.uid, Some(state.flags.has(SystemFlag::Seen))));
+            let messages = session.changes(MailboxRef::Id(stored.id), ModSeq::ZERO).await?.changed;
+            let seen = messages.iter().map(|state| (state.uid, Some(state.flags.has(SystemFlag::Seen))));
             let mailbox = Mailbox {
                 name: stored.name.clone(),
                 counts: (stored.messages, stored.unseen),
@@ -52,20 +44,14 @@ impl Mailboxes {
     /// Fails unless each event changes something, and together they lead to `stored`.
     pub(super) fn replay(mut self, events: &[WebhookEvent], stored: &Self) -> Result<(), String> {
         for event in events {
-            self.apply(event)
-                .ok_or_else(|| format!("the replay has no place for {event:?}"))?;
+            self.apply(event).ok_or_else(|| format!("the replay has no place for {event:?}"))?;
         }
         for (id, mailbox) in &mut self.0 {
             for (uid, seen) in &mut mailbox.seen {
                 *seen = seen.or_else(|| *stored.0.get(id)?.seen.get(uid)?);
             }
         }
-        match self
-            .0
-            .keys()
-            .chain(stored.0.keys())
-            .find(|id| self.0.get(id) != stored.0.get(id))
-        {
+        match self.0.keys().chain(stored.0.keys()).find(|id| self.0.get(id) != stored.0.get(id)) {
             Some(id) => Err(format!(
                 "the replay gives {:?} for {id:?}, which is {:?}",
                 self.0.get(id),
@@ -81,11 +67,7 @@ impl Mailboxes {
         let after = event.mailbox.as_ref()?;
         let mut mailbox = match (self.0.remove(&after.id), event.kind == EventKind::MailboxCreate) {
             (Some(known), false) => known,
-            (None, true) => Mailbox {
-                name: after.name.clone(),
-                counts: (0, 0),
-                seen: BTreeMap::new(),
-            },
+            (None, true) => Mailbox { name: after.name.clone(), counts: (0, 0), seen: BTreeMap::new() },
             _ => return None,
         };
         let (seen, mut uids) = (&mut mailbox.seen, event.uids.iter());

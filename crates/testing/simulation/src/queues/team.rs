@@ -39,11 +39,7 @@ pub(super) struct Team {
 
 impl Team {
     pub(super) fn new(options: &ClusterOptions) -> Self {
-        Self {
-            members: Vec::new(),
-            options: *options,
-            sent: Sent::default(),
-        }
+        Self { members: Vec::new(), options: *options, sent: Sent::default() }
     }
 
     /// Creates members in both groups. The first is in the nested team, the second in both, and the others in the outer one.
@@ -83,23 +79,14 @@ impl Team {
         if !self.members.contains(user) {
             return Ok(());
         }
-        let inbox = session
-            .changes(MailboxRef::Name(MailboxName::inbox()), ModSeq::ZERO)
-            .await?;
+        let inbox = session.changes(MailboxRef::Name(MailboxName::inbox()), ModSeq::ZERO).await?;
         let mut stored = Vec::new();
         for message in &inbox.changed {
-            stored.push(
-                session
-                    .content(inbox.mailbox.id, message.uid)
-                    .await?
-                    .unwrap_or_default(),
-            );
+            stored.push(session.content(inbox.mailbox.id, message.uid).await?.unwrap_or_default());
         }
         let mut history = history.lock();
         for (message, is_acknowledged) in &*self.sent.lock() {
-            let copies = stored
-                .extract_if(.., |copy| copy.ends_with(message.as_bytes()))
-                .count();
+            let copies = stored.extract_if(.., |copy| copy.ends_with(message.as_bytes())).count();
             history.counts_mut().team_copies += copies as u64;
             if copies > 1 || copies < usize::from(*is_acknowledged) {
                 let subject = message.lines().next().unwrap_or_default();
@@ -107,10 +94,7 @@ impl Team {
             }
         }
         if !stored.is_empty() {
-            history.violation(
-                Check::Mail,
-                format!("{user} has {} unknown messages", stored.len()),
-            );
+            history.violation(Check::Mail, format!("{user} has {} unknown messages", stored.len()));
         }
         Ok(())
     }
@@ -168,17 +152,12 @@ impl Mta {
         );
         let router = &self.session.router;
         let recipient = router.resolve(&address(TEAM).into(), 0).await.ok()?;
-        let mut upload = Delivery::upload(router, &[recipient], bytes.len() as u64)
-            .await
-            .ok()?;
+        let mut upload = Delivery::upload(router, &[recipient], bytes.len() as u64).await.ok()?;
         for piece in bytes.as_bytes().chunks(PIECE_BYTES) {
             upload.push(piece.to_vec().into()).await.ok()?;
         }
-        let envelope = DeliveryEnvelope {
-            sender: SENDER.to_owned(),
-            transaction,
-            ..DeliveryEnvelope::default()
-        };
+        let envelope =
+            DeliveryEnvelope { sender: SENDER.to_owned(), transaction, ..DeliveryEnvelope::default() };
         Some(upload.deliver(envelope).await.ok()?.next().await?.1)
     }
 }

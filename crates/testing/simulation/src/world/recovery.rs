@@ -39,17 +39,10 @@ impl World {
             catches_up: true,
             reaches_backup: repository.is_some(),
         };
-        let recovered = running
-            .node
-            .recover(replicas, recovery)
-            .await
-            .expect("a recovery");
+        let recovered = running.node.recover(replicas, recovery).await.expect("a recovery");
         assert_eq!(recovered.comparison_failure, None);
         if let Some(repository) = repository {
-            repository
-                .record_takeover(takeover, true)
-                .await
-                .expect("a published recovery");
+            repository.record_takeover(takeover, true).await.expect("a published recovery");
         }
         replicas.shutdown().await.expect("a clean stop");
         self.cut_power(name).await;

@@ -4,10 +4,7 @@ use crate::support::{assert_same, assert_sound};
 use simulation::{ClusterOptions, Counts, Moves, Script, run_cluster};
 
 pub(crate) fn check_one(seed: u64) -> Counts {
-    check_run(
-        &ClusterOptions::of_seed(seed),
-        &format!("--seeds 1 --from {seed}"),
-    )
+    check_run(&ClusterOptions::of_seed(seed), &format!("--seeds 1 --from {seed}"))
 }
 
 /// Checks a run. `again` holds the arguments that reproduce it.
@@ -28,10 +25,7 @@ pub(crate) fn check_script(script: Script, seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let again = format!("--script {script:?} --seeds 1 --from {seed}");
         let counts = check_run(&ClusterOptions::of_script(script, seed), &again);
-        assert_eq!(
-            counts.undecided, 0,
-            "{again}: too many unanswered operations: {counts:?}"
-        );
+        assert_eq!(counts.undecided, 0, "{again}: too many unanswered operations: {counts:?}");
     }
 }
 
@@ -55,10 +49,7 @@ pub(crate) fn check_replicas(seeds: std::ops::Range<u64>) {
     for seed in seeds {
         let again = format!("--replicas --seeds 1 --from {seed}");
         let counts = check_run(&ClusterOptions::of_moves(Moves::Replicas, seed), &again);
-        assert_eq!(
-            counts.undecided, 0,
-            "{again}: too many unanswered operations: {counts:?}"
-        );
+        assert_eq!(counts.undecided, 0, "{again}: too many unanswered operations: {counts:?}");
     }
 }
 
@@ -85,10 +76,7 @@ pub(crate) fn check_operators(seeds: impl IntoIterator<Item = u64>) -> Counts {
     let mut all = Counts::default();
     for seed in seeds {
         let again = format!("--operators --seeds 1 --from {seed}");
-        all.add(&check_run(
-            &ClusterOptions::of_moves(Moves::Everything, seed),
-            &again,
-        ));
+        all.add(&check_run(&ClusterOptions::of_moves(Moves::Everything, seed), &again));
     }
     all
 }
@@ -108,15 +96,9 @@ fn operators_1() {
 pub(crate) fn check_offloading(moves: Moves, option: &str, seeds: &[u64]) {
     for &seed in seeds {
         let again = format!("{option} --offload --seeds 1 --from {seed}");
-        let options = ClusterOptions {
-            has_bucket: true,
-            ..ClusterOptions::of_moves(moves, seed)
-        };
+        let options = ClusterOptions { has_bucket: true, ..ClusterOptions::of_moves(moves, seed) };
         let counts = check_run(&options, &again);
-        assert!(
-            counts.offloaded > 20 && counts.packs_deleted > 0,
-            "{again}: {counts:?}"
-        );
+        assert!(counts.offloaded > 20 && counts.packs_deleted > 0, "{again}: {counts:?}");
     }
 }
 
@@ -136,10 +118,7 @@ fn offloading_meets_operators() {
 pub(crate) fn check_queues(moves: Moves, option: &str, seeds: &[u64]) {
     for &seed in seeds {
         let again = format!("{option} --queues --seeds 1 --from {seed}");
-        let options = ClusterOptions {
-            has_queues: true,
-            ..ClusterOptions::of_moves(moves, seed)
-        };
+        let options = ClusterOptions { has_queues: true, ..ClusterOptions::of_moves(moves, seed) };
         let counts = check_run(&options, &again);
         assert!(
             counts.events > 150 && counts.events_repeated > 10 && counts.team_copies > 100,
@@ -201,17 +180,10 @@ fn operators_90_replace_a_founder_that_never_announced_itself() {
 
 /// Checks a seed with two sites, outages of their link and switchovers.
 pub(crate) fn check_sites(seed: u64, has_bucket: bool, has_queues: bool) {
-    let options = ClusterOptions {
-        has_bucket,
-        has_queues,
-        ..ClusterOptions::of_sites(seed)
-    };
+    let options = ClusterOptions { has_bucket, has_queues, ..ClusterOptions::of_sites(seed) };
     let [offload, queues] = [(has_bucket, " --offload"), (has_queues, " --queues")]
         .map(|(has, option)| if has { option } else { "" });
-    check_run(
-        &options,
-        &format!("--sites{offload}{queues} --seeds 1 --from {seed}"),
-    );
+    check_run(&options, &format!("--sites{offload}{queues} --seeds 1 --from {seed}"));
 }
 
 #[test]
@@ -293,29 +265,12 @@ pub(crate) fn check_splits(seeds: std::ops::Range<u64>) {
         let operated = ClusterOptions::of_moves(Moves::Everything, seed);
         let (options, flags) = match seed % 3 {
             0 => (operated, "--operators"),
-            1 => (
-                ClusterOptions {
-                    has_bucket: true,
-                    ..operated
-                },
-                "--operators --offload",
-            ),
+            1 => (ClusterOptions { has_bucket: true, ..operated }, "--operators --offload"),
             _ => (ClusterOptions::of_sites(seed), "--sites"),
         };
-        let outcome = run_cluster(&ClusterOptions {
-            has_splits: true,
-            has_backups: true,
-            ..options
-        });
-        assert_sound(
-            &outcome,
-            &format!("{flags} --splits --backups --seeds 1 --from {seed}"),
-        );
-        splits += outcome
-            .trace
-            .iter()
-            .filter(|line| line.contains("split completed"))
-            .count();
+        let outcome = run_cluster(&ClusterOptions { has_splits: true, has_backups: true, ..options });
+        assert_sound(&outcome, &format!("{flags} --splits --backups --seeds 1 --from {seed}"));
+        splits += outcome.trace.iter().filter(|line| line.contains("split completed")).count();
     }
     assert!(splits >= seeds.count(), "{splits} splits");
 }

@@ -20,15 +20,11 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
         | Mutation::ReuseUid
         | Mutation::ReuseUidAfterCrash
         | Mutation::RetryBlindly
-        | Mutation::MoveInTwoSteps => run(&RunOptions {
-            mutation: Some(mutation),
-            ..RunOptions::of_seed(seed)
-        }),
+        | Mutation::MoveInTwoSteps => {
+            run(&RunOptions { mutation: Some(mutation), ..RunOptions::of_seed(seed) })
+        }
         Mutation::ContentOnLeaderOnly | Mutation::ServeFollowerReads | Mutation::SwallowExpunge => {
-            run_cluster(&ClusterOptions {
-                mutation: Some(mutation),
-                ..ClusterOptions::of_seed(seed)
-            })
+            run_cluster(&ClusterOptions { mutation: Some(mutation), ..ClusterOptions::of_seed(seed) })
         }
         Mutation::AbandonUnchecked | Mutation::PromoteFirst => run_cluster(&ClusterOptions {
             mutation: Some(mutation),
@@ -51,10 +47,9 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
             operations: 20,
             ..ClusterOptions::of_seed(seed)
         }),
-        Mutation::AskOneHolder => run_cluster(&ClusterOptions {
-            mutation: Some(mutation),
-            ..ClusterOptions::of_service(seed)
-        }),
+        Mutation::AskOneHolder => {
+            run_cluster(&ClusterOptions { mutation: Some(mutation), ..ClusterOptions::of_service(seed) })
+        }
         Mutation::StepwiseEdits => run_cluster(&ClusterOptions {
             mutation: Some(mutation),
             has_jmap: true,
@@ -71,10 +66,7 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
 
 /// Runs a seed with a defect under the script that exposes it, which few random plans do.
 fn play_script(script: Script, mutation: Mutation, seed: u64) -> Outcome {
-    run_cluster(&ClusterOptions {
-        mutation: Some(mutation),
-        ..ClusterOptions::of_script(script, seed)
-    })
+    run_cluster(&ClusterOptions { mutation: Some(mutation), ..ClusterOptions::of_script(script, seed) })
 }
 
 /// Returns one of these seeds that finds a defect by the expected violations. `recorded` is the one that did last, which saves the search
@@ -85,9 +77,7 @@ fn search(
     seeds: Range<u64>,
     is_found: impl Fn(&[Violation]) -> bool,
 ) -> u64 {
-    let mut seeds = [recorded]
-        .into_iter()
-        .chain(seeds.filter(|seed| *seed != recorded));
+    let mut seeds = [recorded].into_iter().chain(seeds.filter(|seed| *seed != recorded));
     let found = seeds.find(|seed| is_found(&play(mutation, *seed).violations));
     assert!(found.is_some(), "{mutation:?} survived");
     let found = found.unwrap_or(recorded);
@@ -107,11 +97,7 @@ fn of(check: Check) -> impl Fn(&[Violation]) -> bool {
 }
 
 fn saying(texts: &[&str]) -> impl Fn(&[Violation]) -> bool {
-    |violations| {
-        texts
-            .iter()
-            .all(|text| violations.iter().any(|violation| violation.what.contains(text)))
-    }
+    |violations| texts.iter().all(|text| violations.iter().any(|violation| violation.what.contains(text)))
 }
 
 macro_rules! found {

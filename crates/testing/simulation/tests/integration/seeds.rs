@@ -10,10 +10,7 @@ pub(crate) fn check(seeds: std::ops::Range<u64>) {
         assert_sound(&outcome, &format!("--single --seeds 1 --from {seed}"));
         let counts = outcome.counts;
         // A run in which nothing happened proves nothing.
-        assert!(
-            counts.accepted > 100 && counts.contents > 20,
-            "seed {seed}: {counts:?}"
-        );
+        assert!(counts.accepted > 100 && counts.contents > 20, "seed {seed}: {counts:?}");
         collected += counts.collected;
     }
     assert!(collected > 0, "no blob was ever garbage-collected");

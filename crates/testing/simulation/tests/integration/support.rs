@@ -4,9 +4,7 @@ use simulation::Outcome;
 
 /// Asserts that a run has no violations. `again` holds the arguments that reproduce it.
 pub(crate) fn assert_sound(outcome: &Outcome, again: &str) {
-    let Outcome {
-        trace, violations, ..
-    } = outcome;
+    let Outcome { trace, violations, .. } = outcome;
     let tail = trace[trace.len().saturating_sub(40)..].join("\n");
     assert!(
         violations.is_empty(),

@@ -51,10 +51,7 @@ impl MemoryStore {
         caller: &Caller,
         program: &FilterProgram,
     ) -> Result<FilterResult, StoreError> {
-        let compile_failure = |flaws| FilterResult {
-            diagnostics: Some(flaws),
-            ..FilterResult::default()
-        };
+        let compile_failure = |flaws| FilterResult { diagnostics: Some(flaws), ..FilterResult::default() };
         let source = self.query_rows(caller, |_, rows| {
             Ok(match &program.filter {
                 // Without a script every message is kept.

@@ -24,19 +24,11 @@ const NOTICES_MAX: usize = 4;
 
 /// Returns minimal-cost hash parameters.
 pub(super) fn parameters() -> HashParameters {
-    HashParameters {
-        argon2_kib: 8,
-        argon2_passes: 1,
-        argon2_lanes: 1,
-        scram_iterations: 64,
-    }
+    HashParameters { argon2_kib: 8, argon2_passes: 1, argon2_lanes: 1, scram_iterations: 64 }
 }
 
 pub(super) fn salts() -> Salts {
-    Salts {
-        password: [1; 16],
-        scram: [2; 16],
-    }
+    Salts { password: [1; 16], scram: [2; 16] }
 }
 
 struct MemoryExchange {
@@ -66,22 +58,13 @@ impl Authentication for MemoryStore {
             limits: Limits::default(),
             names: NameRules::default(),
         });
-        Ok(Box::new(MemoryExchange {
-            store: self.clone(),
-            exchange,
-            request,
-            backend: None,
-            referred: None,
-        }))
+        Ok(Box::new(MemoryExchange { store: self.clone(), exchange, request, backend: None, referred: None }))
     }
 
     async fn session_notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
         let (sender, notices) = mpsc::channel(NOTICES_MAX);
         let mut state = self.state.lock();
-        let session = state
-            .sessions
-            .get_mut(&caller.session)
-            .ok_or(StoreError::Unauthorized)?;
+        let session = state.sessions.get_mut(&caller.session).ok_or(StoreError::Unauthorized)?;
         *session = Some(sender);
         Ok(ReceiverStream::new(notices).boxed())
     }
@@ -173,8 +156,7 @@ impl MemoryExchange {
             discovery_url: Some("https://example.com/.well-known/openid-configuration".to_owned()),
         };
         let reason = hint.error_challenge(self.exchange.mechanism(), fault);
-        self.exchange
-            .credential_rejected(Failure::AccessToken(fault), Some(reason))
+        self.exchange.credential_rejected(Failure::AccessToken(fault), Some(reason))
     }
 
     fn succeed(&self, authenticated: sasl::Authenticated) -> SaslOutcome {

@@ -56,10 +56,7 @@ impl MemoryStore {
             return Err(StoreError::Unauthorized);
         }
         // ACLs are enforced by storage nodes. Here users can access only their own mail.
-        let own = state
-            .accounts
-            .get(&caller.owner)
-            .filter(|_| caller.owner == caller.actor);
+        let own = state.accounts.get(&caller.owner).filter(|_| caller.owner == caller.actor);
         let rows = own.ok_or(StoreError::Unauthorized)?;
         query(&state, rows)
     }
@@ -143,15 +140,11 @@ impl Mail for MemoryStore {
         _: MailboxId,
         _: TransferNumber,
     ) -> Result<Option<TransferState>, StoreError> {
-        Err(StoreError::unavailable(
-            "the in-memory store has no transfers between accounts",
-        ))
+        Err(StoreError::unavailable("the in-memory store has no transfers between accounts"))
     }
 
     async fn mailbox_tree(&self, caller: &Caller) -> Result<Arc<MailboxTree>, StoreError> {
-        self.query_rows(caller, |_, rows| {
-            read::mailbox_tree(rows).map(Arc::new).map_err(internal)
-        })
+        self.query_rows(caller, |_, rows| read::mailbox_tree(rows).map(Arc::new).map_err(internal))
     }
 
     async fn quota(&self, caller: &Caller) -> Result<Quota, StoreError> {
@@ -166,19 +159,15 @@ impl Mail for MemoryStore {
         caller: &Caller,
         mailbox: &MailboxRef,
     ) -> Result<Option<MailboxSummary>, StoreError> {
-        let read_current = || {
-            self.query_rows(caller, |_, rows| {
-                read::mailbox_summary(rows, mailbox).map_err(internal)
-            })
-        };
+        let read_current =
+            || self.query_rows(caller, |_, rows| read::mailbox_summary(rows, mailbox).map_err(internal));
         let summary = read_current()?;
         let Some(known) = summary.as_ref().map(|summary| &summary.mailbox) else {
             return Ok(None);
         };
         let kind = RefreshKind::of(mailbox, ModSeq::ZERO);
         let summary = if known.is_virtual {
-            self.refresh_virtual(caller, known.id, kind)
-                .and_then(|()| read_current())?
+            self.refresh_virtual(caller, known.id, kind).and_then(|()| read_current())?
         } else {
             summary
         };
@@ -193,9 +182,10 @@ impl Mail for MemoryStore {
         caller: &Caller,
         query: &AnnotationQuery,
     ) -> Result<Vec<Annotation>, StoreError> {
-        self.query_rows(caller, |_, rows| {
-            Ok(read::annotations(rows, caller.actor, query).map_err(internal)??)
-        })
+        self.query_rows(
+            caller,
+            |_, rows| Ok(read::annotations(rows, caller.actor, query).map_err(internal)??),
+        )
     }
 
     async fn access(
@@ -228,8 +218,7 @@ impl Mail for MemoryStore {
         let changes = read_current()?;
         let kind = RefreshKind::of(mailbox, since);
         let changes = if changes.mailbox.is_virtual {
-            self.refresh_virtual(caller, changes.mailbox.id, kind)
-                .and_then(|()| read_current())?
+            self.refresh_virtual(caller, changes.mailbox.id, kind).and_then(|()| read_current())?
         } else {
             changes
         };
@@ -249,31 +238,18 @@ impl Mail for MemoryStore {
         };
         let changes = self.changes(caller, &read.mailbox, read.since).await?;
         let (mailbox, answered) = (changes.mailbox.id, UidSet::range(uid, uid));
-        let batches = self
-            .messages(caller, mailbox, answered.clone(), wanted.parts)
-            .await?;
+        let batches = self.messages(caller, mailbox, answered.clone(), wanted.parts).await?;
         let batch = batches.try_concat().await?;
-        let range = ContentRange {
-            uid,
-            offset: wanted.offset,
-            length: wanted.length,
-        };
+        let range = ContentRange { uid, offset: wanted.offset, length: wanted.length };
         let mut content = Vec::new();
-        if batch
-            .first()
-            .is_some_and(|message| message.record.size < wanted.content_bytes_max)
-        {
+        if batch.first().is_some_and(|message| message.record.size < wanted.content_bytes_max) {
             let chunks = self.content(caller, mailbox, vec![range]).await?;
             content = chunks.try_collect().await.unwrap_or_default();
         }
         Ok(Some(SmallResponse {
             changes: Some(changes),
             summary: None,
-            messages: FoundMessages {
-                answered,
-                batch,
-                content,
-            },
+            messages: FoundMessages { answered, batch, content },
         }))
     }
 
@@ -342,24 +318,17 @@ impl Mail for MemoryStore {
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         // A permit grants read access regardless of who owns the mail.
-        let owner = Caller {
-            actor: caller.owner,
-            ..caller.clone()
-        };
+        let owner = Caller { actor: caller.owner, ..caller.clone() };
         self.content(&owner, mailbox, ranges).await
     }
 
     async fn sign_urlauth(&self, caller: &Caller, link: &UrlAuth) -> Result<Bytes, StoreError> {
-        let provide = AccessKeyChange::Ensure {
-            mailbox: link.mailbox.clone(),
-            key: AccessKey::default(),
-        };
+        let provide = AccessKeyChange::Ensure { mailbox: link.mailbox.clone(), key: AccessKey::default() };
         let provide = MailboxCommand::ChangeAccessKey(provide);
         self.query_rows(caller, |_, _| Ok(()))?;
         self.apply(caller.owner, None, Command::Mailbox(provide))?;
-        let key = self.query_rows(caller, |_, rows| {
-            read::access_key_of(rows, &link.mailbox).map_err(internal)
-        })?;
+        let key =
+            self.query_rows(caller, |_, rows| read::access_key_of(rows, &link.mailbox).map_err(internal))?;
         Ok(sasl::urlauth_token(&key.unwrap_or_default(), link))
     }
 
@@ -369,10 +338,7 @@ impl Mail for MemoryStore {
         link: &UrlAuth,
         token: &Bytes,
     ) -> Result<Option<UrlAuthMessage>, StoreError> {
-        let own = Caller {
-            owner: caller.actor,
-            ..caller.clone()
-        };
+        let own = Caller { owner: caller.actor, ..caller.clone() };
         self.query_rows(&own, |state, _| {
             let Some(rows) = state.accounts.get(&caller.owner) else {
                 return Ok(None);
@@ -386,17 +352,15 @@ impl Mail for MemoryStore {
                     UrlAuthAudience::Submission => state.submission_users.contains(&caller.actor),
                 };
             let target = read::urlauth_target(rows, link).map_err(internal)?;
-            Ok(target
-                .filter(|_| is_good)
-                .map(|(mailbox, record)| UrlAuthMessage {
-                    mailbox,
-                    message: FetchedMessage {
-                        summary: state.summaries.get(&record.blob).cloned(),
-                        record,
-                        permit: Some(Bytes::from_static(b"permit")),
-                        uidl: None,
-                    },
-                }))
+            Ok(target.filter(|_| is_good).map(|(mailbox, record)| UrlAuthMessage {
+                mailbox,
+                message: FetchedMessage {
+                    summary: state.summaries.get(&record.blob).cloned(),
+                    record,
+                    permit: Some(Bytes::from_static(b"permit")),
+                    uidl: None,
+                },
+            }))
         })
     }
 
@@ -456,11 +420,7 @@ impl Mail for MemoryStore {
 
     async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
         self.query_rows(caller, |_, _| Ok(()))?;
-        Ok(Box::new(Upload {
-            store: self.clone(),
-            size,
-            content: Vec::new(),
-        }))
+        Ok(Box::new(Upload { store: self.clone(), size, content: Vec::new() }))
     }
 
     async fn watch(
@@ -479,15 +439,10 @@ impl Mail for MemoryStore {
         })?;
         let account = caller.owner;
         let wanted = move |event: &Event| match event {
-            Event::MailboxChanged {
-                account: whose,
-                mailbox: changed,
-                ..
+            Event::MailboxChanged { account: whose, mailbox: changed, .. }
+            | Event::MailboxDeleted { account: whose, mailbox: changed } => {
+                *whose == account && mailbox.is_none_or(|mailbox| mailbox == *changed)
             }
-            | Event::MailboxDeleted {
-                account: whose,
-                mailbox: changed,
-            } => *whose == account && mailbox.is_none_or(|mailbox| mailbox == *changed),
             Event::TreeChanged { account: whose } => *whose == account,
             Event::AccountChanged { .. }
             | Event::TransferBegun { .. }
@@ -527,13 +482,8 @@ fn scan_mailbox(
 
 /// Splits a range of a message into chunks.
 fn split_into_chunks(index: u32, range: &ContentRange, content: Option<&Bytes>) -> Vec<ContentChunk> {
-    let chunk = |bytes, last, missing| ContentChunk {
-        range: index,
-        bytes,
-        last,
-        missing,
-        unpacked_size: None,
-    };
+    let chunk =
+        |bytes, last, missing| ContentChunk { range: index, bytes, last, missing, unpacked_size: None };
     let Some(content) = content else {
         return vec![chunk(Bytes::new(), true, true)];
     };

@@ -17,9 +17,7 @@ impl Scripts for MemoryStore {
     }
 
     async fn script(&self, caller: &Caller, name: &ScriptName) -> Result<Bytes, StoreError> {
-        self.query_rows(caller, |_, rows| {
-            Ok(read::script(rows, name)?.ok_or(Rejection::NoSuchScript)?)
-        })
+        self.query_rows(caller, |_, rows| Ok(read::script(rows, name)?.ok_or(Rejection::NoSuchScript)?))
     }
 
     async fn change_scripts(
@@ -28,8 +26,6 @@ impl Scripts for MemoryStore {
         request: RequestId,
         command: ScriptCommand,
     ) -> Result<(), StoreError> {
-        self.submit(caller, request, Command::Script(command), Vec::new())
-            .await
-            .map(drop)
+        self.submit(caller, request, Command::Script(command), Vec::new()).await.map(drop)
     }
 }

@@ -109,15 +109,10 @@ pub(super) fn threads<'a>(
         ThreadAlgorithm::References => Threading::References,
         ThreadAlgorithm::Refs => Threading::Refs,
     };
-    let members = messages
-        .threads(threading)
-        .into_iter()
-        .map(|member| ThreadMember {
-            uid: member
-                .message
-                .and_then(|message| uids.get(message as usize).copied()),
-            depth: member.depth,
-        });
+    let members = messages.threads(threading).into_iter().map(|member| ThreadMember {
+        uid: member.message.and_then(|message| uids.get(message as usize).copied()),
+        depth: member.depth,
+    });
     members.collect()
 }
 
@@ -145,9 +140,9 @@ impl Candidate<'_> {
                 let index = self.mailbox.keywords.iter().position(|known| known == keyword);
                 index.is_some_and(|index| self.state.flags.contains(FlagBits::keyword(index)))
             }
-            SearchKey::Date(field, comparison, day) => self
-                .day(*field)
-                .is_some_and(|own| compare(*comparison, own, i64::from(*day), true)),
+            SearchKey::Date(field, comparison, day) => {
+                self.day(*field).is_some_and(|own| compare(*comparison, own, i64::from(*day), true))
+            }
             SearchKey::Size(comparison, size) => compare(*comparison, self.record.size, *size, false),
             SearchKey::Younger { seconds, now } => {
                 self.record.internal_date.seconds > now - i64::from(*seconds)
@@ -161,10 +156,7 @@ impl Candidate<'_> {
             SearchKey::Fuzzy(place, text) => match FuzzyText::new(text) {
                 Some(_) => self.relevancy(key).is_some(),
                 None => self.satisfies(&match place {
-                    TextScope::Header(name) => SearchKey::Header {
-                        name: name.clone(),
-                        value: text.clone(),
-                    },
+                    TextScope::Header(name) => SearchKey::Header { name: name.clone(), value: text.clone() },
                     TextScope::Body => SearchKey::Body(text.clone()),
                     TextScope::Text => SearchKey::Text(text.clone()),
                 }),
@@ -193,8 +185,7 @@ impl Candidate<'_> {
             SearchKey::And(keys) => {
                 let all: Vec<u8> = keys.iter().filter_map(|key| self.relevancy(key)).collect();
                 let sum: usize = all.iter().copied().map(usize::from).sum();
-                sum.checked_div(all.len())
-                    .and_then(|mean| u8::try_from(mean).ok())
+                sum.checked_div(all.len()).and_then(|mean| u8::try_from(mean).ok())
             }
             SearchKey::Or(either) => self.relevancy(&either.0).max(self.relevancy(&either.1)),
             _ => None,
@@ -239,9 +230,7 @@ impl Candidate<'_> {
                 let date = self.summary.sent_date()?;
                 Some(local(date.unix_seconds, i64::from(date.offset_minutes)))
             }
-            DateField::Saved => i64::try_from(self.record.saved.seconds())
-                .ok()
-                .map(|s| local(s, 0)),
+            DateField::Saved => i64::try_from(self.record.saved.seconds()).ok().map(|s| local(s, 0)),
         }
     }
 }

@@ -91,17 +91,12 @@ impl AccountModel {
             return Err(Rejection::Inbox);
         }
         if let Some(deleted) = self.mailboxes.remove(name) {
-            self.annotations
-                .retain(|(mailbox, ..), _| *mailbox != Some(deleted.id));
+            self.annotations.retain(|(mailbox, ..), _| *mailbox != Some(deleted.id));
             self.step();
             return Ok(Reply::Done);
         }
         let children = self.mailboxes.keys().any(|other| other.is_below(name));
-        Err(if children {
-            Rejection::MailboxHasChildren
-        } else {
-            Rejection::NoSuchMailbox
-        })
+        Err(if children { Rejection::MailboxHasChildren } else { Rejection::NoSuchMailbox })
     }
 
     fn rename(&mut self, from: &MailboxName, to: &MailboxName) -> Outcome {
@@ -120,10 +115,8 @@ impl AccountModel {
             return Err(Rejection::MailboxExists);
         }
         let mut after = self.mailboxes.clone();
-        let taken: Vec<_> = moved
-            .iter()
-            .filter_map(|name| Some((name.rebased(from, to)?, after.remove(name)?)))
-            .collect();
+        let taken: Vec<_> =
+            moved.iter().filter_map(|name| Some((name.rebased(from, to)?, after.remove(name)?))).collect();
         for (name, mailbox) in taken {
             if after.insert(name, mailbox).is_some() {
                 return Err(Rejection::MailboxExists);
@@ -150,8 +143,7 @@ impl AccountModel {
         let new = self.make(&MailboxName::inbox(), SpecialUse::NONE);
         let annotations = self.annotations.clone().into_iter();
         let copied = annotations.filter(|((mailbox, ..), _)| *mailbox == Some(old.id));
-        self.annotations
-            .extend(copied.map(|((_, entry, user), value)| ((Some(new), entry, user), value)));
+        self.annotations.extend(copied.map(|((_, entry, user), value)| ((Some(new), entry, user), value)));
         self.make_parent(to);
         self.mailboxes.insert(to.clone(), old);
         Ok(Reply::Done)

@@ -19,26 +19,15 @@ impl AccountModel {
     /// Fails if the command is rejected.
     pub fn change_messages(&mut self, command: &MessageCommand) -> Outcome {
         match command {
-            MessageCommand::Append {
-                mailbox,
-                messages,
-                create,
-            } => self.append(mailbox, messages, *create),
+            MessageCommand::Append { mailbox, messages, create } => self.append(mailbox, messages, *create),
             // Sieve tracking records are not observable here.
             MessageCommand::Deliver(delivery) => self.deliver(&delivery.copies),
-            MessageCommand::Store {
-                mailbox,
-                uids,
-                operation,
-                flags,
-                unchanged_since,
-            } => self.store((*mailbox, uids), *operation, flags, *unchanged_since),
-            MessageCommand::Replace {
-                mailbox,
-                uid,
-                target,
-                message,
-            } => self.replace((*mailbox, uid.get()), target, message),
+            MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since } => {
+                self.store((*mailbox, uids), *operation, flags, *unchanged_since)
+            }
+            MessageCommand::Replace { mailbox, uid, target, message } => {
+                self.replace((*mailbox, uid.get()), target, message)
+            }
             MessageCommand::Copy {
                 mailbox,
                 uids,
@@ -46,11 +35,7 @@ impl AccountModel {
                 // The Trash allowance is not modelled.
                 ..
             } => self.transfer((*mailbox, uids), target, true),
-            MessageCommand::Move {
-                mailbox,
-                uids,
-                target,
-            } => self.transfer((*mailbox, uids), target, false),
+            MessageCommand::Move { mailbox, uids, target } => self.transfer((*mailbox, uids), target, false),
             MessageCommand::Expunge { mailbox, uids } => self.expunge(*mailbox, uids.as_ref()),
             MessageCommand::PinUidls { .. } => Ok(Reply::Done),
             MessageCommand::ClaimRecent { mailbox, below } => self.claim_recent(*mailbox, *below),
@@ -194,10 +179,9 @@ impl AccountModel {
         let modseq = self.modseq;
         self.by_id(id)?.remove_messages(&[uid], modseq);
         match appended? {
-            Reply::Appended(appended) => Ok(Reply::Appended(Appended {
-                quota_reached: self.has_reached_quota(),
-                ..appended
-            })),
+            Reply::Appended(appended) => {
+                Ok(Reply::Appended(Appended { quota_reached: self.has_reached_quota(), ..appended }))
+            }
             other => Ok(other),
         }
     }
@@ -211,10 +195,7 @@ impl AccountModel {
         let source = self.by_id(id)?;
         let found = source.named(uids);
         let table = source.keywords.clone();
-        let messages: Vec<_> = found
-            .iter()
-            .filter_map(|uid| source.messages.get(uid).cloned())
-            .collect();
+        let messages: Vec<_> = found.iter().filter_map(|uid| source.messages.get(uid).cloned()).collect();
         if !self.mailboxes.contains_key(to) {
             return Err(Rejection::NoSuchMailbox);
         }
@@ -259,10 +240,7 @@ impl AccountModel {
         mailbox.remove_messages(&expunged, next);
         let modseq = ModSeq(mailbox.highest);
         self.modseq = if expunged.is_empty() { next - 1 } else { next };
-        Ok(Reply::Expunged(Expunged {
-            uids: uid_set(expunged),
-            modseq,
-        }))
+        Ok(Reply::Expunged(Expunged { uids: uid_set(expunged), modseq }))
     }
 
     fn claim_recent(&mut self, id: MailboxId, below: Option<Uid>) -> Outcome {
@@ -273,8 +251,6 @@ impl AccountModel {
             return Ok(Reply::RecentClaimed { first: None });
         }
         mailbox.first_recent = end;
-        Ok(Reply::RecentClaimed {
-            first: Uid::new(first),
-        })
+        Ok(Reply::RecentClaimed { first: Uid::new(first) })
     }
 }

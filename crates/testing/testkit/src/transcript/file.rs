@@ -111,10 +111,8 @@ impl Transcript {
     ///
     /// Fails if the file cannot be read or a line is malformed.
     pub fn load(path: &Path) -> Result<Self, TranscriptError> {
-        let text = std::fs::read_to_string(path).map_err(|source| TranscriptError::Read {
-            path: path.to_owned(),
-            source,
-        })?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|source| TranscriptError::Read { path: path.to_owned(), source })?;
         Self::parse(path, text)
     }
 
@@ -136,10 +134,7 @@ impl Transcript {
                 || transcript.take_dialogue(number, line)
                 || transcript.take_header(line).is_some();
             if !known {
-                return Err(TranscriptError::Line {
-                    path: path.to_owned(),
-                    line: number,
-                });
+                return Err(TranscriptError::Line { path: path.to_owned(), line: number });
             }
         }
         transcript.text = text;
@@ -180,12 +175,7 @@ fn parse_line(number: usize, line: &str) -> Option<Line> {
         ("S", "~") => LineKind::ExpectAnyOrder,
         _ => return None,
     };
-    Some(Line {
-        number,
-        connection,
-        kind,
-        text: text.strip_prefix(' ').unwrap_or(text).to_owned(),
-    })
+    Some(Line { number, connection, kind, text: text.strip_prefix(' ').unwrap_or(text).to_owned() })
 }
 
 fn parse_state(value: &str) -> Option<StartState> {

@@ -20,10 +20,7 @@ pub(super) fn pieces(pattern: &str, literal: &impl Fn(&str) -> String) -> Vec<Pi
     let mut pieces = Vec::new();
     let mut rest = pattern;
     while !rest.is_empty() {
-        let at = ["...", "${", "<<"]
-            .iter()
-            .filter_map(|mark| rest.find(mark))
-            .min();
+        let at = ["...", "${", "<<"].iter().filter_map(|mark| rest.find(mark)).min();
         let (text, special) = rest.split_at(at.unwrap_or(rest.len()));
         if !text.is_empty() {
             pieces.push(Piece::Text(text.to_owned()));
@@ -92,11 +89,7 @@ mod tests {
     fn check(pattern: &str, line: &str, expected: bool) {
         let pieces = pieces(pattern, &|name| format!("{{{}}}", name.len()));
         let known = Captures::from([("uid".to_owned(), "7".to_owned())]);
-        assert_eq!(
-            matches(&pieces, line, &known).is_some(),
-            expected,
-            "{pattern} against {line}"
-        );
+        assert_eq!(matches(&pieces, line, &known).is_some(), expected, "{pattern} against {line}");
     }
 
     #[test]

@@ -33,10 +33,7 @@ impl Peer {
     /// Wraps a stream.
     #[must_use]
     pub fn new(stream: Box<dyn Stream>) -> Self {
-        Self {
-            stream,
-            buffer: Vec::new(),
-        }
+        Self { stream, buffer: Vec::new() }
     }
 
     /// Sends bytes and returns whether that succeeded.

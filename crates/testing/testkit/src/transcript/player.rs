@@ -141,8 +141,7 @@ impl Player<'_> {
 
     async fn log_in(&self, peer: &mut Peer) -> Result<String, Failure> {
         let Credentials { user, password } = self.credentials;
-        self.command(peer, &format!("LOGIN \"{user}\" \"{password}\""))
-            .await
+        self.command(peer, &format!("LOGIN \"{user}\" \"{password}\"")).await
     }
 
     async fn make(&self, peer: &mut Peer, fixture: &Fixture) -> Result<(), Failure> {
@@ -216,14 +215,8 @@ impl Player<'_> {
 
     /// Returns the tag of the preceding command on the same connection, whose tagged response ends the block.
     fn tag_before(&self, line: &Line) -> Option<String> {
-        let before = self
-            .transcript
-            .lines
-            .iter()
-            .take_while(|other| other.number < line.number);
-        let last = before
-            .filter(|other| other.connection == line.connection)
-            .last()?;
+        let before = self.transcript.lines.iter().take_while(|other| other.number < line.number);
+        let last = before.filter(|other| other.connection == line.connection).last()?;
         let sent = last.kind == LineKind::Send;
         sent.then(|| last.text.split(' ').next().unwrap_or_default().to_owned())
     }
@@ -324,11 +317,8 @@ impl Player<'_> {
                 ServerEvent::TimedOut => "<silence>".to_owned(),
             });
         }
-        let lines = responses
-            .iter()
-            .map(|actual| format!("S{}: {actual}", first.connection + 1));
-        self.rewritten
-            .extend(block.iter().map(|line| (line.number, Vec::new())));
+        let lines = responses.iter().map(|actual| format!("S{}: {actual}", first.connection + 1));
+        self.rewritten.extend(block.iter().map(|line| (line.number, Vec::new())));
         self.rewritten.insert(first.number, lines.collect());
         Ok(())
     }

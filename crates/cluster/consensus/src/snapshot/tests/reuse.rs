@@ -28,21 +28,13 @@ impl Replica {
 
     fn checksums(&self) -> Vec<u32> {
         let stored = self.store.current().expect("a snapshot");
-        let (_, section) = stored
-            .manifest
-            .sections()
-            .read()
-            .expect("read")
-            .expect("a section");
+        let (_, section) = stored.manifest.sections().read().expect("read").expect("a section");
         section.parts.iter().map(|part| part.crc).collect()
     }
 
     fn stored_bytes(&self) -> u64 {
         let packs = self.store.current().expect("a snapshot").packs.clone();
-        packs
-            .into_iter()
-            .map(|id| self.store.pack_bytes(id).expect("a pack"))
-            .sum()
+        packs.into_iter().map(|id| self.store.pack_bytes(id).expect("a pack")).sum()
     }
 }
 
@@ -135,15 +127,8 @@ fn power_cut_at_any_step_leaves_the_old_snapshot_or_the_new() {
                 Ok(build.reused_bytes())
             });
         replica.disk.crash();
-        let rebuilt = Replica {
-            disk: Arc::new(replica.disk.mount()),
-            ..Replica::new()
-        }
-        .rebuilt_rows();
-        assert!(
-            rebuilt == replica.rows() || (built.is_err() && rebuilt == old),
-            "step {steps}"
-        );
+        let rebuilt = Replica { disk: Arc::new(replica.disk.mount()), ..Replica::new() }.rebuilt_rows();
+        assert!(rebuilt == replica.rows() || (built.is_err() && rebuilt == old), "step {steps}");
         if let Ok(reused_bytes) = built {
             assert!(steps > 4 && reused_bytes > SUBJECT_BYTES / 2);
             break;

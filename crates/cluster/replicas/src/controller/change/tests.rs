@@ -35,21 +35,13 @@ fn departing_leader_picks_caught_up_successor() {
 
 /// Returns replicas that are each on the node of the same number.
 fn members(digits: &str) -> Members {
-    let numbers = digits
-        .chars()
-        .filter_map(|digit| digit.to_digit(10))
-        .map(u64::from);
-    numbers
-        .map(|number| (ReplicaId(number), NodeId(number)))
-        .collect()
+    let numbers = digits.chars().filter_map(|digit| digit.to_digit(10)).map(u64::from);
+    numbers.map(|number| (ReplicaId(number), NodeId(number))).collect()
 }
 
 /// Parses a group such as `123`, `123 -1 +4` or `123 -1 +4 abandoned`.
 fn group(text: &str) -> Group {
-    let signed = |sign| {
-        text.split(' ')
-            .find_map(|word| members(word.strip_prefix(sign)?).into_keys().next())
-    };
+    let signed = |sign| text.split(' ').find_map(|word| members(word.strip_prefix(sign)?).into_keys().next());
     let change = Change {
         add: signed('+'),
         remove: signed('-'),
@@ -86,14 +78,9 @@ fn view(text: &str) -> GroupView {
 
 #[test]
 fn each_state_has_its_step() {
-    let (add, voters) = (
-        |n| Step::AddLearner(ReplicaId(n), NodeId(n)),
-        |digits| Step::ChangeVoters(members(digits)),
-    );
-    let (remove, transfer) = (
-        |n| Step::RemoveLearner(ReplicaId(n)),
-        |n| Step::TransferLeader(ReplicaId(n)),
-    );
+    let (add, voters) =
+        (|n| Step::AddLearner(ReplicaId(n), NodeId(n)), |digits| Step::ChangeVoters(members(digits)));
+    let (remove, transfer) = (|n| Step::RemoveLearner(ReplicaId(n)), |n| Step::TransferLeader(ReplicaId(n)));
     // The topology, Raft, the nodes that are leaving, those that are gone, and the step.
     let cases = [
         ("123 -3 +4", "123", "", "", add(4)),
@@ -129,9 +116,6 @@ fn each_state_has_its_step() {
             [false, false] => Prospect::Stays,
         };
         let step = next_step(&group(topology), &view(raft), None, prospect);
-        assert_eq!(
-            step, expected,
-            "{topology}; {raft}; leaving: {leaving}; gone: {gone}"
-        );
+        assert_eq!(step, expected, "{topology}; {raft}; leaving: {leaving}; gone: {gone}");
     }
 }

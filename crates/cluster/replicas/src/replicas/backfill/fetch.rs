@@ -45,9 +45,7 @@ impl Replicas {
         let batches = stream::iter(missing).chunks(BATCH_BLOBS);
         let batches = batches.map(|blobs| self.fetch_all(group, blobs));
         let mut batches = std::pin::pin!(
-            batches
-                .buffer_unordered(BATCHES_MAX)
-                .take_until(self.inner.fills.interruption.notified())
+            batches.buffer_unordered(BATCHES_MAX).take_until(self.inner.fills.interruption.notified())
         );
         while let Some(outcomes) = batches.next().await {
             for (blob, fetched) in outcomes {
@@ -65,19 +63,12 @@ impl Replicas {
         }
         // A standby gets all larger bodies this way.
         if bodies > 0 && !self.is_standby(group) {
-            tracing::info!(
-                group = group.0,
-                bodies,
-                "fetched missing message bodies from other replicas"
-            );
+            tracing::info!(group = group.0, bodies, "fetched missing message bodies from other replicas");
         }
         let left = fill.missing.len();
         let now = Instant::now();
-        fill.failed_passes = if left > 0 && left == wanted {
-            fill.failed_passes.saturating_add(1)
-        } else {
-            0
-        };
+        fill.failed_passes =
+            if left > 0 && left == wanted { fill.failed_passes.saturating_add(1) } else { 0 };
         if fill.failed_passes == 1 {
             tracing::warn!(
                 group = group.0,

@@ -148,9 +148,7 @@ impl Replicas {
             // New mail would hide the evidence from the next start.
             content.discard_progress(BackgroundJob::Backfill);
         }
-        let valid = valid
-            .into_iter()
-            .map(|position| (GroupId(position.group), position));
+        let valid = valid.into_iter().map(|position| (GroupId(position.group), position));
         positions.current.lock().extend(valid);
     }
 

@@ -59,13 +59,7 @@ impl Replicas {
                 (owners, missing) = logged.absent.into_iter().unzip();
                 (logged.installed, checked)
             }
-            Suspects::InLog(
-                Logged {
-                    mut installed,
-                    absent,
-                },
-                checked,
-            ) => {
+            Suspects::InLog(Logged { mut installed, absent }, checked) => {
                 installed.extend(absent.into_iter().map(|(account, _)| account));
                 (installed, checked)
             }
@@ -85,11 +79,7 @@ impl Replicas {
             accounts.extend(&fill.owners);
         }
         let suspected = accounts.len();
-        let foreign = if accounts.is_empty() {
-            BTreeSet::new()
-        } else {
-            self.foreign_slots(group).await?
-        };
+        let foreign = if accounts.is_empty() { BTreeSet::new() } else { self.foreign_slots(group).await? };
         if group.votes() || is_standby {
             accounts.retain(|account| !foreign.contains(&account.slot()));
         }

@@ -51,9 +51,7 @@ impl Replicas {
     async fn supplier(&self, id: GroupId, own: ReplicaId) -> Option<Arc<dyn GroupControl>> {
         let standbys = self.standbys_of(id);
         standbys.get(&own)?;
-        let needed = self
-            .own_point(own)
-            .map(|point| point.time.before(SUPPLIER_LAG_MAX));
+        let needed = self.own_point(own).map(|point| point.time.before(SUPPLIER_LAG_MAX));
         for (_, node) in standbys.range(..own) {
             let control = self.control_of(*node)?;
             if let Ok(Ok(view)) = timeout(STATUS_TIMEOUT, control.group_status(id)).await
@@ -77,10 +75,7 @@ impl Replicas {
     ) -> BoxFuture<'a, Result<BTreeSet<BlobId>, StoreError>> {
         Box::pin(async move {
             let group = self.group(id)?;
-            let mut wanted = self
-                .unapplied_bodies(&group)
-                .await
-                .map_err(|error| self.store_error(&error))?;
+            let mut wanted = self.unapplied_bodies(&group).await.map_err(|error| self.store_error(&error))?;
             wanted.extend(self.missing_bodies(&group).await?);
             let copies = stream::iter(wanted).map(|blob| async move {
                 Ok::<_, StoreError>((!self.copy_body(id, blob, nodes).await?).then_some(blob))
@@ -142,9 +137,7 @@ impl Replicas {
         for link in nodes.iter().filter_map(|node| self.peer(*node)) {
             let fetched = timeout(
                 BODY_TIMEOUT,
-                self.inner
-                    .content
-                    .fetch_from(&*link.content, id, blob, rpc::FetchPurpose::Urgent),
+                self.inner.content.fetch_from(&*link.content, id, blob, rpc::FetchPurpose::Urgent),
             )
             .await;
             match fetched.unwrap_or(Err(StoreError::unavailable("a survivor does not send a body"))) {

@@ -42,10 +42,7 @@ impl Replicas {
     /// See [`rpc::GroupControl::await_standby`].
     pub(in crate::replicas) async fn await_own_standby(&self, id: GroupId) -> Result<bool, StoreError> {
         let group = self.any_group(id)?;
-        group
-            .read_barrier()
-            .await
-            .map_err(|error| self.store_error(&error))?;
+        group.read_barrier().await.map_err(|error| self.store_error(&error))?;
         let upto = group.status().committed.map_or(0, |committed| committed.index);
         if self.recovery_point(id).is_none_or(|point| point.age() > LAG_MAX) {
             return Ok(false);
@@ -72,17 +69,12 @@ impl Replicas {
         ask: impl Fn(ReplicaId, NodeId) -> F,
     ) -> bool {
         let known = self.inner.known.get();
-        let Some((known, group)) = known
-            .as_ref()
-            .and_then(|known| Some((known, known.groups.get(&id)?)))
+        let Some((known, group)) = known.as_ref().and_then(|known| Some((known, known.groups.get(&id)?)))
         else {
             return false;
         };
         let dead = self.inner.groups.dead_nodes();
-        let alive = group
-            .filled_standbys()
-            .into_iter()
-            .filter(|(_, node)| !dead.contains(node));
+        let alive = group.filled_standbys().into_iter().filter(|(_, node)| !dead.contains(node));
         let mut answers: FuturesUnordered<_> = alive.map(|(standby, node)| ask(standby, node)).collect();
         let mut needed = known.standby_quorum(group);
         while (1..=answers.len()).contains(&needed) {

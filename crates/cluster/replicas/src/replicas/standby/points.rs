@@ -47,11 +47,7 @@ impl RecoveryPoints {
             tracing::warn!(%error, "failed to read the recovery points; they are unknown until the standbys have caught up");
             None
         });
-        Self {
-            saved: Mutex::new(saved.unwrap_or_default()),
-            first: Notify::new(),
-            contact: Mutex::default(),
-        }
+        Self { saved: Mutex::new(saved.unwrap_or_default()), first: Notify::new(), contact: Mutex::default() }
     }
 
     pub(super) fn of(&self, standby: ReplicaId) -> Option<Timestamp> {
@@ -97,11 +93,7 @@ impl Replicas {
     }
 
     fn hears_other_site(&self) -> bool {
-        self.inner
-            .recovery_points
-            .contact
-            .lock()
-            .is_some_and(|at| at.elapsed() < SILENCE_MIN)
+        self.inner.recovery_points.contact.lock().is_some_and(|at| at.elapsed() < SILENCE_MIN)
     }
 
     /// Returns whether there is another site, from which this node has not heard in the last seconds.

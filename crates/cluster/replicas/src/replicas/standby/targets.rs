@@ -24,11 +24,7 @@ impl Target {
     /// Returns the lowest index that covers the logs of a majority of each set of voters, if that many have answered.
     pub(super) fn of(time: Timestamp, status: &GroupStatus, ends: &BTreeMap<ReplicaId, u64>) -> Option<Self> {
         let covering = status.quorums.iter().map(|voters| {
-            let mut ends: Vec<u64> = voters
-                .iter()
-                .filter_map(|voter| ends.get(voter))
-                .copied()
-                .collect();
+            let mut ends: Vec<u64> = voters.iter().filter_map(|voter| ends.get(voter)).copied().collect();
             ends.sort_unstable();
             ends.get(voters.len() / 2).copied()
         });
@@ -67,9 +63,7 @@ impl Targets {
         let mut all = self.0.lock();
         let targets = all.get_mut(&id)?;
         targets.retain(|target| Some(target.membership) == membership);
-        let reached = targets
-            .iter()
-            .rposition(|target| Some(target.index) <= complete)?;
+        let reached = targets.iter().rposition(|target| Some(target.index) <= complete)?;
         targets.drain(..=reached).next_back().map(|target| target.time)
     }
 }

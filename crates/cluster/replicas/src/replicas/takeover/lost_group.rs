@@ -20,9 +20,7 @@ impl Replicas {
     pub(crate) async fn check_serves(&self, group: GroupId) -> Result<(), StoreError> {
         self.confirm_history(group).await?;
         if self.is_lost(group) {
-            Err(StoreError::unavailable(
-                "the group is being restored from the backup",
-            ))
+            Err(StoreError::unavailable("the group is being restored from the backup"))
         } else {
             Ok(())
         }
@@ -51,10 +49,7 @@ impl Replicas {
     ) -> Result<(), StoreError> {
         let group = self.group(group)?;
         let copy = self.slot_work().new_copy(group.status().term);
-        let pieces = into_chunks(
-            rows.iter()
-                .map(|(key, value)| (key.to_vec().into(), value.clone())),
-        );
+        let pieces = into_chunks(rows.iter().map(|(key, value)| (key.to_vec().into(), value.clone())));
         let count = pieces.len();
         for (rows, piece) in pieces.into_iter().zip(0..) {
             let install = InstallRows {
@@ -67,12 +62,7 @@ impl Replicas {
                 last: piece as usize + 1 == count,
                 rows,
             };
-            self.commit(
-                &group,
-                subject.clone(),
-                Command::Rows(RowsCommand::Install(install)),
-            )
-            .await?;
+            self.commit(&group, subject.clone(), Command::Rows(RowsCommand::Install(install))).await?;
         }
         Ok(())
     }
@@ -88,14 +78,8 @@ impl Replicas {
     async fn step_all_slots(&self, group: GroupId, step: SlotStep) -> Result<(), StoreError> {
         let known = self.inner.known.get();
         let known = known.ok_or(StoreError::unavailable("the cluster has not been bootstrapped"))?;
-        let slots = (0..SLOT_COUNT)
-            .map(Slot)
-            .filter(|slot| known.slots.group_of(*slot) == group);
-        let command = SlotCommand {
-            move_id: MoveId(known.takeover.0),
-            slots: slots.collect(),
-            step,
-        };
+        let slots = (0..SLOT_COUNT).map(Slot).filter(|slot| known.slots.group_of(*slot) == group);
+        let command = SlotCommand { move_id: MoveId(known.takeover.0), slots: slots.collect(), step };
         self.take_slot_step(group, command).await
     }
 }

@@ -82,9 +82,7 @@ pub(super) fn blobs_of(page: &[u8]) -> Option<Vec<BlobId>> {
 }
 
 fn split_head(page: &[u8]) -> Option<(Vec<BlobId>, &[u8])> {
-    let count = page
-        .strip_prefix(&SUMMARY_VERSION.0.to_le_bytes())?
-        .first_chunk()?;
+    let count = page.strip_prefix(&SUMMARY_VERSION.0.to_le_bytes())?.first_chunk()?;
     let count = Some(usize::from(u16::from_le_bytes(*count))).filter(|count| *count <= PAGE_MESSAGES)?;
     let (head, rest) = page.split_at_checked(BLOBS_AT + count * size_of::<BlobId>())?;
     let rest = rest.strip_prefix(&checksum(head))?;
@@ -111,10 +109,7 @@ pub(super) fn decode(page: &[u8]) -> Option<Vec<Entry>> {
 
 fn checksum(head: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let mut checksum = [0; CHECKSUM_BYTES];
-    blake3::Hasher::new()
-        .update(head)
-        .finalize_xof()
-        .fill(&mut checksum);
+    blake3::Hasher::new().update(head).finalize_xof().fill(&mut checksum);
     checksum
 }
 
@@ -126,14 +121,8 @@ mod tests {
     fn entries(lengths: impl IntoIterator<Item = usize>) -> Vec<Entry> {
         let entry = |(len, number): (usize, u8)| {
             let mut bytes = vec![0; len];
-            blake3::Hasher::new()
-                .update(&[number])
-                .finalize_xof()
-                .fill(&mut bytes);
-            Entry {
-                blob: BlobId([number; 32]),
-                slim: (len > 0).then(|| bytes.into()),
-            }
+            blake3::Hasher::new().update(&[number]).finalize_xof().fill(&mut bytes);
+            Entry { blob: BlobId([number; 32]), slim: (len > 0).then(|| bytes.into()) }
         };
         lengths.into_iter().zip(0..=u8::MAX).map(entry).collect()
     }
@@ -152,10 +141,7 @@ mod tests {
     #[test]
     fn largest_summaries_are_omitted_but_still_named() {
         let kept = |bytes_max| {
-            let page = encode(
-                entries([500, 15_000, SUMMARY_BYTES_MAX + 1, 10_000, 5_000]),
-                bytes_max,
-            )?;
+            let page = encode(entries([500, 15_000, SUMMARY_BYTES_MAX + 1, 10_000, 5_000]), bytes_max)?;
             assert!(page.len() <= bytes_max);
             Some(Vec::from_iter(decode(&page)?.iter().map(Entry::len)))
         };

@@ -49,13 +49,7 @@ pub struct PageHits {
 
 impl SummaryReader {
     pub(in crate::stored_content) fn new(content: StoredContent, group: GroupId, purpose: Purpose) -> Self {
-        Self {
-            content,
-            group,
-            purpose,
-            form: SummaryForm::Whole,
-            fills_cache: true,
-        }
+        Self { content, group, purpose, form: SummaryForm::Whole, fills_cache: true }
     }
 
     /// Makes it return summaries in this form, and not whole. One of an older parser stays whole.
@@ -67,10 +61,7 @@ impl SummaryReader {
     /// Makes it add nothing to the cache, for work that no user waits for.
     #[must_use]
     pub fn without_caching(self) -> Self {
-        Self {
-            fills_cache: false,
-            ..self
-        }
+        Self { fills_cache: false, ..self }
     }
 
     /// Returns the form of its summaries.
@@ -82,10 +73,7 @@ impl SummaryReader {
     /// Returns the pages of its group.
     #[must_use]
     pub fn pages(&self) -> GroupPages {
-        GroupPages {
-            content: self.content.clone(),
-            group: self.group,
-        }
+        GroupPages { content: self.content.clone(), group: self.group }
     }
 
     /// Returns a summary if that needs no read.
@@ -122,16 +110,9 @@ impl SummaryReader {
     /// Reads a page, and caches the wanted summaries that it has. Only for a reader of slim ones. Blocks.
     #[must_use]
     pub fn read_page(&self, page: PageId, wanted: &[BlobId]) -> PageHits {
-        debug_assert_eq!(
-            self.form,
-            SummaryForm::Slim,
-            "invariant: pages lack whole headers"
-        );
+        debug_assert_eq!(self.form, SummaryForm::Slim, "invariant: pages lack whole headers");
         let entries = self.content.read_entries(self.group, page);
-        let entries: HashMap<_, _> = entries
-            .into_iter()
-            .map(|entry| (entry.blob, entry.slim))
-            .collect();
+        let entries: HashMap<_, _> = entries.into_iter().map(|entry| (entry.blob, entry.slim)).collect();
         let mut omitted = 0;
         let summaries: Vec<_> = wanted
             .iter()
@@ -143,10 +124,7 @@ impl SummaryReader {
                 Some(self.keep(*blob, SummaryForm::Slim, slim))
             })
             .collect();
-        self.content
-            .inner
-            .reads
-            .add_page_hits(summaries.iter().flatten().count());
+        self.content.inner.reads.add_page_hits(summaries.iter().flatten().count());
         PageHits { summaries, omitted }
     }
 
@@ -186,8 +164,5 @@ impl SummaryReader {
 }
 
 fn current(bytes: Bytes) -> Summary {
-    Summary {
-        version: SUMMARY_VERSION,
-        bytes,
-    }
+    Summary { version: SUMMARY_VERSION, bytes }
 }

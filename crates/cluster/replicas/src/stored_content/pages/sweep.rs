@@ -52,13 +52,7 @@ impl StoredContent {
             store.sync().map_err(failed)?;
         }
         let rewritten = rewritten.get();
-        tracing::debug!(
-            group = group.0,
-            kept,
-            rewritten,
-            dropped,
-            "swept the pages of summaries"
-        );
+        tracing::debug!(group = group.0, kept, rewritten, dropped, "swept the pages of summaries");
         Ok(())
     }
 

@@ -71,9 +71,7 @@ impl GroupPages {
             &|anchor| anchors.contains(anchor) || self.may_belong_to(anchor, spared),
             UnixSeconds(written_since.seconds()),
         );
-        swept
-            .map(|report| report.removed)
-            .map_err(|error| self.content.change_error(&error))
+        swept.map(|report| report.removed).map_err(|error| self.content.change_error(&error))
     }
 
     /// Returns whether an anchor spells one of these accounts, or cannot be read to rule that out.

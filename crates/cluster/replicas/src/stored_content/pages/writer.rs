@@ -42,10 +42,7 @@ struct Offer {
 
 impl Offer {
     fn bytes(&self) -> usize {
-        self.summaries
-            .iter()
-            .map(|(_, summary)| summary.bytes.len())
-            .sum()
+        self.summaries.iter().map(|(_, summary)| summary.bytes.len()).sum()
     }
 }
 
@@ -80,12 +77,7 @@ impl StoredContent {
         summaries: Vec<(BlobId, Summary)>,
         is_closed: bool,
     ) {
-        if !self.inner.pages.push(Offer {
-            group,
-            page,
-            summaries,
-            is_closed,
-        }) {
+        if !self.inner.pages.push(Offer { group, page, summaries, is_closed }) {
             return;
         }
         let content = self.clone();
@@ -134,10 +126,7 @@ impl StoredContent {
                     SummaryRef::parse(&summary.bytes).is_ok_and(|slim| slim.header().is_none()),
                     "invariant: entries are slim"
                 );
-                entries.push(Entry {
-                    blob,
-                    slim: Some(summary.bytes),
-                });
+                entries.push(Entry { blob, slim: Some(summary.bytes) });
             }
         }
         Ok(entries)

@@ -49,11 +49,7 @@ fn requests(
     destination: Destination,
     messages: Vec<MessageWithContent>,
 ) -> Vec<proto::ImportMessagesRequest> {
-    let Destination {
-        account,
-        mailbox,
-        origin,
-    } = destination;
+    let Destination { account, mailbox, origin } = destination;
     let mut requests = Vec::new();
     for batch in in_batches(messages) {
         let mut messages: Vec<proto::MessageToImport> = batch.into_wire();
@@ -69,10 +65,7 @@ fn requests(
         while !rest.is_empty() {
             let octets = rest.split_to(rest.len().min(CHUNK_BYTES_MAX));
             requests.push(proto::ImportMessagesRequest {
-                messages: vec![proto::MessageToImport {
-                    octets,
-                    ..Default::default()
-                }],
+                messages: vec![proto::MessageToImport { octets, ..Default::default() }],
                 goes_on: !rest.is_empty(),
                 ..Default::default()
             });
@@ -107,11 +100,7 @@ pub(super) async fn receive(
     let added = batches.map_ok(move |batch| {
         let import = Arc::clone(&import);
         async move {
-            let Destination {
-                account,
-                mailbox,
-                origin,
-            } = batch.destination;
+            let Destination { account, mailbox, origin } = batch.destination;
             let messages = batch.messages;
             let added = match origin {
                 Some(origin) => {
@@ -154,10 +143,7 @@ fn batches(
         if first.goes_on {
             read_remaining_chunks(&mut first.messages, &mut requests).await?;
         }
-        let batch = Batch {
-            destination: destination.clone(),
-            messages: Wire::from_wire(first.messages)?,
-        };
+        let batch = Batch { destination: destination.clone(), messages: Wire::from_wire(first.messages)? };
         Ok(Some((batch, (requests, Some(destination)))))
     })
 }
@@ -168,9 +154,7 @@ async fn read_remaining_chunks(
     requests: &mut Streamed<proto::ImportMessagesRequest>,
 ) -> Result<(), Status> {
     let [message] = messages else {
-        return Err(Status::invalid_argument(
-            "only a request with a single message can be continued",
-        ));
+        return Err(Status::invalid_argument("only a request with a single message can be continued"));
     };
     let mut pieces = vec![std::mem::take(&mut message.octets)];
     let mut goes_on = true;

@@ -15,10 +15,7 @@ use crate::wire::{Wire, messages};
 
 /// The client side: the first request names the account, and each further one carries a part.
 pub(super) fn requests(account: AccountSelector, extras: AccountExtras) -> Streamed<ImportExtrasRequest> {
-    let first = ImportExtrasRequest {
-        account: account.into_wire(),
-        extra: None,
-    };
+    let first = ImportExtrasRequest { account: account.into_wire(), extra: None };
     let parts = parts(extras.subscriptions, Extra::Subscription)
         .chain(parts(extras.scripts, Extra::Script))
         .chain(parts(extras.active_script, Extra::ActiveScript))
@@ -31,10 +28,9 @@ fn parts<T: Wire<P>, P>(
     values: impl IntoIterator<Item = T>,
     kind: fn(P) -> Extra,
 ) -> impl Iterator<Item = ImportExtrasRequest> {
-    values.into_iter().map(move |value| ImportExtrasRequest {
-        account: None,
-        extra: Some(kind(value.into_wire())),
-    })
+    values
+        .into_iter()
+        .map(move |value| ImportExtrasRequest { account: None, extra: Some(kind(value.into_wire())) })
 }
 
 /// The server side.

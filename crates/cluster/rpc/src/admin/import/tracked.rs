@@ -46,21 +46,15 @@ impl<M> Wire<proto::ImportStepRequest> for (AccountSelector, TrackedImport<M>) {
         let step = match import.step {
             ImportStep::Messages { .. } => None,
             ImportStep::Open(mailbox) => Some(Step::Open((account.clone(), mailbox).into_wire())),
-            ImportStep::Link { mailbox, uids } => Some(Step::Link(
-                encode!(ImportLink { mailbox, uids as Runs<IMPORT_MESSAGES_MAX> }),
-            )),
+            ImportStep::Link { mailbox, uids } => {
+                Some(Step::Link(encode!(ImportLink { mailbox, uids as Runs<IMPORT_MESSAGES_MAX> })))
+            }
             ImportStep::Changes { mailbox, flags, gone } => {
                 Some(Step::Changes((account.clone(), mailbox, flags, gone).into_wire()))
             }
-            ImportStep::Finish {
-                mailbox,
-                uid_next,
-                highest_modseq,
-            } => Some(Step::Finish(encode!(ImportFinish {
-                mailbox,
-                uid_next,
-                highest_modseq
-            }))),
+            ImportStep::Finish { mailbox, uid_next, highest_modseq } => {
+                Some(Step::Finish(encode!(ImportFinish { mailbox, uid_next, highest_modseq })))
+            }
             ImportStep::Unlink { mailbox, uids } => {
                 Some(Step::Unlink(encode!(ImportUnlink { mailbox, uids })))
             }
@@ -94,24 +88,16 @@ impl<M> Wire<proto::ImportStepRequest> for (AccountSelector, TrackedImport<M>) {
             },
             Step::Finish(finish) => {
                 decode!(finish => ImportFinish { mailbox, uid_next, highest_modseq });
-                ImportStep::Finish {
-                    mailbox,
-                    uid_next,
-                    highest_modseq,
-                }
+                ImportStep::Finish { mailbox, uid_next, highest_modseq }
             }
             Step::Unlink(unlink) => {
                 decode!(unlink => ImportUnlink { mailbox, uids });
                 ImportStep::Unlink { mailbox, uids }
             }
-            Step::Retire(mailbox) => ImportStep::Retire {
-                mailbox: MailboxId(mailbox),
-            },
+            Step::Retire(mailbox) => ImportStep::Retire { mailbox: MailboxId(mailbox) },
         };
-        let import = TrackedImport {
-            force: wire.force,
-            ..TrackedImport::new(required(wire.origin, "origin")?, step)
-        };
+        let import =
+            TrackedImport { force: wire.force, ..TrackedImport::new(required(wire.origin, "origin")?, step) };
         Ok((account, import))
     }
 }

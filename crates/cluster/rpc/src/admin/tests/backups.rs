@@ -20,16 +20,8 @@ use super::{BY_ID, Fixture};
 const LOST: ClusterId = ClusterId([7; 16]);
 
 fn progress() -> Vec<Result<BackupProgress, StoreError>> {
-    let failed = BackupProgress {
-        failure: Some("no bucket".to_owned()),
-        ..BackupProgress::default()
-    };
-    let saved = BackupProgress {
-        is_done: true,
-        accounts: 3,
-        bytes: 1 << 40,
-        failure: None,
-    };
+    let failed = BackupProgress { failure: Some("no bucket".to_owned()), ..BackupProgress::default() };
+    let saved = BackupProgress { is_done: true, accounts: 3, bytes: 1 << 40, failure: None };
     vec![Ok(failed), Ok(saved), Err(StoreError::Overloaded)]
 }
 
@@ -48,10 +40,7 @@ fn list() -> BackupList {
     BackupList {
         cluster: LOST,
         groups: vec![group()],
-        others: vec![ClusterBackups {
-            cluster: ClusterId([8; 16]),
-            saved: Timestamp(11),
-        }],
+        others: vec![ClusterBackups { cluster: ClusterId([8; 16]), saved: Timestamp(11) }],
     }
 }
 
@@ -60,17 +49,10 @@ fn saved() -> BackedUpAccount {
         address: address("demo@example.org"),
         as_of: Timestamp(12),
         damage: vec!["log: missing".to_owned()],
-        mailboxes: vec![BackedUpMailbox {
-            name: name("a/b"),
-            messages: 2,
-            bytes: 3,
-        }],
+        mailboxes: vec![BackedUpMailbox { name: name("a/b"), messages: 2, bytes: 3 }],
         messages: vec![BackedUpMessage {
             uid: Uid::MAX,
-            internal_date: InternalDate {
-                seconds: -1,
-                zone_minutes: -90,
-            },
+            internal_date: InternalDate { seconds: -1, zone_minutes: -90 },
             size: 5,
             sender: "ann@example.org".to_owned(),
             subject: "Ünï".to_owned(),
@@ -79,11 +61,8 @@ fn saved() -> BackedUpAccount {
 }
 
 fn verified() -> Vec<Result<VerifyStep, StoreError>> {
-    let file = BackupFault::File {
-        name: "packs/00".to_owned(),
-        detail: "damaged".to_owned(),
-        is_harmless: true,
-    };
+    let file =
+        BackupFault::File { name: "packs/00".to_owned(), detail: "damaged".to_owned(), is_harmless: true };
     let account = |messages| BackupFault::Account {
         address: address("demo@example.org"),
         messages,
@@ -146,10 +125,7 @@ impl Backups for Recorder {
     }
 
     async fn saved_accounts(&self, group: mailstore::GroupId) -> Result<SavedAccounts, StoreError> {
-        Ok(SavedAccounts {
-            addresses: vec![saved().address],
-            as_of: Some(Timestamp(group.0.into())),
-        })
+        Ok(SavedAccounts { addresses: vec![saved().address], as_of: Some(Timestamp(group.0.into())) })
     }
 
     async fn backup_list(
@@ -219,18 +195,12 @@ async fn backup_calls_round_trip() {
         at: Some(PointInTime::At(Timestamp(5))),
         mailbox: Some(name("a/b")),
     };
-    let large = client.queue_salvaged(
-        mailstore::AccountId([1; 16]),
-        Default::default(),
-        vec![0; 5 << 20].into(),
-    );
+    let large =
+        client.queue_salvaged(mailstore::AccountId([1; 16]), Default::default(), vec![0; 5 << 20].into());
     assert_eq!(large.await, Ok(true));
     let group = mailstore::GroupId(3);
     let listed = client.saved_accounts(group).await.expect("a list");
-    assert_eq!(
-        (listed.addresses, listed.as_of),
-        (vec![saved().address], Some(Timestamp(3)))
-    );
+    assert_eq!((listed.addresses, listed.as_of), (vec![saved().address], Some(Timestamp(3))));
     assert_eq!(client.backup_show(&query).await, Ok(saved()));
     served.assert_called(&format!("{query:?}")).await;
     let steps = client.backup_verify(None, Some(4)).await.expect("a stream");
@@ -253,10 +223,7 @@ async fn restore_calls_round_trip() {
         is_dry_run: true,
     };
     let steps = served.client.restore(one.clone()).await.expect("a stream");
-    assert_eq!(
-        steps.collect::<Vec<_>>().await,
-        [Ok(restore_step()), Ok(RestoreProgress::default())]
-    );
+    assert_eq!(steps.collect::<Vec<_>>().await, [Ok(restore_step()), Ok(RestoreProgress::default())]);
     served.assert_called(&format!("{one:?}")).await;
     let all = RestoreRequest {
         from: None,
@@ -282,8 +249,5 @@ async fn catch_up_calls_round_trip() {
         assert_eq!(steps.collect::<Vec<_>>().await, expected);
     }
     assert_eq!(served.client.backup_give_up().await, Ok(()));
-    assert_eq!(
-        served.client.backup_claim().await,
-        Err(StoreError::Unavailable(Outage::NoBackups))
-    );
+    assert_eq!(served.client.backup_claim().await, Err(StoreError::Unavailable(Outage::NoBackups)));
 }

@@ -33,20 +33,12 @@ fn exported() -> Vec<ExportedMessage> {
 }
 
 fn query() -> ExportQuery {
-    ExportQuery {
-        mailbox: MailboxId(3),
-        uids: UidSet::range(Uid::MIN, Uid::MAX),
-        content_offset: Some(2),
-    }
+    ExportQuery { mailbox: MailboxId(3), uids: UidSet::range(Uid::MIN, Uid::MAX), content_offset: Some(2) }
 }
 
 fn items() -> Vec<ExportItem> {
     let script = ScriptName::parse("rules").expect("a name");
-    let entry = TreeEntry {
-        name: MailboxName::inbox(),
-        mailbox: None,
-        subscribed: true,
-    };
+    let entry = TreeEntry { name: MailboxName::inbox(), mailbox: None, subscribed: true };
     vec![
         ExportItem::Mailbox(entry),
         ExportItem::Messages(MailboxId(3), vec![(Uid::MIN, EmailId([1; 12]))]),
@@ -132,10 +124,7 @@ async fn leader_without_the_calls_is_an_error_and_not_an_empty_account() {
     let account = AccountId([7; 16]);
     let errors = [
         leader.exported_items(account).await.expect_err("no listing"),
-        leader
-            .exported_queued(account, OutgoingNumber(4), 0)
-            .await
-            .expect_err("no content"),
+        leader.exported_queued(account, OutgoingNumber(4), 0).await.expect_err("no content"),
     ];
     for error in errors {
         // The node that the command has called passes the error on.

@@ -67,8 +67,7 @@ impl Import for Recorder {
         flags: Vec<(Uid, NamedFlags)>,
         gone: UidSet,
     ) -> Result<(), StoreError> {
-        self.record(format!("{account:?} {mailbox:?} {flags:?} {gone:?}"))
-            .await;
+        self.record(format!("{account:?} {mailbox:?} {flags:?} {gone:?}")).await;
         Ok(())
     }
 
@@ -100,18 +99,12 @@ impl Import for Recorder {
 }
 
 fn origin() -> ImportOrigin {
-    ImportOrigin {
-        source: SourceId([7; 16]),
-        mailbox: name("Work"),
-        uid_validity: UidValidity::MIN,
-    }
+    ImportOrigin { source: SourceId([7; 16]), mailbox: name("Work"), uid_validity: UidValidity::MIN }
 }
 
 fn uid_map() -> UidMap {
     let pairs = [(1, 1), (2, 2), (3, 1030)].into_iter();
-    pairs
-        .filter_map(|(source, local)| Uid::new(source).zip(Uid::new(local)))
-        .collect()
+    pairs.filter_map(|(source, local)| Uid::new(source).zip(Uid::new(local))).collect()
 }
 
 fn status(mailbox: MailboxId) -> ImportStatus {
@@ -120,11 +113,7 @@ fn status(mailbox: MailboxId) -> ImportStatus {
         has_undelete: false,
         message_bytes_max: Some(9),
         is_in_use: Some(false),
-        origins: vec![OriginRecord {
-            mailbox,
-            origin: origin(),
-            uids: uid_map(),
-        }],
+        origins: vec![OriginRecord { mailbox, origin: origin(), uids: uid_map() }],
         untracked: vec![(UidValidity::MIN, uid_map())],
         rights: vec![ImportedGrant {
             mailbox: name("Work"),
@@ -147,10 +136,7 @@ pub(super) fn message(uid: u32, bytes: Vec<u8>) -> MessageWithContent {
     MessageWithContent {
         content: bytes.into(),
         flags: seen(),
-        internal_date: InternalDate {
-            seconds: -7,
-            zone_minutes: -90,
-        },
+        internal_date: InternalDate { seconds: -7, zone_minutes: -90 },
         saved: Some(Timestamp(5)),
         uid: Uid::new(uid),
         uidl: Uidl::parse("7.1").map(|uidl| uidl.at(3)),
@@ -167,15 +153,9 @@ async fn messages_of_any_size_arrive_intact() {
     let served = Fixture::start();
     let large = [vec![1; 1_500_000], vec![2; 1_500_000]].concat();
     let messages = [message(1, vec![1]), message(2, large), message(4, Vec::new())];
-    let imported = served
-        .client
-        .import_messages(&demo(), MailboxId(3), messages.to_vec())
-        .await;
+    let imported = served.client.import_messages(&demo(), MailboxId(3), messages.to_vec()).await;
     let uids = [1, 2, 4].into_iter().filter_map(Uid::new).collect();
-    let expected = ImportReply {
-        keywords_dropped: 6,
-        ..reply(uids)
-    };
+    let expected = ImportReply { keywords_dropped: 6, ..reply(uids) };
     assert_eq!(imported, Ok(expected));
     let mut taken = served.recorder.take().await;
     taken.sort_unstable();
@@ -212,10 +192,7 @@ async fn mailboxes_changes_and_extras_round_trip() {
     assert_eq!(served.recorder.take().await, expected);
     let extras = AccountExtras {
         subscriptions: vec![name("gone")],
-        scripts: vec![(
-            ScriptName::parse("main").expect("a name"),
-            Bytes::from_static(b"keep;"),
-        )],
+        scripts: vec![(ScriptName::parse("main").expect("a name"), Bytes::from_static(b"keep;"))],
         active_script: ScriptName::parse("main"),
         annotations: vec![ImportedAnnotation {
             mailbox: None,
@@ -240,41 +217,22 @@ async fn tracked_steps_and_status_round_trip() {
     let served = Fixture::start();
     let mailbox = MailboxId(3);
     let steps = [
-        ImportStep::Messages {
-            mailbox,
-            messages: vec![message(1, vec![b'x'; 9])],
-        },
-        ImportStep::Link {
-            mailbox,
-            uids: uid_map(),
-        },
+        ImportStep::Messages { mailbox, messages: vec![message(1, vec![b'x'; 9])] },
+        ImportStep::Link { mailbox, uids: uid_map() },
         ImportStep::Changes {
             mailbox,
             flags: vec![(Uid::MIN, seen())],
             gone: UidSet::range(Uid::MIN, Uid::MAX),
         },
-        ImportStep::Finish {
-            mailbox,
-            uid_next: Uid::new(9),
-            highest_modseq: ModSeq(7),
-        },
-        ImportStep::Unlink {
-            mailbox,
-            uids: UidSet::range(Uid::MIN, Uid::MAX),
-        },
+        ImportStep::Finish { mailbox, uid_next: Uid::new(9), highest_modseq: ModSeq(7) },
+        ImportStep::Unlink { mailbox, uids: UidSet::range(Uid::MIN, Uid::MAX) },
         ImportStep::Retire { mailbox },
     ];
     for step in steps {
         let force = matches!(step, ImportStep::Retire { .. });
-        let import = TrackedImport {
-            force,
-            ..TrackedImport::new(origin(), step)
-        };
+        let import = TrackedImport { force, ..TrackedImport::new(origin(), step) };
         let expected = format!("{DEMO} {import:?}");
-        assert_eq!(
-            served.client.import_step(&demo(), import).await,
-            Ok(reply(UidSet::new()))
-        );
+        assert_eq!(served.client.import_step(&demo(), import).await, Ok(reply(UidSet::new())));
         served.assert_called(&expected).await;
     }
     let answer = served.client.import_status(&demo(), Some(mailbox)).await;

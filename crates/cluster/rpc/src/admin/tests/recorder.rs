@@ -59,15 +59,8 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
             state,
             credentials: Credentials::default(),
             credentials_version: 3,
-            limits: QuotaLimits {
-                storage_bytes: Some(1 << 40),
-                messages: None,
-                mailboxes: Some(500),
-            },
-            usage: QuotaUsage {
-                storage_bytes: 12,
-                messages: 2,
-            },
+            limits: QuotaLimits { storage_bytes: Some(1 << 40), messages: None, mailboxes: Some(500) },
+            usage: QuotaUsage { storage_bytes: 12, messages: 2 },
             created: Timestamp(1_700_000_000_123),
             modseq: ModSeq::MAX,
             uid_validity: UidValidity::MIN,
@@ -98,10 +91,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
         unsettled_address: None,
         domain_policy: Default::default(),
         is_suspended_by_domain: state == AccountState::Suspended,
-        forwarding: Forwarding {
-            forward: listed_forward(),
-            vacation: Some(vacation()),
-        },
+        forwarding: Forwarding { forward: listed_forward(), vacation: Some(vacation()) },
         is_from_source: true,
         last_login: Some(Timestamp(8)),
         last_use: Some(Timestamp(9)),
@@ -109,10 +99,7 @@ pub(super) fn account(state: AccountState) -> AccountInfo {
 }
 
 pub(super) fn rules_change() -> RulesChange {
-    RulesChange {
-        keeps_networks: true,
-        ..login_rules().into()
-    }
+    RulesChange { keeps_networks: true, ..login_rules().into() }
 }
 
 pub(super) fn login_rules() -> LoginRules {
@@ -148,11 +135,7 @@ fn mailbox() -> Mailbox {
 }
 
 pub(super) fn tree() -> MailboxTree {
-    let full = TreeEntry {
-        name: name("Gesendet"),
-        mailbox: Some(mailbox()),
-        subscribed: false,
-    };
+    let full = TreeEntry { name: name("Gesendet"), mailbox: Some(mailbox()), subscribed: false };
     let used_up = TreeEntry {
         name: name("used up"),
         mailbox: Some(Mailbox {
@@ -165,11 +148,7 @@ pub(super) fn tree() -> MailboxTree {
         }),
         subscribed: true,
     };
-    let only_subscribed = TreeEntry {
-        name: name("gone/ünïcode"),
-        mailbox: None,
-        subscribed: true,
-    };
+    let only_subscribed = TreeEntry { name: name("gone/ünïcode"), mailbox: None, subscribed: true };
     MailboxTree {
         entries: vec![full, used_up, only_subscribed],
         sharers: Vec::new(),
@@ -178,20 +157,11 @@ pub(super) fn tree() -> MailboxTree {
 }
 
 pub(super) fn begun() -> StartedTransfer {
-    StartedTransfer {
-        number: TransferNumber(1_700_000_000_007),
-        messages: 1000,
-        next: Uid::new(1002),
-    }
+    StartedTransfer { number: TransferNumber(1_700_000_000_007), messages: 1000, next: Uid::new(1002) }
 }
 
 pub(super) fn deleted() -> DeletedMail {
-    let mailbox = DeletedMailbox {
-        id: MailboxId(5),
-        name: name("a/b"),
-        deleted: Timestamp(6),
-        messages: 1,
-    };
+    let mailbox = DeletedMailbox { id: MailboxId(5), name: name("a/b"), deleted: Timestamp(6), messages: 1 };
     let message = |mailbox| DeletedMessage {
         uid: mailstore::Uid::new(7),
         mailbox,
@@ -208,10 +178,7 @@ pub(super) fn deleted() -> DeletedMail {
 }
 
 pub(super) fn restored() -> Restored {
-    Restored {
-        messages: 9,
-        mailboxes: vec![name("a/b 2")],
-    }
+    Restored { messages: 9, mailboxes: vec![name("a/b 2")] }
 }
 
 pub(super) fn session() -> SessionInfo {
@@ -317,9 +284,7 @@ impl Administration for Recorder {
     async fn account_list(&self) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
         let items = vec![
             Ok(account(AccountState::Active)),
-            Ok(account(AccountState::Removed {
-                purge_after: Timestamp(77),
-            })),
+            Ok(account(AccountState::Removed { purge_after: Timestamp(77) })),
             Err(StoreError::unavailable("storage-2")),
         ];
         Ok(futures::stream::iter(items).boxed())
@@ -338,8 +303,7 @@ impl Administration for Recorder {
         account: &AccountSelector,
         secret: SecretChange,
     ) -> Result<(), StoreError> {
-        self.record(format!("secret {account:?} {}", revealed(&secret)))
-            .await;
+        self.record(format!("secret {account:?} {}", revealed(&secret))).await;
         Ok(())
     }
 
@@ -417,11 +381,7 @@ impl Administration for Recorder {
         protocols: Protocols,
     ) -> Result<Zeroizing<String>, StoreError> {
         let protocols: Vec<_> = protocols.names().collect();
-        self.record(format!(
-            "app password {account:?} {} {protocols:?}",
-            name.as_str()
-        ))
-        .await;
+        self.record(format!("app password {account:?} {} {protocols:?}", name.as_str())).await;
         Ok(Zeroizing::new("abcd-efgh".to_owned()))
     }
 
@@ -430,8 +390,7 @@ impl Administration for Recorder {
         account: &AccountSelector,
         name: &AppPasswordName,
     ) -> Result<(), StoreError> {
-        self.record(format!("no app password {account:?} {}", name.as_str()))
-            .await;
+        self.record(format!("no app password {account:?} {}", name.as_str())).await;
         Err(Rejection::AppPassword(AppPasswordError::Missing).into())
     }
 
@@ -459,8 +418,7 @@ impl Administration for Recorder {
         name: MailboxName,
         special_use: SpecialUse,
     ) -> Result<MailboxId, StoreError> {
-        self.record(format!("create {account:?} {name} {special_use:?}"))
-            .await;
+        self.record(format!("create {account:?} {name} {special_use:?}")).await;
         Ok(MailboxId(12))
     }
 

@@ -17,11 +17,7 @@ fn script(text: &str) -> ScriptName {
 }
 
 fn scripts() -> ScriptList {
-    let failure = ScriptFailure {
-        time: Timestamp(1_700_000_000_007),
-        line: 3,
-        cause: "Ünï".to_owned(),
-    };
+    let failure = ScriptFailure { time: Timestamp(1_700_000_000_007), line: 3, cause: "Ünï".to_owned() };
     ScriptList {
         sizes: [(script("a"), 0), (script("Urlaub"), u32::MAX)].into(),
         active: Some(script("Urlaub")),
@@ -31,11 +27,7 @@ fn scripts() -> ScriptList {
 }
 
 fn diagnostic() -> ScriptDiagnostic {
-    ScriptDiagnostic {
-        line: 2,
-        column: 7,
-        message: "There is no command \"kept\".".to_owned(),
-    }
+    ScriptDiagnostic { line: 2, column: 7, message: "There is no command \"kept\".".to_owned() }
 }
 
 fn queued() -> QueuedMail {
@@ -109,8 +101,7 @@ impl ScriptAdministration for Recorder {
         number: OutgoingNumber,
         removal: QueueRemoval,
     ) -> Result<(), StoreError> {
-        self.record(format!("remove {account:?} {number:?} {removal:?}"))
-            .await;
+        self.record(format!("remove {account:?} {number:?} {removal:?}")).await;
         Ok(())
     }
 }
@@ -123,10 +114,7 @@ async fn script_calls_round_trip() {
     let content = client.script_get(&demo(), &script("a")).await;
     assert_eq!(content.as_deref(), Ok(&b"keep;\n\xff"[..]));
     served.assert_called(&format!("script {DEMO} a")).await;
-    let put = Script {
-        name: script("a"),
-        content: Bytes::from_static(b"kept;"),
-    };
+    let put = Script { name: script("a"), content: Bytes::from_static(b"kept;") };
     assert_eq!(client.script_put(&by_id(), put).await, Ok(vec![diagnostic()]));
     served.assert_called(&format!("put {BY_ID} a b\"kept;\"")).await;
     for name in [None, Some(script("a"))] {
@@ -143,10 +131,7 @@ async fn script_calls_round_trip() {
 async fn queue_calls_round_trip() {
     let served = Fixture::start();
     let client = &served.client;
-    let filter = QueueFilter {
-        number: Some(OutgoingNumber(9)),
-        domain: Some("example.net".to_owned()),
-    };
+    let filter = QueueFilter { number: Some(OutgoingNumber(9)), domain: Some("example.net".to_owned()) };
     for (account, filter) in [(None, QueueFilter::default()), (Some(&demo()), filter)] {
         let expected = format!("queue {account:?} {filter:?}");
         let listed = client.queue_list(account, filter).await.expect("a list");
@@ -161,9 +146,7 @@ async fn queue_calls_round_trip() {
     for (report, discard) in [(false, true), (true, false)] {
         let removal = QueueRemoval { report, discard };
         assert_eq!(client.queue_remove(&demo(), number, removal).await, Ok(()));
-        served
-            .assert_called(&format!("remove {DEMO} {number:?} {removal:?}"))
-            .await;
+        served.assert_called(&format!("remove {DEMO} {number:?} {removal:?}")).await;
     }
     served.finish().await;
 }

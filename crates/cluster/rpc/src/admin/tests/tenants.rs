@@ -23,10 +23,7 @@ use mailstore::{AccountId, StoreError};
 use super::recorder::{Recorder, account, address, demo};
 use super::{DEMO, Fixture};
 
-const WATCH: UseWatch = UseWatch {
-    since: Timestamp(1),
-    now: Timestamp(2),
-};
+const WATCH: UseWatch = UseWatch { since: Timestamp(1), now: Timestamp(2) };
 
 fn domain() -> Domain {
     Domain {
@@ -57,11 +54,7 @@ fn held() -> HeldAddress {
         is_team: true,
         is_removed: false,
     };
-    HeldAddress {
-        address: address("sales@example.org"),
-        is_alias: true,
-        holder: Some(holder),
-    }
+    HeldAddress { address: address("sales@example.org"), is_alias: true, holder: Some(holder) }
 }
 
 fn entry() -> AclEntry {
@@ -135,11 +128,7 @@ impl TenantAdministration for Recorder {
     }
 
     async fn address_show(&self, address: &Address) -> Result<HeldAddress, StoreError> {
-        Ok(HeldAddress {
-            address: address.clone(),
-            holder: None,
-            ..held()
-        })
+        Ok(HeldAddress { address: address.clone(), holder: None, ..held() })
     }
 
     async fn acl_list(&self, _: &AccountSelector) -> Result<Vec<AclEntry>, StoreError> {
@@ -166,18 +155,13 @@ impl TenantAdministration for Recorder {
         added: Vec<Address>,
         removed: Vec<Address>,
     ) -> Result<(), StoreError> {
-        self.record(format!("members {account:?} {added:?} {removed:?}"))
-            .await;
+        self.record(format!("members {account:?} {added:?} {removed:?}")).await;
         Ok(())
     }
 }
 
 fn member() -> MemberEntry {
-    MemberEntry {
-        account: AccountId([5; 16]),
-        address: held().address,
-        state: MemberState::Blocked,
-    }
+    MemberEntry { account: AccountId([5; 16]), address: held().address, state: MemberState::Blocked }
 }
 
 #[tokio::test]
@@ -194,13 +178,8 @@ async fn member_calls_round_trip() {
     assert_eq!(client.shared_account_add(add.clone()).await, Ok(member().account));
     served.assert_called(&format!("shared {add:?}")).await;
     assert_eq!(client.member_list(&demo()).await, Ok(vec![member()]));
-    assert_eq!(
-        client.member_change(&demo(), members.clone(), Vec::new()).await,
-        Ok(())
-    );
-    served
-        .assert_called(&format!("members {DEMO} {members:?} []"))
-        .await;
+    assert_eq!(client.member_change(&demo(), members.clone(), Vec::new()).await, Ok(()));
+    served.assert_called(&format!("members {DEMO} {members:?} []")).await;
     served.finish().await;
 }
 
@@ -214,29 +193,16 @@ async fn tenant_calls_round_trip() {
     assert_eq!(client.domain_show(&name).await, Ok(domain()));
     let change = DomainChange::of_all(name.clone(), settings);
     let steps = client.domain_set(change.clone()).await.expect("steps");
-    assert_eq!(
-        steps.collect::<Vec<_>>().await,
-        [Ok(256), Err(StoreError::Overloaded)]
-    );
+    assert_eq!(steps.collect::<Vec<_>>().await, [Ok(256), Err(StoreError::Overloaded)]);
     served.assert_called(&format!("set {change:?}")).await;
     assert_eq!(client.domain_remove(&name).await, Err(DomainError::InUse.into()));
-    let page = AccountPage {
-        after: Some(AccountId([7; 16])),
-        limit: Some(9),
-    };
+    let page = AccountPage { after: Some(AccountId([7; 16])), limit: Some(9) };
     let accounts = client.domain_accounts(&name, page).await.expect("a list");
-    assert_eq!(
-        accounts.collect::<Vec<_>>().await,
-        [Ok(account(AccountState::Suspended))]
-    );
+    assert_eq!(accounts.collect::<Vec<_>>().await, [Ok(account(AccountState::Suspended))]);
     served.assert_called(&format!("accounts {name} {page:?}")).await;
     assert_eq!(client.acl_list(&demo()).await, Ok(vec![entry()]));
-    let change = AclChange {
-        mailbox: MailboxName::inbox(),
-        to: None,
-        rights: Some(Rights::NONE),
-        denied: None,
-    };
+    let change =
+        AclChange { mailbox: MailboxName::inbox(), to: None, rights: Some(Rights::NONE), denied: None };
     assert_eq!(client.acl_set(&demo(), change.clone()).await, Ok(()));
     served.assert_called(&format!("acl {DEMO} {change:?}")).await;
     served.finish().await;
@@ -246,39 +212,17 @@ async fn tenant_calls_round_trip() {
 async fn portal_calls_round_trip() {
     let served = Fixture::start();
     let (client, name, page) = (&served.client, domain().name, AccountPage::default());
-    assert_eq!(
-        client
-            .domain_removed_accounts(&name, page)
-            .await
-            .expect("a list")
-            .count()
-            .await,
-        0
-    );
+    assert_eq!(client.domain_removed_accounts(&name, page).await.expect("a list").count().await, 0);
     served.assert_called(&format!("removed {name} {page:?}")).await;
     assert_eq!(client.use_watch().await, Ok(WATCH));
     let after = Some(held().address);
-    let aliases = client
-        .domain_aliases(&name, after.clone(), Some(2))
-        .await
-        .expect("a list");
+    let aliases = client.domain_aliases(&name, after.clone(), Some(2)).await.expect("a list");
     assert_eq!(aliases.collect::<Vec<_>>().await, [Ok(held())]);
-    served
-        .assert_called(&format!("aliases {name} {after:?} Some(2)"))
-        .await;
-    assert_eq!(
-        client.address_show(&held().address).await,
-        Ok(HeldAddress {
-            holder: None,
-            ..held()
-        })
-    );
+    served.assert_called(&format!("aliases {name} {after:?} Some(2)")).await;
+    assert_eq!(client.address_show(&held().address).await, Ok(HeldAddress { holder: None, ..held() }));
     assert_eq!(client.account_purge(&demo()).await, Ok(()));
     served.assert_called(&format!("purge {DEMO}")).await;
-    let switch = ProtocolSwitch {
-        on: Protocols::NONE,
-        off: Protocols::named(["pop3"]).expect("a protocol"),
-    };
+    let switch = ProtocolSwitch { on: Protocols::NONE, off: Protocols::named(["pop3"]).expect("a protocol") };
     assert_eq!(client.account_switch_protocols(&demo(), switch).await, Ok(()));
     served.assert_called(&format!("switch {DEMO} {switch:?}")).await;
     served.finish().await;

@@ -32,9 +32,7 @@ impl NodeClient {
         account: AccountId,
         request: LoginRequest,
     ) -> Result<Box<dyn SaslExchange>, StoreError> {
-        self.subscriptions
-            .log_in(account, request, self.subscription_call())
-            .await
+        self.subscriptions.log_in(account, request, self.subscription_call()).await
     }
 }
 
@@ -98,8 +96,7 @@ impl Stream for RemoteSession {
 
 impl SessionSubscription for RemoteSession {
     fn log_out(self: Box<Self>, caller: &Caller) {
-        self.0
-            .end_with(RequestStep::LogOut(Claim::of(caller).into_wire()));
+        self.0.end_with(RequestStep::LogOut(Claim::of(caller).into_wire()));
     }
 }
 
@@ -112,17 +109,9 @@ pub(super) async fn serve(
 ) -> Result<Items, StoreError> {
     let span = multiplexed_span(proto::login::EXCHANGE.path, &start.trace);
     // The token is issued to the process named by the certificate, regardless of the request.
-    let request = LoginRequest {
-        proxy,
-        ..decoded(start.encoded_request)?
-    };
+    let request = LoginRequest { proxy, ..decoded(start.encoded_request)? };
     let begun = node.resume_login(decoded(start.account)?, request);
-    let login = LocalLogin {
-        exchange: begun.instrument(span.clone()).await?,
-        node,
-        messages,
-        span,
-    };
+    let login = LocalLogin { exchange: begun.instrument(span.clone()).await?, node, messages, span };
     // Boxed, so that an idle session does not keep the memory of its login.
     let steps = unfold(Some(Box::new(login)), |login| async move {
         let login = login?;
@@ -148,10 +137,7 @@ impl LocalLogin {
             Ok(SaslOutcome::Success { login, .. }) => self.node.notices(&login.caller()).await.ok(),
             _ => None,
         };
-        let goes_on = matches!(
-            outcome,
-            Ok(SaslOutcome::Challenge(_) | SaslOutcome::Passthrough(_))
-        );
+        let goes_on = matches!(outcome, Ok(SaslOutcome::Challenge(_) | SaslOutcome::Passthrough(_)));
         let step = ResumedLoginStep {
             result: Some(match outcome {
                 Ok(outcome) => StepResult::EncodedOutcome(outcome.into_wire()),

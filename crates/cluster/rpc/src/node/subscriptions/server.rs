@@ -126,12 +126,7 @@ impl SubscriptionService {
         let requests = requests.map(Next::Request).chain(once(async { Next::Closed }));
         let mut streams = SelectAll::new();
         streams.push(requests.boxed());
-        Self {
-            node,
-            presenter,
-            streams,
-            open: HashMap::new(),
-        }
+        Self { node, presenter, streams, open: HashMap::new() }
     }
 
     /// Returns the response stream.
@@ -185,8 +180,7 @@ impl SubscriptionService {
                 let caller = self.caller(request.caller)?;
                 let ended = once(async move { node.end_session(&caller).await });
                 // Nobody waits for the result. A session that this fails for is unregistered nonetheless.
-                self.streams
-                    .push(ended.filter_map(|_| std::future::ready(None)).boxed());
+                self.streams.push(ended.filter_map(|_| std::future::ready(None)).boxed());
                 return Ok(None);
             }
             Some(RequestStep::Watch(watch)) => {
@@ -202,9 +196,7 @@ impl SubscriptionService {
                 let caller = self.caller(request.caller)?;
                 async move {
                     let notices = node.notices(&caller).await?;
-                    Ok(notices
-                        .map(|notice| codec::encode_session_notice(&notice))
-                        .boxed())
+                    Ok(notices.map(|notice| codec::encode_session_notice(&notice)).boxed())
                 }
                 .boxed()
             }
@@ -218,8 +210,7 @@ impl SubscriptionService {
             return Err(Status::invalid_argument("subscription started twice"));
         }
         let outgoing = once(items).flat_map(move |items| subscription_responses(number, items));
-        self.streams
-            .push(outgoing.map(Next::Response).take_until(ended).boxed());
+        self.streams.push(outgoing.map(Next::Response).take_until(ended).boxed());
         Ok(None)
     }
 
@@ -257,8 +248,5 @@ fn end(number: u64, error: Option<&StoreError>) -> SubscribeResponse {
 }
 
 fn response(subscription: u64, step: ResponseStep) -> SubscribeResponse {
-    SubscribeResponse {
-        subscription,
-        step: Some(step),
-    }
+    SubscribeResponse { subscription, step: Some(step) }
 }

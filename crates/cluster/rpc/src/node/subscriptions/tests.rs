@@ -44,11 +44,7 @@ impl FakeNode {
 
     /// Counts the watches that still have a receiver.
     fn watched(&self) -> usize {
-        self.watches
-            .lock()
-            .iter()
-            .filter(|(_, watch)| !watch.is_closed())
-            .count()
+        self.watches.lock().iter().filter(|(_, watch)| !watch.is_closed()).count()
     }
 }
 
@@ -108,10 +104,7 @@ impl SaslExchange for FakeExchange {
             backend: None,
         };
         match &message[..] {
-            b"right" => Ok(SaslOutcome::Success {
-                login,
-                additional: None,
-            }),
+            b"right" => Ok(SaslOutcome::Success { login, additional: None }),
             b"busy" => Err(StoreError::Overloaded),
             _ => Ok(SaslOutcome::Challenge(message)),
         }
@@ -172,14 +165,10 @@ impl Pair {
     }
 
     async fn watch(&self, account: AccountId) -> Result<BoxStream<'static, Event>, StoreError> {
-        let watch = Step::Watch(WatchRequest {
-            caller: Claim::of(&caller(account)).into_wire(),
-            mailbox: Some(7),
-        });
+        let watch =
+            Step::Watch(WatchRequest { caller: Claim::of(&caller(account)).into_wire(), mailbox: Some(7) });
         let items = self.subscribe(watch, Overflow::Dropped).await?;
-        Ok(items
-            .map(|item| codec::decode_event(item).expect("an event"))
-            .boxed())
+        Ok(items.map(|item| codec::decode_event(item).expect("an event")).boxed())
     }
 }
 
@@ -195,11 +184,7 @@ fn caller(account: AccountId) -> Caller {
 }
 
 fn changed(modseq: u64) -> Event {
-    Event::MailboxChanged {
-        account: ACCOUNT,
-        mailbox: MailboxId(7),
-        modseq: ModSeq(modseq),
-    }
+    Event::MailboxChanged { account: ACCOUNT, mailbox: MailboxId(7), modseq: ModSeq(modseq) }
 }
 
 #[tokio::test]
@@ -257,9 +242,7 @@ async fn subscription_ended_by_node_ends_at_client() {
 async fn slow_subscriber_does_not_block_others() {
     let pair = Pair::default();
     let mut slow = pair.watch(ACCOUNT).await.expect("a watch");
-    let notices = Step::Notices(CallerRequest {
-        caller: Claim::of(&caller(ACCOUNT)).into_wire(),
-    });
+    let notices = Step::Notices(CallerRequest { caller: Claim::of(&caller(ACCOUNT)).into_wire() });
     let notices = pair.subscribe(notices, Overflow::Ends).await.expect("notices");
     let mut quick = pair.watch(ACCOUNT).await.expect("a watch");
     for modseq in 0..40 {
@@ -281,10 +264,7 @@ async fn slow_subscriber_does_not_block_others() {
 async fn slow_account_watcher_gets_refresh_hint() {
     let pair = Pair::default();
     let everything = Event::TreeChanged { account: ACCOUNT };
-    let watch = Step::Watch(WatchRequest {
-        caller: Claim::of(&caller(ACCOUNT)).into_wire(),
-        mailbox: None,
-    });
+    let watch = Step::Watch(WatchRequest { caller: Claim::of(&caller(ACCOUNT)).into_wire(), mailbox: None });
     let overflow = Overflow::Replaced(codec::encode_event(&everything));
     let mut items = pair.subscribe(watch, overflow).await.expect("a watch");
     for modseq in 1..=200 {
@@ -299,10 +279,7 @@ async fn slow_account_watcher_gets_refresh_hint() {
     assert!(received.len() < 100, "{}", received.len());
     assert_eq!(received.last(), Some(&everything));
     pair.node.hint(changed(201));
-    let next = items
-        .next()
-        .await
-        .map(|item| codec::decode_event(item).expect("an event"));
+    let next = items.next().await.map(|item| codec::decode_event(item).expect("an event"));
     assert_eq!(next, Some(changed(201)));
 }
 
@@ -310,10 +287,7 @@ async fn slow_account_watcher_gets_refresh_hint() {
 async fn login_goes_on_with_notices_and_ends_the_session() {
     let pair = Pair::default();
     let mut exchange = pair.log_in(ACCOUNT).await.expect("an exchange");
-    assert_eq!(
-        exchange.respond("first".into()).await,
-        Ok(SaslOutcome::Challenge("first".into()))
-    );
+    assert_eq!(exchange.respond("first".into()).await, Ok(SaslOutcome::Challenge("first".into())));
     assert!(exchange.take_subscription().is_none());
     let Ok(SaslOutcome::Success { login, .. }) = exchange.respond("right".into()).await else {
         panic!("the login failed");
@@ -321,17 +295,12 @@ async fn login_goes_on_with_notices_and_ends_the_session() {
     assert_eq!(&*login.proxy, "proxy-1");
     let mut notices = exchange.take_subscription().expect("a subscription");
     drop(exchange);
-    let (registry, renewed) = (
-        pair.node.sessions.lock()[0].clone(),
-        SessionNotice::TokenRenewed("new".into()),
-    );
+    let (registry, renewed) =
+        (pair.node.sessions.lock()[0].clone(), SessionNotice::TokenRenewed("new".into()));
     registry.send(renewed.clone()).await.expect("a subscriber");
     assert_eq!(notices.next().await, Some(renewed));
 
-    notices.log_out(&Caller {
-        token: "new".into(),
-        ..login.caller()
-    });
+    notices.log_out(&Caller { token: "new".into(), ..login.caller() });
     registry.closed().await;
     // Its response follows the end of the session.
     drop(pair.watch(ACCOUNT).await);
@@ -349,8 +318,5 @@ async fn errors_of_a_login_reach_the_router_unchanged() {
     assert_eq!(exchange.respond("busy".into()).await, Err(StoreError::Overloaded));
     let mut exchange = pair.log_in(ACCOUNT).await.expect("an exchange");
     pair.breaker.lock().take();
-    assert_eq!(
-        exchange.respond("right".into()).await,
-        Err(StoreError::OutcomeUnknown)
-    );
+    assert_eq!(exchange.respond("right".into()).await, Err(StoreError::OutcomeUnknown));
 }

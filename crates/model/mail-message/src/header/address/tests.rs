@@ -28,10 +28,7 @@ fn check(body: &str, expected: &[&str]) {
 fn mailboxes() {
     check("a@b", &["||a|b"]);
     check("<a@b>", &["||a|b"]);
-    check(
-        "\"J. \\\"D\\\" Doe\" <j.d@x.y>, K <k@z>",
-        &["J. \"D\" Doe||j.d|x.y", "K||k|z"],
-    );
+    check("\"J. \\\"D\\\" Doe\" <j.d@x.y>, K <k@z>", &["J. \"D\" Doe||j.d|x.y", "K||k|z"]);
     check("a@b (A (nested) name)", &["A (nested) name||a|b"]);
     check("a @ b . c (x)", &["x||a|b.c"]);
     check("\"quoted local\"@[10.0.0.1]", &["||quoted local|[10.0.0.1]"]);
@@ -41,16 +38,7 @@ fn mailboxes() {
 /// RFC 5322 §4.4 (`obs-local-part`, `obs-domain`): white space and comments around each word.
 #[test]
 fn obsolete_addresses() {
-    for local in [
-        "j.d",
-        "j . d",
-        "j. d",
-        "j .d",
-        "j.\r\n\td",
-        "\"j\" . d",
-        "j.\"d\"",
-        "\"j\".\"d\"",
-    ] {
+    for local in ["j.d", "j . d", "j. d", "j .d", "j.\r\n\td", "\"j\" . d", "j.\"d\"", "\"j\".\"d\""] {
         check(&format!("{local} @ x . y"), &["||j.d|x.y"]);
         check(&format!("N <{local}@x.y>, a@b"), &["N||j.d|x.y", "||a|b"]);
     }

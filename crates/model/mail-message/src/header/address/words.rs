@@ -146,19 +146,11 @@ impl Parser<'_, '_> {
 
     pub(super) fn space(&mut self) -> Step {
         self.lexer.skip_cfws()?;
-        Ok(if self.lexer.is_at_end() {
-            Flow::End
-        } else {
-            Flow::More
-        })
+        Ok(if self.lexer.is_at_end() { Flow::End } else { Flow::More })
     }
 
     /// Skips CFWS where the grammar needs something to follow.
     pub(super) fn more(&mut self) -> Result<(), Malformed> {
-        if self.space()? == Flow::More {
-            Ok(())
-        } else {
-            Err(Malformed)
-        }
+        if self.space()? == Flow::More { Ok(()) } else { Err(Malformed) }
     }
 }

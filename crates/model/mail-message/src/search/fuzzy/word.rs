@@ -36,11 +36,7 @@ impl FuzzyWord {
             4..=7 => 1,
             _ => 2,
         };
-        Self {
-            text: word.to_owned(),
-            letters,
-            errors_max,
-        }
+        Self { text: word.to_owned(), letters, errors_max }
     }
 
     /// Returns the word.
@@ -59,11 +55,7 @@ impl FuzzyWord {
             return PREFIX;
         }
         if self.errors_max > 0 && !has_digits(word) {
-            let similarity = if self.is_form_of(word) {
-                OTHER_FORM
-            } else {
-                self.misspelt(word)
-            };
+            let similarity = if self.is_form_of(word) { OTHER_FORM } else { self.misspelt(word) };
             if similarity > 0 {
                 return similarity;
             }
@@ -71,20 +63,15 @@ impl FuzzyWord {
         // A substring match, as in SEARCH without FUZZY.
         let is_found_inside =
             self.letters.len() > 2 || self.letters.first().copied().is_some_and(is_unspaced);
-        if is_found_inside && word.contains(&self.text) {
-            INSIDE
-        } else {
-            0
-        }
+        if is_found_inside && word.contains(&self.text) { INSIDE } else { 0 }
     }
 
     /// Returns whether both words share a stem of at least four letters followed by known suffixes.
     fn is_form_of(&self, word: &str) -> bool {
         let pairs = self.text.chars().zip(word.chars());
         let stem = pairs.take_while(|(one, other)| one == other);
-        let (letters, bytes) = stem.fold((0, 0), |(letters, bytes), (letter, _)| {
-            (letters + 1, bytes + letter.len_utf8())
-        });
+        let (letters, bytes) =
+            stem.fold((0, 0), |(letters, bytes), (letter, _)| (letters + 1, bytes + letter.len_utf8()));
         let is_ending = |word: &str| word.get(bytes..).is_some_and(|end| ENDINGS.contains(&end));
         letters >= 4 && is_ending(&self.text) && is_ending(word)
     }
@@ -157,11 +144,7 @@ mod tests {
 
     /// Both words must already be folded.
     fn check(wanted: &str, word: &str, expected: u8) {
-        assert_eq!(
-            FuzzyWord::new(wanted).similarity(word),
-            expected,
-            "{wanted} and {word}"
-        );
+        assert_eq!(FuzzyWord::new(wanted).similarity(word), expected, "{wanted} and {word}");
     }
 
     #[test]

@@ -33,11 +33,7 @@ pub(super) fn copies<'a>(
     for mailbox in mailboxes(&work, located)?
         .iter()
         .filter(|mailbox| !mailbox.is_virtual)
-        .filter(|mailbox| {
-            reader
-                .as_ref()
-                .is_none_or(|reader| reader.scope.shows_messages(mailbox.id))
-        })
+        .filter(|mailbox| reader.as_ref().is_none_or(|reader| reader.scope.shows_messages(mailbox.id)))
     {
         let states = candidates(&work, mailbox, located)?;
         read::with_records(rows, mailbox.id, &states, &mut |state, record| {
@@ -59,9 +55,7 @@ fn mailboxes(work: &Workspace<'_>, located: &Located) -> Result<Vec<Mailbox>, Ta
         return read::mailboxes(work.stored());
     }
     let known = located.copies.keys();
-    known
-        .filter_map(|id| read::mailbox(work.stored(), &MailboxRef::Id(*id)).transpose())
-        .collect()
+    known.filter_map(|id| read::mailbox(work.stored(), &MailboxRef::Id(*id)).transpose()).collect()
 }
 
 /// Returns the messages of a mailbox that may be copies.

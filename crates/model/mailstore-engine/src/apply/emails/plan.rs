@@ -25,13 +25,7 @@ impl Action {
         match self {
             Self::AddKeywords(keywords) | Self::RemoveKeywords(keywords) => keywords
                 .iter()
-                .map(|keyword| {
-                    if keyword == SEEN {
-                        Rights::SEEN
-                    } else {
-                        Rights::WRITE
-                    }
-                })
+                .map(|keyword| if keyword == SEEN { Rights::SEEN } else { Rights::WRITE })
                 .fold(Rights::NONE, Rights::with),
             Self::CopyTo(_) => Rights::NONE,
             Self::MoveTo(_) | Self::Expunge => Rights::DELETE_MESSAGES.with(Rights::EXPUNGE),
@@ -48,9 +42,8 @@ pub(super) fn destroy(copies: &[EmailCopy]) -> Plan {
 
 pub(super) fn update(copies: &[EmailCopy], patch: &Patch) -> Result<Plan, Rejection> {
     let source = copies.first().ok_or(Rejection::NoSuchMessage)?;
-    let (leaving, kept): (Vec<_>, Vec<_>) = copies
-        .iter()
-        .partition(|copy| patch.mailboxes.drops(&copy.mailbox));
+    let (leaving, kept): (Vec<_>, Vec<_>) =
+        copies.iter().partition(|copy| patch.mailboxes.drops(&copy.mailbox));
     let staying: BTreeSet<_> = kept.iter().map(|copy| copy.mailbox).collect();
     let entering: Vec<_> = patch.mailboxes.added.difference(&staying).copied().collect();
     match staying.len() + entering.len() {
@@ -83,20 +76,11 @@ pub(super) fn update(copies: &[EmailCopy], patch: &Patch) -> Result<Plan, Reject
 }
 
 fn change_keywords(plan: &mut Plan, copy: &EmailCopy, wanted: &BTreeSet<String>, patch: &SetPatch<String>) {
-    let lacking: Vec<_> = wanted
-        .iter()
-        .filter(|keyword| !copy.keywords.contains(keyword))
-        .cloned()
-        .collect();
+    let lacking: Vec<_> = wanted.iter().filter(|keyword| !copy.keywords.contains(keyword)).cloned().collect();
     if !lacking.is_empty() {
         plan.push(step(Action::AddKeywords(lacking), copy));
     }
-    let surplus: Vec<_> = copy
-        .keywords
-        .iter()
-        .filter(|keyword| patch.drops(keyword))
-        .cloned()
-        .collect();
+    let surplus: Vec<_> = copy.keywords.iter().filter(|keyword| patch.drops(keyword)).cloned().collect();
     if !surplus.is_empty() {
         plan.push(step(Action::RemoveKeywords(surplus), copy));
     }

@@ -81,12 +81,7 @@ impl<'a> Steps<'a> {
             Err(Abort::Rejected(rejection)) => return Ok(Err(rejection)),
             Err(Abort::Failed(error)) => return Err(error),
         }
-        let Steps {
-            rows,
-            effects,
-            relocations,
-            ..
-        } = attempt;
+        let Steps { rows, effects, relocations, .. } = attempt;
         let writes = rows.writes;
         self.rows.writes.extend(writes);
         self.effects.extend(effects);
@@ -112,27 +107,19 @@ impl<'a> Steps<'a> {
 
     /// Returns the rights of who edits.
     pub(super) fn rights(&self, mailbox: MailboxId) -> Rights {
-        self.command
-            .reader
-            .as_ref()
-            .map_or(Rights::ALL, |reader| reader.scope.rights(mailbox))
+        self.command.reader.as_ref().map_or(Rights::ALL, |reader| reader.scope.rights(mailbox))
     }
 
     fn require(&self, mailbox: MailboxId, needed: Rights) -> Result<(), Rejection> {
         let rights = self.rights(mailbox);
-        rights
-            .contains(needed)
-            .then_some(())
-            .ok_or(rights.error_challenge())
+        rights.contains(needed).then_some(()).ok_or(rights.error_challenge())
     }
 
     /// Returns a mailbox that can receive messages.
     pub(super) fn target(&self, id: MailboxId) -> Result<Mailbox, Abort> {
         self.require(id, Rights::INSERT)?;
         let mailbox = read::mailbox(&self.rows, &MailboxRef::Id(id))?;
-        Ok(mailbox
-            .filter(|mailbox| !mailbox.is_virtual)
-            .ok_or(Rejection::NoSuchMailbox)?)
+        Ok(mailbox.filter(|mailbox| !mailbox.is_virtual).ok_or(Rejection::NoSuchMailbox)?)
     }
 
     /// Runs a command as if it had an entry of its own. `changed` is the mailbox whose IMAPSIEVE scripts it triggers.
@@ -166,14 +153,12 @@ impl<'a> Steps<'a> {
             flags_of(keywords.iter().map(String::as_str)).ok_or(Rejection::TooManyKeywords)
         };
         let (command, changed) = match action {
-            Action::AddKeywords(keywords) => (
-                store(mailbox, uids, FlagOperation::Add, flags(keywords)?),
-                mailbox,
-            ),
-            Action::RemoveKeywords(keywords) => (
-                store(mailbox, uids, FlagOperation::Remove, flags(keywords)?),
-                mailbox,
-            ),
+            Action::AddKeywords(keywords) => {
+                (store(mailbox, uids, FlagOperation::Add, flags(keywords)?), mailbox)
+            }
+            Action::RemoveKeywords(keywords) => {
+                (store(mailbox, uids, FlagOperation::Remove, flags(keywords)?), mailbox)
+            }
             Action::CopyTo(target) => {
                 let copy = MessageCommand::Copy {
                     mailbox,
@@ -186,20 +171,11 @@ impl<'a> Steps<'a> {
             }
             Action::MoveTo(id) => {
                 let target = self.target(*id)?.name;
-                (
-                    MessageCommand::Move {
-                        mailbox,
-                        uids,
-                        target,
-                    },
-                    *id,
-                )
+                (MessageCommand::Move { mailbox, uids, target }, *id)
             }
             Action::Expunge => {
-                let deleted = NamedFlags {
-                    system: FlagBits::system(SystemFlag::Deleted),
-                    keywords: Vec::new(),
-                };
+                let deleted =
+                    NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
                 let mark = store(mailbox, uids.clone(), FlagOperation::Add, deleted);
                 self.run(Command::Message(mark), Some(mailbox))?;
                 // Other messages with the flag are not this client's to expunge.
@@ -218,12 +194,7 @@ impl<'a> Steps<'a> {
         {
             let lacking = Rights::ADD_WITH_ANY_FLAGS.without(self.rights(copied.target));
             let operation = FlagOperation::ReplaceWithin(lacking);
-            let clear = store(
-                copied.target,
-                copied.uids.clone(),
-                operation,
-                NamedFlags::default(),
-            );
+            let clear = store(copied.target, copied.uids.clone(), operation, NamedFlags::default());
             self.run(Command::Message(clear), Some(copied.target))?;
         }
         self.relocations.extend(match (command, reply) {
@@ -241,11 +212,5 @@ impl<'a> Steps<'a> {
 }
 
 fn store(mailbox: MailboxId, uids: UidSet, operation: FlagOperation, flags: NamedFlags) -> MessageCommand {
-    MessageCommand::Store {
-        mailbox,
-        uids,
-        operation,
-        flags,
-        unchanged_since: None,
-    }
+    MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since: None }
 }

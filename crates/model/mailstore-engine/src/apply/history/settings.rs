@@ -34,9 +34,7 @@ pub(super) fn describe(work: &Workspace<'_>, command: &Command) -> Option<Item> 
 
 /// Returns an item for each thing that securing has disabled, so that the owner can put back what was theirs.
 pub(super) fn describe_disabled(disabled: &Inventory) -> impl Iterator<Item = Item> {
-    disabled
-        .descriptions()
-        .map(|thing| item(Kind::Secured, &format!("disabled {thing}")))
+    disabled.descriptions().map(|thing| item(Kind::Secured, &format!("disabled {thing}")))
 }
 
 /// Returns an item for each member who has come or gone.
@@ -48,9 +46,7 @@ pub(super) fn describe_members(
     let mut details = Vec::new();
     let added: Members = match command {
         MembersCommand::Change { added, removed } => {
-            let left = removed
-                .iter()
-                .filter(|(id, _)| before.contains_key(id) && !added.contains_key(id));
+            let left = removed.iter().filter(|(id, _)| before.contains_key(id) && !added.contains_key(id));
             details.extend(left.map(|(_, address)| format!("member {address} removed")));
             added.clone()
         }
@@ -75,9 +71,9 @@ fn of_account(work: &Workspace<'_>, command: &AccountCommand) -> Option<Item> {
     let account = |detail: &str| item(Kind::Account, detail);
     Some(match command {
         Plain::Create(_) if work.is_new() => account("created"),
-        Border(BorderCommand::SetPassword {
-            is_temporary: true, ..
-        }) => item(Kind::Password, "set to a temporary one"),
+        Border(BorderCommand::SetPassword { is_temporary: true, .. }) => {
+            item(Kind::Password, "set to a temporary one")
+        }
         Plain::SetCredentials(_) | Border(BorderCommand::SetPassword { .. }) => {
             item(Kind::Password, "changed")
         }
@@ -130,25 +126,15 @@ fn of_forwarding(command: &ForwardingCommand) -> Option<Item> {
     Some(match command {
         ForwardingCommand::SetForward(forward) if forward.targets.is_empty() => item(Kind::Forward, "off"),
         ForwardingCommand::SetForward(forward) => {
-            let targets: Vec<_> = forward
-                .targets
-                .iter()
-                .map(|target| target.address.as_str())
-                .collect();
+            let targets: Vec<_> = forward.targets.iter().map(|target| target.address.as_str()).collect();
             item(Kind::Forward, &format!("to {}", targets.join(", ")))
         }
         ForwardingCommand::ChangeForward { change, keeps_copy } => {
             let added = change.added.iter().map(|target| format!("to {}", target.address));
-            let removed = change
-                .removed
-                .iter()
-                .map(|target| format!("no longer to {}", target.address));
+            let removed = change.removed.iter().map(|target| format!("no longer to {}", target.address));
             let copy =
                 keeps_copy.map(|keeps| if keeps { "with a copy" } else { "without a copy" }.to_owned());
-            item(
-                Kind::Forward,
-                &added.chain(removed).chain(copy).collect::<Vec<_>>().join(", "),
-            )
+            item(Kind::Forward, &added.chain(removed).chain(copy).collect::<Vec<_>>().join(", "))
         }
         ForwardingCommand::SetVacation(reply) => vacation(reply.is_some()),
         ForwardingCommand::SwapVacation(swap) => vacation(swap.new.enabled.is_some()),
@@ -167,23 +153,14 @@ fn of_script(command: &ScriptCommand) -> Item {
         ScriptCommand::Activate(Some(name)) => (Some(name), "activated"),
         ScriptCommand::Activate(None) => (None, "deactivated"),
     };
-    Item {
-        script: clipped(name.map_or("", ScriptName::as_str)),
-        ..item(Kind::Script, detail)
-    }
+    Item { script: clipped(name.map_or("", ScriptName::as_str)), ..item(Kind::Script, detail) }
 }
 
 fn of_mailbox(command: &MailboxCommand) -> Option<Item> {
     let (mailbox, item) = match command {
         MailboxCommand::Grant(change) => {
-            let to = change
-                .to
-                .address()
-                .map_or_else(|| "anyone".to_owned(), |to| to.to_string());
-            (
-                Some(&change.mailbox),
-                item(Kind::Grant, &format!("changed for {to}")),
-            )
+            let to = change.to.address().map_or_else(|| "anyone".to_owned(), |to| to.to_string());
+            (Some(&change.mailbox), item(Kind::Grant, &format!("changed for {to}")))
         }
         MailboxCommand::ChangeAccessKey(
             AccessKeyChange::Ensure { mailbox, .. } | AccessKeyChange::Replace { mailbox, .. },
@@ -191,23 +168,13 @@ fn of_mailbox(command: &MailboxCommand) -> Option<Item> {
         MailboxCommand::ChangeAccessKey(AccessKeyChange::RemoveAll) => {
             (None, item(Kind::UrlauthKey, "all removed"))
         }
-        MailboxCommand::Annotate(annotate) => match annotate
-            .changes
-            .iter()
-            .find(|change| passes_mail_on(&change.entry))?
-            .entry
-            .as_str()
-        {
-            IDENTITIES_ENTRY => (None, item(Kind::Identity, "changed")),
-            _ => (
-                annotate.mailbox.as_ref(),
-                item(Kind::Script, "IMAPSIEVE script changed"),
-            ),
-        },
+        MailboxCommand::Annotate(annotate) => {
+            match annotate.changes.iter().find(|change| passes_mail_on(&change.entry))?.entry.as_str() {
+                IDENTITIES_ENTRY => (None, item(Kind::Identity, "changed")),
+                _ => (annotate.mailbox.as_ref(), item(Kind::Script, "IMAPSIEVE script changed")),
+            }
+        }
         _ => return None,
     };
-    Some(Item {
-        mailbox: clipped(mailbox.map_or("", MailboxName::as_str)),
-        ..item
-    })
+    Some(Item { mailbox: clipped(mailbox.map_or("", MailboxName::as_str)), ..item })
 }

@@ -52,11 +52,7 @@ pub(super) fn run(work: &mut Workspace<'_>, import: &TrackedImport) -> Result<Re
         ImportStep::Changes { flags, gone, .. } => {
             reply.imported = change(work, &mut rows, import, flags, gone)?
         }
-        ImportStep::Finish {
-            uid_next,
-            highest_modseq,
-            ..
-        } => {
+        ImportStep::Finish { uid_next, highest_modseq, .. } => {
             if let Some(next) = *uid_next
                 && reserve(work, id, origin, next)?
             {
@@ -139,10 +135,7 @@ fn reserve(work: &mut Workspace<'_>, id: MailboxId, origin: &ImportOrigin, uid: 
     }
     let end = row.imports.end();
     if row.mailbox.uid_next.is_some_and(|next| next <= end) && uid.get() <= KEPT_UID_MAX {
-        row.imports.reserved = row
-            .imports
-            .reserved
-            .max(Uid::new(uid.get() + 1 + IMPORT_UIDS_RESERVED));
+        row.imports.reserved = row.imports.reserved.max(Uid::new(uid.get() + 1 + IMPORT_UIDS_RESERVED));
     } else if uid >= end {
         let was_import_only = is_import_only(row);
         let uid_validity = mailbox::next_uid_validity(&mut work.counters)?;
@@ -196,22 +189,14 @@ fn add(
     }
     record_imported(work, id, &all)?;
     let keywords_dropped = store(work, id, &new)?;
-    Ok(ImportReply {
-        preserves_uids,
-        imported: all,
-        keywords_dropped,
-        ..reply(work.mailbox(id)?, origin)
-    })
+    Ok(ImportReply { preserves_uids, imported: all, keywords_dropped, ..reply(work.mailbox(id)?, origin) })
 }
 
 fn link(work: &mut Workspace<'_>, rows: &mut OriginRows, uids: &UidMap) -> Result<(), Abort> {
     // An unassigned UID would later identify a different message.
     let next = work.mailbox(rows.mailbox)?.mailbox.uid_next;
     let mut linked = UidSet::new();
-    for (source, local) in uids
-        .iter()
-        .filter(|(_, local)| next.is_none_or(|next| **local < next))
-    {
+    for (source, local) in uids.iter().filter(|(_, local)| next.is_none_or(|next| **local < next)) {
         linked.insert(*rows.block(work, *source)?.entry(*source).or_insert(*local));
     }
     record_imported(work, rows.mailbox, &linked).map(drop)
@@ -228,10 +213,7 @@ fn unlink(
     if !uids.is_empty() {
         let records = read::origins_of(work.stored(), Some(rows.mailbox))?;
         let own = records.iter().filter(|record| record.origin == *origin);
-        for source in own
-            .flat_map(|record| record.uids.keys())
-            .filter(|source| uids.contains(**source))
-        {
+        for source in own.flat_map(|record| record.uids.keys()).filter(|source| uids.contains(**source)) {
             unlinked.extend(rows.block(work, *source)?.remove(source));
         }
     }
@@ -250,11 +232,7 @@ fn change(
     let mut wanted = BTreeMap::new();
     let removed = unlink(work, rows, &import.origin, gone)?;
     for (source, flags) in flags {
-        wanted.extend(
-            rows.block(work, *source)?
-                .get(source)
-                .map(|local| (*local, flags.clone())),
-        );
+        wanted.extend(rows.block(work, *source)?.get(source).map(|local| (*local, flags.clone())));
     }
     set_flags(work, id, &wanted)?;
     let removed = existing(work, id, &removed)?;
@@ -274,10 +252,7 @@ fn retire(
     let Some(own) = own.first() else {
         return Ok(UidSet::new());
     };
-    let shared: UidSet = others
-        .iter()
-        .flat_map(|record| record.uids.values().copied())
-        .collect();
+    let shared: UidSet = others.iter().flat_map(|record| record.uids.values().copied()).collect();
     let own: UidSet = own.uids.values().copied().collect();
     let removed = existing(work, id, &own.difference(&shared))?;
     let mailbox = &work.mailbox(id)?.mailbox;
@@ -318,11 +293,7 @@ struct OriginRows {
 
 impl OriginRows {
     fn new(mailbox: MailboxId, origin: &ImportOrigin) -> Self {
-        Self {
-            mailbox,
-            origin: origin.key(),
-            blocks: BTreeMap::new(),
-        }
+        Self { mailbox, origin: origin.key(), blocks: BTreeMap::new() }
     }
 
     /// Returns the part of the map that covers a UID of the source.
@@ -330,8 +301,7 @@ impl OriginRows {
         let key = key::uid_map(self.mailbox, &self.origin, source);
         if !self.blocks.contains_key(&key) {
             let stored = work.stored().get(&key)?.map(|row| decode_uid_map(&row));
-            self.blocks
-                .insert(key.clone(), stored.transpose()?.unwrap_or_default());
+            self.blocks.insert(key.clone(), stored.transpose()?.unwrap_or_default());
         }
         Ok(self.blocks.entry(key).or_default())
     }

@@ -21,9 +21,7 @@ pub(super) fn take_over(work: &mut Workspace<'_>) -> Result<(), Abort> {
     };
     skip_ahead(work)?;
     prepare_remedies(work);
-    work.counters.modseq = leap
-        .kept_modseq(work.counters.modseq)
-        .min(ModSeq(ModSeq::MAX.0 - 1));
+    work.counters.modseq = leap.kept_modseq(work.counters.modseq).min(ModSeq(ModSeq::MAX.0 - 1));
     let modseq = work.next_modseq()?;
     for (id, next) in skipped {
         let row = work.mailbox_mut(id)?;
@@ -61,10 +59,7 @@ fn skipped_uids(work: &mut Workspace<'_>, leap: Leap) -> Result<Option<Vec<(Mail
 
 /// Returns whether the lost changes may include an import, a restore or a renumbering, which assign any number of UIDs at once.
 fn has_unknown_losses(profile: &Profile) -> bool {
-    let is_migrating = profile
-        .backend
-        .as_ref()
-        .is_some_and(|backend| backend.state != BackendState::Local);
+    let is_migrating = profile.backend.as_ref().is_some_and(|backend| backend.state != BackendState::Local);
     let is_restoring = profile
         .restoration
         .is_some_and(|restoration| !restoration.is_complete || restoration.partial_at.is_some());

@@ -48,10 +48,7 @@ fn key_is_created_once_and_replaced_on_request() {
     assert_eq!(fixture.provide("INBOX", 2), Ok(Reply::Done));
     assert_eq!(fixture.provide("Sent", 3), Ok(Reply::Done));
     assert_eq!(fixture.key_of("INBOX"), Some(key(1)));
-    let replaced = fixture.change_key(AccessKeyChange::Replace {
-        mailbox: name("INBOX"),
-        key: key(4),
-    });
+    let replaced = fixture.change_key(AccessKeyChange::Replace { mailbox: name("INBOX"), key: key(4) });
     assert_eq!(replaced, Ok(Reply::Done));
     assert_eq!(fixture.key_of("INBOX"), Some(key(4)));
     assert_eq!(fixture.key_of("Sent"), Some(key(3)));
@@ -77,10 +74,7 @@ fn key_follows_its_mailbox() {
     fixture.rename("a", "b").expect("renamed");
     fixture.rename("INBOX", "old").expect("renamed");
     assert_eq!([fixture.key_of("a"), fixture.key_of("b")], [None, Some(key(1))]);
-    assert_eq!(
-        [fixture.key_of("INBOX"), fixture.key_of("old")],
-        [None, Some(key(2))]
-    );
+    assert_eq!([fixture.key_of("INBOX"), fixture.key_of("old")], [None, Some(key(2))]);
     fixture.delete("b").expect("deleted");
     fixture.create("b").expect("a free name");
     assert_eq!(fixture.key_of("b"), None);
@@ -106,18 +100,10 @@ fn urls_resolve_only_to_existing_messages() {
     let validity = fixture.find("INBOX").expect("INBOX").uid_validity;
     assert_eq!(fixture.target("INBOX", 2, None), Uid::new(2));
     assert_eq!(fixture.target("INBOX", 2, Some(validity)), Uid::new(2));
-    assert_eq!(
-        fixture.target("INBOX", 2, UidValidity::new(validity.get() + 1)),
-        None
-    );
+    assert_eq!(fixture.target("INBOX", 2, UidValidity::new(validity.get() + 1)), None);
     assert_eq!(fixture.target("INBOX", 3, None), None);
     assert_eq!(fixture.target("missing", 2, None), None);
-    fixture.store(
-        "INBOX",
-        &[2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    fixture.store("INBOX", &[2], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     fixture.expunge("INBOX");
     assert_eq!(fixture.target("INBOX", 2, None), None);
     assert_eq!(fixture.target("INBOX", 1, None), Uid::new(1));

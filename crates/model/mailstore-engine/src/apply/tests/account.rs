@@ -30,11 +30,7 @@ fn retry_gets_recorded_reply() {
     };
     let mut entry = fixture.entry(Command::Message(store));
     let session = SessionId([1; 16]);
-    let request = |sequence| RequestId {
-        session,
-        sequence,
-        created: START,
-    };
+    let request = |sequence| RequestId { session, sequence, created: START };
     entry.request = Some(request(20));
     let mut first = fixture.apply(&entry).reply;
     if let Ok(Reply::Stored(stored)) = &mut first {
@@ -54,10 +50,7 @@ fn retry_gets_recorded_reply() {
     // A newer request and the leader's clock agree that the whole minute has expired.
     fixture.time.0 += 140 * 60_000;
     entry.time = fixture.time;
-    entry.request = Some(RequestId {
-        created: fixture.time,
-        ..request(1)
-    });
+    entry.request = Some(RequestId { created: fixture.time, ..request(1) });
     assert!(fixture.apply(&entry).reply.is_ok());
     for sequence in [20, 21, 22] {
         entry.request = Some(request(sequence));
@@ -69,10 +62,8 @@ fn retry_gets_recorded_reply() {
 fn entries_at_or_below_applied_index_are_skipped() {
     let mut fixture = Fixture::new();
     let before = fixture.rows.clone();
-    let command = Command::Mailbox(MailboxCommand::Create {
-        name: name("late"),
-        special_use: SpecialUse::NONE,
-    });
+    let command =
+        Command::Mailbox(MailboxCommand::Create { name: name("late"), special_use: SpecialUse::NONE });
     let entry = fixture.entry(command);
     for index in [0, fixture.index] {
         let applied = apply(&mut fixture.rows, index, &entry).expect("intact rows");
@@ -101,10 +92,7 @@ fn each_backend_change_ends_sessions() {
         assert_eq!(fixture.run(step(change)), Ok(Reply::Done));
         assert!(version(&fixture) > before);
     }
-    assert_eq!(
-        fixture.run(step(BackendChange::CutOver)),
-        Err(Rejection::AccountState)
-    );
+    assert_eq!(fixture.run(step(BackendChange::CutOver)), Err(Rejection::AccountState));
 }
 
 #[test]
@@ -133,15 +121,10 @@ fn removed_account_is_purged_after_retention() {
     run(&mut fixture, AccountCommand::Remove { purge_after }).expect("accepted");
     assert_eq!(fixture.create("x"), Err(Rejection::AccountNotActive));
     run(&mut fixture, AccountCommand::Restore).expect("accepted");
-    let account = read::account(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account");
+    let account = read::account(&fixture.rows).expect("intact rows").expect("an account");
     assert_eq!(account.state, mailstore::account::AccountState::Suspended);
     run(&mut fixture, AccountCommand::Remove { purge_after }).expect("accepted");
-    assert_eq!(
-        run(&mut fixture, AccountCommand::Purge),
-        Err(Rejection::AccountState)
-    );
+    assert_eq!(run(&mut fixture, AccountCommand::Purge), Err(Rejection::AccountState));
     fixture.time = purge_after;
     assert_eq!(run(&mut fixture, AccountCommand::Purge), Ok(Reply::Done));
     assert!(fixture.rows.is_empty());
@@ -164,25 +147,13 @@ fn an_address_belongs_to_one_account() {
         apply(&mut rows, index, &entry).expect("intact rows").reply
     };
     let (one, other) = (ID, AccountId([8; 16]));
-    assert_eq!(
-        run(AddressCommand::Activate { account: one }),
-        Err(Rejection::NoSuchAddress)
-    );
+    assert_eq!(run(AddressCommand::Activate { account: one }), Err(Rejection::NoSuchAddress));
     assert_eq!(run(AddressCommand::Reserve { account: one }), Ok(Reply::Done));
     assert_eq!(run(AddressCommand::Reserve { account: one }), Ok(Reply::Done));
-    assert_eq!(
-        run(AddressCommand::Reserve { account: other }),
-        Err(Rejection::AddressTaken)
-    );
+    assert_eq!(run(AddressCommand::Reserve { account: other }), Err(Rejection::AddressTaken));
     assert_eq!(run(AddressCommand::Activate { account: one }), Ok(Reply::Done));
-    assert_eq!(
-        run(AddressCommand::ActivateAlias { account: other }),
-        Err(Rejection::AddressTaken)
-    );
-    assert_eq!(
-        run(AddressCommand::ActivateAlias { account: one }),
-        Ok(Reply::Done)
-    );
+    assert_eq!(run(AddressCommand::ActivateAlias { account: other }), Err(Rejection::AddressTaken));
+    assert_eq!(run(AddressCommand::ActivateAlias { account: one }), Ok(Reply::Done));
     assert_eq!(run(AddressCommand::Release { account: other }), Ok(Reply::Done));
     assert_eq!(run(AddressCommand::Release { account: one }), Ok(Reply::Done));
     assert_eq!(run(AddressCommand::Reserve { account: other }), Ok(Reply::Done));
@@ -198,25 +169,15 @@ fn aliases_are_added_removed_and_bounded() {
         let aliases = info.expect("an account").aliases;
         reply.map(|_| aliases.iter().map(ToString::to_string).collect::<Vec<_>>())
     };
-    assert_eq!(
-        run(AccountCommand::AddAlias(address("demo@example.org"))),
-        Err(Rejection::AddressTaken)
-    );
+    assert_eq!(run(AccountCommand::AddAlias(address("demo@example.org"))), Err(Rejection::AddressTaken));
     let (info, rest) = ("info@example.org", "*@example.org");
-    assert_eq!(
-        run(AccountCommand::AddAlias(address(info))),
-        Ok(vec![info.into()])
-    );
+    assert_eq!(run(AccountCommand::AddAlias(address(info))), Ok(vec![info.into()]));
     for _ in 0..2 {
         let both = run(AccountCommand::AddAlias(address(rest)));
         assert_eq!(both, Ok(vec![rest.into(), info.into()]));
     }
     let renamed = run(AccountCommand::SetAddress(address(info)));
-    assert_eq!(
-        renamed,
-        Ok(vec![rest.into()]),
-        "an address is never both login address and alias"
-    );
+    assert_eq!(renamed, Ok(vec![rest.into()]), "an address is never both login address and alias");
     for _ in 0..2 {
         let removed = run(AccountCommand::RemoveAlias(address(rest)));
         assert_eq!(removed, Ok(Vec::new()));
@@ -225,10 +186,7 @@ fn aliases_are_added_removed_and_bounded() {
         let alias = address(&format!("{number}@example.org"));
         assert!(run(AccountCommand::AddAlias(alias)).is_ok());
     }
-    assert_eq!(
-        run(AccountCommand::AddAlias(address("a@example.org"))),
-        Err(Rejection::TooManyAliases)
-    );
+    assert_eq!(run(AccountCommand::AddAlias(address("a@example.org"))), Err(Rejection::TooManyAliases));
 }
 
 /// A session's requests, with separate clocks for the requester and the leader.
@@ -239,11 +197,7 @@ struct Requests {
 
 impl Requests {
     fn new() -> Self {
-        let request = RequestId {
-            session: SessionId([1; 16]),
-            sequence: 0,
-            created: START,
-        };
+        let request = RequestId { session: SessionId([1; 16]), sequence: 0, created: START };
         let fixture = Fixture::new();
         Self { fixture, request }
     }
@@ -255,10 +209,8 @@ impl Requests {
     }
 
     fn send(&mut self, request: RequestId, leader: u64) -> Result<Reply, Rejection> {
-        let subscribe = MailboxCommand::Subscribe {
-            name: name("x"),
-            subscribed: request.sequence.is_multiple_of(2),
-        };
+        let subscribe =
+            MailboxCommand::Subscribe { name: name("x"), subscribed: request.sequence.is_multiple_of(2) };
         let mut entry = self.fixture.entry(Command::Mailbox(subscribe));
         entry.time = Timestamp(leader);
         entry.request = Some(request);
@@ -277,14 +229,9 @@ fn leader_clock_skew_does_not_block_account() {
         // One leader with a fast clock, then leaders with correct ones.
         let ahead = requests.make(START.0 + 1, START.0 + wrong_by);
         assert_eq!(ahead.is_ok(), wrong_by == HOUR);
-        let without_request = requests
-            .fixture
-            .entry(Command::Account(AccountCommand::SetSuspended(false)));
+        let without_request = requests.fixture.entry(Command::Account(AccountCommand::SetSuspended(false)));
         let time = Timestamp(START.0 + wrong_by);
-        requests.fixture.apply(&Entry {
-            time,
-            ..without_request
-        });
+        requests.fixture.apply(&Entry { time, ..without_request });
         for write in 0..200 {
             let now = START.0 + 2 + write * 5000;
             assert_eq!(requests.make(now, now), Ok(Reply::Done), "write {write}");
@@ -297,16 +244,8 @@ fn opposite_clock_skews_of_an_hour_do_not_block_account() {
     let mut requests = Requests::new();
     for write in 0..300 {
         let now = START.0 + write * MINUTE / 2;
-        assert_eq!(
-            requests.make(now - HOUR, now + HOUR),
-            Ok(Reply::Done),
-            "write {write}"
-        );
-        assert_eq!(
-            requests.make(now + HOUR, now - HOUR),
-            Ok(Reply::Done),
-            "write {write}"
-        );
+        assert_eq!(requests.make(now - HOUR, now + HOUR), Ok(Reply::Done), "write {write}");
+        assert_eq!(requests.make(now + HOUR, now - HOUR), Ok(Reply::Done), "write {write}");
     }
 }
 
@@ -332,9 +271,7 @@ fn only_login_relevant_changes_end_sessions() {
     let mut check = |command: AccountCommand, ends: bool| {
         let entry = fixture.entry(Command::Account(command.clone()));
         let events = fixture.apply(&entry).events;
-        let emitted = events
-            .iter()
-            .any(|event| matches!(event, Event::AccountChanged { account: ID, .. }));
+        let emitted = events.iter().any(|event| matches!(event, Event::AccountChanged { account: ID, .. }));
         assert_eq!(emitted, ends, "{command:?}");
     };
     check(AccountCommand::SetLimits(QuotaLimits::default()), false);
@@ -351,16 +288,10 @@ fn only_login_relevant_changes_end_sessions() {
 #[test]
 fn first_of_concurrent_body_keys_wins() {
     let mut fixture = Fixture::new();
-    let key = |number, secret| BodyKey {
-        number: BodyKeyNumber(number),
-        secret: [secret; 32],
-        created: START,
-    };
+    let key =
+        |number, secret| BodyKey { number: BodyKeyNumber(number), secret: [secret; 32], created: START };
     for generated in [key(2, 9), key(1, 1), key(1, 9), key(2, 2)] {
-        assert_eq!(
-            fixture.run(Command::Account(AccountCommand::AddBodyKey(generated))),
-            Ok(Reply::Done)
-        );
+        assert_eq!(fixture.run(Command::Account(AccountCommand::AddBodyKey(generated))), Ok(Reply::Done));
     }
     assert_eq!(read::body_keys(&fixture.rows), Ok(vec![key(1, 1), key(2, 2)]));
 }

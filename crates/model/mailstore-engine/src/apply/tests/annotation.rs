@@ -38,21 +38,13 @@ impl Fixture {
     /// Returns all annotations of a mailbox, or of the server, that a user sees.
     fn annotations(&self, user: AccountId, mailbox: Option<&str>) -> Vec<(String, String)> {
         let query = AnnotationQuery {
-            scope: mailbox.map_or(AnnotationScope::Server, |text| {
-                AnnotationScope::Mailbox(name(text))
-            }),
-            entries: ["/private", "/shared"]
-                .into_iter()
-                .filter_map(EntryName::parse)
-                .collect(),
+            scope: mailbox.map_or(AnnotationScope::Server, |text| AnnotationScope::Mailbox(name(text))),
+            entries: ["/private", "/shared"].into_iter().filter_map(EntryName::parse).collect(),
             depth: EntryDepth::All,
         };
         let found = read::annotations(&self.rows, user, &query).expect("intact rows");
         let text = |Annotation { entry, value, .. }: &Annotation| {
-            (
-                entry.as_str().to_owned(),
-                String::from_utf8_lossy(value).into_owned(),
-            )
+            (entry.as_str().to_owned(), String::from_utf8_lossy(value).into_owned())
         };
         found.expect("the mailbox").iter().map(text).collect()
     }
@@ -67,22 +59,13 @@ fn pair(entry: &str, value: &str) -> (String, String) {
 fn private_entries_are_per_user_and_shared_entries_are_not() {
     let mut fixture = Fixture::new();
     let mine = annotate(Some("Sent"), &[(COMMENT, Some("mine")), (SHARED, Some("ours"))]);
-    let theirs = Annotate {
-        user: OTHER_USER,
-        ..annotate(Some("Sent"), &[(COMMENT, Some("theirs"))])
-    };
+    let theirs = Annotate { user: OTHER_USER, ..annotate(Some("Sent"), &[(COMMENT, Some("theirs"))]) };
     for change in [mine, theirs] {
         assert_eq!(fixture.annotate(change), Ok(Reply::Done));
     }
     let shared = pair(SHARED, "ours");
-    assert_eq!(
-        fixture.annotations(ID, Some("Sent")),
-        [shared.clone(), pair(COMMENT, "mine")]
-    );
-    assert_eq!(
-        fixture.annotations(OTHER_USER, Some("Sent")),
-        [shared, pair(COMMENT, "theirs")]
-    );
+    assert_eq!(fixture.annotations(ID, Some("Sent")), [shared.clone(), pair(COMMENT, "mine")]);
+    assert_eq!(fixture.annotations(OTHER_USER, Some("Sent")), [shared, pair(COMMENT, "theirs")]);
     assert!(fixture.annotations(ID, None).is_empty());
 }
 
@@ -93,9 +76,7 @@ fn annotations_stay_with_their_mailbox() {
     let mut fixture = Fixture::new();
     fixture.create("a").expect("a new name");
     for mailbox in ["a", "INBOX"] {
-        fixture
-            .set(Some(mailbox), COMMENT, Some(mailbox))
-            .expect("accepted");
+        fixture.set(Some(mailbox), COMMENT, Some(mailbox)).expect("accepted");
     }
     fixture.rename("a", "b").expect("renamed");
     fixture.rename("INBOX", "old").expect("renamed");
@@ -139,11 +120,7 @@ fn annotation_space_is_bounded_and_released() {
         assert_eq!(set(&mut fixture, number), Ok(Reply::Done), "{number}");
     }
     assert_eq!(set(&mut fixture, capacity), Err(Rejection::TooManyAnnotations));
-    assert_eq!(
-        set(&mut fixture, 1),
-        Ok(Reply::Done),
-        "replaces an existing entry"
-    );
+    assert_eq!(set(&mut fixture, 1), Ok(Reply::Done), "replaces an existing entry");
     fixture.delete("a").expect("deleted");
     fixture.create("a").expect("a free name");
     assert_eq!(set(&mut fixture, capacity), Ok(Reply::Done));
@@ -159,11 +136,8 @@ fn annotation_raises_mailbox_modseq() {
         let entry = fixture.entry(Command::Mailbox(MailboxCommand::Annotate(change)));
         fixture.apply(&entry).events
     };
-    let changed = Event::MailboxChanged {
-        account: ID,
-        mailbox: sent.id,
-        modseq: ModSeq(sent.highest_modseq.0 + 1),
-    };
+    let changed =
+        Event::MailboxChanged { account: ID, mailbox: sent.id, modseq: ModSeq(sent.highest_modseq.0 + 1) };
     let tree = Event::TreeChanged { account: ID };
     assert_eq!(hints(Some("Sent")), [changed, tree]);
     assert_eq!(hints(None), [tree]);
@@ -185,15 +159,9 @@ fn special_use_can_be_set_on_existing_mailbox() {
     let taken = fixture.annotate(set_special_use("a", SpecialUse::SENT));
     assert_eq!(taken, Err(Rejection::SpecialUseTaken));
     for (mailbox, special_use) in [("Sent", SpecialUse::NONE), ("a", SpecialUse::SENT)] {
-        assert_eq!(
-            fixture.annotate(set_special_use(mailbox, special_use)),
-            Ok(Reply::Done)
-        );
+        assert_eq!(fixture.annotate(set_special_use(mailbox, special_use)), Ok(Reply::Done));
         assert_eq!(fixture.find(mailbox).expect("exists").special_use, special_use);
     }
-    let again = MailboxCommand::Create {
-        name: name("b"),
-        special_use: SpecialUse::SENT,
-    };
+    let again = MailboxCommand::Create { name: name("b"), special_use: SpecialUse::SENT };
     assert_eq!(fixture.mailbox_command(again), Err(Rejection::SpecialUseTaken));
 }

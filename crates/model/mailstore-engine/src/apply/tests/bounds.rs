@@ -7,11 +7,7 @@ fn append_touches_few_rows() {
     let mut fixture = Fixture::new();
     fixture.fill("INBOX", 10);
     let before = fixture.rows.writes();
-    let request = RequestId {
-        session: SessionId([3; 16]),
-        sequence: 1,
-        created: START,
-    };
+    let request = RequestId { session: SessionId([3; 16]), sequence: 1, created: START };
     let append = MessageCommand::Append {
         mailbox: name("INBOX"),
         messages: vec![message(1, flags(&[], &[]))],
@@ -100,12 +96,7 @@ fn records_of_expunged_messages_are_bounded() {
     // One more evicts the records of the earlier command.
     let appended = fixture.fill("INBOX", 1);
     let uid = appended.uids.first().expect("one message").get();
-    fixture.store(
-        "INBOX",
-        &[uid],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    fixture.store("INBOX", &[uid], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     fixture.expunge("INBOX");
     assert_eq!(count(&fixture), 1);
 }
@@ -116,26 +107,16 @@ fn replies_of_ended_sessions_are_pruned() {
     let rows = fixture.rows.len();
     for session in 0..200_u8 {
         fixture.time.0 += 1000;
-        let subscribe = MailboxCommand::Subscribe {
-            name: name("Sent"),
-            subscribed: true,
-        };
+        let subscribe = MailboxCommand::Subscribe { name: name("Sent"), subscribed: true };
         let mut entry = fixture.entry(Command::Mailbox(subscribe));
-        entry.request = Some(RequestId {
-            session: SessionId([session; 16]),
-            sequence: 1,
-            created: fixture.time,
-        });
+        entry.request =
+            Some(RequestId { session: SessionId([session; 16]), sequence: 1, created: fixture.time });
         assert_eq!(fixture.apply(&entry).reply, Ok(Reply::Done));
     }
     assert_eq!(fixture.rows.len(), rows + 200);
     fixture.time.0 += 140 * 60_000;
     let mut entry = fixture.entry(Command::Account(AccountCommand::SetSuspended(false)));
-    entry.request = Some(RequestId {
-        session: SessionId([0; 16]),
-        sequence: 1,
-        created: fixture.time,
-    });
+    entry.request = Some(RequestId { session: SessionId([0; 16]), sequence: 1, created: fixture.time });
     assert_eq!(fixture.apply(&entry).reply, Ok(Reply::Done));
     for _ in 0..7 {
         fixture.fill("INBOX", 0);

@@ -8,19 +8,9 @@ use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
 use super::*;
 
 fn create(fixture: &mut Fixture, sequence: u64, created: Timestamp) -> Result<Reply, Rejection> {
-    let command = MailboxCommand::Create {
-        name: name(&sequence.to_string()),
-        special_use: SpecialUse::NONE,
-    };
-    let request = Some(RequestId {
-        session: SessionId([1; 16]),
-        sequence,
-        created,
-    });
-    let entry = Entry {
-        request,
-        ..fixture.entry(Command::Mailbox(command))
-    };
+    let command = MailboxCommand::Create { name: name(&sequence.to_string()), special_use: SpecialUse::NONE };
+    let request = Some(RequestId { session: SessionId([1; 16]), sequence, created });
+    let entry = Entry { request, ..fixture.entry(Command::Mailbox(command)) };
     fixture.apply(&entry).reply
 }
 
@@ -30,10 +20,7 @@ fn a_doubted_clock_prunes_no_request_and_is_followed_back() {
     for clock in [None, Some(ClockTrust::Doubted)] {
         let mut fixture = Fixture::new();
         let before = create(&mut fixture, 1, START);
-        fixture.policy = Some(EntryPolicy {
-            clock,
-            ..EntryPolicy::default()
-        });
+        fixture.policy = Some(EntryPolicy { clock, ..EntryPolicy::default() });
         fixture.time = fast;
         let meanwhile = create(&mut fixture, 2, fast);
         fixture.time = START;
@@ -57,18 +44,13 @@ fn redated_mail_expires_by_its_true_time() {
         fixture.fill("1", 2);
         fixture.time = wrong;
         let delete = Command::Mailbox(MailboxCommand::Delete { name: name("1") });
-        fixture
-            .run(delete.with_undelete(&SelfServicePolicy::default()))
-            .expect("deleted");
+        fixture.run(delete.with_undelete(&SelfServicePolicy::default())).expect("deleted");
         let is_due = |fixture: &Fixture| {
             read::has_misdated_mail(&fixture.rows, &(wrong..=wrong)).expect("intact rows")
         };
         assert!(is_due(&fixture));
         fixture
-            .run(Command::Undelete(UndeleteCommand::Redate {
-                wrong: wrong..=wrong,
-                to: day(10),
-            }))
+            .run(Command::Undelete(UndeleteCommand::Redate { wrong: wrong..=wrong, to: day(10) }))
             .expect("redated");
         assert!(!is_due(&fixture));
         let found = read::deleted(&fixture.rows, None, day(10), day(11)).expect("intact rows");

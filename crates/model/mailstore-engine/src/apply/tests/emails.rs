@@ -17,10 +17,7 @@ fn email(number: u8) -> EmailId {
 }
 
 fn numbered(number: u8, size: u32, flags: NamedFlags) -> NewMessage {
-    NewMessage {
-        email_id: email(number),
-        ..message(size, flags)
-    }
+    NewMessage { email_id: email(number), ..message(size, flags) }
 }
 
 /// An account with a webhook, the mailboxes A and B, and the Emails 1 to 3 in INBOX.
@@ -61,19 +58,13 @@ impl Fixture {
         let mailboxes = read::mailboxes(&self.rows).unwrap();
         EditCommand {
             edits: Edits {
-                update: updates
-                    .iter()
-                    .map(|(number, words)| (email(*number), self.patch(words)))
-                    .collect(),
+                update: updates.iter().map(|(number, words)| (email(*number), self.patch(words))).collect(),
                 destroy: destroyed.iter().copied().map(email).collect(),
                 ..Edits::default()
             },
             located: Located {
                 at: read::account(&self.rows).unwrap().unwrap().modseq,
-                copies: mailboxes
-                    .iter()
-                    .map(|mailbox| (mailbox.id, all.clone()))
-                    .collect(),
+                copies: mailboxes.iter().map(|mailbox| (mailbox.id, all.clone())).collect(),
             },
             ..EditCommand::default()
         }
@@ -96,11 +87,7 @@ impl Fixture {
     /// Describes the copies of an Email.
     fn copies(&self, number: u8) -> String {
         let mut words = Vec::new();
-        for mailbox in read::mailboxes(&self.rows)
-            .unwrap()
-            .iter()
-            .filter(|mailbox| !mailbox.is_virtual)
-        {
+        for mailbox in read::mailboxes(&self.rows).unwrap().iter().filter(|mailbox| !mailbox.is_virtual) {
             let states = read::changes(&self.rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)
                 .unwrap()
                 .unwrap()
@@ -125,12 +112,8 @@ impl Fixture {
     }
 
     fn limit_messages(&mut self, messages: u64) {
-        let limits = QuotaLimits {
-            messages: Some(messages),
-            ..QuotaLimits::default()
-        };
-        self.run(Command::Account(AccountCommand::SetLimits(limits)))
-            .unwrap();
+        let limits = QuotaLimits { messages: Some(messages), ..QuotaLimits::default() };
+        self.run(Command::Account(AccountCommand::SetLimits(limits))).unwrap();
     }
 }
 
@@ -151,42 +134,21 @@ fn an_edit_has_the_effects_of_imap_commands() {
         ..edited.planned(&[(1, "= +A +B +$seen"), (2, "= +A +B +$seen")], &[3])
     };
     let reply = edited.edit(command);
-    assert_eq!(
-        (reply.refusals.len(), reply.modseq_steps, reply.relocations.len()),
-        (0, 5, 3)
-    );
+    assert_eq!((reply.refusals.len(), reply.modseq_steps, reply.relocations.len()), (0, 5, 3));
 
     let mut by_imap = fixture();
-    by_imap.store(
-        "INBOX",
-        &[1, 2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Seen], &[]),
-    );
+    by_imap.store("INBOX", &[1, 2], FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
     by_imap.copy("INBOX", &[1, 2], "A").unwrap();
     by_imap.r#move("INBOX", &[1, 2], "B");
-    by_imap.store(
-        "INBOX",
-        &[3],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
-    let expunge = MessageCommand::Expunge {
-        mailbox: by_imap.id("INBOX"),
-        uids: Some(uids(&[3])),
-    };
-    by_imap
-        .run(Command::Message(expunge).with_undelete(&self_service))
-        .unwrap();
+    by_imap.store("INBOX", &[3], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
+    let expunge = MessageCommand::Expunge { mailbox: by_imap.id("INBOX"), uids: Some(uids(&[3])) };
+    by_imap.run(Command::Message(expunge).with_undelete(&self_service)).unwrap();
 
     assert_eq!(edited.copies(1), "A $seen B $seen");
     assert_eq!(edited.webhook_events().len(), 6);
     // Only the counters, which have the index of the last entry, may differ.
     let rows = |fixture: &Fixture| {
-        let rows = fixture
-            .rows
-            .iter()
-            .filter(|(key, _)| *key != crate::layout::key::COUNTERS);
+        let rows = fixture.rows.iter().filter(|(key, _)| *key != crate::layout::key::COUNTERS);
         Vec::from_iter(rows.map(|(key, value)| (key.to_vec(), value.clone())))
     };
     assert_eq!((rows(&edited), edited.usage()), (rows(&by_imap), by_imap.usage()));
@@ -200,10 +162,7 @@ fn copies_that_have_changed_since_the_leader_looked_are_edited() {
     fixture.copy("INBOX", &[1, 3], "A").unwrap();
     fixture.r#move("INBOX", &[2], "B");
     assert_eq!(fixture.edit(command).refusals, BTreeMap::new());
-    assert_eq!(
-        [1, 2, 3].map(|number| fixture.copies(number)),
-        ["INBOX $seen A $seen", "B $flagged", ""]
-    );
+    assert_eq!([1, 2, 3].map(|number| fixture.copies(number)), ["INBOX $seen A $seen", "B $flagged", ""]);
 }
 
 #[test]
@@ -211,19 +170,10 @@ fn a_refused_email_is_unchanged_and_the_others_are_edited() {
     let mut fixture = fixture();
     fixture.limit_messages(4);
     let command = fixture.planned(&[(1, "+A +B +$seen"), (2, "= +A"), (3, "+B")], &[]);
-    assert_eq!(
-        fixture.edit(command).refusals,
-        refusal(Operation::Update, 1, Rejection::OverQuota)
-    );
-    assert_eq!(
-        [1, 2, 3].map(|number| fixture.copies(number)),
-        ["INBOX", "A", "INBOX B"]
-    );
+    assert_eq!(fixture.edit(command).refusals, refusal(Operation::Update, 1, Rejection::OverQuota));
+    assert_eq!([1, 2, 3].map(|number| fixture.copies(number)), ["INBOX", "A", "INBOX B"]);
     let kinds = Vec::from_iter(fixture.webhook_events().into_iter().map(|(kind, ..)| kind));
-    assert!(
-        kinds.contains(&EventKind::QuotaExceed) && !kinds.contains(&EventKind::MessageRead),
-        "{kinds:?}"
-    );
+    assert!(kinds.contains(&EventKind::QuotaExceed) && !kinds.contains(&EventKind::MessageRead), "{kinds:?}");
 
     let command = fixture.planned(&[(1, "= +B +$seen"), (2, "-A"), (4, "+$seen")], &[5]);
     fixture.delete("B").unwrap();
@@ -236,34 +186,20 @@ fn a_refused_email_is_unchanged_and_the_others_are_edited() {
 #[test]
 fn a_refused_creation_is_reported_to_the_webhook_and_keeps_the_drafts() {
     let mut fixture = fixture();
-    fixture.store(
-        "INBOX",
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Draft], &[]),
-    );
+    fixture.store("INBOX", &[1], FlagOperation::Add, flags(&[SystemFlag::Draft], &[]));
     let mut command = fixture.creation(numbered(4, 6_000, flags(&[], &[])), &["A", "B"]);
     command.edits.destroy = [email(1), email(2)].into();
     let mut expected = refusal(Operation::Create, 4, Rejection::OverQuota);
     expected.extend(refusal(Operation::Destroy, 1, Rejection::NotPermitted));
     assert_eq!(fixture.edit(command).refusals, expected);
-    assert_eq!(
-        [1, 2, 4].map(|number| fixture.copies(number)),
-        ["INBOX $draft", "", ""]
-    );
-    assert_eq!(
-        fixture.webhook_events().last().map(|event| event.0),
-        Some(EventKind::QuotaExceed)
-    );
+    assert_eq!([1, 2, 4].map(|number| fixture.copies(number)), ["INBOX $draft", "", ""]);
+    assert_eq!(fixture.webhook_events().last().map(|event| event.0), Some(EventKind::QuotaExceed));
 }
 
 #[test]
 fn a_refused_creation_keeps_a_draft_that_lacks_the_flag() {
     let mut fixture = fixture();
-    let drafts = MailboxCommand::Create {
-        name: name("Drafts"),
-        special_use: SpecialUse::DRAFTS,
-    };
+    let drafts = MailboxCommand::Create { name: name("Drafts"), special_use: SpecialUse::DRAFTS };
     fixture.mailbox_command(drafts).unwrap();
     let draft = numbered(5, 10, flags(&[], &[]));
     fixture.append("Drafts", vec![draft]).unwrap();
@@ -281,20 +217,9 @@ fn a_retry_gets_the_first_reply_and_creates_no_second_email() {
     let mut command = fixture.creation(numbered(4, 10, flags(&[], &[])), &["A", "B"]);
     command.edits.update.insert(email(4), fixture.patch("-A +$seen"));
     let mut entry = fixture.entry(Command::Emails(Box::new(command)));
-    entry.request = Some(RequestId {
-        session: SessionId([3; 16]),
-        sequence: 1,
-        created: START,
-    });
+    entry.request = Some(RequestId { session: SessionId([3; 16]), sequence: 1, created: START });
     let first = fixture.apply(&entry);
-    assert_eq!(
-        first
-            .events
-            .iter()
-            .filter(|event| matches!(event, Event::MailboxChanged { .. }))
-            .count(),
-        2
-    );
+    assert_eq!(first.events.iter().filter(|event| matches!(event, Event::MailboxChanged { .. })).count(), 2);
     assert_eq!(fixture.apply(&entry).reply, first.reply);
     assert_eq!(fixture.copies(4), "B $seen");
 }
@@ -303,31 +228,18 @@ fn a_retry_gets_the_first_reply_and_creates_no_second_email() {
 fn each_step_triggers_the_scripts_of_its_mailbox() {
     let mut fixture = fixture();
     let mut command = fixture.creation(numbered(4, 10, flags(&[], &[])), &["A"]);
-    command
-        .edits
-        .update
-        .insert(email(1), fixture.patch("+A +B +$seen"));
+    command.edits.update.insert(email(1), fixture.patch("+A +B +$seen"));
     command.unscripted = Some(BTreeSet::from([fixture.id("B")]));
     fixture.edit(command);
     let mut events = Vec::new();
     while let Some(event) = read::next_imapsieve_event(&fixture.rows).unwrap() {
         events.push((event.mailbox, event.cause));
-        let settle = ImapSieveCommand::Settle {
-            number: event.number,
-            uids: event.uids,
-        };
+        let settle = ImapSieveCommand::Settle { number: event.number, uids: event.uids };
         fixture.run(Command::ImapSieveEvent(settle)).unwrap();
     }
     let seen = ImapSieveCause::Flags(FlagBits::system(SystemFlag::Seen));
-    let expected = [
-        ("A", ImapSieveCause::Append),
-        ("INBOX", seen),
-        ("A", ImapSieveCause::Copy),
-    ];
-    assert_eq!(
-        events,
-        expected.map(|(mailbox, cause)| (fixture.id(mailbox), cause))
-    );
+    let expected = [("A", ImapSieveCause::Append), ("INBOX", seen), ("A", ImapSieveCause::Copy)];
+    assert_eq!(events, expected.map(|(mailbox, cause)| (fixture.id(mailbox), cause)));
 }
 
 #[test]
@@ -335,16 +247,9 @@ fn a_full_account_writes_short_messages_within_the_allowance() {
     let mut fixture = fixture();
     fixture.limit_messages(1_000);
     fixture.create("Outbox").unwrap();
-    fixture
-        .append("A", vec![message(3_000_000, flags(&[], &[]))])
-        .unwrap();
-    let limits = QuotaLimits {
-        storage_bytes: Some(2_000_000),
-        ..QuotaLimits::default()
-    };
-    fixture
-        .run(Command::Account(AccountCommand::SetLimits(limits)))
-        .unwrap();
+    fixture.append("A", vec![message(3_000_000, flags(&[], &[]))]).unwrap();
+    let limits = QuotaLimits { storage_bytes: Some(2_000_000), ..QuotaLimits::default() };
+    fixture.run(Command::Account(AccountCommand::SetLimits(limits))).unwrap();
     let mut is_stored = |size, system: &[SystemFlag], mailbox| {
         let command = fixture.creation(numbered(4, size, flags(system, &[])), &[mailbox]);
         fixture.edit(command).refusals.is_empty()
@@ -353,30 +258,18 @@ fn a_full_account_writes_short_messages_within_the_allowance() {
     assert!(!is_stored(SHORT_MESSAGE_BYTES_MAX + 1, &[SystemFlag::Draft], "A"));
     assert!(is_stored(SHORT_MESSAGE_BYTES_MAX, &[SystemFlag::Draft], "A"));
     assert!(is_stored(SHORT_MESSAGE_BYTES_MAX, &[], "Outbox"));
-    let further = (0..20)
-        .filter(|_| is_stored(SHORT_MESSAGE_BYTES_MAX, &[], "Sent"))
-        .count() as u64;
-    assert_eq!(
-        2 + further,
-        WRITING_ALLOWANCE.storage_bytes / u64::from(SHORT_MESSAGE_BYTES_MAX)
-    );
+    let further = (0..20).filter(|_| is_stored(SHORT_MESSAGE_BYTES_MAX, &[], "Sent")).count() as u64;
+    assert_eq!(2 + further, WRITING_ALLOWANCE.storage_bytes / u64::from(SHORT_MESSAGE_BYTES_MAX));
 }
 
 #[test]
 fn a_guard_fails_only_for_the_changes_that_it_names() {
     let mut fixture = fixture();
     let id = fixture.id("A");
-    let conditions = [
-        Condition::Named(name("A"), id),
-        Condition::Childless(name("A")),
-        Condition::Empty(id),
-    ];
+    let conditions = [Condition::Named(name("A"), id), Condition::Childless(name("A")), Condition::Empty(id)];
     let holding = |fixture: &mut Fixture| {
         conditions.clone().map(|condition| {
-            let subscribe = MailboxCommand::Subscribe {
-                name: name("A"),
-                subscribed: true,
-            };
+            let subscribe = MailboxCommand::Subscribe { name: name("A"), subscribed: true };
             let mut entry = fixture.entry(Command::Mailbox(subscribe));
             entry.policy.as_mut().unwrap().guard.conditions = vec![condition];
             fixture.apply(&entry).reply != Err(Rejection::DecisionConflict)

@@ -21,16 +21,11 @@ fn oldest_messages_expire_regardless_of_flags() {
     assert_eq!(expired(&fixture, SpecialUse::SENT, later), [(sent, later)]);
     let first = read::saved_before(&fixture.rows, sent, later, 1).expect("intact rows");
     assert_eq!(first, uids(&[1]));
-    let gone = fixture.run(Command::Message(MessageCommand::Expire(Expire {
-        mailbox: sent,
-        saved_before: later,
-    })));
+    let gone =
+        fixture.run(Command::Message(MessageCommand::Expire(Expire { mailbox: sent, saved_before: later })));
     assert!(matches!(gone, Ok(Reply::Expunged(expunged)) if expunged.uids == uids(&[1, 2])));
     assert!(expired(&fixture, SpecialUse::SENT, later).is_empty());
     assert_eq!(fixture.find("Sent").expect("Sent").messages, 2);
-    let usage = read::quota(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account")
-        .usage;
+    let usage = read::quota(&fixture.rows).expect("intact rows").expect("an account").usage;
     assert_eq!(usage.messages, 2);
 }

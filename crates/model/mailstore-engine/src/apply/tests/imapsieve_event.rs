@@ -25,17 +25,11 @@ impl Fixture {
             special_use: None,
             search: None,
         }));
-        assert_eq!(
-            self.trigger(ImapSieveContext::default(), annotate),
-            Ok(Reply::Done)
-        );
+        assert_eq!(self.trigger(ImapSieveContext::default(), annotate), Ok(Reply::Done));
     }
 
     fn trigger(&mut self, context: ImapSieveContext, command: Command) -> Result<Reply, Rejection> {
-        self.run(Command::ImapSieveEvent(ImapSieveCommand::Trigger(
-            context,
-            Box::new(command),
-        )))
+        self.run(Command::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(command))))
     }
 
     fn next_imapsieve_event(&self) -> Option<ImapSieveEvent> {
@@ -48,10 +42,8 @@ impl Fixture {
     /// Returns the next event and settles it without any action.
     fn settle_event(&mut self) -> Option<(ImapSieveCause, UidSet)> {
         let imapsieve_event = self.next_imapsieve_event()?;
-        let settle = ImapSieveCommand::Settle {
-            number: imapsieve_event.number,
-            uids: imapsieve_event.uids.clone(),
-        };
+        let settle =
+            ImapSieveCommand::Settle { number: imapsieve_event.number, uids: imapsieve_event.uids.clone() };
         assert_eq!(self.run(Command::ImapSieveEvent(settle)), Ok(Reply::Done));
         Some((imapsieve_event.cause, imapsieve_event.uids))
     }
@@ -61,25 +53,17 @@ impl Fixture {
         imapsieve_event: Option<ImapSieveEventNumber>,
         disposition: MessageDisposition,
     ) -> Result<Reply, Rejection> {
-        let copy = DeliveredCopy {
-            mailbox: name("Sent"),
-            message: message(1, flags(&[], &[])),
-            create: false,
-        };
+        let copy =
+            DeliveredCopy { mailbox: name("Sent"), message: message(1, flags(&[], &[])), create: false };
         let review = ScriptDecision {
             imapsieve_event,
             mailbox: self.id("INBOX"),
             uid: Uid::MIN,
             disposition,
-            delivery: NewDelivery {
-                copies: vec![copy],
-                ..NewDelivery::default()
-            },
+            delivery: NewDelivery { copies: vec![copy], ..NewDelivery::default() },
             context: ImapSieveContext::default(),
         };
-        self.run(Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(
-            Box::new(review),
-        )))
+        self.run(Command::ImapSieveEvent(ImapSieveCommand::ScriptDecision(Box::new(review))))
     }
 
     fn flags_of_first(&self) -> FlagBits {
@@ -101,10 +85,7 @@ fn changes_queue_events_where_annotation_names_script() {
     fixture.update_script_flag(Some("INBOX"), Some("events"));
     fixture.fill("INBOX", 2);
     fixture.fill("Sent", 1);
-    assert_eq!(
-        fixture.settle_event(),
-        Some((ImapSieveCause::Append, uids(&[2, 3])))
-    );
+    assert_eq!(fixture.settle_event(), Some((ImapSieveCause::Append, uids(&[2, 3]))));
     assert_eq!(fixture.settle_event(), None);
     fixture.update_script_flag(None, Some("events"));
     fixture.fill("Sent", 1);
@@ -124,20 +105,11 @@ fn flag_event_has_only_changed_flags() {
     fixture.update_script_flag(Some("INBOX"), Some("events"));
     let seen = flags(&[SystemFlag::Seen], &[]);
     fixture.store("INBOX", &[1], FlagOperation::Add, seen.clone());
-    assert_eq!(
-        fixture.settle_event(),
-        Some((ImapSieveCause::Flags(seen.system), uids(&[1])))
-    );
+    assert_eq!(fixture.settle_event(), Some((ImapSieveCause::Flags(seen.system), uids(&[1]))));
     let both = flags(&[SystemFlag::Seen, SystemFlag::Flagged], &[]);
     fixture.store("INBOX", &[1, 2, 3], FlagOperation::Replace, both.clone());
-    assert_eq!(
-        fixture.settle_event(),
-        Some((ImapSieveCause::Flags(flagged()), uids(&[1])))
-    );
-    assert_eq!(
-        fixture.settle_event(),
-        Some((ImapSieveCause::Flags(both.system), uids(&[2, 3])))
-    );
+    assert_eq!(fixture.settle_event(), Some((ImapSieveCause::Flags(flagged()), uids(&[1]))));
+    assert_eq!(fixture.settle_event(), Some((ImapSieveCause::Flags(both.system), uids(&[2, 3]))));
     fixture.store("INBOX", &[1, 2, 3], FlagOperation::Replace, both);
     assert_eq!(fixture.settle_event(), None);
 }
@@ -161,16 +133,10 @@ fn site_script_event_records_acting_user() {
         messages: vec![message(1, flags(&[], &[]))],
         create: false,
     });
-    let context = ImapSieveContext {
-        user: Some(OTHER_USER),
-        has_site_script: true,
-    };
+    let context = ImapSieveContext { user: Some(OTHER_USER), has_site_script: true };
     let appended = fixture.trigger(context, append);
     assert!(matches!(appended, Ok(Reply::Appended(_))));
-    assert_eq!(
-        fixture.next_imapsieve_event().expect("an event").user,
-        Some(OTHER_USER)
-    );
+    assert_eq!(fixture.next_imapsieve_event().expect("an event").user, Some(OTHER_USER));
 }
 
 /// If two leaders decide on the same message, only one decision applies.
@@ -219,10 +185,7 @@ fn decision_on_stale_flags_is_rejected() {
     let modseq = fixture.find("INBOX").expect("a mailbox").highest_modseq;
     fixture.store("INBOX", &[1], FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
     let disposition = MessageDisposition::Flagged(flags(&[SystemFlag::Flagged], &[]), modseq);
-    assert_eq!(
-        fixture.review(None, disposition),
-        Err(Rejection::DecisionConflict)
-    );
+    assert_eq!(fixture.review(None, disposition), Err(Rejection::DecisionConflict));
     assert_eq!(fixture.find("Sent").expect("a mailbox").messages, 0);
     assert_eq!(fixture.flags_of_first(), FlagBits::system(SystemFlag::Seen));
 }
@@ -236,11 +199,7 @@ fn event_queue_is_bounded() {
     for operation in operations.into_iter().cycle().take(IMAPSIEVE_EVENTS_MAX as usize) {
         fixture.store("INBOX", &[1], operation, flags(&[SystemFlag::Seen], &[]));
     }
-    let one_more = fixture.store_since(
-        ("INBOX", None),
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Seen], &[]),
-    );
+    let one_more =
+        fixture.store_since(("INBOX", None), &[1], FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
     assert_eq!(one_more, Err(Rejection::ImapSieveQueueFull));
 }

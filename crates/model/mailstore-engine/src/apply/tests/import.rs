@@ -89,17 +89,11 @@ impl Fixture {
     fn changed_since(&self, text: &str, since: u64) -> Vec<(u32, FlagBits)> {
         let changes = read::changes(&self.rows, &MailboxRef::Name(name(text)), ModSeq(since));
         let changed = changes.expect("intact rows").expect("a mailbox").changed;
-        changed
-            .iter()
-            .map(|state| (state.uid.get(), state.flags))
-            .collect()
+        changed.iter().map(|state| (state.uid.get(), state.flags)).collect()
     }
 
     fn uids_in(&self, text: &str) -> Vec<u32> {
-        self.changed_since(text, 0)
-            .into_iter()
-            .map(|(uid, _)| uid)
-            .collect()
+        self.changed_since(text, 0).into_iter().map(|(uid, _)| uid).collect()
     }
 }
 
@@ -156,18 +150,12 @@ fn mailbox_keeps_source_identifiers() {
     let before = fixture.import_mailbox(source_mailbox("Work/2025", 1_000));
     assert_eq!(before.imported, UidSet::new());
     fixture.import_messages("Work/2025", &[5, 900]);
-    let whole = ImportedMailbox {
-        highest_modseq: ModSeq(4_321),
-        ..source_mailbox("Work/2025", 1_001)
-    };
+    let whole = ImportedMailbox { highest_modseq: ModSeq(4_321), ..source_mailbox("Work/2025", 1_001) };
     let reply = fixture.import_mailbox(whole.clone());
     assert_eq!((reply.imported, reply.preserves_uids), (uids(&[5, 900]), true));
     let mailbox = fixture.mailbox("Work/2025");
     assert_eq!(mailbox.uid_validity.get(), VALIDITY);
-    assert_eq!(
-        (mailbox.uid_next, mailbox.highest_modseq),
-        (Uid::new(1_001), ModSeq(4_321))
-    );
+    assert_eq!((mailbox.uid_next, mailbox.highest_modseq), (Uid::new(1_001), ModSeq(4_321)));
     assert!(fixture.changed_since("Work/2025", 4_321).is_empty());
     assert_eq!(fixture.changed_since("Work/2025", 4_320).len(), 2);
     fixture.import_mailbox(whole);
@@ -186,16 +174,8 @@ fn locally_changed_mailbox_exceeds_source_modseq() {
     let mut fixture = Fixture::new();
     fixture.import_mailbox(source_mailbox("INBOX", 10));
     fixture.import_messages("INBOX", &[1, 2]);
-    fixture.store(
-        "INBOX",
-        &[2],
-        FlagOperation::Replace,
-        flags(&[SystemFlag::Draft], &[]),
-    );
-    fixture.import_mailbox(ImportedMailbox {
-        highest_modseq: ModSeq(500),
-        ..source_mailbox("INBOX", 10)
-    });
+    fixture.store("INBOX", &[2], FlagOperation::Replace, flags(&[SystemFlag::Draft], &[]));
+    fixture.import_mailbox(ImportedMailbox { highest_modseq: ModSeq(500), ..source_mailbox("INBOX", 10) });
     assert!(fixture.mailbox("INBOX").highest_modseq > ModSeq(500));
     assert_eq!(fixture.changed_since("INBOX", 500).len(), 2);
 }
@@ -207,11 +187,7 @@ fn uid_is_never_reused_for_another_message() {
     let arrived = fixture.fill("INBOX", 1).uids.first().expect("one").get();
     assert_eq!(arrived, 11 + IMPORT_UIDS_RESERVED);
     // Mail keeps arriving at the source during the import.
-    assert!(
-        fixture
-            .import_messages("INBOX", &[9, 10, arrived - 1])
-            .preserves_uids
-    );
+    assert!(fixture.import_messages("INBOX", &[9, 10, arrived - 1]).preserves_uids);
     let reply = fixture.import_messages("INBOX", &[arrived - 1, arrived, arrived + 1]);
     assert!(!reply.preserves_uids && reply.uid_validity.get() > VALIDITY);
     assert_eq!(reply.imported, uids(&[arrived - 1, arrived + 1, arrived + 2]));
@@ -234,16 +210,11 @@ fn mailbox_in_use_keeps_its_uids() {
     assert_eq!(fixture.import_messages("INBOX", &[2, 4]).imported, uids(&[5, 7]));
     assert_eq!(fixture.uids_in("INBOX"), [1, 2, 3, 5, 7]);
     // Another source, and the first one again.
-    let other = ImportedMailbox {
-        uid_validity: UidValidity::new(VALIDITY + 1),
-        ..source_mailbox("INBOX", 3)
-    };
+    let other =
+        ImportedMailbox { uid_validity: UidValidity::new(VALIDITY + 1), ..source_mailbox("INBOX", 3) };
     fixture.import_mailbox(other);
     assert_eq!(fixture.import_messages("INBOX", &[2]).imported.len(), 1);
-    assert_eq!(
-        fixture.import_mailbox(source_mailbox("INBOX", 10)).imported,
-        uids(&[2, 4])
-    );
+    assert_eq!(fixture.import_mailbox(source_mailbox("INBOX", 10)).imported, uids(&[2, 4]));
     fixture.import_messages("INBOX", &[2, 4]);
     assert_eq!(fixture.mailbox("INBOX").messages, 6);
 }
@@ -251,28 +222,15 @@ fn mailbox_in_use_keeps_its_uids() {
 #[test]
 fn messages_without_uids_get_next_uids() {
     let mut fixture = Fixture::new();
-    let plain = ImportedMailbox {
-        uid_validity: None,
-        uid_next: None,
-        ..source_mailbox("mbox", 1)
-    };
+    let plain = ImportedMailbox { uid_validity: None, uid_next: None, ..source_mailbox("mbox", 1) };
     let reply = fixture.import_mailbox(plain);
-    let messages = [7, 3].map(|number| ImportedMessage {
-        uid: None,
-        ..numbered(number)
-    });
-    let command = ImportCommand::Messages {
-        mailbox: reply.mailbox,
-        messages: messages.to_vec(),
-    };
+    let messages = [7, 3].map(|number| ImportedMessage { uid: None, ..numbered(number) });
+    let command = ImportCommand::Messages { mailbox: reply.mailbox, messages: messages.to_vec() };
     let reply = fixture.import(command).expect("accepted");
     assert_eq!((reply.imported, reply.uid_next), (uids(&[1, 2]), Uid::new(3)));
     assert!(reply.preserves_uids);
     let records = read::messages(&fixture.rows, reply.mailbox, &uids(&[1, 2]), 2).expect("intact rows");
-    assert_eq!(
-        records.iter().map(|record| record.size).collect::<Vec<_>>(),
-        [7, 3]
-    );
+    assert_eq!(records.iter().map(|record| record.size).collect::<Vec<_>>(), [7, 3]);
     assert_eq!(fixture.mailbox("mbox").recent, 0);
 }
 
@@ -293,12 +251,7 @@ fn source_changes_affect_only_imported_messages() {
     let expected = FlagBits::system(SystemFlag::Flagged).with(FlagBits::keyword(0));
     assert_eq!((states[1].1, states[2].1), (expected, FlagBits::EMPTY));
     // Expunged messages are not imported again, on whichever side they were removed.
-    fixture.store(
-        "INBOX",
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    fixture.store("INBOX", &[1], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     fixture.expunge("INBOX");
     fixture.import_messages("INBOX", &[1, 2, 3, 4]);
     assert_eq!(fixture.uids_in("INBOX"), [2, arrived]);
@@ -312,10 +265,7 @@ fn excess_keywords_are_dropped_and_message_is_kept() {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let mut message = numbered(1);
     message.message.flags = flags(&[SystemFlag::Seen], &names);
-    let command = ImportCommand::Messages {
-        mailbox: fixture.id("INBOX"),
-        messages: vec![message],
-    };
+    let command = ImportCommand::Messages { mailbox: fixture.id("INBOX"), messages: vec![message] };
     assert_eq!(fixture.import(command).expect("accepted").keywords_dropped, 3);
     let mailbox = fixture.mailbox("INBOX");
     assert_eq!((mailbox.messages, mailbox.keywords.len()), (1, KEYWORDS_MAX));
@@ -325,10 +275,7 @@ fn excess_keywords_are_dropped_and_message_is_kept() {
 #[test]
 fn special_use_moves_to_imported_mailbox() {
     let mut fixture = Fixture::new();
-    let sent = |text| ImportedMailbox {
-        special_use: SpecialUse::SENT,
-        ..source_mailbox(text, 10)
-    };
+    let sent = |text| ImportedMailbox { special_use: SpecialUse::SENT, ..source_mailbox(text, 10) };
     fixture.import_mailbox(sent("Sent Items"));
     let uses = |fixture: &Fixture| ["Sent", "Sent Items"].map(|text| fixture.mailbox(text).special_use);
     assert_eq!(uses(&fixture), [SpecialUse::NONE, SpecialUse::SENT]);
@@ -346,10 +293,7 @@ fn imported_script_does_not_overwrite_existing_one() {
     let mut fixture = Fixture::new();
     let script = |text| ScriptName::parse(text).expect("a name");
     let mut import = |content: &'static str| {
-        let new = Script {
-            name: script("main"),
-            content: Bytes::from_static(content.as_bytes()),
-        };
+        let new = Script { name: script("main"), content: Bytes::from_static(content.as_bytes()) };
         fixture.run(Command::Import(ImportCommand::Script(new)))
     };
     for content in ["keep;", "stop;", "stop;"] {

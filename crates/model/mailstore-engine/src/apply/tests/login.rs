@@ -51,26 +51,14 @@ fn app_password_changes_end_no_other_sessions() {
     let phone = AppPasswordNumber(1);
     fixture.time.0 += 1000;
     let now = fixture.time;
-    assert_eq!(
-        change(&mut fixture, LoginChange::RecordAppPasswordUse(phone)),
-        done
-    );
+    assert_eq!(change(&mut fixture, LoginChange::RecordAppPasswordUse(phone)), done);
     let used: Vec<_> = known(&fixture).iter().map(|password| password.used).collect();
     assert_eq!(used, [Some(now), None]);
-    let info = read::account_info(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account");
-    assert!(
-        info.app_passwords
-            .iter()
-            .all(|password| password.credentials == Credentials::default())
-    );
+    let info = read::account_info(&fixture.rows).expect("intact rows").expect("an account");
+    assert!(info.app_passwords.iter().all(|password| password.credentials == Credentials::default()));
     assert_eq!(change(&mut fixture, LoginChange::RemoveAppPassword(phone)), done);
     let missing = Err(Rejection::AppPassword(AppPasswordError::Missing));
-    assert_eq!(
-        change(&mut fixture, LoginChange::RemoveAppPassword(phone)),
-        (missing, false)
-    );
+    assert_eq!(change(&mut fixture, LoginChange::RemoveAppPassword(phone)), (missing, false));
     // Its number is not reused, or old sessions would be attributed to the new password.
     assert_eq!(change(&mut fixture, add("phone")), done);
     let numbers: Vec<_> = known(&fixture).iter().map(|password| password.number.0).collect();

@@ -20,9 +20,7 @@ fn renewed_uid_validity_exceeds_any_lost_value() {
     let before = fixture.find("INBOX").expect("INBOX");
     let lost = before.uid_validity.get() + 50;
     fixture.time = Timestamp(fixture.time.0 + 60_000);
-    fixture
-        .run(Command::Account(AccountCommand::RenewUidValidity))
-        .expect("renewed");
+    fixture.run(Command::Account(AccountCommand::RenewUidValidity)).expect("renewed");
     let after = ["INBOX", "Sent"].map(|name| fixture.find(name).expect("a mailbox"));
     assert!(after.iter().all(|mailbox| mailbox.uid_validity.get() > lost));
     assert_ne!(after[0].uid_validity, after[1].uid_validity);
@@ -45,14 +43,8 @@ fn create_adds_parents_and_rejects_existing_name() {
 #[test]
 fn special_use_belongs_to_one_mailbox() {
     let mut fixture = Fixture::new();
-    let create = |text: &str| MailboxCommand::Create {
-        name: name(text),
-        special_use: SpecialUse::SENT,
-    };
-    assert_eq!(
-        fixture.mailbox_command(create("x")),
-        Err(Rejection::SpecialUseTaken)
-    );
+    let create = |text: &str| MailboxCommand::Create { name: name(text), special_use: SpecialUse::SENT };
+    assert_eq!(fixture.mailbox_command(create("x")), Err(Rejection::SpecialUseTaken));
     assert_eq!(fixture.names(), ["INBOX", "Sent"]);
     fixture.delete("Sent").expect("a deletion");
     assert!(fixture.mailbox_command(create("x")).is_ok());
@@ -69,10 +61,7 @@ fn deleting_a_mailbox_with_children_leaves_a_level() {
     assert_eq!(fixture.delete("a"), Err(Rejection::MailboxHasChildren));
     assert_eq!(fixture.delete("none"), Err(Rejection::NoSuchMailbox));
     assert_eq!(fixture.delete("INBOX"), Err(Rejection::Inbox));
-    let usage = read::quota(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account")
-        .usage;
+    let usage = read::quota(&fixture.rows).expect("intact rows").expect("an account").usage;
     assert_eq!((usage.messages, usage.storage_bytes), (0, 0));
 }
 
@@ -83,10 +72,7 @@ fn rename_moves_whole_subtree() {
     fixture.create("ab").expect("a new name");
     let id = fixture.id("a/b/c");
     fixture.rename("a", "x/y").expect("a free name");
-    assert_eq!(
-        fixture.names(),
-        ["INBOX", "Sent", "ab", "x", "x/y", "x/y/b", "x/y/b/c"]
-    );
+    assert_eq!(fixture.names(), ["INBOX", "Sent", "ab", "x", "x/y", "x/y/b", "x/y/b/c"]);
     assert_eq!(fixture.id("x/y/b/c"), id);
     assert_eq!(fixture.rename("x", "x/z"), Err(Rejection::RenameBelowItself));
     assert_eq!(fixture.rename("x", "ab"), Err(Rejection::MailboxExists));
@@ -102,10 +88,7 @@ fn rename_of_inbox_leaves_it_empty() {
     fixture.fill("INBOX", 3);
     let before = fixture.find("INBOX").expect("INBOX");
     fixture.rename("INBOX", "old").expect("a free name");
-    let (inbox, old) = (
-        fixture.find("INBOX").expect("INBOX"),
-        fixture.find("old").expect("old"),
-    );
+    let (inbox, old) = (fixture.find("INBOX").expect("INBOX"), fixture.find("old").expect("old"));
     assert_eq!((inbox.messages, old.messages), (0, 3));
     assert!(inbox.uid_validity > before.uid_validity);
     assert_eq!(old.uid_validity, before.uid_validity);
@@ -117,19 +100,11 @@ fn rename_of_inbox_leaves_it_empty() {
 fn moving_inbox_keeps_its_identity() {
     let mut fixture = Fixture::new();
     fixture.fill("INBOX", 3);
-    fixture.store(
-        "INBOX",
-        &[2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Seen], &["Work"]),
-    );
+    fixture.store("INBOX", &[2], FlagOperation::Add, flags(&[SystemFlag::Seen], &["Work"]));
     let (before, usage) = (fixture.find("INBOX").expect("INBOX"), fixture.usage());
     let moved = fixture.mailbox_command(MailboxCommand::MoveInbox { to: name("a/old") });
     assert_eq!(moved, Ok(Reply::Done));
-    let (inbox, old) = (
-        fixture.find("INBOX").expect("INBOX"),
-        fixture.find("a/old").expect("created"),
-    );
+    let (inbox, old) = (fixture.find("INBOX").expect("INBOX"), fixture.find("a/old").expect("created"));
     assert_eq!(
         (inbox.id, inbox.uid_validity, inbox.uid_next),
         (before.id, before.uid_validity, before.uid_next)
@@ -149,11 +124,7 @@ fn mailbox_quota_is_enforced() {
     assert_eq!(fixture.names(), ["INBOX", "Sent"]);
     fixture.create("a/b").expect("two fit");
     assert_eq!(fixture.create("c"), refused);
-    assert_eq!(
-        fixture.rename("INBOX", "old"),
-        refused,
-        "INBOX would be recreated"
-    );
+    assert_eq!(fixture.rename("INBOX", "old"), refused, "INBOX would be recreated");
     assert_eq!(fixture.rename("a/b", "c/b"), refused, "its parent is missing");
     fixture.rename("a/b", "c").expect("as many as before");
     let delivery = |create| MessageCommand::Append {
@@ -165,9 +136,7 @@ fn mailbox_quota_is_enforced() {
     fixture.delete("a").expect("a deletion");
     fixture.run(Command::Message(delivery(true))).expect("one fits");
     assert_eq!(fixture.names(), ["INBOX", "Sent", "c", "new"]);
-    let quota = read::quota(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account");
+    let quota = read::quota(&fixture.rows).expect("intact rows").expect("an account");
     assert_eq!((quota.mailboxes, quota.limits.mailboxes), (4, Some(4)));
 }
 
@@ -178,11 +147,7 @@ fn lowered_limit_keeps_existing_mailboxes() {
     fixture.limit_mailboxes(Some(1));
     fixture.rename("a", "b").expect("no more than before");
     fixture.delete("b").expect("a deletion");
-    assert_eq!(
-        fixture.create("b"),
-        Err(Rejection::OverQuota),
-        "still more than one"
-    );
+    assert_eq!(fixture.create("b"), Err(Rejection::OverQuota), "still more than one");
     fixture.limit_mailboxes(None);
     fixture.create("b").expect("no limit any more");
 }
@@ -194,10 +159,7 @@ fn initial_mailboxes_bypass_mailbox_quota() {
     let account = NewAccount {
         address: Address::parse("small@example.org").expect("an address"),
         credentials: Credentials::default(),
-        limits: QuotaLimits {
-            mailboxes: Some(0),
-            ..QuotaLimits::default()
-        },
+        limits: QuotaLimits { mailboxes: Some(0), ..QuotaLimits::default() },
         mailboxes: vec![(name("Sent"), SpecialUse::SENT)],
     };
     let mut run = |index, command| {
@@ -206,9 +168,6 @@ fn initial_mailboxes_bypass_mailbox_quota() {
     };
     let create = Command::Account(AccountCommand::Create(account));
     assert_eq!(run(1, create), Ok(Reply::Done));
-    let third = Command::Mailbox(MailboxCommand::Create {
-        name: name("a"),
-        special_use: SpecialUse::NONE,
-    });
+    let third = Command::Mailbox(MailboxCommand::Create { name: name("a"), special_use: SpecialUse::NONE });
     assert_eq!(run(2, third), Err(Rejection::OverQuota));
 }

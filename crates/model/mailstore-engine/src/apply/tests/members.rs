@@ -29,15 +29,8 @@ fn users(all: impl IntoIterator<Item = u8>) -> Members {
 }
 
 fn visitor(user: u8, domain: &str, policy: SharingPolicy) -> Visitor {
-    let rules = SharingRules {
-        policy,
-        public_account: None,
-    };
-    Visitor {
-        account: id(user),
-        party: rules.party(&address(&format!("user@{domain}")), None),
-        rules,
-    }
+    let rules = SharingRules { policy, public_account: None };
+    Visitor { account: id(user), party: rules.party(&address(&format!("user@{domain}")), None), rules }
 }
 
 fn colleague(user: u8) -> Visitor {
@@ -82,10 +75,8 @@ impl Fixture {
         while let Some(notice) = read::next_sharing_notice(&self.rows).expect("intact rows") {
             told.remove(&notice.account);
             told.extend(notice.shares.then_some((notice.account, notice.member_of)));
-            let acknowledged = TransferCommand::SharingAcknowledged {
-                account: notice.account,
-                number: notice.number,
-            };
+            let acknowledged =
+                TransferCommand::SharingAcknowledged { account: notice.account, number: notice.number };
             assert_eq!(self.run(Command::Transfer(acknowledged)), Ok(Reply::Done));
         }
         assert_eq!(read::has_transfers(&self.rows), Ok(false));
@@ -101,45 +92,27 @@ fn member_has_rights_in_every_mailbox_and_acls_only_add() {
     assert_eq!(fixture.rights_of(&member, "Later"), MEMBER_RIGHTS);
     assert_eq!(read::all_grants(&fixture.rows), Ok(Vec::new()));
     for (user, expected) in [(&member, MEMBER_RIGHTS), (&colleague(1), Rights::NONE)] {
-        assert_eq!(
-            read::rights_above(&fixture.rows, user, &name("Top")),
-            Ok(expected)
-        );
+        assert_eq!(read::rights_above(&fixture.rows, user, &name("Top")), Ok(expected));
     }
-    fixture
-        .run(grant(0, "Sent", false, Rights::ADMINISTER))
-        .expect("granted");
+    fixture.run(grant(0, "Sent", false, Rights::ADMINISTER)).expect("granted");
     assert_eq!(fixture.rights_of(&member, "Sent"), Rights::ALL);
-    assert_eq!(
-        fixture.run(grant(0, "INBOX", true, Rights::ALL)),
-        Err(Rejection::NotPermitted)
-    );
+    assert_eq!(fixture.run(grant(0, "INBOX", true, Rights::ALL)), Err(Rejection::NotPermitted));
     fixture.run(grant(1, "INBOX", true, Rights::ALL)).expect("denied");
     fixture.run(change(users([1]), users([]))).expect("added");
     assert_eq!(fixture.visible_to(&colleague(1)), ["INBOX", "Sent", "Later"]);
-    assert_eq!(
-        read::has_rights_in_any_mailbox(&fixture.rows, &member, Rights::INSERT),
-        Ok(true)
-    );
+    assert_eq!(read::has_rights_in_any_mailbox(&fixture.rows, &member, Rights::INSERT), Ok(true));
 }
 
 #[test]
 fn borders_block_a_member_at_each_use() {
     let fixture = Fixture::with_member();
-    for blocked in [
-        visitor(0, "example.org", SharingPolicy::Off),
-        visitor(0, "example.net", SharingPolicy::Anywhere),
-    ] {
+    for blocked in
+        [visitor(0, "example.org", SharingPolicy::Off), visitor(0, "example.net", SharingPolicy::Anywhere)]
+    {
         assert_eq!(fixture.rights_of(&blocked, "INBOX"), Rights::NONE);
         assert_eq!(fixture.visible_to(&blocked), [""; 0]);
-        assert_eq!(
-            read::rights_above(&fixture.rows, &blocked, &name("Top")),
-            Ok(Rights::NONE)
-        );
-        assert_eq!(
-            read::has_rights_in_any_mailbox(&fixture.rows, &blocked, Rights::ALL),
-            Ok(false)
-        );
+        assert_eq!(read::rights_above(&fixture.rows, &blocked, &name("Top")), Ok(Rights::NONE));
+        assert_eq!(read::has_rights_in_any_mailbox(&fixture.rows, &blocked, Rights::ALL), Ok(false));
     }
 }
 
@@ -147,15 +120,9 @@ fn borders_block_a_member_at_each_use() {
 fn members_are_bounded_and_keep_the_account_in_their_domain() {
     let mut fixture = Fixture::with_member();
     let most = u8::try_from(MEMBERS_MAX).expect("a small limit");
-    assert_eq!(
-        fixture.run(change(users(0..=most), users([]))),
-        Err(MembersError::TooMany.into())
-    );
+    assert_eq!(fixture.run(change(users(0..=most), users([]))), Err(MembersError::TooMany.into()));
     let abroad = address("demo@example.net");
-    let rename = BorderCommand::BeginRename {
-        from: address("demo@example.org"),
-        to: abroad.clone(),
-    };
+    let rename = BorderCommand::BeginRename { from: address("demo@example.org"), to: abroad.clone() };
     for crossing in [
         change([(id(1), abroad.clone())].into(), users([])),
         Command::Account(AccountCommand::Border(rename)),
@@ -183,15 +150,13 @@ fn conversion_needs_the_same_targets_and_fails_a_delivery_that_was_decided_befor
     let mut fixture = Fixture::new();
     let targets: BoundTargets = [Target::from(address("user-0@example.org"))].into();
     let convert = |targets| {
-        Command::Account(AccountCommand::Members(MembersCommand::Convert(Box::new(
-            Conversion {
-                targets,
-                members: users([0]),
-                forward: BoundTargets::new(),
-                limits: QuotaLimits::default(),
-                mailboxes: vec![(name("Trash"), SpecialUse::TRASH)],
-            },
-        ))))
+        Command::Account(AccountCommand::Members(MembersCommand::Convert(Box::new(Conversion {
+            targets,
+            members: users([0]),
+            forward: BoundTargets::new(),
+            limits: QuotaLimits::default(),
+            mailboxes: vec![(name("Trash"), SpecialUse::TRASH)],
+        }))))
     };
     let make_team = Command::Account(AccountCommand::Forwarding(ForwardingCommand::MakeTeam {
         creates: None,
@@ -199,35 +164,21 @@ fn conversion_needs_the_same_targets_and_fails_a_delivery_that_was_decided_befor
         is_from_source: false,
     }));
     fixture.run(make_team.clone()).expect("a team");
-    assert_eq!(
-        fixture.run(change(users([0]), users([]))),
-        Err(ForwardingError::IsTeam.into())
-    );
-    assert_eq!(
-        fixture.run(convert(BoundTargets::new())),
-        Err(Rejection::DecisionConflict)
-    );
-    let team = read::account(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account");
+    assert_eq!(fixture.run(change(users([0]), users([]))), Err(ForwardingError::IsTeam.into()));
+    assert_eq!(fixture.run(convert(BoundTargets::new())), Err(Rejection::DecisionConflict));
+    let team = read::account(&fixture.rows).expect("intact rows").expect("an account");
     assert_eq!(fixture.run(convert(targets)), Ok(Reply::Done));
     assert_eq!(fixture.visible_to(&colleague(0)), ["INBOX", "Sent", "Trash"]);
     let converted = read::account(&fixture.rows).expect("intact rows");
-    assert_eq!(
-        converted.map(|account| account.credentials),
-        Some(Credentials::NO_LOGIN)
-    );
+    assert_eq!(converted.map(|account| account.credentials), Some(Credentials::NO_LOGIN));
     assert_eq!(read::forwarding(&fixture.rows), Ok(Default::default()));
     assert_eq!(fixture.run(make_team), Err(ForwardingError::NotTeam.into()));
 
     let mut late = fixture.entry(Command::Message(MessageCommand::Deliver(NewDelivery::default())));
     late.policy = Some(EntryPolicy {
         attribution: Some(
-            Attribution {
-                credentials_version: Some(team.credentials_version),
-                ..Attribution::default()
-            }
-            .into(),
+            Attribution { credentials_version: Some(team.credentials_version), ..Attribution::default() }
+                .into(),
         ),
         ..EntryPolicy::default()
     });

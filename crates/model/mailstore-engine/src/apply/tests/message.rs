@@ -6,12 +6,7 @@ use super::*;
 fn uids_are_never_reused() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.fill("INBOX", 3).uids, uids(&[1, 2, 3]));
-    fixture.store(
-        "INBOX",
-        &[2, 3],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    fixture.store("INBOX", &[2, 3], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     assert_eq!(fixture.expunge("INBOX").uids, uids(&[2, 3]));
     assert_eq!(fixture.fill("INBOX", 1).uids, uids(&[4]));
 }
@@ -24,9 +19,7 @@ fn store_compares_per_message_and_raises_modseq_only_on_change() {
     let first = fixture.store("INBOX", &[2], FlagOperation::Add, seen());
     assert_eq!(first.modseq, ModSeq(appended.modseq.0 + 1));
     let since = ("INBOX", Some(appended.modseq));
-    let second = fixture
-        .store_since(since, &[1, 2, 3, 9], FlagOperation::Add, seen())
-        .expect("accepted");
+    let second = fixture.store_since(since, &[1, 2, 3, 9], FlagOperation::Add, seen()).expect("accepted");
     assert_eq!(second.changed, uids(&[1, 3]));
     assert_eq!(second.modified, uids(&[2]));
     assert_eq!(second.missing, UidSet::new());
@@ -39,18 +32,11 @@ fn store_compares_per_message_and_raises_modseq_only_on_change() {
 #[test]
 fn keywords_are_mapped_by_name() {
     let mut fixture = Fixture::new();
-    fixture
-        .append("Sent", vec![message(1, flags(&[], &["x", "y"]))])
-        .expect("within limits");
-    fixture
-        .append("INBOX", vec![message(1, flags(&[], &["Y"]))])
-        .expect("within limits");
+    fixture.append("Sent", vec![message(1, flags(&[], &["x", "y"]))]).expect("within limits");
+    fixture.append("INBOX", vec![message(1, flags(&[], &["Y"]))]).expect("within limits");
     fixture.copy("INBOX", &[1], "Sent").expect("within limits");
     let sent = fixture.find("Sent").expect("Sent");
-    assert_eq!(
-        sent.keywords,
-        ["x", "y"].map(|text| Keyword::new(text).expect("an atom"))
-    );
+    assert_eq!(sent.keywords, ["x", "y"].map(|text| Keyword::new(text).expect("an atom")));
     let states = read::states(&fixture.rows, sent.id, &uids(&[2])).expect("intact rows");
     assert_eq!(states[0].flags, FlagBits::keyword(1));
 }
@@ -62,11 +48,7 @@ fn copy_is_all_or_nothing() {
     let before = read::state_hash(&fixture.rows);
     let all: Vec<u32> = (1..=30).collect();
     assert_eq!(fixture.copy("INBOX", &all, "Sent"), Err(Rejection::OverQuota));
-    assert_ne!(
-        read::state_hash(&fixture.rows),
-        before,
-        "the applied index still advances"
-    );
+    assert_ne!(read::state_hash(&fixture.rows), before, "the applied index still advances");
     assert_eq!(fixture.find("Sent").expect("Sent").messages, 0);
     let copied = fixture.copy("INBOX", &all[..20], "Sent").expect("within limits");
     assert_eq!((copied.source.len(), copied.uids.len()), (20, 20));
@@ -78,9 +60,7 @@ fn copy_is_all_or_nothing() {
 fn replace_charges_only_size_difference() {
     let mut fixture = Fixture::new();
     let sized = |size| message(size, flags(&[], &[]));
-    fixture
-        .append("INBOX", vec![sized(9_000)])
-        .expect("within limits");
+    fixture.append("INBOX", vec![sized(9_000)]).expect("within limits");
     let mailbox = fixture.id("INBOX");
     let mut replace = |uid, target: &str, size| {
         fixture.run(Command::Message(MessageCommand::Replace {
@@ -99,9 +79,7 @@ fn replace_charges_only_size_difference() {
     assert_eq!(replace(2, "Sent", 10), Err(Rejection::NoSuchMessage));
     let messages = |text: &str| fixture.find(text).map_or(0, |mailbox| mailbox.messages);
     assert_eq!((messages("INBOX"), messages("Sent")), (0, 1));
-    fixture
-        .append("INBOX", vec![sized(9_990)])
-        .expect("the replaced messages' quota was freed");
+    fixture.append("INBOX", vec![sized(9_990)]).expect("the replaced messages' quota was freed");
 }
 
 /// RFC 9208 §4.3.1. Less than one unit of STORAGE may remain, which clients cannot see.
@@ -129,10 +107,7 @@ fn a_delivery_reaches_all_mailboxes_or_none() {
         create,
     };
     let mut deliver = |copies: Vec<DeliveredCopy>| {
-        let delivery = MessageCommand::Deliver(NewDelivery {
-            copies,
-            ..NewDelivery::default()
-        });
+        let delivery = MessageCommand::Deliver(NewDelivery { copies, ..NewDelivery::default() });
         let delivered = fixture.run(Command::Message(delivery));
         let messages = |text: &str| fixture.find(text).map_or(0, |mailbox| mailbox.messages);
         (delivered, [messages("INBOX"), messages("Sent"), messages("new")])
@@ -161,12 +136,7 @@ fn move_within_a_mailbox_gives_new_uids() {
 fn expunged_messages_stay_readable_for_a_while() {
     let mut fixture = Fixture::new();
     fixture.fill("INBOX", 2);
-    fixture.store(
-        "INBOX",
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    fixture.store("INBOX", &[1], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     fixture.expunge("INBOX");
     let id = fixture.id("INBOX");
     let readable = |fixture: &Fixture| {

@@ -24,11 +24,8 @@ fn id(number: u8) -> PackId {
 }
 
 fn commit(number: u8, bodies: &[u8], replaces: &[u8], returned: &[u8]) -> PackCommand {
-    let body = |number: &u8| PackedBody {
-        name: BodyName::of(blob(*number)),
-        frame_bytes: 30,
-        summary_bytes: 20,
-    };
+    let body =
+        |number: &u8| PackedBody { name: BodyName::of(blob(*number)), frame_bytes: 30, summary_bytes: 20 };
     PackCommand::Commit(Box::new(PackCommit {
         is_rewrite: false,
         id: id(number),
@@ -48,10 +45,7 @@ impl Fixture {
     }
 
     fn add_body(&mut self, mailbox: &str, number: u8) -> Result<Appended, Rejection> {
-        let message = NewMessage {
-            blob: blob(number),
-            ..message(10, flags(&[], &[]))
-        };
+        let message = NewMessage { blob: blob(number), ..message(10, flags(&[], &[])) };
         self.append(mailbox, vec![message])
     }
 
@@ -94,19 +88,13 @@ fn nodes_keep_the_summaries_and_the_bodies_that_no_live_pack_has() {
 #[test]
 fn candidates_are_old_unpacked_and_not_discarded() {
     let mut fixture = Fixture::with_pack();
-    let trash = MailboxCommand::Create {
-        name: name("Trash"),
-        special_use: SpecialUse::TRASH,
-    };
+    let trash = MailboxCommand::Create { name: name("Trash"), special_use: SpecialUse::TRASH };
     fixture.mailbox_command(trash).expect("created");
     for (mailbox, number) in [("Sent", 4), ("Sent", 3), ("Trash", 5), ("INBOX", 6)] {
         fixture.add_body(mailbox, number).expect("appended");
     }
     let candidates = |before| read::offload_candidates(&fixture.rows, Timestamp(before));
-    assert_eq!(
-        candidates(5_001),
-        Ok([3, 6, 4].map(|number| (blob(number), 10)).into())
-    );
+    assert_eq!(candidates(5_001), Ok([3, 6, 4].map(|number| (blob(number), 10)).into()));
     assert_eq!(candidates(5_000), Ok(Vec::new()));
 }
 
@@ -124,10 +112,7 @@ fn rewrite_is_rejected_if_a_dead_body_has_been_appended_again() {
 fn purged_account_keeps_only_its_retired_packs_and_cannot_be_restored() {
     let mut fixture = Fixture::with_pack();
     let mut run = |command| fixture.run(Command::Account(command));
-    assert_eq!(
-        run(AccountCommand::Remove { purge_after: START }),
-        Ok(Reply::Done)
-    );
+    assert_eq!(run(AccountCommand::Remove { purge_after: START }), Ok(Reply::Done));
     for _ in 0..2 {
         assert_eq!(run(AccountCommand::Purge), Ok(Reply::Done));
         assert_eq!(run(AccountCommand::Restore), Err(Rejection::AccountState));
@@ -137,10 +122,7 @@ fn purged_account_keeps_only_its_retired_packs_and_cannot_be_restored() {
     assert_eq!((fixture.rows.iter().count(), fixture.usage()), (4, (0, 0)));
     assert!(read::account_info(&fixture.rows).expect("intact rows").is_some());
     assert_eq!(fixture.pack(PackCommand::Forget(id(1))), Ok(Reply::Done));
-    assert_eq!(
-        fixture.run(Command::Account(AccountCommand::Purge)),
-        Ok(Reply::Done)
-    );
+    assert_eq!(fixture.run(Command::Account(AccountCommand::Purge)), Ok(Reply::Done));
     assert_eq!(fixture.rows.iter().count(), 0);
 }
 

@@ -26,10 +26,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
         envelope_id: None,
         deliver_by: None,
         head: Bytes::from_static(b"X-Sieve: redirected\r\n"),
-        content: DeliveryContent::Stored(StoredBlob {
-            blob: BlobId([7; 32]),
-            size: 100,
-        }),
+        content: DeliveryContent::Stored(StoredBlob { blob: BlobId([7; 32]), size: 100 }),
         notify_owner: true,
         fallback: None,
         expansion: None,
@@ -38,10 +35,7 @@ fn forwarded(recipients: &[&str]) -> OutgoingMail {
 }
 
 fn sending(outgoing: Vec<OutgoingMail>) -> Command {
-    Command::Message(MessageCommand::Deliver(NewDelivery {
-        outgoing,
-        ..NewDelivery::default()
-    }))
+    Command::Message(MessageCommand::Deliver(NewDelivery { outgoing, ..NewDelivery::default() }))
 }
 
 impl Fixture {
@@ -89,10 +83,7 @@ fn queued_mail_keeps_its_blob_alive_without_local_copy() {
     assert_eq!(applied.events, [Event::OutgoingAdded { account: ID }]);
     let waiting = fixture.next_mail().expect("queued mail");
     assert_eq!(waiting.mail, forwarded(&["eve@example.net"]));
-    assert_eq!(
-        (waiting.created, waiting.attempts, waiting.due),
-        (START, 0, START)
-    );
+    assert_eq!((waiting.created, waiting.attempts, waiting.due), (START, 0, START));
     assert_eq!(fixture.blobs(), [BlobId([7; 32])]);
     let remove = AccountCommand::Remove { purge_after: START };
     assert_eq!(fixture.run(Command::Account(remove)), Ok(Reply::Done));
@@ -137,25 +128,14 @@ fn retry_is_immediate_unless_attempt_is_in_progress() {
         let retry = Command::Outgoing(OutgoingCommand::Retry(number));
         let applied = fixture.apply(&fixture.entry(retry));
         assert_eq!(applied.reply, Ok(Reply::Done));
-        (
-            applied.events.len(),
-            fixture.next_mail().expect("queued mail").due,
-        )
+        (applied.events.len(), fixture.next_mail().expect("queued mail").due)
     };
-    let begun = OutgoingCommand::RecordAttempt {
-        number,
-        attempts: 1,
-        due: later,
-        last_result: None,
-    };
+    let begun = OutgoingCommand::RecordAttempt { number, attempts: 1, due: later, last_result: None };
     assert_eq!(fixture.run(Command::Outgoing(begun)), Ok(Reply::Done));
     assert_eq!(retry(&mut fixture), (0, later));
     fixture.record_attempt(number, later);
     assert_eq!(retry(&mut fixture), (1, START));
-    assert_eq!(
-        fixture.next_mail().and_then(|mail| mail.last_result).as_deref(),
-        Some("450 later")
-    );
+    assert_eq!(fixture.next_mail().and_then(|mail| mail.last_result).as_deref(), Some("450 later"));
 }
 
 #[test]
@@ -169,34 +149,22 @@ fn queue_is_paginated() {
     let last = page(first.last().map(|mail| mail.number));
     assert_eq!((first.len(), last.len()), (2, 1));
     assert!(page(last.last().map(|mail| mail.number)).is_empty());
-    let filter = QueueFilter {
-        domain: Some("example.ORG".to_owned()),
-        ..QueueFilter::default()
-    };
-    let found: Vec<bool> = first
-        .iter()
-        .chain(&last)
-        .map(|mail| filter.matches(mail))
-        .collect();
+    let filter = QueueFilter { domain: Some("example.ORG".to_owned()), ..QueueFilter::default() };
+    let found: Vec<bool> = first.iter().chain(&last).map(|mail| filter.matches(mail)).collect();
     assert_eq!(found, [false, true, false]);
 }
 
 #[test]
 fn failed_recipients_are_replaced_by_one_report() {
     let mut fixture = Fixture::new();
-    fixture
-        .forward(&["a@example.net", "b@example.net"])
-        .expect("within limits");
+    fixture.forward(&["a@example.net", "b@example.net"]).expect("within limits");
     let number = fixture.next_mail().expect("queued mail").number;
     for _ in 0..2 {
         let report = forwarded(&["ada@example.org"]);
         fixture.settle_mail(number, &["a@example.net"], Some(report));
     }
     let left = fixture.next_mail().expect("queued mail");
-    assert_eq!(
-        (left.number, &left.mail),
-        (number, &forwarded(&["b@example.net"]))
-    );
+    assert_eq!((left.number, &left.mail), (number, &forwarded(&["b@example.net"])));
     fixture.settle_mail(number, &["b@example.net"], None);
     let report = fixture.next_mail().expect("queued mail");
     assert_eq!(report.mail, forwarded(&["ada@example.org"]));
@@ -217,10 +185,7 @@ fn delivery_exceeding_outgoing_limits_is_rolled_back() {
     for _ in 0..OUTGOING_MAX {
         fixture.forward(&["a@example.net"]).expect("within limits");
     }
-    assert_eq!(
-        fixture.forward(&["a@example.net"]),
-        Err(Rejection::OutgoingQueueFull)
-    );
+    assert_eq!(fixture.forward(&["a@example.net"]), Err(Rejection::OutgoingQueueFull));
     let number = fixture.next_mail().expect("queued mail").number;
     let report = forwarded(&["ada@example.org"]);
     fixture.settle_mail(number, &["a@example.net"], Some(report));
@@ -239,14 +204,10 @@ fn redated_mail_gets_its_whole_lifetime_and_is_due() {
         fixture.time = wrong;
         fixture.forward(&["bob@example.net"]).expect("queued");
         assert!(read::has_misdated_mail(&fixture.rows, &(wrong..=wrong)).expect("intact rows"));
-        let redate = mailstore::undelete::UndeleteCommand::Redate {
-            wrong: wrong..=wrong,
-            to: day(10),
-        };
+        let redate = mailstore::undelete::UndeleteCommand::Redate { wrong: wrong..=wrong, to: day(10) };
         fixture.run(Command::Undelete(redate)).expect("redated");
-        let queued = read::next_outgoing(&fixture.rows, Route::Smarthost)
-            .expect("intact rows")
-            .expect("queued");
+        let queued =
+            read::next_outgoing(&fixture.rows, Route::Smarthost).expect("intact rows").expect("queued");
         assert_eq!((queued.lifetime_start, queued.due), (day(10), wrong.min(day(10))));
     }
 }

@@ -6,17 +6,8 @@ use mailstore::transfer::{NewTransfer, TransferCommand, TransferKind};
 use super::*;
 
 fn with_policy() -> Fixture {
-    let special_names = vec![
-        (name("Trash"), SpecialUse::TRASH),
-        (name("Sent"), SpecialUse::SENT),
-    ];
-    Fixture {
-        policy: Some(EntryPolicy {
-            special_names,
-            ..EntryPolicy::default()
-        }),
-        ..Fixture::new()
-    }
+    let special_names = vec![(name("Trash"), SpecialUse::TRASH), (name("Sent"), SpecialUse::SENT)];
+    Fixture { policy: Some(EntryPolicy { special_names, ..EntryPolicy::default() }), ..Fixture::new() }
 }
 
 fn holder(fixture: &Fixture, special_use: SpecialUse) -> Option<String> {
@@ -35,9 +26,7 @@ fn keywords_of(fixture: &Fixture, mailbox: &str, uid: u32) -> Vec<String> {
 fn fill_table(fixture: &mut Fixture) {
     let names: Vec<String> = (0..KEYWORDS_MAX).map(|number| format!("k{number}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    fixture
-        .append("Sent", vec![message(1, flags(&[], &names))])
-        .unwrap();
+    fixture.append("Sent", vec![message(1, flags(&[], &names))]).unwrap();
 }
 
 #[test]
@@ -59,9 +48,7 @@ fn special_use_follows_the_configured_name() {
 fn special_use_of_another_name_stays_until_its_mailbox_is_deleted() {
     let mut fixture = with_policy();
     let (name, special_use) = (name("Papierkorb"), SpecialUse::TRASH);
-    fixture
-        .mailbox_command(MailboxCommand::Create { name, special_use })
-        .unwrap();
+    fixture.mailbox_command(MailboxCommand::Create { name, special_use }).unwrap();
     fixture.create("Trash").unwrap();
     fixture.rename("Papierkorb", "Bin").unwrap();
     assert_eq!(holder(&fixture, special_use).as_deref(), Some("Bin"));
@@ -75,23 +62,15 @@ fn only_keywords_in_use_count() {
     fill_table(&mut fixture);
     let with = |keyword| message(1, flags(&[], &[keyword]));
     fixture.append("INBOX", vec![with("$Forwarded")]).unwrap();
-    assert_eq!(
-        fixture.copy("INBOX", &[1], "Sent"),
-        Err(Rejection::TooManyKeywords)
-    );
+    assert_eq!(fixture.copy("INBOX", &[1], "Sent"), Err(Rejection::TooManyKeywords));
     fixture.store("Sent", &[1], FlagOperation::Replace, flags(&[], &["k0", "k2"]));
 
     let policy = fixture.policy.take();
-    assert_eq!(
-        fixture.copy("INBOX", &[1], "Sent"),
-        Err(Rejection::TooManyKeywords)
-    );
+    assert_eq!(fixture.copy("INBOX", &[1], "Sent"), Err(Rejection::TooManyKeywords));
     fixture.policy = policy;
 
     // No place is given away twice in one entry, including that of a keyword that comes back into use.
-    fixture
-        .append("Sent", vec![with("k1"), with("a"), with("b"), with("k3")])
-        .unwrap();
+    fixture.append("Sent", vec![with("k1"), with("a"), with("b"), with("k3")]).unwrap();
     fixture.r#move("INBOX", &[1], "Sent");
     fixture.store("Sent", &[2], FlagOperation::Add, flags(&[], &["c"]));
     let found = [1, 2, 3, 4, 5, 6].map(|uid| keywords_of(&fixture, "Sent", uid).join(" "));
@@ -110,9 +89,7 @@ fn delivery_drops_a_keyword_that_does_not_fit() {
         }],
         ..NewDelivery::default()
     };
-    fixture
-        .run(Command::Message(MessageCommand::Deliver(delivery)))
-        .unwrap();
+    fixture.run(Command::Message(MessageCommand::Deliver(delivery))).unwrap();
     assert_eq!(keywords_of(&fixture, "Sent", 2), ["k7"]);
 }
 
@@ -152,9 +129,7 @@ fn keywords_do_not_prevent_a_move_to_trash() {
     let mut fixture = with_policy();
     fill_table(&mut fixture);
     fixture.rename("Sent", "Trash").unwrap();
-    fixture
-        .append("INBOX", vec![message(1, flags(&[], &["new", "k7"]))])
-        .unwrap();
+    fixture.append("INBOX", vec![message(1, flags(&[], &["new", "k7"]))]).unwrap();
     fixture.r#move("INBOX", &[1], "Trash");
     assert_eq!(keywords_of(&fixture, "Trash", 2), ["k7"]);
 }
@@ -164,10 +139,7 @@ fn stale_subscriptions_leave_room_for_existing_mailboxes() {
     let mut fixture = with_policy();
     fixture.create("New").unwrap();
     let mut subscribe = |text: &str| {
-        fixture.mailbox_command(MailboxCommand::Subscribe {
-            name: name(text),
-            subscribed: true,
-        })
+        fixture.mailbox_command(MailboxCommand::Subscribe { name: name(text), subscribed: true })
     };
     assert!((0..=mailstore::limits::SUBSCRIPTIONS_MAX).any(|number| subscribe(&number.to_string()).is_err()));
     assert_eq!(subscribe("New"), Ok(Reply::Done));

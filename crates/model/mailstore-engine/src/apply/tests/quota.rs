@@ -5,15 +5,9 @@ use super::*;
 impl Fixture {
     /// Delivers a message of this size to INBOX, with the other effects of `delivery`.
     fn deliver_sized(&mut self, size: u32, delivery: NewDelivery) -> Result<Reply, Rejection> {
-        let copy = DeliveredCopy {
-            mailbox: name("INBOX"),
-            message: message(size, flags(&[], &[])),
-            create: true,
-        };
-        self.run(Command::Message(MessageCommand::Deliver(NewDelivery {
-            copies: vec![copy],
-            ..delivery
-        })))
+        let copy =
+            DeliveredCopy { mailbox: name("INBOX"), message: message(size, flags(&[], &[])), create: true };
+        self.run(Command::Message(MessageCommand::Deliver(NewDelivery { copies: vec![copy], ..delivery })))
     }
 }
 
@@ -23,10 +17,7 @@ fn owner_is_warned_once_per_level_crossing() {
     let due = |fixture: &Fixture| read::quota_warning(&fixture.rows, &[80, 95]).expect("intact rows");
     let mut warned = 0;
     let mut warn = |fixture: &mut Fixture, percent| {
-        let warning = NewDelivery {
-            quota_warning: Some(percent),
-            ..NewDelivery::default()
-        };
+        let warning = NewDelivery { quota_warning: Some(percent), ..NewDelivery::default() };
         for _ in 0..2 {
             assert_eq!(fixture.deliver_sized(1, warning.clone()), Ok(Reply::Done));
         }
@@ -60,10 +51,7 @@ fn owner_is_warned_once_per_level_crossing() {
 #[test]
 fn grace_lets_last_message_exceed_quota() {
     let mut fixture = Fixture::new();
-    let grace = |grace_bytes| NewDelivery {
-        grace_bytes,
-        ..NewDelivery::default()
-    };
+    let grace = |grace_bytes| NewDelivery { grace_bytes, ..NewDelivery::default() };
     let refused = Err(Rejection::OverQuota);
     assert_eq!(fixture.deliver_sized(9_999, grace(0)), Ok(Reply::Done));
     assert_eq!(fixture.deliver_sized(2, grace(0)), refused);
@@ -75,10 +63,7 @@ fn grace_lets_last_message_exceed_quota() {
 #[test]
 fn server_notices_bypass_quota() {
     let mut fixture = Fixture::new();
-    let notice = |beyond_quota| NewDelivery {
-        beyond_quota,
-        ..NewDelivery::default()
-    };
+    let notice = |beyond_quota| NewDelivery { beyond_quota, ..NewDelivery::default() };
     fixture.fill("INBOX", 50);
     assert_eq!(fixture.deliver_sized(1, notice(false)), Err(Rejection::OverQuota));
     assert_eq!(fixture.deliver_sized(1, notice(true)), Ok(Reply::Done));
@@ -90,10 +75,7 @@ impl Fixture {
             mailbox: self.id("INBOX"),
             uids: uids(values),
             target: name(to),
-            trash_allowance: QuotaUsage {
-                storage_bytes: bytes,
-                messages: 100,
-            },
+            trash_allowance: QuotaUsage { storage_bytes: bytes, messages: 100 },
             requires_all: false,
         })
     }
@@ -101,18 +83,11 @@ impl Fixture {
     /// Returns an account with a mailbox `Bin` for `\Trash`, and ten messages of 1,000 bytes under this quota.
     fn full(storage_bytes: u64) -> Self {
         let mut fixture = Self::new();
-        let bin = MailboxCommand::Create {
-            name: name("Bin"),
-            special_use: SpecialUse::TRASH,
-        };
+        let bin = MailboxCommand::Create { name: name("Bin"), special_use: SpecialUse::TRASH };
         fixture.mailbox_command(bin).expect("a new name");
         let messages = vec![message(1_000, flags(&[], &[])); 10];
         fixture.append("INBOX", messages).expect("within the quota");
-        let limits = QuotaLimits {
-            storage_bytes: Some(storage_bytes),
-            messages: Some(10),
-            mailboxes: None,
-        };
+        let limits = QuotaLimits { storage_bytes: Some(storage_bytes), messages: Some(10), mailboxes: None };
         let changed = fixture.run(Command::Account(AccountCommand::SetLimits(limits)));
         assert_eq!(changed, Ok(Reply::Done));
         fixture
@@ -125,23 +100,12 @@ fn full_account_deletes_by_copy_to_trash() {
     for quota in [10_000, 100] {
         let mut fixture = Fixture::full(quota);
         let refused = Err(Rejection::OverQuota);
-        assert_eq!(
-            fixture.copy("INBOX", &[1], "Bin"),
-            refused,
-            "an entry without allowance"
-        );
+        assert_eq!(fixture.copy("INBOX", &[1], "Bin"), refused, "an entry without allowance");
         assert_eq!(fixture.copy_with_allowance(&[1], "Sent", 2_000), refused);
         for pair in [[1, 2], [3, 4], [5, 6]] {
-            fixture
-                .copy_with_allowance(&pair, "Bin", 2_000)
-                .expect("within the allowance");
+            fixture.copy_with_allowance(&pair, "Bin", 2_000).expect("within the allowance");
             assert_eq!(fixture.copy_with_allowance(&[10], "Bin", 2_000), refused);
-            fixture.store(
-                "INBOX",
-                &pair,
-                FlagOperation::Add,
-                flags(&[SystemFlag::Deleted], &[]),
-            );
+            fixture.store("INBOX", &pair, FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
             fixture.expunge("INBOX");
         }
         assert_eq!(fixture.usage(), (10, 10_000));
@@ -151,9 +115,7 @@ fn full_account_deletes_by_copy_to_trash() {
 #[test]
 fn emptying_trash_without_deleting_does_not_renew_the_allowance() {
     let mut fixture = Fixture::full(10_000);
-    fixture
-        .copy_with_allowance(&[1, 2], "Bin", 2_000)
-        .expect("within the allowance");
+    fixture.copy_with_allowance(&[1, 2], "Bin", 2_000).expect("within the allowance");
     fixture.r#move("Bin", &[1, 2], "Sent");
     fixture.create("Deleted Items").expect("a new name");
     for target in ["Bin", "Deleted Items"] {
@@ -169,9 +131,7 @@ fn emptying_trash_without_deleting_does_not_renew_the_allowance() {
 fn trash_allowance_at_most_doubles_an_account() {
     let mut fixture = Fixture::full(10_000);
     let all: Vec<u32> = (1..=10).collect();
-    fixture
-        .copy_with_allowance(&all, "Bin", u64::MAX)
-        .expect("one copy of everything");
+    fixture.copy_with_allowance(&all, "Bin", u64::MAX).expect("one copy of everything");
     let more = fixture.copy_with_allowance(&[1], "Bin", u64::MAX);
     assert_eq!((more, fixture.usage()), (Err(Rejection::OverQuota), (20, 20_000)));
 }

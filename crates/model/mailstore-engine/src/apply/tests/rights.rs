@@ -14,10 +14,7 @@ fn to(account: AccountId) -> Grantee {
 }
 
 fn by(account: AccountId, address: &str) -> Grantee {
-    Grantee::Account {
-        account,
-        address: Address::parse(address).expect("an address"),
-    }
+    Grantee::Account { account, address: Address::parse(address).expect("an address") }
 }
 
 fn rights(letters: &str) -> Rights {
@@ -37,27 +34,15 @@ impl Fixture {
     }
 
     fn rights(&self, user: AccountId, mailbox: &str) -> Option<Rights> {
-        read::rights(
-            &self.rows,
-            &Visitor::unrestricted(user),
-            &MailboxRef::Name(name(mailbox)),
-        )
-        .expect("intact rows")
+        read::rights(&self.rows, &Visitor::unrestricted(user), &MailboxRef::Name(name(mailbox)))
+            .expect("intact rows")
     }
 
     /// Returns the recipient and content of the next sharing notice, and acknowledges it.
     fn take_notice(&mut self) -> Option<(AccountId, bool)> {
         let notice = read::next_sharing_notice(&self.rows).expect("intact rows");
-        assert_eq!(
-            read::has_transfers(&self.rows).expect("intact rows"),
-            notice.is_some()
-        );
-        let SharingNotice {
-            account,
-            number,
-            shares,
-            ..
-        } = notice?;
+        assert_eq!(read::has_transfers(&self.rows).expect("intact rows"), notice.is_some());
+        let SharingNotice { account, number, shares, .. } = notice?;
         let acknowledged = TransferCommand::SharingAcknowledged { account, number };
         for _ in 0..2 {
             assert_eq!(self.run(Command::Transfer(acknowledged.clone())), Ok(Reply::Done));
@@ -167,11 +152,7 @@ fn removed_account_shares_nothing() {
     let access = read::access(&fixture.rows, &Visitor::unrestricted(ADA), None).expect("intact rows");
     assert_eq!(access, Err(Rejection::NoSuchAccount));
     let refused = Err(Rejection::AccountState);
-    assert_eq!(
-        run(&mut fixture, AccountCommand::Purge),
-        refused,
-        "a notice is still pending"
-    );
+    assert_eq!(run(&mut fixture, AccountCommand::Purge), refused, "a notice is still pending");
     assert_eq!(fixture.take_notice(), Some((ADA, false)));
     run(&mut fixture, AccountCommand::Restore).expect("accepted");
     assert_eq!(fixture.take_notice(), Some((ADA, true)));
@@ -214,11 +195,7 @@ fn suspended_account_allows_only_reading_and_adding() {
 #[test]
 fn applied_request_is_recorded() {
     let mut fixture = Fixture::new();
-    let request = |sequence| RequestId {
-        session: SessionId([1; 16]),
-        sequence,
-        created: START,
-    };
+    let request = |sequence| RequestId { session: SessionId([1; 16]), sequence, created: START };
     let delete = MailboxCommand::Delete { name: name("Sent") };
     let mut entry = fixture.entry(Command::Mailbox(delete));
     entry.request = Some(request(7));
@@ -233,12 +210,7 @@ fn applied_request_is_recorded() {
 fn notices_apply_in_number_order() {
     let mut fixture = Fixture::new();
     let mut record = |number, shares| {
-        let notice = SharingNotice {
-            account: ADA,
-            number: TransferNumber(number),
-            shares,
-            member_of: None,
-        };
+        let notice = SharingNotice { account: ADA, number: TransferNumber(number), shares, member_of: None };
         let record = TransferCommand::RecordSharing(notice);
         assert_eq!(fixture.run(Command::Transfer(record)), Ok(Reply::Done));
         read::mailbox_tree(&fixture.rows).expect("intact rows").sharers
@@ -277,12 +249,6 @@ fn acl_entries_per_mailbox_are_bounded() {
         let account = AccountId((number + 1).to_be_bytes());
         fixture.grant("INBOX", to(account), "l").expect("granted");
     }
-    assert_eq!(
-        fixture.grant("INBOX", to(ADA), "l"),
-        Err(Rejection::TooManyGrants)
-    );
-    assert_eq!(
-        fixture.grant("Nowhere", to(ADA), "l"),
-        Err(Rejection::NoSuchMailbox)
-    );
+    assert_eq!(fixture.grant("INBOX", to(ADA), "l"), Err(Rejection::TooManyGrants));
+    assert_eq!(fixture.grant("Nowhere", to(ADA), "l"), Err(Rejection::NoSuchMailbox));
 }

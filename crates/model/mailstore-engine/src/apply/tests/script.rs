@@ -48,20 +48,14 @@ impl Fixture {
 #[test]
 fn script_is_stored_verbatim_and_can_be_activated() {
     let mut fixture = Fixture::new();
-    assert_eq!(
-        (fixture.scripts(), fixture.active()),
-        (ScriptList::default(), None)
-    );
+    assert_eq!((fixture.scripts(), fixture.active()), (ScriptList::default(), None));
     let odd = b"keep;\n\r\r\n\0\xff";
     assert_eq!(fixture.put_script("a", odd, false), Ok(Reply::Done));
     assert_eq!(fixture.content_of("a").as_deref(), Some(&odd[..]));
     assert_eq!(fixture.active(), None);
     assert_eq!(fixture.activate(Some("b")), Err(Rejection::NoSuchScript));
     assert_eq!(fixture.activate(Some("a")), Ok(Reply::Done));
-    assert_eq!(
-        fixture.put_script("a", b"stop;", false),
-        Err(Rejection::ScriptExists)
-    );
+    assert_eq!(fixture.put_script("a", b"stop;", false), Err(Rejection::ScriptExists));
     assert_eq!(fixture.put_script("a", b"stop;", true), Ok(Reply::Done));
     let active = fixture.active().expect("it stays active");
     assert_eq!((active.name, &active.content[..]), (script("a"), &b"stop;"[..]));
@@ -69,10 +63,7 @@ fn script_is_stored_verbatim_and_can_be_activated() {
     assert_eq!(fixture.activate(None), Ok(Reply::Done));
     assert_eq!(fixture.delete_script("a"), Ok(Reply::Done));
     assert_eq!(fixture.delete_script("a"), Err(Rejection::NoSuchScript));
-    assert_eq!(
-        (fixture.scripts(), fixture.content_of("a")),
-        (ScriptList::default(), None)
-    );
+    assert_eq!((fixture.scripts(), fixture.content_of("a")), (ScriptList::default(), None));
 }
 
 /// RFC 5804 §2.11.1.
@@ -98,20 +89,11 @@ fn a_renamed_script_stays_active() {
 #[test]
 fn last_failure_is_kept_until_script_is_replaced() {
     let mut fixture = Fixture::new();
-    let failure = |line| ScriptFailure {
-        time: START,
-        line,
-        cause: "There is no script \"b\" to include.".to_owned(),
-    };
+    let failure =
+        |line| ScriptFailure { time: START, line, cause: "There is no script \"b\" to include.".to_owned() };
     let fail = |fixture: &mut Fixture, name: &str, line| {
-        let failed_script = Some(FailedScript {
-            name: script(name),
-            failure: failure(line),
-        });
-        let delivery = NewDelivery {
-            failed_script,
-            ..NewDelivery::default()
-        };
+        let failed_script = Some(FailedScript { name: script(name), failure: failure(line) });
+        let delivery = NewDelivery { failed_script, ..NewDelivery::default() };
         let delivered = fixture.run(Command::Message(MessageCommand::Deliver(delivery)));
         assert_eq!(delivered, Ok(Reply::Done));
     };
@@ -123,9 +105,7 @@ fn last_failure_is_kept_until_script_is_replaced() {
     let failures = |fixture: &Fixture| fixture.scripts().failures.into_iter().collect::<Vec<_>>();
     assert_eq!(failures(&fixture), [(script("a"), failure(2))]);
     let (from, to) = (script("a"), script("c"));
-    fixture
-        .change_scripts(ScriptCommand::Rename { from, to })
-        .expect("the script exists");
+    fixture.change_scripts(ScriptCommand::Rename { from, to }).expect("the script exists");
     assert_eq!(failures(&fixture), [(script("c"), failure(2))]);
     fixture.put_script("c", b"stop;", true).expect("within limits");
     assert!(failures(&fixture).is_empty());
@@ -134,29 +114,16 @@ fn last_failure_is_kept_until_script_is_replaced() {
 #[test]
 fn withheld_script_stays_so_under_any_name_until_it_is_stored_or_activated() {
     let mut fixture = Fixture::new();
-    let new = |name, content: &'static str| Script {
-        name: script(name),
-        content: content.into(),
-    };
+    let new = |name, content: &'static str| Script { name: script(name), content: content.into() };
     for name in ["stored", "activated", "deleted", "renamed", "replaced"] {
-        fixture
-            .run(Command::Import(ImportCommand::WithheldScript(new(name, "keep;"))))
-            .expect("imported");
+        fixture.run(Command::Import(ImportCommand::WithheldScript(new(name, "keep;")))).expect("imported");
     }
     fixture.put_script("stored", b"keep;", true).expect("stored");
     fixture.activate(Some("activated")).expect("activated");
     fixture.delete_script("deleted").expect("deleted");
     fixture
-        .change_scripts(ScriptCommand::Rename {
-            from: script("renamed"),
-            to: script("new"),
-        })
+        .change_scripts(ScriptCommand::Rename { from: script("renamed"), to: script("new") })
         .expect("renamed");
-    fixture
-        .run(Command::Import(ImportCommand::Script(new("replaced", "stop;"))))
-        .expect("imported");
-    assert_eq!(
-        fixture.scripts().withheld,
-        ["new", "replaced (1)"].map(script).into()
-    );
+    fixture.run(Command::Import(ImportCommand::Script(new("replaced", "stop;")))).expect("imported");
+    assert_eq!(fixture.scripts().withheld, ["new", "replaced (1)"].map(script).into());
 }

@@ -26,14 +26,8 @@ impl Group {
 
     fn apply(&mut self, subject: Subject, command: Command) -> Applied {
         self.index += 1;
-        let entry = Entry {
-            subject,
-            request: None,
-            time: START,
-            command,
-            inline_blobs: Vec::new(),
-            policy: None,
-        };
+        let entry =
+            Entry { subject, request: None, time: START, command, inline_blobs: Vec::new(), policy: None };
         let nothing = MemoryRows::new();
         let applied = match &entry.subject {
             Subject::Header => apply_in_group(&nothing, &mut self.header, self.index, &entry),
@@ -45,11 +39,7 @@ impl Group {
     }
 
     fn step(&mut self, move_id: u64, step: SlotStep) -> Result<Reply, Rejection> {
-        let command = SlotCommand {
-            move_id: MoveId(move_id),
-            slots: SlotSet::from_iter([ID.slot()]),
-            step,
-        };
+        let command = SlotCommand { move_id: MoveId(move_id), slots: SlotSet::from_iter([ID.slot()]), step };
         self.apply(Subject::Header, Command::Slots(command)).reply
     }
 
@@ -97,17 +87,11 @@ fn source_accepts_writes_until_frozen_and_reads_until_released() {
     assert_eq!((source.change(), source.serves_reads()), (DONE, Ok(())));
     assert_eq!(source.step(5, RELEASE), REFUSED, "not frozen");
     assert_eq!(source.step(5, FREEZE), DONE);
-    assert_eq!(
-        (source.change(), source.serves_reads()),
-        (Err(Rejection::SlotMoving), Ok(()))
-    );
+    assert_eq!((source.change(), source.serves_reads()), (Err(Rejection::SlotMoving), Ok(())));
     assert_eq!(source.step(5, FREEZE), DONE, "again");
     assert_eq!(source.step(5, RELEASE), DONE);
     let gone = Err(Rejection::WrongGroup);
-    assert_eq!(
-        (source.change(), source.serves_reads()),
-        (Err(Rejection::WrongGroup), gone)
-    );
+    assert_eq!((source.change(), source.serves_reads()), (Err(Rejection::WrongGroup), gone));
     assert_eq!(source.step(5, SlotStep::Thaw), REFUSED, "the move is committed");
     assert_eq!(source.step(5, RELEASE), DONE, "again");
 }
@@ -115,11 +99,7 @@ fn source_accepts_writes_until_frozen_and_reads_until_released() {
 #[test]
 fn target_serves_only_once_it_owns() {
     let mut target = Group::new(MemoryRows::new());
-    assert_eq!(
-        target.step(5, SlotStep::Own),
-        REFUSED,
-        "the slot was not accepted"
-    );
+    assert_eq!(target.step(5, SlotStep::Own), REFUSED, "the slot was not accepted");
     assert_eq!(target.step(5, ACCEPT), DONE);
     assert_eq!(target.change(), Err(Rejection::SlotMoving));
     assert_eq!(target.serves_reads(), Err(Rejection::SlotMoving));
@@ -154,11 +134,8 @@ fn step_applies_to_all_slots_or_none() {
     let mut group = Group::new(MemoryRows::new());
     let other = Slot((ID.slot().0 + 1) % mailstore::ids::SLOT_COUNT);
     assert_eq!(group.step(6, FREEZE), DONE);
-    let command = SlotCommand {
-        move_id: MoveId(5),
-        slots: [ID.slot(), other].into_iter().collect(),
-        step: FREEZE,
-    };
+    let command =
+        SlotCommand { move_id: MoveId(5), slots: [ID.slot(), other].into_iter().collect(), step: FREEZE };
     let applied = group.apply(Subject::Header, Command::Slots(command));
     assert_eq!(applied.reply, REFUSED);
     assert_eq!(read::slot_states(&group.header).expect("intact rows").len(), 1);
@@ -168,11 +145,7 @@ fn step_applies_to_all_slots_or_none() {
 fn release_notifies_watchers() {
     let mut group = Group::new(MemoryRows::new());
     assert_eq!(group.step(6, FREEZE), DONE);
-    let release = SlotCommand {
-        move_id: MoveId(6),
-        slots: [ID.slot()].into_iter().collect(),
-        step: RELEASE,
-    };
+    let release = SlotCommand { move_id: MoveId(6), slots: [ID.slot()].into_iter().collect(), step: RELEASE };
     let first = group.apply(Subject::Header, Command::Slots(release.clone()));
     assert_eq!(first.events, [Event::SlotReleased { slot: ID.slot() }]);
     let again = group.apply(Subject::Header, Command::Slots(release));
@@ -183,11 +156,8 @@ fn release_notifies_watchers() {
 fn taking_ownership_emits_event() {
     let mut group = Group::new(MemoryRows::new());
     assert_eq!(group.step(6, ACCEPT), DONE);
-    let own = SlotCommand {
-        move_id: MoveId(6),
-        slots: [ID.slot()].into_iter().collect(),
-        step: SlotStep::Own,
-    };
+    let own =
+        SlotCommand { move_id: MoveId(6), slots: [ID.slot()].into_iter().collect(), step: SlotStep::Own };
     let applied = group.apply(Subject::Header, Command::Slots(own));
     assert_eq!(applied.events, [Event::SlotOwned { slot: ID.slot() }]);
 }
@@ -204,31 +174,16 @@ fn chunks_are_installed_in_order_and_once() {
     assert_eq!(target.rows_command(first()), DONE, "again");
     assert_eq!(target.rows_command(second()), DONE);
     assert_eq!(target.rows_command(second()), DONE, "again");
-    let arrival = read::arrival(&target.rows)
-        .expect("intact rows")
-        .expect("a progress row");
+    let arrival = read::arrival(&target.rows).expect("intact rows").expect("a progress row");
     assert_eq!((arrival.source_index, arrival.complete), (9, true));
     assert_eq!(target.rows.len(), 4);
-    let other = InstallRows {
-        copy: 78,
-        ..piece(0, true, &[(b"\x03d", b"4")])
-    };
+    let other = InstallRows { copy: 78, ..piece(0, true, &[(b"\x03d", b"4")]) };
     assert_eq!(target.rows_command(RowsCommand::Install(other)), DONE);
     assert_eq!(target.rows.len(), 2, "the rows of the earlier copy are replaced");
-    assert_eq!(
-        target.rows_command(second()),
-        REFUSED,
-        "belongs to a replaced copy"
-    );
-    let empty = InstallRows {
-        copy: 79,
-        ..piece(0, true, &[])
-    };
+    assert_eq!(target.rows_command(second()), REFUSED, "belongs to a replaced copy");
+    let empty = InstallRows { copy: 79, ..piece(0, true, &[]) };
     assert_eq!(target.rows_command(RowsCommand::Install(empty)), DONE);
-    assert!(
-        target.rows.is_empty(),
-        "a subject deleted at the source leaves no rows"
-    );
+    assert!(target.rows.is_empty(), "a subject deleted at the source leaves no rows");
 }
 
 #[test]
@@ -244,10 +199,7 @@ fn ordered_copy_does_not_replace_a_later_one_of_its_move() {
     let mut target = Group::new(MemoryRows::new());
     assert_eq!(target.step(5, ACCEPT), DONE);
     assert_eq!(target.rows_command(install(5, 78, true)), DONE);
-    assert_eq!(
-        target.rows_command(install(5, 77, true)),
-        Err(Rejection::DecisionConflict)
-    );
+    assert_eq!(target.rows_command(install(5, 77, true)), Err(Rejection::DecisionConflict));
     assert_eq!(target.rows_command(install(5, 78, true)), DONE, "again");
     assert_eq!(target.rows_command(install(5, 77, false)), DONE, "below level 16");
     assert_eq!(target.step(5, SlotStep::Refuse), DONE);
@@ -258,21 +210,14 @@ fn ordered_copy_does_not_replace_a_later_one_of_its_move() {
 #[test]
 fn ordered_copy_does_not_bring_back_a_subject_that_a_later_one_has_found_empty() {
     let install = |copy, rows: &[(&'static [u8], &'static [u8])]| {
-        RowsCommand::Install(InstallRows {
-            copy,
-            is_ordered: true,
-            ..piece(0, true, rows)
-        })
+        RowsCommand::Install(InstallRows { copy, is_ordered: true, ..piece(0, true, rows) })
     };
     let exists = |group: &Group| read::exists(&group.rows).expect("intact rows");
     let mut target = Group::new(MemoryRows::new());
     assert_eq!(target.step(5, ACCEPT), DONE);
     assert_eq!(target.rows_command(install(76, &[(b"\x03a", b"1")])), DONE);
     assert_eq!(target.rows_command(install(78, &[])), DONE);
-    assert_eq!(
-        target.rows_command(install(77, &[(b"\x03a", b"2")])),
-        Err(Rejection::DecisionConflict)
-    );
+    assert_eq!(target.rows_command(install(77, &[(b"\x03a", b"2")])), Err(Rejection::DecisionConflict));
     assert!(!exists(&target));
     assert_eq!(target.rows_command(install(79, &[(b"\x03a", b"3")])), DONE);
     assert!(exists(&target), "the source has created it again");
@@ -298,21 +243,12 @@ fn amendment_changes_only_its_rows_of_the_complete_copy_that_it_names() {
     let second = piece(1, true, &[(b"\x03c", b"3")]);
     assert_eq!(target.rows_command(RowsCommand::Install(second)), DONE);
     assert_eq!(target.rows_command(amend(8, b"\x03a")), REFUSED, "another copy");
-    assert_eq!(
-        target.rows_command(amend(9, b"\x0d")),
-        REFUSED,
-        "the progress row"
-    );
+    assert_eq!(target.rows_command(amend(9, b"\x0d")), REFUSED, "the progress row");
     for _ in 0..2 {
         assert_eq!(target.rows_command(amend(9, b"\x03a")), DONE);
     }
-    let rows = Vec::from_iter(
-        target
-            .rows
-            .iter()
-            .filter(|(key, _)| key[0] == 3)
-            .map(|(_, value)| value.clone()),
-    );
+    let rows =
+        Vec::from_iter(target.rows.iter().filter(|(key, _)| key[0] == 3).map(|(_, value)| value.clone()));
     assert_eq!(rows, ["4", "3"]);
 }
 
@@ -341,11 +277,7 @@ fn garbage_is_removed_in_bounded_steps() {
     let mut source = Group::new(rows);
     assert_eq!(source.rows_command(RowsCommand::Remove), REFUSED, "it is owned");
     assert_eq!(source.step(5, FREEZE), DONE);
-    assert_eq!(
-        source.rows_command(RowsCommand::Remove),
-        REFUSED,
-        "it may be thawed"
-    );
+    assert_eq!(source.rows_command(RowsCommand::Remove), REFUSED, "it may be thawed");
     assert_eq!(source.step(5, RELEASE), DONE);
     let removed = |more| Ok(Reply::RowsRemoved { more });
     assert_eq!(source.rows_command(RowsCommand::Remove), removed(true));
@@ -357,11 +289,7 @@ fn garbage_is_removed_in_bounded_steps() {
 #[test]
 fn slot_commands_on_wrong_subject_are_rejected() {
     let mut group = Group::new(Fixture::new().rows);
-    let command = SlotCommand {
-        move_id: MoveId(5),
-        slots: SlotSet::default(),
-        step: FREEZE,
-    };
+    let command = SlotCommand { move_id: MoveId(5), slots: SlotSet::default(), step: FREEZE };
     let applied = group.apply(Subject::Account(ID), Command::Slots(command));
     assert_eq!(applied.reply, REFUSED);
     let applied = group.apply(Subject::Header, Command::Rows(RowsCommand::Remove));

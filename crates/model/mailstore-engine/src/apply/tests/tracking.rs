@@ -9,21 +9,14 @@ use mailstore::script::{TrackingKey, TrackingRecord};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn tracking(number: u32, until: Timestamp, was_known: bool) -> TrackingRecord {
-    TrackingRecord {
-        key: TrackingKey(u128::from(number).to_be_bytes()),
-        until,
-        was_known,
-    }
+    TrackingRecord { key: TrackingKey(u128::from(number).to_be_bytes()), until, was_known }
 }
 
 impl Fixture {
     /// Delivers a message to INBOX with these tracking records.
     fn deliver(&mut self, tracking_records: Vec<TrackingRecord>) -> Result<Reply, Rejection> {
-        let copy = DeliveredCopy {
-            mailbox: name("INBOX"),
-            message: message(1, flags(&[], &[])),
-            create: true,
-        };
+        let copy =
+            DeliveredCopy { mailbox: name("INBOX"), message: message(1, flags(&[], &[])), create: true };
         self.run(Command::Message(MessageCommand::Deliver(NewDelivery {
             copies: vec![copy],
             tracking_records,
@@ -43,16 +36,9 @@ fn delivery_with_stale_tracking_state_is_rejected() {
     let (soon, later) = (START.after(DAY), START.after(3 * DAY));
     assert_eq!(fixture.deliver(vec![tracking(1, soon, false)]), Ok(Reply::Done));
     assert!(fixture.tracks(1) && !fixture.tracks(2));
-    let request = RequestId {
-        session: SessionId([3; 16]),
-        sequence: 1,
-        created: START,
-    };
+    let request = RequestId { session: SessionId([3; 16]), sequence: 1, created: START };
     let mut repeated = |tracking_records| {
-        let delivery = NewDelivery {
-            tracking_records,
-            ..NewDelivery::default()
-        };
+        let delivery = NewDelivery { tracking_records, ..NewDelivery::default() };
         let mut entry = fixture.entry(Command::Message(MessageCommand::Deliver(delivery)));
         entry.request = Some(request);
         fixture.apply(&entry).reply
@@ -69,10 +55,7 @@ fn delivery_with_stale_tracking_state_is_rejected() {
     assert!(fixture.tracks(1));
     fixture.time = later;
     assert!(!fixture.tracks(1));
-    assert_eq!(
-        fixture.deliver(vec![tracking(1, later, true)]),
-        Err(Rejection::DecisionConflict)
-    );
+    assert_eq!(fixture.deliver(vec![tracking(1, later, true)]), Err(Rejection::DecisionConflict));
     assert_eq!(fixture.find("INBOX").expect("INBOX").messages, 1);
 }
 
@@ -84,10 +67,7 @@ fn tracking_records_are_bounded_and_expire() {
     let until = |number: u32| START.after(DAY + Duration::from_millis(number.into()));
     for first in (0..TRACKING_RECORDS_MAX + surplus).step_by(1_000) {
         let tracking_records = (first..first + 1_000).map(|number| tracking(number, until(number), false));
-        let delivery = NewDelivery {
-            tracking_records: tracking_records.collect(),
-            ..NewDelivery::default()
-        };
+        let delivery = NewDelivery { tracking_records: tracking_records.collect(), ..NewDelivery::default() };
         let delivered = fixture.run(Command::Message(MessageCommand::Deliver(delivery)));
         assert_eq!(delivered, Ok(Reply::Done));
     }
@@ -95,10 +75,7 @@ fn tracking_records_are_bounded_and_expire() {
     assert!(!fixture.tracks(surplus - 1) && fixture.tracks(surplus));
     fixture.time = until(surplus + 9);
     fixture.fill("INBOX", 0);
-    assert_eq!(
-        fixture.rows.len() - before,
-        2 * (TRACKING_RECORDS_MAX as usize - 10)
-    );
+    assert_eq!(fixture.rows.len() - before, 2 * (TRACKING_RECORDS_MAX as usize - 10));
     // A record that expires and is rewritten by the same entry stays.
     fixture.time = until(surplus + 10);
     let again = tracking(surplus + 10, fixture.time.after(DAY), false);

@@ -43,17 +43,12 @@ impl Fixture {
     }
 
     fn next(&self) -> Transfer {
-        read::next_transfer(&self.rows)
-            .expect("intact rows")
-            .expect("a transfer")
+        read::next_transfer(&self.rows).expect("intact rows").expect("a transfer")
     }
 
     fn receive(&mut self, transfer: &Transfer) -> TransferOutcome {
         let receive = TransferCommand::Receive {
-            transfer: TransferId {
-                from: ID,
-                number: transfer.number,
-            },
+            transfer: TransferId { from: ID, number: transfer.number },
             payload: transfer.payload.clone(),
         };
         match self.run(Command::Transfer(receive))? {
@@ -64,11 +59,7 @@ impl Fixture {
 
     fn settle(&mut self, number: TransferNumber, outcome: &TransferOutcome) {
         let outcome = outcome.clone();
-        let settle = TransferCommand::Settle {
-            undelete: None,
-            number,
-            outcome,
-        };
+        let settle = TransferCommand::Settle { undelete: None, number, outcome };
         assert_eq!(self.run(Command::Transfer(settle)), Ok(Reply::Done));
     }
 
@@ -90,39 +81,17 @@ fn moved_messages_keep_their_metadata() {
     let marked = flags(&[SystemFlag::Seen, SystemFlag::Flagged], &["$Work", "urgent"]);
     let plain = message(20, flags(&[], &[]));
     source
-        .append(
-            "INBOX",
-            vec![
-                message(30, flags(&[], &["unused"])),
-                message(10, marked.clone()),
-                plain,
-            ],
-        )
+        .append("INBOX", vec![message(30, flags(&[], &["unused"])), message(10, marked.clone()), plain])
         .expect("within limits");
-    let begun = source
-        .begin(TransferKind::Move, uids(&[2, 3, 9]))
-        .expect("within limits");
+    let begun = source.begin(TransferKind::Move, uids(&[2, 3, 9])).expect("within limits");
     assert_eq!((begun.uids, begun.more), (uids(&[2, 3]), false));
-    assert_eq!(
-        source.present("INBOX"),
-        [1, 2, 3],
-        "they stay until the transfer is settled"
-    );
+    assert_eq!(source.present("INBOX"), [1, 2, 3], "they stay until the transfer is settled");
     assert_eq!(source.state(begun.number), Some(TransferState::Waiting));
     let received = target.receive(&source.next()).expect("within limits");
-    assert_eq!(
-        (&received.source, &received.uids),
-        (&uids(&[2, 3]), &uids(&[1, 2]))
-    );
+    assert_eq!((&received.source, &received.uids), (&uids(&[2, 3]), &uids(&[1, 2])));
     let mailbox = target.find("From/Ada").expect("the mailbox was created");
-    assert_eq!(
-        (mailbox.id, mailbox.uid_validity),
-        (received.target, received.uid_validity)
-    );
-    assert_eq!(
-        mailbox.keywords, marked.keywords,
-        "unused keywords are not transferred"
-    );
+    assert_eq!((mailbox.id, mailbox.uid_validity), (received.target, received.uid_validity));
+    assert_eq!(mailbox.keywords, marked.keywords, "unused keywords are not transferred");
     assert_eq!((mailbox.messages, mailbox.unseen, mailbox.size_bytes), (2, 1, 30));
     let records = read::messages(&target.rows, mailbox.id, &uids(&[1]), 1).expect("intact rows");
     let sent = message(10, marked);
@@ -132,14 +101,9 @@ fn moved_messages_keep_their_metadata() {
     );
     source.settle(begun.number, &Ok(received.clone()));
     assert_eq!(source.present("INBOX"), [1]);
-    assert_eq!(
-        source.state(begun.number),
-        Some(TransferState::Settled(Ok(received)))
-    );
+    assert_eq!(source.state(begun.number), Some(TransferState::Settled(Ok(received))));
     assert_eq!(read::next_transfer(&source.rows), Ok(None));
-    let quota = read::quota(&source.rows)
-        .expect("intact rows")
-        .expect("an account");
+    let quota = read::quota(&source.rows).expect("intact rows").expect("an account");
     assert_eq!((quota.usage.messages, quota.usage.storage_bytes), (1, 30));
 }
 
@@ -147,26 +111,19 @@ fn moved_messages_keep_their_metadata() {
 fn copied_messages_stay_at_source() {
     let (mut source, mut target) = (Fixture::new(), Fixture::new());
     source.fill("INBOX", 2);
-    let begun = source
-        .begin(TransferKind::Copy, uids(&[1, 2]))
-        .expect("within limits");
+    let begun = source.begin(TransferKind::Copy, uids(&[1, 2])).expect("within limits");
     source.r#move("INBOX", &[1], "Sent");
     let received = target.receive(&source.next());
     assert!(received.is_ok());
     source.settle(begun.number, &received);
-    assert_eq!(
-        (source.present("INBOX"), source.present("Sent")),
-        (vec![2], vec![1])
-    );
+    assert_eq!((source.present("INBOX"), source.present("Sent")), (vec![2], vec![1]));
 }
 
 #[test]
 fn repeated_transfer_gets_same_outcome() {
     let (mut source, mut target) = (Fixture::new(), Fixture::new());
     source.fill("INBOX", 3);
-    source
-        .begin(TransferKind::Move, uids(&[1, 2]))
-        .expect("within limits");
+    source.begin(TransferKind::Move, uids(&[1, 2])).expect("within limits");
     let transfer = source.next();
     let first = target.receive(&transfer);
     target.time.0 += 365 * 24 * 3_600_000;
@@ -174,16 +131,10 @@ fn repeated_transfer_gets_same_outcome() {
     assert_eq!(target.present("From/Ada"), [1, 2]);
     source.settle(transfer.number, &first);
     source.settle(transfer.number, &first);
-    let later = source
-        .begin(TransferKind::Move, uids(&[3]))
-        .expect("within limits");
+    let later = source.begin(TransferKind::Move, uids(&[3])).expect("within limits");
     assert!(later.number > transfer.number);
     assert!(target.receive(&source.next()).is_ok());
-    assert_eq!(
-        target.receive(&transfer),
-        Err(Rejection::OutcomeUnknown),
-        "overtaken"
-    );
+    assert_eq!(target.receive(&transfer), Err(Rejection::OutcomeUnknown), "overtaken");
     assert_eq!(target.present("From/Ada"), [1, 2, 3]);
 }
 
@@ -198,29 +149,18 @@ fn rejection_changes_nothing_and_is_permanent() {
     };
     assert_eq!(target.run(limits(1)), Ok(Reply::Done));
     source.fill("INBOX", 2);
-    let begun = source
-        .begin(TransferKind::Move, uids(&[1, 2]))
-        .expect("within limits");
+    let begun = source.begin(TransferKind::Move, uids(&[1, 2])).expect("within limits");
     let transfer = source.next();
     let refused = Err(Rejection::OverQuota);
     assert_eq!(target.receive(&transfer), refused);
     assert!(target.find("From/Ada").is_none());
     assert_eq!(target.run(limits(9)), Ok(Reply::Done));
-    assert_eq!(
-        target.receive(&transfer),
-        refused,
-        "the source may already have recorded the rejection"
-    );
+    assert_eq!(target.receive(&transfer), refused, "the source may already have recorded the rejection");
     source.settle(begun.number, &refused);
     assert_eq!(source.present("INBOX"), [1, 2]);
     assert_eq!(source.state(begun.number), Some(TransferState::Settled(refused)));
-    source
-        .begin(TransferKind::Move, uids(&[1, 2]))
-        .expect("within limits");
-    assert!(
-        target.receive(&source.next()).is_ok(),
-        "another attempt is another transfer"
-    );
+    source.begin(TransferKind::Move, uids(&[1, 2])).expect("within limits");
+    assert!(target.receive(&source.next()).is_ok(), "another attempt is another transfer");
 }
 
 #[test]
@@ -228,25 +168,16 @@ fn refusal_applies_unless_already_received() {
     for arrives in [false, true] {
         let (mut source, mut target) = (Fixture::new(), Fixture::new());
         source.fill("INBOX", 2);
-        source
-            .begin(TransferKind::Move, uids(&[1, 2]))
-            .expect("within limits");
+        source.begin(TransferKind::Move, uids(&[1, 2])).expect("within limits");
         let transfer = source.next();
         let received = arrives.then(|| target.receive(&transfer).expect("within limits"));
         let refuse = TransferCommand::Refuse {
-            transfer: TransferId {
-                from: ID,
-                number: transfer.number,
-            },
+            transfer: TransferId { from: ID, number: transfer.number },
             reason: Rejection::ContentLost,
         };
         let expected = received.map(Reply::Copied).ok_or(Rejection::ContentLost);
         assert_eq!(target.run(Command::Transfer(refuse)), expected);
-        assert_eq!(
-            target.receive(&transfer).map(Reply::Copied),
-            expected,
-            "the outcome is permanent"
-        );
+        assert_eq!(target.receive(&transfer).map(Reply::Copied), expected, "the outcome is permanent");
     }
 }
 
@@ -254,27 +185,14 @@ fn refusal_applies_unless_already_received() {
 fn messages_in_transfer_can_be_expunged_but_not_moved() {
     let (mut source, mut target) = (Fixture::new(), Fixture::new());
     source.fill("INBOX", 4);
-    let begun = source
-        .begin(TransferKind::Move, uids(&[1, 2]))
-        .expect("within limits");
+    let begun = source.begin(TransferKind::Move, uids(&[1, 2])).expect("within limits");
     let (mailbox, target_name) = (source.id("INBOX"), name("Sent"));
-    let refused = source.transfer(MessageCommand::Move {
-        mailbox,
-        uids: uids(&[2, 3]),
-        target: target_name,
-    });
+    let refused = source.transfer(MessageCommand::Move { mailbox, uids: uids(&[2, 3]), target: target_name });
     assert_eq!(refused, Err(Rejection::MessagesInTransfer));
     source.r#move("INBOX", &[3], "Sent");
-    let again = source
-        .begin(TransferKind::Move, uids(&[1, 2, 4]))
-        .expect("within limits");
+    let again = source.begin(TransferKind::Move, uids(&[1, 2, 4])).expect("within limits");
     assert_eq!(again.uids, uids(&[4]), "no message is moved twice");
-    source.store(
-        "INBOX",
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Deleted], &[]),
-    );
+    source.store("INBOX", &[1], FlagOperation::Add, flags(&[SystemFlag::Deleted], &[]));
     source.expunge("INBOX");
     let blobs = std::cell::Cell::new(0);
     read::live_blobs(&source.rows, &mut |_| blobs.set(blobs.get() + 1)).expect("intact rows");
@@ -291,9 +209,7 @@ fn messages_in_transfer_can_be_expunged_but_not_moved() {
 fn transfer_survives_deletion_of_source_mailbox() {
     let (mut source, mut target) = (Fixture::new(), Fixture::new());
     source.fill("INBOX", 1);
-    source
-        .begin(TransferKind::Move, uids(&[1]))
-        .expect("within limits");
+    source.begin(TransferKind::Move, uids(&[1])).expect("within limits");
     source.rename("INBOX", "Old").expect("a new name");
     source.delete("Old").expect("a mailbox");
     let transfer = source.next();
@@ -307,30 +223,18 @@ fn transfer_survives_deletion_of_source_mailbox() {
 fn large_mailbox_is_split_into_several_transfers() {
     let mut source = Fixture::new();
     let none = QuotaLimits::default();
-    assert_eq!(
-        source.run(Command::Account(AccountCommand::SetLimits(none))),
-        Ok(Reply::Done)
-    );
+    assert_eq!(source.run(Command::Account(AccountCommand::SetLimits(none))), Ok(Reply::Done));
     (0..2).for_each(|_| drop(source.fill("INBOX", 600)));
     let all = UidSet::range(Uid::MIN, Uid::MAX);
-    let first = source
-        .begin(TransferKind::Move, all.clone())
-        .expect("within limits");
-    assert_eq!(
-        (first.uids.len(), first.more),
-        (TRANSFER_MESSAGES_MAX as u64, true)
-    );
-    let second = source
-        .begin(TransferKind::Move, all.clone())
-        .expect("within limits");
+    let first = source.begin(TransferKind::Move, all.clone()).expect("within limits");
+    assert_eq!((first.uids.len(), first.more), (TRANSFER_MESSAGES_MAX as u64, true));
+    let second = source.begin(TransferKind::Move, all.clone()).expect("within limits");
     assert_eq!((second.uids.len(), second.more), (200, false));
     let half = u32::try_from(TRANSFER_BYTES_MAX / 2 + 1).expect("32 bits");
     let large = vec![message(half, flags(&[], &[])); 3];
     source.append("INBOX", large).expect("within limits");
     for more in [true, true, false] {
-        let begun = source
-            .begin(TransferKind::Move, all.clone())
-            .expect("within limits");
+        let begun = source.begin(TransferKind::Move, all.clone()).expect("within limits");
         assert_eq!((begun.uids.len(), begun.more), (1, more));
     }
 }
@@ -359,14 +263,8 @@ fn user_copy_is_one_transfer_or_rejected() {
     let copied = begin(&mut source, TransferKind::Copy).expect("within limits");
     assert_eq!(copied.uids.len(), EARLIER_TRANSFER_COPY_MESSAGES_MAX as u64);
     source.fill("INBOX", 1);
-    assert_eq!(
-        begin(&mut source, TransferKind::Copy),
-        Err(Rejection::TooManyMessages)
-    );
-    source.policy = Some(EntryPolicy {
-        has_wide_limits: true,
-        ..EntryPolicy::default()
-    });
+    assert_eq!(begin(&mut source, TransferKind::Copy), Err(Rejection::TooManyMessages));
+    source.policy = Some(EntryPolicy { has_wide_limits: true, ..EntryPolicy::default() });
     assert!(begin(&mut source, TransferKind::Copy).is_ok());
 }
 
@@ -377,10 +275,7 @@ fn transfer_queue_and_outcomes_are_bounded() {
     for _ in 0..TRANSFERS_MAX {
         source.begin(TransferKind::Copy, none()).expect("within limits");
     }
-    assert_eq!(
-        source.begin(TransferKind::Copy, none()),
-        Err(Rejection::TransferQueueFull)
-    );
+    assert_eq!(source.begin(TransferKind::Copy, none()), Err(Rejection::TransferQueueFull));
     let (mut numbers, refused) = (Vec::new(), Err(Rejection::NoSuchAccount));
     for _ in 0..=TRANSFER_OUTCOMES_MAX {
         numbers.push(source.next().number);
@@ -395,9 +290,7 @@ fn transfer_queue_and_outcomes_are_bounded() {
 fn an_account_is_purged_only_when_its_transfer_queue_is_empty() {
     let mut source = Fixture::new();
     source.fill("INBOX", 1);
-    let begun = source
-        .begin(TransferKind::Move, uids(&[1]))
-        .expect("within limits");
+    let begun = source.begin(TransferKind::Move, uids(&[1])).expect("within limits");
     let purge_after = source.time;
     let remove = Command::Account(AccountCommand::Remove { purge_after });
     assert_eq!(source.run(remove), Ok(Reply::Done));
@@ -414,19 +307,12 @@ fn shared_copy() -> SharedCopy {
         blob: BlobId([blob; 32]),
         size: 10,
         flags: NamedFlags::default(),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         email_id: EmailId([blob; 12]),
     };
     SharedCopy {
         owner: OTHER,
-        copy: DeliveredCopy {
-            mailbox: name("Team"),
-            message: message(1),
-            create: false,
-        },
+        copy: DeliveredCopy { mailbox: name("Team"), message: message(1), create: false },
         fallback: Fallback {
             source: None,
             copy: Some(FallbackCopy {
@@ -458,10 +344,7 @@ fn filed_copy_and_its_original_stay_alive_until_settled() {
     let transfer = source.next();
     assert_eq!(transfer.fallback, Some(shared_copy().fallback));
     source.settle(transfer.number, &Err(Rejection::NotPermitted));
-    assert_eq!(
-        (blobs(&source), source.state(transfer.number)),
-        (Vec::new(), None)
-    );
+    assert_eq!((blobs(&source), source.state(transfer.number)), (Vec::new(), None));
 }
 
 #[test]
@@ -481,9 +364,7 @@ fn filed_copies_have_a_limit_of_their_own() {
     assert_eq!(source.run(filing(SHARED_COPIES_MAX)), Ok(Reply::Done));
     assert_eq!(source.run(filing(1)), Err(Rejection::TransferQueueFull));
     for _ in 0..TRANSFERS_MAX {
-        source
-            .begin(TransferKind::Copy, UidSet::new())
-            .expect("within limits");
+        source.begin(TransferKind::Copy, UidSet::new()).expect("within limits");
     }
     let refused = source.begin(TransferKind::Copy, UidSet::new());
     assert_eq!(refused, Err(Rejection::TransferQueueFull));

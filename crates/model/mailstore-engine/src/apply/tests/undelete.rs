@@ -32,10 +32,7 @@ impl Fixture {
     /// Deletes a mailbox and retains its messages.
     fn discard_mailbox(&mut self, text: &str) {
         let delete = Command::Mailbox(MailboxCommand::Delete { name: name(text) });
-        assert_eq!(
-            self.run(delete.with_undelete(&no_self_service())),
-            Ok(Reply::Done)
-        );
+        assert_eq!(self.run(delete.with_undelete(&no_self_service())), Ok(Reply::Done));
     }
 
     fn deleted(&self, mailbox: Option<&str>) -> FoundDeleted {
@@ -66,9 +63,7 @@ impl Fixture {
 fn expunged_message_is_restored_under_new_uid() {
     let mut fixture = Fixture::new();
     let marked = flags(&[SystemFlag::Flagged], &["$Work"]);
-    fixture
-        .append("Sent", vec![message(7, marked)])
-        .expect("within limits");
+    fixture.append("Sent", vec![message(7, marked)]).expect("within limits");
     fixture.fill("Sent", 2);
     fixture.discard("Sent", &[1, 2], &no_self_service());
     assert_eq!((fixture.usage(), fixture.count(DELETED_MAILBOX)), ((1, 10), 2));
@@ -112,10 +107,7 @@ fn deleted_mailbox_is_restored_with_its_properties() {
     let before = fixture.find("Sent").expect("Sent");
     fixture.discard_mailbox("Sent");
     assert_eq!(fixture.usage(), (0, 0));
-    let subscribe = MailboxCommand::Subscribe {
-        name: name("Sent"),
-        subscribed: false,
-    };
+    let subscribe = MailboxCommand::Subscribe { name: name("Sent"), subscribed: false };
     assert_eq!(fixture.mailbox_command(subscribe), Ok(Reply::Done));
     let found = fixture.deleted(Some("Sent"));
     assert_eq!((found.mailboxes[0].messages, found.messages), (2, uids(&[2, 3])));
@@ -153,12 +145,8 @@ fn message_is_restored_to_successor_of_its_mailbox() {
     fixture.fill("a", 2);
     fixture.discard("a", &[1], &no_self_service());
     fixture.discard_mailbox("a");
-    let empty = |id| {
-        Command::Undelete(UndeleteCommand::Restore {
-            messages: UidSet::new(),
-            mailboxes: vec![id],
-        })
-    };
+    let empty =
+        |id| Command::Undelete(UndeleteCommand::Restore { messages: UidSet::new(), mailboxes: vec![id] });
     let id = fixture.deleted(None).mailboxes[0].id;
     assert!(fixture.run(empty(id)).is_ok());
     assert!(fixture.rename("a", "b").is_ok());
@@ -173,11 +161,7 @@ fn deleted_mail_is_bounded_by_quota() {
     let mut fixture = Fixture::new();
     let mut discard = |size| {
         let large = vec![message(size, flags(&[], &[]))];
-        let uid = fixture
-            .append("INBOX", large)
-            .expect("within limits")
-            .uids
-            .first();
+        let uid = fixture.append("INBOX", large).expect("within limits").uids.first();
         fixture.discard("INBOX", &[uid.expect("a UID").get()], &no_self_service());
         fixture.count(DELETED_MAILBOX)
     };
@@ -198,14 +182,8 @@ fn drafts_never_evict_other_deleted_mail() {
     ];
     for (has_wide_limits, mailbox, draft_flags, kept) in cases {
         let mut fixture = Fixture::new();
-        fixture.policy = Some(EntryPolicy {
-            has_wide_limits,
-            ..EntryPolicy::default()
-        });
-        let create = MailboxCommand::Create {
-            name: name("Drafts"),
-            special_use: SpecialUse::DRAFTS,
-        };
+        fixture.policy = Some(EntryPolicy { has_wide_limits, ..EntryPolicy::default() });
+        let create = MailboxCommand::Create { name: name("Drafts"), special_use: SpecialUse::DRAFTS };
         fixture.run(Command::Mailbox(create)).expect("created");
         let discard = |fixture: &mut Fixture, mailbox, size, system: &[SystemFlag]| {
             let appended = fixture.append(mailbox, vec![message(size, flags(system, &[]))]);
@@ -230,26 +208,17 @@ fn owner_can_list_and_restore_deleted_mail() {
     fixture.fill("INBOX", 4);
     fixture.discard("INBOX", &[1, 2, 3, 4], &owner(false));
     assert_eq!(fixture.names(), ["INBOX", "Recover", "Sent"]);
-    let quota = read::quota(&fixture.rows)
-        .expect("intact rows")
-        .expect("an account");
+    let quota = read::quota(&fixture.rows).expect("intact rows").expect("an account");
     assert_eq!(quota.mailboxes, 2);
     assert_eq!(fixture.r#move("Recover", &[1], "INBOX").uids, uids(&[5]));
     assert!(fixture.copy("Recover", &[2], "Sent").is_ok());
     assert_eq!((fixture.usage(), fixture.count(DELETED_MAILBOX)), ((2, 20), 3));
-    let limits = QuotaLimits {
-        messages: Some(2),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { messages: Some(2), ..QuotaLimits::default() };
     let limited = fixture.run(Command::Account(AccountCommand::SetLimits(limits)));
     assert_eq!(limited, Ok(Reply::Done));
     let (mailbox, uids) = (DELETED_MAILBOX, uids(&[2, 3]));
     let target = name("INBOX");
-    let moved = fixture.transfer(MessageCommand::Move {
-        mailbox,
-        uids,
-        target,
-    });
+    let moved = fixture.transfer(MessageCommand::Move { mailbox, uids, target });
     assert_eq!(moved, Err(Rejection::OverQuota));
 }
 
@@ -263,10 +232,7 @@ fn deleted_mailbox_rejects_appends_and_changes() {
     assert_eq!(fixture.rename("Recover", "x"), refused);
     assert!(fixture.copy("INBOX", &[2], "Recover").is_err());
     assert!(fixture.append("Recover", Vec::new()).is_err());
-    assert_eq!(
-        read::check_append(&fixture.rows, &name("Recover"), 1),
-        Ok(Err(Rejection::VirtualMailbox))
-    );
+    assert_eq!(read::check_append(&fixture.rows, &name("Recover"), 1), Ok(Err(Rejection::VirtualMailbox)));
     let replace = Command::Message(MessageCommand::Replace {
         mailbox: DELETED_MAILBOX,
         uid: Uid::MIN,
@@ -312,24 +278,15 @@ fn deleted_mailbox_has_configured_name() {
     let maintain = |fixture: &mut Fixture, text: Option<&str>| {
         let (deleted_before, mailbox) = (START, text.map(name));
         let due = read::deleted_maintenance_status(&fixture.rows, deleted_before, mailbox.as_ref());
-        let expire = UndeleteCommand::Expire {
-            deleted_before,
-            mailbox,
-        };
+        let expire = UndeleteCommand::Expire { deleted_before, mailbox };
         assert!(fixture.run(Command::Undelete(expire)).is_ok());
         (due.expect("intact rows").1, fixture.names())
     };
     assert!(!maintain(&mut fixture, Some("Recover")).0);
     let expected = |names: [&str; 3]| (true, names.map(str::to_owned).to_vec());
     assert!(fixture.delete("Recover").is_ok());
-    assert_eq!(
-        maintain(&mut fixture, Some("Recover")),
-        expected(["INBOX", "Recover", "Sent"])
-    );
-    assert_eq!(
-        maintain(&mut fixture, Some("Zurück")),
-        expected(["INBOX", "Sent", "Zurück"])
-    );
+    assert_eq!(maintain(&mut fixture, Some("Recover")), expected(["INBOX", "Recover", "Sent"]));
+    assert_eq!(maintain(&mut fixture, Some("Zurück")), expected(["INBOX", "Sent", "Zurück"]));
     let hidden = vec!["INBOX".to_owned(), "Sent".to_owned()];
     assert_eq!(maintain(&mut fixture, None), (true, hidden.clone()));
     assert_eq!(maintain(&mut fixture, None), (false, hidden));
@@ -345,10 +302,7 @@ fn deleted_mail_is_removed_by_expiry_or_purge() {
     let later = START.after(Duration::from_secs(3600));
     fixture.time = later;
     fixture.discard("INBOX", &[2], &no_self_service());
-    let expire = UndeleteCommand::Expire {
-        deleted_before: later,
-        mailbox: None,
-    };
+    let expire = UndeleteCommand::Expire { deleted_before: later, mailbox: None };
     let gone = fixture.run(Command::Undelete(expire));
     assert!(matches!(gone, Ok(Reply::Expunged(gone)) if gone.uids == uids(&[1])));
     let left = fixture.deleted(None);

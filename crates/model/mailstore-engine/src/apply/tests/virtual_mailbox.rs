@@ -19,17 +19,11 @@ fn mail(number: u8) -> NewMessage {
 }
 
 fn all() -> SavedSearch {
-    SavedSearch {
-        key: SearchKey::All,
-        mailboxes: Vec::new(),
-    }
+    SavedSearch { key: SearchKey::All, mailboxes: Vec::new() }
 }
 
 fn unseen() -> SavedSearch {
-    SavedSearch {
-        key: SearchKey::Not(Box::new(SearchKey::Flag(SystemFlag::Seen))),
-        mailboxes: Vec::new(),
-    }
+    SavedSearch { key: SearchKey::Not(Box::new(SearchKey::Flag(SystemFlag::Seen))), mailboxes: Vec::new() }
 }
 
 fn matches(program: &SearchProgram, state: &MessageState) -> bool {
@@ -69,10 +63,8 @@ impl Fixture {
     fn evaluate(&self, text: &str, options: impl Into<RefreshOptions>) -> Option<RefreshResult> {
         let refresh_plan = read::refresh_plan(&self.rows, self.id(text), options).expect("intact rows")?;
         let matching = refresh_plan.source_changes.iter().map(|source_changes| {
-            let (program, states) = (
-                refresh_plan.search_program(source_changes, 0),
-                self.states(source_changes.mailbox),
-            );
+            let (program, states) =
+                (refresh_plan.search_program(source_changes, 0), self.states(source_changes.mailbox));
             let matching = states.iter().filter(|state| matches(&program, state));
             matching.map(|state| state.uid).collect()
         });
@@ -96,9 +88,7 @@ impl Fixture {
         let records = read::messages(&self.rows, self.id(text), &all, usize::MAX).expect("intact rows");
         let states: BTreeSet<Uid> = self.states(self.id(text)).iter().map(|state| state.uid).collect();
         let present = records.iter().filter(|record| states.contains(&record.uid));
-        present
-            .map(|record| (record.uid.get(), record.email_id.0[0]))
-            .collect()
+        present.map(|record| (record.uid.get(), record.email_id.0[0])).collect()
     }
 
     fn has(&self, text: &str, uid: u32, flag: SystemFlag) -> bool {
@@ -113,16 +103,11 @@ fn messages_get_uids_in_match_order() {
     let mut fixture = Fixture::new();
     fixture.create("a").expect("a new name");
     fixture.append("INBOX", vec![mail(3)]).expect("within limits");
-    fixture
-        .append("a", vec![mail(2), mail(4)])
-        .expect("within limits");
+    fixture.append("a", vec![mail(2), mail(4)]).expect("within limits");
     fixture.show("All", all());
     assert!(fixture.refresh("All", RefreshKind::Opening));
     assert_eq!(fixture.mails("All"), [(1, 2), (2, 3), (3, 4)]);
-    assert!(
-        !fixture.refresh("All", RefreshKind::Opening),
-        "nothing has changed"
-    );
+    assert!(!fixture.refresh("All", RefreshKind::Opening), "nothing has changed");
     fixture.append("INBOX", vec![mail(1)]).expect("within limits");
     assert!(fixture.refresh("All", RefreshKind::Polling));
     assert_eq!(fixture.mails("All"), [(1, 2), (2, 3), (3, 4), (4, 1)]);
@@ -132,55 +117,27 @@ fn messages_get_uids_in_match_order() {
     fixture.r#move("INBOX", &[1], "a");
     assert!(fixture.refresh("All", RefreshKind::Polling));
     assert_eq!(fixture.mails("All"), [(1, 2), (2, 3), (3, 4), (4, 1)]);
-    fixture.store(
-        "All",
-        &[2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Flagged], &[]),
-    );
+    fixture.store("All", &[2], FlagOperation::Add, flags(&[SystemFlag::Flagged], &[]));
     assert!(fixture.has("a", 3, SystemFlag::Flagged));
 }
 
 #[test]
 fn flags_mirror_source_message() {
     let mut fixture = Fixture::new();
-    fixture
-        .append("INBOX", vec![mail(1), mail(2)])
-        .expect("within limits");
+    fixture.append("INBOX", vec![mail(1), mail(2)]).expect("within limits");
     fixture.show("All", all());
     fixture.refresh("All", RefreshKind::Opening);
-    let stored = fixture.store(
-        "All",
-        &[1],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Seen], &["$Work"]),
-    );
+    let stored = fixture.store("All", &[1], FlagOperation::Add, flags(&[SystemFlag::Seen], &["$Work"]));
     assert_eq!(stored.changed, uids(&[1]));
     let (inbox, shown) = (fixture.find("INBOX").unwrap(), fixture.find("All").unwrap());
     assert_eq!((inbox.unseen, shown.unseen), (1, 1));
-    assert_eq!(
-        (inbox.highest_modseq, shown.highest_modseq),
-        (stored.modseq, stored.modseq)
-    );
+    assert_eq!((inbox.highest_modseq, shown.highest_modseq), (stored.modseq, stored.modseq));
     assert_eq!(inbox.keywords, shown.keywords);
-    assert!(
-        !fixture.refresh("All", RefreshKind::Polling),
-        "the virtual mailbox already has the change"
-    );
-    fixture.store(
-        "INBOX",
-        &[2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Flagged], &[]),
-    );
+    assert!(!fixture.refresh("All", RefreshKind::Polling), "the virtual mailbox already has the change");
+    fixture.store("INBOX", &[2], FlagOperation::Add, flags(&[SystemFlag::Flagged], &[]));
     // RFC 7162 §3.1.3: a change in the source mailbox counts as a change here.
     let since = Some(stored.modseq);
-    let late = fixture.store_since(
-        ("All", since),
-        &[2],
-        FlagOperation::Add,
-        flags(&[SystemFlag::Seen], &[]),
-    );
+    let late = fixture.store_since(("All", since), &[2], FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
     assert_eq!(late.expect("accepted").modified, uids(&[2]));
     assert!(fixture.refresh("All", RefreshKind::Polling));
     assert!(fixture.has("All", 2, SystemFlag::Flagged));
@@ -190,9 +147,7 @@ fn flags_mirror_source_message() {
 #[test]
 fn non_matching_messages_stay_until_next_open() {
     let mut fixture = Fixture::new();
-    fixture
-        .append("INBOX", vec![mail(1), mail(2)])
-        .expect("within limits");
+    fixture.append("INBOX", vec![mail(1), mail(2)]).expect("within limits");
     fixture.show("Unread", unseen());
     fixture.refresh("Unread", RefreshKind::Opening);
     let seen = || flags(&[SystemFlag::Seen], &[]);
@@ -220,24 +175,15 @@ fn time_dependent_search_is_reevaluated_on_open() {
     assert!(fixture.refresh("New", RefreshKind::Opening));
     let again = read::refresh_plan(&fixture.rows, fixture.id("New"), RefreshKind::Opening);
     let again = again.expect("intact rows").expect("time has passed");
-    let evaluate: Vec<u64> = again
-        .source_changes
-        .iter()
-        .map(|source_changes| source_changes.messages.len())
-        .collect();
+    let evaluate: Vec<u64> =
+        again.source_changes.iter().map(|source_changes| source_changes.messages.len()).collect();
     assert_eq!((evaluate, again.has_changes()), (vec![100], false));
-    assert!(
-        !fixture.refresh("New", RefreshKind::Opening),
-        "there is nothing to commit"
-    );
+    assert!(!fixture.refresh("New", RefreshKind::Opening), "there is nothing to commit");
     // A newly subscribed mailbox is searched immediately.
     fixture.create("a").expect("a new name");
     fixture.append("a", vec![mail(100)]).expect("within limits");
     assert!(!fixture.refresh("New", RefreshKind::Polling));
-    let subscribed = fixture.mailbox_command(MailboxCommand::Subscribe {
-        name: name("a"),
-        subscribed: true,
-    });
+    let subscribed = fixture.mailbox_command(MailboxCommand::Subscribe { name: name("a"), subscribed: true });
     assert_eq!(subscribed, Ok(Reply::Done));
     assert!(fixture.refresh("New", RefreshKind::Polling));
     assert_eq!(fixture.mails("New").last(), Some(&(101, 100)));
@@ -288,9 +234,7 @@ fn move_keeps_keywords_that_overflow_virtual_table() {
         let named: Vec<&str> = named.iter().map(String::as_str).collect();
         let mut tagged = mail(1);
         tagged.flags = flags(&[], &named);
-        fixture
-            .append(&letter.to_string(), vec![tagged])
-            .expect("within limits");
+        fixture.append(&letter.to_string(), vec![tagged]).expect("within limits");
     }
     fixture.show("All", all());
     fixture.refresh("All", RefreshKind::Opening);
@@ -342,10 +286,7 @@ fn virtual_mailbox_rejects_appends_and_sharing() {
     let show = || SearchChange::Show(all());
     assert_eq!(fixture.set_search("INBOX", show()), Err(Rejection::Inbox));
     fixture.append("Sent", vec![mail(2)]).expect("within limits");
-    assert_eq!(
-        fixture.set_search("Sent", show()),
-        Err(Rejection::MailboxHasMessages)
-    );
+    assert_eq!(fixture.set_search("Sent", show()), Err(Rejection::MailboxHasMessages));
 }
 
 #[test]
@@ -353,9 +294,7 @@ fn removing_virtual_mailbox_keeps_source_messages() {
     let mut fixture = Fixture::new();
     fixture.create("a").expect("a new name");
     fixture.append("INBOX", vec![mail(1)]).expect("within limits");
-    fixture
-        .append("a", vec![mail(2), mail(3)])
-        .expect("within limits");
+    fixture.append("a", vec![mail(2), mail(3)]).expect("within limits");
     fixture.show("All", all());
     fixture.refresh("All", RefreshKind::Opening);
     fixture.delete("a").expect("deleted");
@@ -364,10 +303,7 @@ fn removing_virtual_mailbox_keeps_source_messages() {
     assert_eq!(fixture.mails("All"), [(1, 1)]);
     // A different search assigns new UIDs; the same search changes nothing.
     let inbox = SearchedMailboxes::Named(vec![name("INBOX")], EntryDepth::Entry);
-    let other = SavedSearch {
-        mailboxes: vec![inbox],
-        ..all()
-    };
+    let other = SavedSearch { mailboxes: vec![inbox], ..all() };
     for _ in 0..2 {
         let shown = fixture.set_search("All", SearchChange::Show(other.clone()));
         assert_eq!(shown, Ok(Reply::Done));
@@ -403,26 +339,16 @@ fn stale_refresh_is_a_no_op() {
 #[test]
 fn opening_keeps_messages_that_stopped_matching_after_another_session_opened() {
     let mut fixture = Fixture::new();
-    fixture
-        .append("INBOX", vec![mail(1), mail(2), mail(3)])
-        .expect("within the quota");
+    fixture.append("INBOX", vec![mail(1), mail(2), mail(3)]).expect("within the quota");
     fixture.show("Unread", unseen());
     fixture.refresh("Unread", RefreshKind::Opening);
     let seen = flags(&[SystemFlag::Seen], &[]);
-    let opened = fixture
-        .store("Unread", &[1], FlagOperation::Add, seen.clone())
-        .modseq;
+    let opened = fixture.store("Unread", &[1], FlagOperation::Add, seen.clone()).modseq;
     fixture.store("Unread", &[2], FlagOperation::Add, seen);
-    let beside_reader = RefreshOptions {
-        held_after: Some(opened),
-        ..RefreshKind::Opening.into()
-    };
+    let beside_reader = RefreshOptions { held_after: Some(opened), ..RefreshKind::Opening.into() };
     assert!(fixture.refresh("Unread", beside_reader));
     assert_eq!(fixture.mails("Unread"), [(2, 2), (3, 3)]);
-    assert!(
-        !fixture.refresh("Unread", beside_reader),
-        "holding takes no entries"
-    );
+    assert!(!fixture.refresh("Unread", beside_reader), "holding takes no entries");
     assert!(fixture.refresh("Unread", RefreshKind::Opening));
     assert_eq!(fixture.mails("Unread"), [(3, 3)]);
 }
@@ -430,23 +356,16 @@ fn opening_keeps_messages_that_stopped_matching_after_another_session_opened() {
 #[test]
 fn new_parser_version_evaluates_a_text_search_again_once() {
     let mut fixture = Fixture::new();
-    fixture
-        .append("INBOX", vec![mail(1), mail(2)])
-        .expect("within the quota");
+    fixture.append("INBOX", vec![mail(1), mail(2)]).expect("within the quota");
     let key = SearchKey::Body("text".to_owned());
     fixture.show("Found", SavedSearch { key, ..unseen() });
     // The old parser found the wrong message.
     let refresh_plan = read::refresh_plan(&fixture.rows, fixture.id("Found"), RefreshKind::Opening);
-    let refresh_result = refresh_plan
-        .expect("intact rows")
-        .and_then(|all| all.finish(vec![uids(&[1])]));
+    let refresh_result = refresh_plan.expect("intact rows").and_then(|all| all.finish(vec![uids(&[1])]));
     let command = MessageCommand::RefreshVirtual(refresh_result.expect("a match"));
     assert_eq!(fixture.run(Command::Message(command)), Ok(Reply::Done));
     assert!(!fixture.refresh("Found", RefreshKind::Opening));
-    let parser = |parser_version| RefreshOptions {
-        parser_version,
-        ..RefreshKind::Opening.into()
-    };
+    let parser = |parser_version| RefreshOptions { parser_version, ..RefreshKind::Opening.into() };
     assert!(fixture.refresh("Found", parser(3)));
     assert_eq!(fixture.mails("Found"), [(2, 2)]);
     assert!(!fixture.refresh("Found", parser(3)) && !fixture.refresh("Found", parser(2)));

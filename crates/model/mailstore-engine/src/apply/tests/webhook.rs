@@ -8,14 +8,8 @@ use super::*;
 use crate::layout::key;
 
 fn with_events(kinds: &[EventKind]) -> Fixture {
-    let policy = EntryPolicy {
-        events: kinds.iter().copied().collect(),
-        ..EntryPolicy::default()
-    };
-    Fixture {
-        policy: Some(policy),
-        ..Fixture::new()
-    }
+    let policy = EntryPolicy { events: kinds.iter().copied().collect(), ..EntryPolicy::default() };
+    Fixture { policy: Some(policy), ..Fixture::new() }
 }
 
 fn queued(fixture: &Fixture) -> Vec<WebhookEvent> {
@@ -23,19 +17,14 @@ fn queued(fixture: &Fixture) -> Vec<WebhookEvent> {
 }
 
 fn settle(fixture: &mut Fixture, command: WebhookCommand) {
-    fixture
-        .run(Command::Account(AccountCommand::Webhook(command)))
-        .unwrap();
+    fixture.run(Command::Account(AccountCommand::Webhook(command))).unwrap();
 }
 
 /// Describes the queued events, and acknowledges them.
 fn take(fixture: &mut Fixture) -> Vec<String> {
     let events = queued(fixture);
     assert!(events.is_sorted_by(|one, next| one.number < next.number));
-    settle(
-        fixture,
-        WebhookCommand::Acknowledge(read::event_queue(&fixture.rows).unwrap().newest),
-    );
+    settle(fixture, WebhookCommand::Acknowledge(read::event_queue(&fixture.rows).unwrap().newest));
     assert_eq!(read::has_events(&fixture.rows), Ok(false));
     let describe = |event: WebhookEvent| {
         let mut words = vec![event.kind.as_str().to_owned()];
@@ -60,10 +49,7 @@ fn deliver(fixture: &mut Fixture) -> Result<Reply, Rejection> {
         message: message(10, NamedFlags::default()),
         create: false,
     }];
-    fixture.run(Command::Message(MessageCommand::Deliver(NewDelivery {
-        copies,
-        ..NewDelivery::default()
-    })))
+    fixture.run(Command::Message(MessageCommand::Deliver(NewDelivery { copies, ..NewDelivery::default() })))
 }
 
 #[test]
@@ -74,12 +60,7 @@ fn each_change_queues_its_event() {
     fixture.create("Work/2027").unwrap();
     assert_eq!(
         take(fixture),
-        [
-            "MessageNew INBOX 1",
-            "MessageAppend INBOX 2 3",
-            "MailboxCreate Work",
-            "MailboxCreate Work/2027"
-        ]
+        ["MessageNew INBOX 1", "MessageAppend INBOX 2 3", "MailboxCreate Work", "MailboxCreate Work/2027"]
     );
 
     fixture.store(
@@ -107,13 +88,8 @@ fn each_change_queues_its_event() {
 
     fixture.expunge("INBOX");
     fixture.r#move("INBOX", &[3], "Work");
-    let expire = Expire {
-        mailbox: fixture.id("Work"),
-        saved_before: Timestamp(u64::MAX),
-    };
-    fixture
-        .run(Command::Message(MessageCommand::Expire(expire)))
-        .unwrap();
+    let expire = Expire { mailbox: fixture.id("Work"), saved_before: Timestamp(u64::MAX) };
+    fixture.run(Command::Message(MessageCommand::Expire(expire))).unwrap();
     assert_eq!(
         take(fixture),
         [
@@ -126,45 +102,27 @@ fn each_change_queues_its_event() {
 
     fixture.rename("Work/2027", "Old").unwrap();
     fixture.delete("Old").unwrap();
-    assert_eq!(
-        take(fixture),
-        ["MailboxRename Work/2027 Old", "MailboxDelete Old"]
-    );
+    assert_eq!(take(fixture), ["MailboxRename Work/2027 Old", "MailboxDelete Old"]);
 }
 
 #[test]
 fn refused_repeated_and_ineffective_commands_queue_nothing() {
     let fixture = &mut with_events(&EventKind::ALL);
     let limit = |messages| {
-        Command::Account(AccountCommand::SetLimits(QuotaLimits {
-            messages,
-            ..QuotaLimits::default()
-        }))
+        Command::Account(AccountCommand::SetLimits(QuotaLimits { messages, ..QuotaLimits::default() }))
     };
     fixture.run(limit(Some(1))).unwrap();
     deliver(fixture).unwrap();
     assert_eq!(deliver(fixture), Err(Rejection::OverQuota));
-    fixture.store(
-        "INBOX",
-        &[1],
-        FlagOperation::Remove,
-        flags(&[SystemFlag::Seen], &[]),
-    );
+    fixture.store("INBOX", &[1], FlagOperation::Remove, flags(&[SystemFlag::Seen], &[]));
     fixture.run(limit(None)).unwrap();
-    assert_eq!(
-        take(fixture),
-        ["MessageNew INBOX 1", "QuotaExceed", "QuotaWithin"]
-    );
+    assert_eq!(take(fixture), ["MessageNew INBOX 1", "QuotaExceed", "QuotaWithin"]);
 
     let mut entry = fixture.entry(Command::Mailbox(MailboxCommand::Create {
         name: name("Once"),
         special_use: SpecialUse::NONE,
     }));
-    entry.request = Some(RequestId {
-        session: SessionId([1; 16]),
-        sequence: 1,
-        created: START,
-    });
+    entry.request = Some(RequestId { session: SessionId([1; 16]), sequence: 1, created: START });
     assert_eq!(fixture.apply(&entry).reply, fixture.apply(&entry).reply);
     assert_eq!(take(fixture), ["MailboxCreate Once"]);
 }
@@ -176,37 +134,23 @@ fn other_rows_do_not_depend_on_events_and_there_are_none_by_default() {
         deliver(&mut fixture).unwrap();
         fixture.create("Work").unwrap();
         fixture.r#move("INBOX", &[1], "Work");
-        Vec::from_iter(
-            fixture
-                .rows
-                .iter()
-                .map(|(key, value)| (key.to_vec(), value.clone())),
-        )
+        Vec::from_iter(fixture.rows.iter().map(|(key, value)| (key.to_vec(), value.clone())))
     };
     let mut with = rows_after(&[EventKind::MessageNew]);
-    let own: Vec<_> = with
-        .extract_if(.., |(key, _)| key.as_slice() >= key::WEBHOOK_QUEUE)
-        .collect();
+    let own: Vec<_> = with.extract_if(.., |(key, _)| key.as_slice() >= key::WEBHOOK_QUEUE).collect();
     assert_eq!((own.len(), with), (2, rows_after(&[])));
 }
 
 #[test]
 fn full_or_old_queue_drops_its_oldest_events_and_remembers_that() {
     let fixture = &mut with_events(&[EventKind::MessageNew]);
-    fixture
-        .run(Command::Account(
-            AccountCommand::SetLimits(QuotaLimits::default()),
-        ))
-        .unwrap();
+    fixture.run(Command::Account(AccountCommand::SetLimits(QuotaLimits::default()))).unwrap();
     for _ in 0..WEBHOOK_EVENTS_MAX + 3 {
         deliver(fixture).unwrap();
     }
     let (queue, events) = (read::event_queue(&fixture.rows).unwrap(), queued(fixture));
     let lost = queue.lost.unwrap();
-    assert_eq!(
-        (queue.waiting, lost.count, &events[0].uids),
-        (WEBHOOK_EVENTS_MAX, 3, &uids(&[4]))
-    );
+    assert_eq!((queue.waiting, lost.count, &events[0].uids), (WEBHOOK_EVENTS_MAX, 3, &uids(&[4])));
     assert!(lost.through < events[0].number);
 
     settle(fixture, WebhookCommand::Acknowledge(events[0].number));
@@ -218,19 +162,11 @@ fn full_or_old_queue_drops_its_oldest_events_and_remembers_that() {
     );
 
     deliver(fixture).unwrap();
-    fixture
-        .run(Command::Account(AccountCommand::Remove { purge_after: START }))
-        .unwrap();
-    assert_eq!(
-        fixture.run(Command::Account(AccountCommand::Purge)),
-        Err(Rejection::AccountState)
-    );
+    fixture.run(Command::Account(AccountCommand::Remove { purge_after: START })).unwrap();
+    assert_eq!(fixture.run(Command::Account(AccountCommand::Purge)), Err(Rejection::AccountState));
     // A dead receiver does not keep the account for longer than its events.
     settle(fixture, WebhookCommand::Expire(Timestamp(u64::MAX)));
-    assert_eq!(
-        fixture.run(Command::Account(AccountCommand::Purge)),
-        Ok(Reply::Done)
-    );
+    assert_eq!(fixture.run(Command::Account(AccountCommand::Purge)), Ok(Reply::Done));
 }
 
 /// Returns an account of feature level 12, whose receiver is told everything.
@@ -254,13 +190,8 @@ fn unreported(fixture: &Fixture) -> u64 {
 }
 
 fn set_limits(fixture: &mut Fixture, storage_bytes: Option<u64>) {
-    let limits = QuotaLimits {
-        storage_bytes,
-        ..QuotaLimits::default()
-    };
-    fixture
-        .run(Command::Account(AccountCommand::SetLimits(limits)))
-        .unwrap();
+    let limits = QuotaLimits { storage_bytes, ..QuotaLimits::default() };
+    fixture.run(Command::Account(AccountCommand::SetLimits(limits))).unwrap();
 }
 
 #[test]
@@ -274,19 +205,8 @@ fn scattered_messages_are_split_among_events() {
     let odd: Vec<u32> = (1..2_400).step_by(2).collect();
     fixture.store("INBOX", &odd, FlagOperation::Add, flags(&[SystemFlag::Seen], &[]));
     let events = queued(fixture);
-    assert_eq!(
-        Vec::from_iter(events.iter().map(|event| event.uids.len())),
-        [500, 500, 200]
-    );
-    assert_eq!(
-        Vec::from_iter(
-            events
-                .iter()
-                .flat_map(|event| event.uids.iter())
-                .map(|uid| uid.get())
-        ),
-        odd
-    );
+    assert_eq!(Vec::from_iter(events.iter().map(|event| event.uids.len())), [500, 500, 200]);
+    assert_eq!(Vec::from_iter(events.iter().flat_map(|event| event.uids.iter()).map(|uid| uid.get())), odd);
 }
 
 #[test]
@@ -308,10 +228,7 @@ fn refusal_is_reported_once_until_the_usage_changes_or_a_limit_is_raised() {
     deliver(fixture).unwrap();
     settle(fixture, WebhookCommand::ReportRefusal);
     set_limits(fixture, Some(15_000));
-    assert_eq!(
-        take(fixture),
-        ["MessageNew INBOX 1", "QuotaWithin", "QuotaExceed", "QuotaWithin"]
-    );
+    assert_eq!(take(fixture), ["MessageNew INBOX 1", "QuotaWithin", "QuotaExceed", "QuotaWithin"]);
 
     settle(fixture, WebhookCommand::ReportRefusal);
     set_receiver(fixture, false);
@@ -372,9 +289,7 @@ fn changes_without_an_event_ask_to_read_the_account_again() {
     };
     for command in [
         AccountCommand::RenewUidValidity,
-        AccountCommand::Remove {
-            purge_after: Timestamp(u64::MAX),
-        },
+        AccountCommand::Remove { purge_after: Timestamp(u64::MAX) },
         AccountCommand::Restore,
         restoration(false),
         restoration(true),
@@ -408,10 +323,7 @@ fn account_that_never_had_a_receiver_pays_nothing_and_is_announced_with_its_firs
 fn no_event_delays_a_purge() {
     let fixture = &mut with_complete_events();
     deliver(fixture).unwrap();
-    for command in [
-        AccountCommand::Remove { purge_after: START },
-        AccountCommand::Purge,
-    ] {
+    for command in [AccountCommand::Remove { purge_after: START }, AccountCommand::Purge] {
         assert_eq!(fixture.run(Command::Account(command)), Ok(Reply::Done));
     }
     assert_eq!(fixture.rows.iter().count(), 0);

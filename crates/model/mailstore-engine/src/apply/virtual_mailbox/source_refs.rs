@@ -20,10 +20,7 @@ pub(in crate::apply) struct SourceRefs {
 
 impl SourceRefs {
     pub(in crate::apply) fn of(mailbox: MailboxId) -> Self {
-        Self {
-            mailbox,
-            blocks: BTreeMap::new(),
-        }
+        Self { mailbox, blocks: BTreeMap::new() }
     }
 
     fn block(
@@ -60,11 +57,7 @@ impl SourceRefs {
         location: MessageLocation,
     ) -> Result<&mut (RefBlock, bool), TableError> {
         let number = block::of(location.uid);
-        self.block(
-            work,
-            key::back_refs(self.mailbox, location.mailbox, number),
-            number,
-        )
+        self.block(work, key::back_refs(self.mailbox, location.mailbox, number), number)
     }
 
     /// Returns the source location of a shown message.

@@ -48,10 +48,7 @@ impl Journal {
     ) -> Self {
         let is_silent = work.is_new() || work.is_being_restored() || matches!(command, Command::Import(_));
         Self {
-            kinds: policy
-                .filter(|_| !is_silent)
-                .map(|policy| policy.events)
-                .unwrap_or_default(),
+            kinds: policy.filter(|_| !is_silent).map(|policy| policy.events).unwrap_or_default(),
             is_complete: policy.is_some_and(|policy| policy.has_complete_events),
             has_refusal: false,
             is_delivery: match command {
@@ -64,20 +61,12 @@ impl Journal {
     }
 
     pub(in crate::apply) fn added(&mut self, mailbox: MailboxId, uids: &UidSet) {
-        let kind = if self.is_delivery {
-            EventKind::MessageNew
-        } else {
-            EventKind::MessageAppend
-        };
+        let kind = if self.is_delivery { EventKind::MessageNew } else { EventKind::MessageAppend };
         self.messages(kind, mailbox, uids);
     }
 
     pub(in crate::apply) fn removed(&mut self, mailbox: MailboxId, uids: &UidSet) {
-        let kind = if self.is_expiry {
-            EventKind::MessageExpire
-        } else {
-            EventKind::MessageExpunge
-        };
+        let kind = if self.is_expiry { EventKind::MessageExpire } else { EventKind::MessageExpunge };
         self.messages(kind, mailbox, uids);
     }
 
@@ -90,21 +79,13 @@ impl Journal {
         if self.kinds.is_empty() {
             return;
         }
-        let kinds = [
-            EventKind::MessageRead,
-            EventKind::MessageTrash,
-            EventKind::FlagsSet,
-            EventKind::FlagsClear,
-        ];
+        let kinds =
+            [EventKind::MessageRead, EventKind::MessageTrash, EventKind::FlagsSet, EventKind::FlagsClear];
         let mut found = kinds.map(|kind| (kind, UidSet::new(), FlagBits::EMPTY));
         for (uid, old, new) in changes {
             let set = new.without(old);
-            let bits = [
-                set.0 & SEEN.0,
-                set.0 & DELETED.0,
-                set.without(SEEN).without(DELETED).0,
-                old.without(new).0,
-            ];
+            let bits =
+                [set.0 & SEEN.0, set.0 & DELETED.0, set.without(SEEN).without(DELETED).0, old.without(new).0];
             for ((_, uids, flags), bits) in found.iter_mut().zip(bits).filter(|(_, bits)| *bits != 0) {
                 uids.insert(uid);
                 *flags = flags.with(FlagBits(bits));
@@ -138,8 +119,7 @@ impl Journal {
             return None;
         }
         let note = self.note(kind, mailbox)?;
-        uids.ranges()
-            .for_each(|(first, last)| note.uids.insert_range(first, last));
+        uids.ranges().for_each(|(first, last)| note.uids.insert_range(first, last));
         Some(note)
     }
 
@@ -148,11 +128,7 @@ impl Journal {
         if !self.kinds.contains(kind) || mailbox == MailboxId::DELETED {
             return None;
         }
-        if self
-            .notes
-            .last()
-            .is_none_or(|last| (last.kind, last.mailbox) != (kind, mailbox))
-        {
+        if self.notes.last().is_none_or(|last| (last.kind, last.mailbox) != (kind, mailbox)) {
             self.notes.push(Note {
                 kind,
                 mailbox,
@@ -192,10 +168,7 @@ pub(super) fn events(work: &mut Workspace<'_>) -> Result<Vec<WebhookEvent>, Abor
             ..event
         };
         let parts = if splits { split(note.uids) } else { vec![note.uids] };
-        events.extend(parts.into_iter().map(|uids| WebhookEvent {
-            uids,
-            ..event.clone()
-        }));
+        events.extend(parts.into_iter().map(|uids| WebhookEvent { uids, ..event.clone() }));
     }
     Ok(events)
 }
@@ -208,9 +181,7 @@ fn split(uids: UidSet) -> Vec<UidSet> {
     let ranges: Vec<_> = uids.ranges().collect();
     let part = |ranges: &[(Uid, Uid)]| {
         let mut part = UidSet::new();
-        ranges
-            .iter()
-            .for_each(|(first, last)| part.insert_range(*first, *last));
+        ranges.iter().for_each(|(first, last)| part.insert_range(*first, *last));
         part
     };
     ranges.chunks(WEBHOOK_EVENT_RANGES_MAX).map(part).collect()

@@ -93,17 +93,8 @@ pub(in crate::apply) fn refused(work: &mut Workspace<'_>, command: &Command) -> 
 
 /// Queues an event of the account itself, for a command that has no other.
 pub(in crate::apply) fn plain(work: &mut Workspace<'_>, kind: EventKind) -> Result<(), TableError> {
-    let event = work
-        .journal
-        .kinds
-        .contains(kind)
-        .then(|| journal::bare_event(work, kind));
-    queue_all(
-        work,
-        &Outline::of(work),
-        event.into_iter().collect::<Vec<_>>(),
-        false,
-    )
+    let event = work.journal.kinds.contains(kind).then(|| journal::bare_event(work, kind));
+    queue_all(work, &Outline::of(work), event.into_iter().collect::<Vec<_>>(), false)
 }
 
 fn queue_all(
@@ -159,8 +150,6 @@ fn quota_event(work: &Workspace<'_>, before: &Outline, queue: &mut EventQueue) -
     };
     let is_selected = journal.kinds.contains(kind);
     queue.is_over_quota = kind == EventKind::QuotaExceed && is_selected && journal.is_complete;
-    is_selected.then(|| WebhookEvent {
-        quota: Some((now.limits, now.usage)),
-        ..journal::bare_event(work, kind)
-    })
+    is_selected
+        .then(|| WebhookEvent { quota: Some((now.limits, now.usage)), ..journal::bare_event(work, kind) })
 }

@@ -12,10 +12,7 @@ const IMPORTED_BITS: u32 = 12;
 pub(crate) fn imported(mailbox: MailboxId, uid: Uid) -> (Vec<u8>, Uid) {
     let block = uid.get() >> IMPORTED_BITS;
     let last = uid.get() | ((1 << IMPORTED_BITS) - 1);
-    (
-        block_key(kind::IMPORTED, mailbox, block),
-        Uid::new(last).unwrap_or(Uid::MAX),
-    )
+    (block_key(kind::IMPORTED, mailbox, block), Uid::new(last).unwrap_or(Uid::MAX))
 }
 
 /// All such rows of a mailbox.
@@ -67,9 +64,5 @@ pub(crate) fn origin_in(key: &[u8]) -> Result<(MailboxId, OriginKey, bool), Deco
     const INVALID: DecodeError = DecodeError::Invalid("origin key");
     let ([_, mailbox @ ..], rest) = key.split_first_chunk::<5>().ok_or(INVALID)?;
     let (origin, block) = rest.split_first_chunk().ok_or(INVALID)?;
-    Ok((
-        MailboxId(u32::from_be_bytes(*mailbox)),
-        *origin,
-        !block.is_empty(),
-    ))
+    Ok((MailboxId(u32::from_be_bytes(*mailbox)), *origin, !block.is_empty()))
 }

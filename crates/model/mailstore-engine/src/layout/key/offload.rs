@@ -22,8 +22,5 @@ pub(crate) fn pack_in(key: &[u8]) -> Result<PackId, DecodeError> {
 
 /// All rows of an account except its counters, its profile and those of packs.
 pub(crate) fn all_but_packs() -> [KeyRange; 2] {
-    [
-        of_kind(kind::PROFILE).end..PACK_COUNTERS.to_vec(),
-        all_packs().end..everything().end,
-    ]
+    [of_kind(kind::PROFILE).end..PACK_COUNTERS.to_vec(), all_packs().end..everything().end]
 }

@@ -62,16 +62,11 @@ pub fn visible(rows: &MemoryRows) -> (MailboxTree, Quota, Vec<MailboxChanges>, A
 
 fn annotations(rows: &MemoryRows) -> Annotations {
     let scopes = [AnnotationScope::Server, AnnotationScope::Mailboxes];
-    let asked = USERS
-        .into_iter()
-        .flat_map(|user| scopes.clone().map(|scope| (user, scope)));
+    let asked = USERS.into_iter().flat_map(|user| scopes.clone().map(|scope| (user, scope)));
     let found = asked.flat_map(|(user, scope)| {
         let query = AnnotationQuery {
             scope,
-            entries: ["/private", "/shared"]
-                .into_iter()
-                .filter_map(EntryName::parse)
-                .collect(),
+            entries: ["/private", "/shared"].into_iter().filter_map(EntryName::parse).collect(),
             depth: EntryDepth::All,
         };
         let found = read::annotations(rows, user, &query).expect("intact rows");
@@ -97,11 +92,7 @@ fn view(rows: &MemoryRows, id: MailboxId) -> MailboxView {
 
 impl Checker {
     pub fn new() -> Self {
-        let limits = QuotaLimits {
-            storage_bytes: Some(3000),
-            messages: Some(120),
-            mailboxes: None,
-        };
+        let limits = QuotaLimits { storage_bytes: Some(3000), messages: Some(120), mailboxes: None };
         let mut checker = Self {
             rows: MemoryRows::new(),
             model: AccountModel::default(),
@@ -135,9 +126,7 @@ impl Checker {
         for (name, special_use) in [(MailboxName::inbox(), SpecialUse::NONE), (sent, SpecialUse::SENT)] {
             checker.model.modseq = 0;
             checker.model.subscribed.insert(name.clone());
-            let made = checker
-                .model
-                .change_mailboxes(&MailboxCommand::Create { name, special_use });
+            let made = checker.model.change_mailboxes(&MailboxCommand::Create { name, special_use });
             made.expect("a new name");
         }
         checker.compare();
@@ -264,19 +253,13 @@ impl Checker {
                 trash_allowance: QuotaUsage::default(),
                 requires_all: false,
             }),
-            Step::Move(id, uids, target) => message(MessageCommand::Move {
-                mailbox: MailboxId(id),
-                uids,
-                target,
-            }),
-            Step::Expunge(id, uids) => message(MessageCommand::Expunge {
-                mailbox: MailboxId(id),
-                uids,
-            }),
-            Step::ClaimRecent(id, below) => message(MessageCommand::ClaimRecent {
-                mailbox: MailboxId(id),
-                below,
-            }),
+            Step::Move(id, uids, target) => {
+                message(MessageCommand::Move { mailbox: MailboxId(id), uids, target })
+            }
+            Step::Expunge(id, uids) => message(MessageCommand::Expunge { mailbox: MailboxId(id), uids }),
+            Step::ClaimRecent(id, below) => {
+                message(MessageCommand::ClaimRecent { mailbox: MailboxId(id), below })
+            }
             Step::Suspend(_) | Step::Limits(..) | Step::Retry(_) | Step::Wait(_) => {
                 unreachable!("not a command of a session")
             }
@@ -320,18 +303,10 @@ impl Checker {
         let (tree, quota, contents, annotations) = visible(&self.rows);
         assert_eq!(annotations, self.model.annotations);
         let names: BTreeSet<_> = tree.entries.iter().map(|entry| entry.name.clone()).collect();
-        let expected: BTreeSet<_> = self
-            .model
-            .mailboxes
-            .keys()
-            .chain(&self.model.subscribed)
-            .cloned()
-            .collect();
+        let expected: BTreeSet<_> =
+            self.model.mailboxes.keys().chain(&self.model.subscribed).cloned().collect();
         assert_eq!(names, expected);
-        assert_eq!(
-            (quota.usage.storage_bytes, quota.usage.messages),
-            self.model.usage()
-        );
+        assert_eq!((quota.usage.storage_bytes, quota.usage.messages), self.model.usage());
         assert_eq!(quota.mailboxes as usize, self.model.mailboxes.len());
         for entry in &tree.entries {
             assert_eq!(entry.subscribed, self.model.subscribed.contains(&entry.name));
@@ -346,8 +321,7 @@ impl Checker {
             self.compare_messages(content);
         }
         for content in contents {
-            self.clients
-                .push((content.mailbox.id, view(&self.rows, content.mailbox.id)));
+            self.clients.push((content.mailbox.id, view(&self.rows, content.mailbox.id)));
         }
     }
 
@@ -358,24 +332,15 @@ impl Checker {
             .changed
             .iter()
             .map(|state| {
-                (
-                    state.uid.get(),
-                    (names_of(state.flags, &content.mailbox.keywords), state.modseq.0),
-                )
+                (state.uid.get(), (names_of(state.flags, &content.mailbox.keywords), state.modseq.0))
             })
             .collect();
-        let expected: BTreeMap<u32, _> = model
-            .messages
-            .iter()
-            .map(|(uid, message)| (*uid, (flags_of(message), message.modseq)))
-            .collect();
+        let expected: BTreeMap<u32, _> =
+            model.messages.iter().map(|(uid, message)| (*uid, (flags_of(message), message.modseq))).collect();
         assert_eq!(found, expected);
         let mailbox_summary = read::mailbox_summary(&self.rows, &MailboxRef::Id(id)).expect("intact rows");
         let mailbox_summary = mailbox_summary.expect("a small mailbox");
-        let first_unseen = model
-            .messages
-            .values()
-            .position(|message| !message.flags.has(SystemFlag::Seen));
+        let first_unseen = model.messages.values().position(|message| !message.flags.has(SystemFlag::Seen));
         assert_eq!(mailbox_summary.mailbox, content.mailbox);
         assert_eq!(
             mailbox_summary.first_unseen.map(|number| number as usize),
@@ -392,12 +357,8 @@ impl Checker {
             assert_eq!(record.email_id, first);
             assert!(!self.gone.contains(&(id.0, record.uid.get())));
         }
-        let gone = self
-            .seen
-            .keys()
-            .filter(|(mailbox, uid)| *mailbox == id && !uids.contains(*uid));
-        self.gone
-            .extend(gone.map(|(mailbox, uid)| (mailbox.0, uid.get())));
+        let gone = self.seen.keys().filter(|(mailbox, uid)| *mailbox == id && !uids.contains(*uid));
+        self.gone.extend(gone.map(|(mailbox, uid)| (mailbox.0, uid.get())));
     }
 
     /// Checks that a client that synced at any earlier time reaches the current state from the changes since then.
@@ -411,11 +372,7 @@ impl Checker {
             assert!(client.update(&changes));
             assert_eq!(client, view(&self.rows, id));
             let reported: usize = changes.changed.len();
-            let newer = client
-                .messages()
-                .iter()
-                .filter(|state| state.modseq > since)
-                .count();
+            let newer = client.messages().iter().filter(|state| state.modseq > since).count();
             assert_eq!(reported, newer, "only changed messages are reported");
         }
     }
@@ -432,10 +389,7 @@ fn compare_mailbox(mailbox: &Mailbox, model: &MailboxModel) {
     assert_eq!(mailbox.keywords, model.keywords);
     assert_eq!(mailbox.messages as usize, model.messages.len());
     assert_eq!(mailbox.recent as usize, model.recent());
-    assert_eq!(
-        mailbox.unseen as usize,
-        model.messages.len() - model.count(SystemFlag::Seen)
-    );
+    assert_eq!(mailbox.unseen as usize, model.messages.len() - model.count(SystemFlag::Seen));
     assert_eq!(mailbox.deleted as usize, model.count(SystemFlag::Deleted));
     assert_eq!(mailbox.size_bytes, sizes.sum::<u64>());
 }
@@ -455,11 +409,9 @@ fn names_of(bits: FlagBits, table: &[Keyword]) -> (FlagBits, BTreeSet<String>) {
 
 fn without_states(outcome: Outcome) -> Outcome {
     match outcome {
-        Ok(Reply::Stored(stored)) => Ok(Reply::Stored(Stored {
-            states: Vec::new(),
-            previous: ModSeq::ZERO,
-            ..stored
-        })),
+        Ok(Reply::Stored(stored)) => {
+            Ok(Reply::Stored(Stored { states: Vec::new(), previous: ModSeq::ZERO, ..stored }))
+        }
         other => other,
     }
 }

@@ -17,10 +17,9 @@ use crate::model::check::visible;
 
 /// Returns the entries of a log with undelete enabled for every deletion.
 pub fn with_undelete(log: &[Entry], self_service: &SelfServicePolicy) -> Vec<Entry> {
-    let entries = log.iter().map(|entry| Entry {
-        command: entry.command.clone().with_undelete(self_service),
-        ..entry.clone()
-    });
+    let entries = log
+        .iter()
+        .map(|entry| Entry { command: entry.command.clone().with_undelete(self_service), ..entry.clone() });
     entries.collect()
 }
 
@@ -28,10 +27,8 @@ pub fn with_undelete(log: &[Entry], self_service: &SelfServicePolicy) -> Vec<Ent
 pub fn run(log: &[Entry]) -> usize {
     let (mut plain, mut rows) = (MemoryRows::new(), MemoryRows::new());
     let mut deleted: Vec<EmailId> = Vec::new();
-    for (index, (entry, kept)) in log
-        .iter()
-        .zip(with_undelete(log, &SelfServicePolicy::default()))
-        .enumerate()
+    for (index, (entry, kept)) in
+        log.iter().zip(with_undelete(log, &SelfServicePolicy::default())).enumerate()
     {
         let index = index as u64 + 1;
         let before = messages(&plain);
@@ -40,9 +37,7 @@ pub fn run(log: &[Entry]) -> usize {
         assert_eq!(seen(&rows), seen(&plain), "{:?}", entry.command);
         if kept.command != entry.command {
             let after = messages(&plain);
-            let gone = before
-                .into_iter()
-                .filter(|(location, _)| !after.contains_key(location));
+            let gone = before.into_iter().filter(|(location, _)| !after.contains_key(location));
             deleted.extend(gone.map(|(_, email)| email));
         }
         let there: Vec<EmailId> = messages_in(&rows, MailboxId::DELETED).into_values().collect();
@@ -57,11 +52,7 @@ fn restore(rows: &mut MemoryRows, log: &[Entry]) -> usize {
     let mut index = log.len() as u64;
     let mut commit = |rows: &mut MemoryRows, command| {
         index += 1;
-        let entry = Entry {
-            request: None,
-            command,
-            ..last.clone()
-        };
+        let entry = Entry { request: None, command, ..last.clone() };
         apply(rows, index, &entry).expect("intact rows").reply
     };
     let unlimited = AccountCommand::SetLimits(QuotaLimits::default());
@@ -121,8 +112,5 @@ fn messages_in(rows: &MemoryRows, mailbox: MailboxId) -> BTreeMap<Uid, EmailId> 
     let states = changes.map(|changes| changes.changed).unwrap_or_default();
     let uids: UidSet = states.iter().map(|state| state.uid).collect();
     let records = read::messages(rows, mailbox, &uids, usize::MAX).expect("intact rows");
-    records
-        .iter()
-        .map(|record| (record.uid, record.email_id))
-        .collect()
+    records.iter().map(|record| (record.uid, record.email_id)).collect()
 }

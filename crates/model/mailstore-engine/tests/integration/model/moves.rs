@@ -153,10 +153,7 @@ impl Pair {
         let arrival = read::arrival(&self.groups[target].rows).expect("intact rows");
         assert!(arrival.expect("a progress row").complete);
         let (epoch, to) = (self.move_id, Self::id(target));
-        assert_eq!(
-            self.step(source, SlotStep::Release { epoch, to }),
-            Ok(Reply::Done)
-        );
+        assert_eq!(self.step(source, SlotStep::Release { epoch, to }), Ok(Reply::Done));
         assert_eq!(self.step(target, SlotStep::Own), Ok(Reply::Done));
         self.owner = target;
         self.phase = Phase::Idle;
@@ -190,34 +187,15 @@ impl Pair {
 }
 
 fn entry(subject: Subject, command: Command) -> Entry {
-    Entry {
-        subject,
-        request: None,
-        time: Timestamp(1),
-        command,
-        inline_blobs: Vec::new(),
-        policy: None,
-    }
+    Entry { subject, request: None, time: Timestamp(1), command, inline_blobs: Vec::new(), policy: None }
 }
 
 /// Splits long rows in two.
 fn halves(CopiedRow { key, mut value, .. }: CopiedRow) -> Vec<CopiedRow> {
     // Rows that hold the applied index must be decoded whole.
-    let rest = if value.len() > 64 && key.len() > 1 {
-        value.split_off(32)
-    } else {
-        Bytes::new()
-    };
+    let rest = if value.len() > 64 && key.len() > 1 { value.split_off(32) } else { Bytes::new() };
     let append = !rest.is_empty();
-    let first = CopiedRow {
-        key: key.clone(),
-        value,
-        append: false,
-    };
-    let second = CopiedRow {
-        key,
-        value: rest,
-        append,
-    };
+    let first = CopiedRow { key: key.clone(), value, append: false };
+    let second = CopiedRow { key, value: rest, append };
     if append { vec![first, second] } else { vec![first] }
 }

@@ -76,19 +76,9 @@ fn uids(bits: u8) -> UidSet {
 
 impl Accounts {
     pub fn new() -> Self {
-        let side = |id| Side {
-            id: AccountId([id; 16]),
-            rows: MemoryRows::new(),
-            index: 0,
-            answer: None,
-        };
-        let mut accounts = Self {
-            sides: [side(1), side(2)],
-            sent: Vec::new(),
-            emails: 0,
-            expunged: 0,
-            arrived: 0,
-        };
+        let side = |id| Side { id: AccountId([id; 16]), rows: MemoryRows::new(), index: 0, answer: None };
+        let mut accounts =
+            Self { sides: [side(1), side(2)], sent: Vec::new(), emails: 0, expunged: 0, arrived: 0 };
         for side in 0..2 {
             let create = AccountCommand::Create(NewAccount {
                 address: Address::parse("a@example.org").expect("an address"),
@@ -116,9 +106,7 @@ impl Accounts {
         assert_eq!(decode_entry(encode_entry(entry)).as_ref(), Ok(entry));
         let side = &mut self.sides[side];
         side.index += 1;
-        apply(&mut side.rows, side.index, entry)
-            .expect("intact rows")
-            .reply
+        apply(&mut side.rows, side.index, entry).expect("intact rows").reply
     }
 
     fn run(&mut self, side: usize, command: Command) -> Result<Reply, Rejection> {
@@ -158,11 +146,8 @@ impl Accounts {
                 assert_eq!(self.run(side, Command::Mailbox(rename)), Ok(Reply::Done));
             }
             Act::Limit(side, messages) => {
-                let limits = QuotaLimits {
-                    storage_bytes: None,
-                    messages: Some(u64::from(messages)),
-                    mailboxes: None,
-                };
+                let limits =
+                    QuotaLimits { storage_bytes: None, messages: Some(u64::from(messages)), mailboxes: None };
                 let _ = self.run(side, Command::Account(AccountCommand::SetLimits(limits)));
             }
             Act::Begin(side, bits, to) => {
@@ -198,21 +183,12 @@ impl Accounts {
                 blob: BlobId([1; 32]),
                 size: 5,
                 flags: NamedFlags::default(),
-                internal_date: InternalDate {
-                    seconds: 1,
-                    zone_minutes: 0,
-                },
+                internal_date: InternalDate { seconds: 1, zone_minutes: 0 },
                 email_id: EmailId(id),
             }
         };
-        let messages = (1..=u64::from(count))
-            .map(|email| message(self.emails + email))
-            .collect();
-        let append = MessageCommand::Append {
-            mailbox: MailboxName::inbox(),
-            messages,
-            create: true,
-        };
+        let messages = (1..=u64::from(count)).map(|email| message(self.emails + email)).collect();
+        let append = MessageCommand::Append { mailbox: MailboxName::inbox(), messages, create: true };
         if self.run(side, Command::Message(append)).is_ok() {
             self.emails += u64::from(count);
         }
@@ -230,10 +206,7 @@ impl Accounts {
                 mailbox,
                 uids: uids(bits),
                 operation: FlagOperation::Add,
-                flags: NamedFlags {
-                    system: FlagBits::system(SystemFlag::Deleted),
-                    keywords: Vec::new(),
-                },
+                flags: NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() },
                 unchanged_since: None,
             }),
         );
@@ -247,10 +220,7 @@ impl Accounts {
         let Some(transfer) = self.next(side) else { return };
         let other = 1 - side;
         let receive = TransferCommand::Receive {
-            transfer: TransferId {
-                from: self.sides[side].id,
-                number: transfer.number,
-            },
+            transfer: TransferId { from: self.sides[side].id, number: transfer.number },
             payload: transfer.payload,
         };
         let entry = self.entry(other, Command::Transfer(receive));
@@ -271,11 +241,7 @@ impl Accounts {
             return;
         };
         self.arrived += outcome.as_ref().map_or(0, |copied| copied.uids.len());
-        let settle = TransferCommand::Settle {
-            undelete: None,
-            number: transfer.number,
-            outcome,
-        };
+        let settle = TransferCommand::Settle { undelete: None, number: transfer.number, outcome };
         assert_eq!(self.run(side, Command::Transfer(settle)), Ok(Reply::Done));
     }
 
@@ -289,11 +255,7 @@ impl Accounts {
         }
         self.check(&Act::Settle(0));
         let found = self.found();
-        assert_eq!(
-            found.values().sum::<u64>(),
-            self.emails - self.expunged,
-            "nothing twice, nothing lost"
-        );
+        assert_eq!(found.values().sum::<u64>(), self.emails - self.expunged, "nothing twice, nothing lost");
     }
 
     /// Returns the number of copies of each message.
@@ -304,12 +266,7 @@ impl Accounts {
         {
             let rows = &self.sides[side].rows;
             let all = read::changes(rows, &MailboxRef::Id(mailbox), ModSeq::ZERO).expect("intact rows");
-            let uids = all
-                .expect("a mailbox")
-                .changed
-                .iter()
-                .map(|state| state.uid)
-                .collect();
+            let uids = all.expect("a mailbox").changed.iter().map(|state| state.uid).collect();
             for record in read::messages(rows, mailbox, &uids, usize::MAX).expect("intact rows") {
                 *found.entry(record.email_id).or_default() += 1;
             }
@@ -322,10 +279,7 @@ impl Accounts {
         let found = self.found();
         assert_eq!(found.len() as u64, self.emails - self.expunged, "{act:?}");
         let surplus = found.values().sum::<u64>() - found.len() as u64;
-        let answers = self
-            .sides
-            .iter()
-            .filter_map(|side| side.answer.as_ref()?.as_ref().ok());
+        let answers = self.sides.iter().filter_map(|side| side.answer.as_ref()?.as_ref().ok());
         let received: u64 = answers.map(|copied| copied.uids.len()).sum();
         assert_eq!(surplus, received, "{act:?}");
     }

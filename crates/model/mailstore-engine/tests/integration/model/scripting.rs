@@ -91,14 +91,8 @@ pub fn seen(rows: &MemoryRows, now: Timestamp) -> Seen {
     let list = read::scripts(rows).expect("intact rows");
     let next = read::next_outgoing(rows, Route::Smarthost).expect("intact rows");
     Seen {
-        scripts: list
-            .sizes
-            .keys()
-            .map(|name| (name.clone(), content(name)))
-            .collect(),
-        active: read::active_script(rows)
-            .expect("intact rows")
-            .map(|script| script.name),
+        scripts: list.sizes.keys().map(|name| (name.clone(), content(name))).collect(),
+        active: read::active_script(rows).expect("intact rows").map(|script| script.name),
         tracked: (0..KEYS).filter(tracks).collect(),
         next: next.map(|next| Waiting {
             recipients: next.mail.recipients.into_iter().map(|to| to.address).collect(),
@@ -120,11 +114,7 @@ impl Model {
     fn change(&mut self, command: &ScriptCommand) -> Result<(), Rejection> {
         let exists = |name: &ScriptName| self.scripts.contains_key(name);
         match command {
-            ScriptCommand::Put {
-                name,
-                content,
-                replace,
-            } => {
+            ScriptCommand::Put { name, content, replace } => {
                 if exists(name) && !replace {
                     return Err(Rejection::ScriptExists);
                 }
@@ -162,11 +152,7 @@ impl Model {
 
     fn send(&mut self, recipients: Vec<String>, due: Timestamp) {
         if !recipients.is_empty() {
-            self.mail.push(Waiting {
-                recipients,
-                attempts: 0,
-                due,
-            });
+            self.mail.push(Waiting { recipients, attempts: 0, due });
         }
     }
 
@@ -263,12 +249,9 @@ impl Scripting {
                 let expected = self.model.change(&command);
                 self.run(Command::Script(command), expected);
             }
-            Act::Deliver {
-                key,
-                seconds,
-                was_known,
-                recipients,
-            } => self.deliver((key, self.after(seconds), was_known), addresses(recipients)),
+            Act::Deliver { key, seconds, was_known, recipients } => {
+                self.deliver((key, self.after(seconds), was_known), addresses(recipients))
+            }
             Act::Attempt { seconds } => self.attempt(self.after(seconds)),
             Act::Retry => self.retry(),
             Act::Settle { recipients, reports } => self.settle(&addresses(recipients), reports),
@@ -278,11 +261,7 @@ impl Scripting {
     }
 
     fn deliver(&mut self, (key, until, was_known): (u8, Timestamp, bool), recipients: Vec<String>) {
-        let tracking = TrackingRecord {
-            key: TrackingKey([key; 16]),
-            until,
-            was_known,
-        };
+        let tracking = TrackingRecord { key: TrackingKey([key; 16]), until, was_known };
         let delivery = NewDelivery {
             tracking_records: vec![tracking],
             outgoing: vec![mail(&recipients)],
@@ -299,10 +278,9 @@ impl Scripting {
     }
 
     fn attempt(&mut self, due: Timestamp) {
-        let (Some(index), Ok(Some(next))) = (
-            self.model.next(),
-            read::next_outgoing(&self.rows, Route::Smarthost),
-        ) else {
+        let (Some(index), Ok(Some(next))) =
+            (self.model.next(), read::next_outgoing(&self.rows, Route::Smarthost))
+        else {
             return;
         };
         let mail = &mut self.model.mail[index];
@@ -318,10 +296,9 @@ impl Scripting {
     }
 
     fn retry(&mut self) {
-        let (Some(index), Ok(Some(next))) = (
-            self.model.next(),
-            read::next_outgoing(&self.rows, Route::Smarthost),
-        ) else {
+        let (Some(index), Ok(Some(next))) =
+            (self.model.next(), read::next_outgoing(&self.rows, Route::Smarthost))
+        else {
             return;
         };
         let mail = &mut self.model.mail[index];
@@ -332,10 +309,9 @@ impl Scripting {
     }
 
     fn settle(&mut self, settled: &[String], reports: bool) {
-        let (Some(index), Ok(Some(next))) = (
-            self.model.next(),
-            read::next_outgoing(&self.rows, Route::Smarthost),
-        ) else {
+        let (Some(index), Ok(Some(next))) =
+            (self.model.next(), read::next_outgoing(&self.rows, Route::Smarthost))
+        else {
             return;
         };
         let waiting = &mut self.model.mail[index].recipients;

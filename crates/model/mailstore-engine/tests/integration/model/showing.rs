@@ -83,17 +83,11 @@ impl Showing {
             name: name.clone(),
             special_use: SpecialUse::NONE,
         }));
-        let Ok(Reply::Created { mailbox }) = made else {
-            panic!("{made:?}")
-        };
+        let Ok(Reply::Created { mailbox }) = made else { panic!("{made:?}") };
         self.mailbox = mailbox;
         let seen = SearchKey::Flag(SystemFlag::Seen);
         let search = SavedSearch {
-            key: if self.unread {
-                SearchKey::Not(Box::new(seen))
-            } else {
-                SearchKey::All
-            },
+            key: if self.unread { SearchKey::Not(Box::new(seen)) } else { SearchKey::All },
             mailboxes: vec![SearchedMailboxes::All],
         };
         let shown = self.commit(Command::Mailbox(MailboxCommand::Annotate(Annotate {
@@ -109,11 +103,7 @@ impl Showing {
     /// Commits a command without a request id.
     fn commit(&mut self, command: Command) -> Outcome {
         let last = self.log.last().expect("the account was created").clone();
-        self.apply(Entry {
-            request: None,
-            command,
-            ..last
-        })
+        self.apply(Entry { request: None, command, ..last })
     }
 
     fn apply(&mut self, entry: Entry) -> Outcome {
@@ -216,9 +206,7 @@ impl Showing {
         let records = read::messages(&self.rows, id, &uids, usize::MAX).expect("intact rows");
         let keywords = &changes.mailbox.keywords;
         let messages = changes.changed.iter().zip(&records);
-        messages
-            .map(|(state, record)| (state.uid, (record.email_id, names(state.flags, keywords))))
-            .collect()
+        messages.map(|(state, record)| (state.uid, (record.email_id, names(state.flags, keywords)))).collect()
     }
 
     /// Checks that messages count towards the quota only in their source mailbox.
@@ -227,10 +215,7 @@ impl Showing {
         let messages: u64 = own(&tree).map(|mailbox| u64::from(mailbox.messages)).sum();
         let bytes: u64 = own(&tree).map(|mailbox| mailbox.size_bytes).sum();
         let quota = read::quota(&self.rows).expect("intact rows").expect("an account");
-        assert_eq!(
-            (quota.usage.messages, quota.usage.storage_bytes),
-            (messages, bytes)
-        );
+        assert_eq!((quota.usage.messages, quota.usage.storage_bytes), (messages, bytes));
     }
 }
 
@@ -244,9 +229,7 @@ impl Effect {
                 Some(_) => {}
             }
         }
-        let added = after
-            .iter()
-            .filter(|(location, _)| !before.contains_key(*location));
+        let added = after.iter().filter(|(location, _)| !before.contains_key(*location));
         effect.added.extend(added.map(|(_, (id, _))| *id));
         for ids in [&mut effect.gone, &mut effect.added, &mut effect.changed] {
             ids.sort_unstable();
@@ -303,8 +286,6 @@ fn own(tree: &MailboxTree) -> impl Iterator<Item = &Mailbox> {
 
 fn names(flags: FlagBits, keywords: &[Keyword]) -> BTreeSet<String> {
     let system = flags.system_flags().map(|flag| format!("{flag:?}"));
-    let keywords = flags
-        .keyword_indexes()
-        .map(|index| keywords[index].as_str().to_owned());
+    let keywords = flags.keyword_indexes().map(|index| keywords[index].as_str().to_owned());
     system.chain(keywords).collect()
 }

@@ -20,12 +20,7 @@ pub enum Step {
     MoveInbox(MailboxName),
     Subscribe(MailboxName, bool),
     /// Annotates a mailbox or the server as one of the users, optionally changing the mailbox's special use.
-    Annotate(
-        Option<MailboxName>,
-        usize,
-        Vec<AnnotationChange>,
-        Option<SpecialUse>,
-    ),
+    Annotate(Option<MailboxName>, usize, Vec<AnnotationChange>, Option<SpecialUse>),
     Append(MailboxName, Vec<(u32, NamedFlags)>, bool),
     /// Delivers one message to several mailboxes, each optionally created.
     Deliver(u32, Vec<(MailboxName, NamedFlags, bool)>),
@@ -85,9 +80,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn name() -> impl Strategy<Value = MailboxName> {
-    const NAMES: &[&str] = &[
-        "INBOX", "INBOX", "INBOX/k", "a", "a/b", "a/b/c", "ab", "b", "b/x", "Sent",
-    ];
+    const NAMES: &[&str] = &["INBOX", "INBOX", "INBOX/k", "a", "a/b", "a/b/c", "ab", "b", "b/x", "Sent"];
     prop::sample::select(NAMES).prop_map(|text| MailboxName::parse(text).expect("a valid name"))
 }
 
@@ -137,9 +130,7 @@ fn flags() -> impl Strategy<Value = NamedFlags> {
     let system = prop::sample::subsequence(&SystemFlag::ALL[..], 0..4);
     let keywords = prop::sample::subsequence(&["$Junk", "one", "two", "x-y"][..], 0..3);
     (system, keywords).prop_map(|(system, keywords)| NamedFlags {
-        system: system
-            .into_iter()
-            .fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(flag))),
+        system: system.into_iter().fold(FlagBits::EMPTY, |bits, flag| bits.with(FlagBits::system(flag))),
         keywords: keywords.into_iter().filter_map(Keyword::new).collect(),
     })
 }

@@ -45,18 +45,8 @@ pub fn subject() -> impl Strategy<Value = Subject> {
 
 pub fn entry() -> impl Strategy<Value = Entry> {
     let request = (session_id(), any::<u64>(), time());
-    let request = request.prop_map(|(session, sequence, created)| RequestId {
-        session,
-        sequence,
-        created,
-    });
-    let parts = (
-        subject(),
-        option::of(request),
-        time(),
-        command(),
-        vec(inline_blob(), 0..3),
-    );
+    let request = request.prop_map(|(session, sequence, created)| RequestId { session, sequence, created });
+    let parts = (subject(), option::of(request), time(), command(), vec(inline_blob(), 0..3));
     parts.prop_map(|(subject, request, time, command, inline_blobs)| Entry {
         subject,
         request,
@@ -69,13 +59,7 @@ pub fn entry() -> impl Strategy<Value = Entry> {
 
 fn inline_blob() -> impl Strategy<Value = InlineBlob> {
     let random_bytes = || vec(any::<u8>(), 0..40).prop_map(Bytes::from);
-    let parts = (
-        any::<[u8; 32]>(),
-        any::<u32>(),
-        random_bytes(),
-        any::<u32>(),
-        random_bytes(),
-    );
+    let parts = (any::<[u8; 32]>(), any::<u32>(), random_bytes(), any::<u32>(), random_bytes());
     parts.prop_map(|(blob, size, packed, summary_version, summary)| InlineBlob {
         blob: BlobId(blob),
         size,
@@ -150,12 +134,10 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
         Just(AccountCommand::Restore),
         Just(AccountCommand::Purge),
         Just(AccountCommand::RenewUidValidity),
-        Just(AccountCommand::Numbering(
-            crate::numbering::NumberingCommand::Discard {
-                saved_since: crate::time::Timestamp(7),
-                blobs: vec![crate::BlobId::of(b"lost")]
-            }
-        )),
+        Just(AccountCommand::Numbering(crate::numbering::NumberingCommand::Discard {
+            saved_since: crate::time::Timestamp(7),
+            blobs: vec![crate::BlobId::of(b"lost")]
+        })),
         proptest::sample::select(vec![
             crate::numbering::NumberingCommand::SkipAhead,
             crate::numbering::NumberingCommand::TakeOver,
@@ -164,20 +146,18 @@ fn account_command() -> impl Strategy<Value = AccountCommand> {
             crate::numbering::NumberingCommand::Renumber
         ])
         .prop_map(AccountCommand::Numbering),
-        Just(AccountCommand::Numbering(
-            crate::numbering::NumberingCommand::RestoreIds {
-                next: crate::MailboxId(9),
-                mailboxes: vec![(crate::MailboxId(7), crate::name::MailboxName::inbox())],
-                empty: vec![crate::import::ImportedMailbox {
-                    name: crate::name::MailboxName::inbox(),
-                    special_use: crate::mailbox::SpecialUse::NONE,
-                    subscribed: true,
-                    uid_validity: crate::UidValidity::new(5),
-                    uid_next: crate::Uid::new(6),
-                    highest_modseq: crate::ModSeq(8),
-                }],
-            }
-        )),
+        Just(AccountCommand::Numbering(crate::numbering::NumberingCommand::RestoreIds {
+            next: crate::MailboxId(9),
+            mailboxes: vec![(crate::MailboxId(7), crate::name::MailboxName::inbox())],
+            empty: vec![crate::import::ImportedMailbox {
+                name: crate::name::MailboxName::inbox(),
+                special_use: crate::mailbox::SpecialUse::NONE,
+                subscribed: true,
+                uid_validity: crate::UidValidity::new(5),
+                uid_next: crate::Uid::new(6),
+                highest_modseq: crate::ModSeq(8),
+            }],
+        })),
         restoration()
             .prop_map(|state| AccountCommand::FinishRestoration(state, crate::script::TrackingKey([3; 16]))),
         backend_change().prop_map(AccountCommand::ChangeBackend),
@@ -196,12 +176,8 @@ fn pack_command() -> impl Strategy<Value = PackCommand> {
         frame_bytes,
         summary_bytes,
     });
-    let contents =
-        (any::<[u8; 32]>(), blob(), vec(body, 0..3)).prop_map(|(key, summaries, bodies)| PackContents {
-            key: PackKey(key),
-            summaries,
-            bodies,
-        });
+    let contents = (any::<[u8; 32]>(), blob(), vec(body, 0..3))
+        .prop_map(|(key, summaries, bodies)| PackContents { key: PackKey(key), summaries, bodies });
     let commit = (id(), contents, vec(id(), 0..3), vec(blob(), 0..3), any::<bool>());
     prop_oneof![
         id().prop_map(PackCommand::Begin),
@@ -209,15 +185,9 @@ fn pack_command() -> impl Strategy<Value = PackCommand> {
         id().prop_map(PackCommand::Forget),
         vec(blob(), 0..3).prop_map(PackCommand::Return),
         (id(), any::<bool>()).prop_map(|(id, is_damaged)| PackCommand::Report { id, is_damaged }),
-        commit.prop_map(
-            |(id, contents, replaces, returned, is_rewrite)| PackCommand::Commit(Box::new(PackCommit {
-                id,
-                contents,
-                replaces,
-                returned,
-                is_rewrite,
-            }))
-        ),
+        commit.prop_map(|(id, contents, replaces, returned, is_rewrite)| PackCommand::Commit(Box::new(
+            PackCommit { id, contents, replaces, returned, is_rewrite }
+        ))),
     ]
 }
 
@@ -239,11 +209,7 @@ fn login_change() -> impl Strategy<Value = LoginChange> {
     prop_oneof![
         login_rules().prop_map(LoginChange::SetRules),
         (login_rules(), any::<[bool; 2]>()).prop_map(|(rules, [keeps_protocols, keeps_networks])| {
-            LoginChange::ChangeRules(crate::login::RulesChange {
-                rules,
-                keeps_protocols,
-                keeps_networks,
-            })
+            LoginChange::ChangeRules(crate::login::RulesChange { rules, keeps_protocols, keeps_networks })
         }),
         time().prop_map(LoginChange::RecordLogin),
         time().prop_map(LoginChange::RecordUse),
@@ -320,34 +286,20 @@ fn search_change() -> impl Strategy<Value = SearchChange> {
 
 fn refresh_result() -> impl Strategy<Value = RefreshResult> {
     let found = (mailbox_id(), uid_set(), uid_set(), uid_set());
-    let found = found.prop_map(|(mailbox, added, changed, removed)| SourceDelta {
-        mailbox,
-        added,
-        changed,
-        removed,
-    });
+    let found =
+        found.prop_map(|(mailbox, added, changed, removed)| SourceDelta { mailbox, added, changed, removed });
     let visit = prop_oneof![Just(RefreshKind::Opening), Just(RefreshKind::Polling)];
     let sources = vec(mailbox_id(), 0..3);
-    let parts = (
-        mailbox_id(),
-        modseq(),
-        modseq(),
-        visit,
-        sources,
-        vec(found, 0..3),
-        any::<u32>(),
-    );
-    parts.prop_map(
-        |(mailbox, last, until, visit, sources, found, parser_version)| RefreshResult {
-            parser_version,
-            mailbox,
-            last,
-            until,
-            kind: visit,
-            sources: sources.into_iter().collect(),
-            found,
-        },
-    )
+    let parts = (mailbox_id(), modseq(), modseq(), visit, sources, vec(found, 0..3), any::<u32>());
+    parts.prop_map(|(mailbox, last, until, visit, sources, found, parser_version)| RefreshResult {
+        parser_version,
+        mailbox,
+        last,
+        until,
+        kind: visit,
+        sources: sources.into_iter().collect(),
+        found,
+    })
 }
 
 pub fn new_message() -> impl Strategy<Value = NewMessage> {
@@ -363,18 +315,11 @@ pub fn new_message() -> impl Strategy<Value = NewMessage> {
 
 fn new_delivery() -> impl Strategy<Value = NewDelivery> {
     let copy = (name(), new_message(), any::<bool>());
-    let copy = copy.prop_map(|(mailbox, message, create)| DeliveredCopy {
-        mailbox,
-        message,
-        create,
-    });
+    let copy = copy.prop_map(|(mailbox, message, create)| DeliveredCopy { mailbox, message, create });
     let copy = copy.boxed();
     let shared = (account_id(), copy.clone(), super::scripts::fallback());
-    let shared = shared.prop_map(|(owner, copy, fallback)| crate::command::SharedCopy {
-        owner,
-        copy,
-        fallback,
-    });
+    let shared =
+        shared.prop_map(|(owner, copy, fallback)| crate::command::SharedCopy { owner, copy, fallback });
     let parts = (
         vec(copy, 0..3),
         vec(tracking(), 0..3),
@@ -404,10 +349,8 @@ fn new_delivery() -> impl Strategy<Value = NewDelivery> {
 fn imapsieve_command() -> impl Strategy<Value = ImapSieveCommand> {
     let number = || any::<u64>().prop_map(ImapSieveEventNumber);
     let context = || {
-        (option::of(account_id()), any::<bool>()).prop_map(|(user, has_site_script)| ImapSieveContext {
-            user,
-            has_site_script,
-        })
+        (option::of(account_id()), any::<bool>())
+            .prop_map(|(user, has_site_script)| ImapSieveContext { user, has_site_script })
     };
     let disposition = prop_oneof![
         Just(MessageDisposition::Kept),
@@ -416,18 +359,16 @@ fn imapsieve_command() -> impl Strategy<Value = ImapSieveCommand> {
     ];
     let place = (option::of(number()), mailbox_id(), uid());
     let review = (place, disposition, new_delivery(), context());
-    let review = review.prop_map(
-        |((imapsieve_event, mailbox, uid), disposition, delivery, context)| {
-            ImapSieveCommand::ScriptDecision(Box::new(ScriptDecision {
-                imapsieve_event,
-                mailbox,
-                uid,
-                disposition,
-                delivery,
-                context,
-            }))
-        },
-    );
+    let review = review.prop_map(|((imapsieve_event, mailbox, uid), disposition, delivery, context)| {
+        ImapSieveCommand::ScriptDecision(Box::new(ScriptDecision {
+            imapsieve_event,
+            mailbox,
+            uid,
+            disposition,
+            delivery,
+            context,
+        }))
+    });
     let change = prop_oneof![
         message_command().prop_map(Command::Message),
         annotate().prop_map(|annotate| Command::Mailbox(MailboxCommand::Annotate(annotate))),
@@ -447,48 +388,27 @@ fn message_command() -> impl Strategy<Value = MessageCommand> {
         Just(FlagOperation::Remove),
         rights().prop_map(FlagOperation::ReplaceWithin),
     ];
-    let store = (
-        mailbox_id(),
-        uid_set(),
-        operation,
-        named_flags(),
-        option::of(modseq()),
-    );
+    let store = (mailbox_id(), uid_set(), operation, named_flags(), option::of(modseq()));
     prop_oneof![
-        (name(), vec(new_message(), 0..3), any::<bool>()).prop_map(|(mailbox, messages, create)| {
-            MessageCommand::Append {
-                mailbox,
-                messages,
-                create,
-            }
-        }),
+        (name(), vec(new_message(), 0..3), any::<bool>())
+            .prop_map(|(mailbox, messages, create)| { MessageCommand::Append { mailbox, messages, create } }),
         new_delivery().prop_map(MessageCommand::Deliver),
-        store.prop_map(
-            |(mailbox, uids, operation, flags, unchanged_since)| MessageCommand::Store {
-                mailbox,
-                uids,
-                operation,
-                flags,
-                unchanged_since,
-            }
-        ),
+        store.prop_map(|(mailbox, uids, operation, flags, unchanged_since)| MessageCommand::Store {
+            mailbox,
+            uids,
+            operation,
+            flags,
+            unchanged_since,
+        }),
         (mailbox_id(), uid(), name(), new_message()).prop_map(|(mailbox, uid, target, message)| {
-            MessageCommand::Replace {
-                mailbox,
-                uid,
-                target,
-                message,
-            }
+            MessageCommand::Replace { mailbox, uid, target, message }
         }),
         (mailbox_id(), uid_set(), name(), any::<(u64, u64)>()).prop_map(
             |(mailbox, uids, target, (storage_bytes, messages))| MessageCommand::Copy {
                 mailbox,
                 uids,
                 target,
-                trash_allowance: crate::account::QuotaUsage {
-                    storage_bytes,
-                    messages
-                },
+                trash_allowance: crate::account::QuotaUsage { storage_bytes, messages },
                 requires_all: false,
             }
         ),
@@ -499,12 +419,8 @@ fn message_command() -> impl Strategy<Value = MessageCommand> {
         }),
         (mailbox_id(), option::of(uid_set()))
             .prop_map(|(mailbox, uids)| MessageCommand::Expunge { mailbox, uids }),
-        (mailbox_id(), time()).prop_map(|(mailbox, saved_before)| {
-            MessageCommand::Expire(Expire {
-                mailbox,
-                saved_before,
-            })
-        }),
+        (mailbox_id(), time())
+            .prop_map(|(mailbox, saved_before)| { MessageCommand::Expire(Expire { mailbox, saved_before }) }),
         (mailbox_id(), option::of(uid()))
             .prop_map(|(mailbox, below)| MessageCommand::ClaimRecent { mailbox, below }),
         refresh_result().prop_map(MessageCommand::RefreshVirtual),
@@ -535,18 +451,19 @@ fn rows_command() -> impl Strategy<Value = RowsCommand> {
     let amends = (any::<u64>(), vec(bytes(), 0..3))
         .prop_map(|(base, removed)| crate::slots::Amendment { base, removed });
     let piece = (numbers, vec(row, 0..3), proptest::option::of(amends));
-    let piece = piece.prop_map(
-        |(([move_id, copy, source_index], piece, [last, is_ordered]), rows, amends)| InstallRows {
-            is_ordered,
-            amends,
-            move_id: MoveId(move_id),
-            copy,
-            source_index,
-            piece,
-            last,
-            rows,
-        },
-    );
+    let piece =
+        piece.prop_map(|(([move_id, copy, source_index], piece, [last, is_ordered]), rows, amends)| {
+            InstallRows {
+                is_ordered,
+                amends,
+                move_id: MoveId(move_id),
+                copy,
+                source_index,
+                piece,
+                last,
+                rows,
+            }
+        });
     prop_oneof![piece.prop_map(RowsCommand::Install), Just(RowsCommand::Remove)]
 }
 
@@ -575,20 +492,11 @@ fn transfer_command() -> impl Strategy<Value = TransferCommand> {
             number,
             outcome
         }),
-        (
-            account_id(),
-            number(),
-            any::<bool>(),
-            proptest::option::of(address())
-        )
-            .prop_map(|(account, number, shares, member_of)| {
-                TransferCommand::RecordSharing(SharingNotice {
-                    account,
-                    number,
-                    shares,
-                    member_of,
-                })
-            }),
+        (account_id(), number(), any::<bool>(), proptest::option::of(address())).prop_map(
+            |(account, number, shares, member_of)| {
+                TransferCommand::RecordSharing(SharingNotice { account, number, shares, member_of })
+            }
+        ),
         (account_id(), number())
             .prop_map(|(account, number)| TransferCommand::SharingAcknowledged { account, number }),
         account_id().prop_map(TransferCommand::RemoveGrantee),

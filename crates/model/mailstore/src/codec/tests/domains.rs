@@ -74,49 +74,34 @@ pub fn domain_command() -> impl Strategy<Value = Command> {
         time().prop_map(MemberCheck::UnchangedSince)
     ];
     let members = (domain_name(), vec(member, 0..3), vec(account_id(), 0..3), check);
-    let change = (
-        domain_name(),
-        settings(),
-        subsequence(&DomainField::ALL[..], 0..8),
-    );
-    let of_domain = prop_oneof![
-        change.prop_map(|(name, settings, fields)| DomainCommand::Configure(DomainChange {
-            name,
-            settings,
-            fields
-        })),
-        members.prop_map(
-            |(name, admitted, released, check)| DomainCommand::ChangeMembers(MemberChange {
+    let change = (domain_name(), settings(), subsequence(&DomainField::ALL[..], 0..8));
+    let of_domain =
+        prop_oneof![
+            change.prop_map(|(name, settings, fields)| DomainCommand::Configure(DomainChange {
                 name,
-                admitted,
-                released,
-                check
-            })
-        ),
-        any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
-        Just(DomainCommand::Remove),
-        survey().prop_map(|survey| DomainCommand::RecordSurvey(Box::new(survey))),
-        (address(), account_id(), time()).prop_map(|(alias, account, unchanged_since)| {
-            DomainCommand::ChangeLinks(LinkChange {
-                added: vec![Link::Alias(alias)],
-                dropped: vec![Link::Removed(account)],
-                unchanged_since,
-            })
-        }),
-        (domain_name(), settings(), any::<u64>()).prop_map(
-            |(name, settings, attempt)| DomainCommand::Create(DomainChange::of_all(name, settings), attempt)
-        ),
-    ];
+                settings,
+                fields
+            })),
+            members.prop_map(|(name, admitted, released, check)| DomainCommand::ChangeMembers(
+                MemberChange { name, admitted, released, check }
+            )),
+            any::<u64>().prop_map(DomainCommand::MarkPolicyApplied),
+            Just(DomainCommand::Remove),
+            survey().prop_map(|survey| DomainCommand::RecordSurvey(Box::new(survey))),
+            (address(), account_id(), time()).prop_map(|(alias, account, unchanged_since)| {
+                DomainCommand::ChangeLinks(LinkChange {
+                    added: vec![Link::Alias(alias)],
+                    dropped: vec![Link::Removed(account)],
+                    unchanged_since,
+                })
+            }),
+            (domain_name(), settings(), any::<u64>()).prop_map(|(name, settings, attempt)| {
+                DomainCommand::Create(DomainChange::of_all(name, settings), attempt)
+            }),
+        ];
     let policy = (domain_name(), any::<u64>(), settings()).prop_map(|(name, version, settings)| {
         let (is_suspended, sharing) = (settings.is_suspended, settings.sharing);
-        AccountCommand::SetDomainPolicy(
-            name.id(),
-            DomainPolicy {
-                version,
-                is_suspended,
-                sharing,
-            },
-        )
+        AccountCommand::SetDomainPolicy(name.id(), DomainPolicy { version, is_suspended, sharing })
     });
     prop_oneof![
         border_command().prop_map(|command| Command::Account(AccountCommand::Border(command))),
@@ -146,14 +131,8 @@ fn members_command() -> impl Strategy<Value = MembersCommand> {
                 targets,
                 members,
                 forward,
-                limits: crate::account::QuotaLimits {
-                    storage_bytes,
-                    ..Default::default()
-                },
-                mailboxes: vec![(
-                    crate::name::MailboxName::inbox(),
-                    crate::mailbox::SpecialUse::SENT,
-                )],
+                limits: crate::account::QuotaLimits { storage_bytes, ..Default::default() },
+                mailboxes: vec![(crate::name::MailboxName::inbox(), crate::mailbox::SpecialUse::SENT)],
             }))
         }),
     ]
@@ -162,22 +141,15 @@ fn members_command() -> impl Strategy<Value = MembersCommand> {
 fn border_command() -> impl Strategy<Value = BorderCommand> {
     prop_oneof![
         any::<bool>().prop_map(BorderCommand::SetSuspended),
-        any::<u64>().prop_map(|time| BorderCommand::Remove {
-            purge_after: crate::time::Timestamp(time)
-        }),
+        any::<u64>().prop_map(|time| BorderCommand::Remove { purge_after: crate::time::Timestamp(time) }),
         Just(BorderCommand::Restore),
         (address(), address()).prop_map(|(from, to)| BorderCommand::BeginRename { from, to }),
-        (address(), address()).prop_map(|(to, alias)| BorderCommand::FinishRename {
-            to,
-            aliases: [alias].into()
-        }),
+        (address(), address())
+            .prop_map(|(to, alias)| BorderCommand::FinishRename { to, aliases: [alias].into() }),
         address().prop_map(BorderCommand::Settle),
         Just(BorderCommand::EndRetention),
         any::<(u8, u8, bool)>().prop_map(|(on, off, is_by_customer)| BorderCommand::SwitchProtocols {
-            switch: ProtocolSwitch {
-                on: Protocols::from_bits(on),
-                off: Protocols::from_bits(off)
-            },
+            switch: ProtocolSwitch { on: Protocols::from_bits(on), off: Protocols::from_bits(off) },
             is_by_customer
         }),
         any::<(Vec<u8>, bool)>().prop_map(|(bytes, is_temporary)| BorderCommand::SetPassword {
@@ -196,18 +168,10 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
         proptest::option::of(time()),
         proptest::option::of(time()),
     )
-        .prop_map(|(subject, text, start, end)| Vacation {
-            subject,
-            text,
-            start,
-            end,
-        })
+        .prop_map(|(subject, text, start, end)| Vacation { subject, text, start, end })
         .boxed();
     let state = (proptest::option::of(vacation.clone()), any::<Option<Vec<u8>>>())
-        .prop_map(|(enabled, saved)| VacationState {
-            enabled,
-            saved: saved.map(Into::into),
-        })
+        .prop_map(|(enabled, saved)| VacationState { enabled, saved: saved.map(Into::into) })
         .boxed();
     prop_oneof![
         (targets(), any::<bool>())
@@ -226,19 +190,11 @@ fn forwarding_command() -> impl Strategy<Value = ForwardingCommand> {
             }
         ),
         (any::<Option<bool>>(), targets(), targets()).prop_map(|(keeps_copy, added, removed)| {
-            let change = TargetChange {
-                replaces: false,
-                added,
-                removed,
-            };
+            let change = TargetChange { replaces: false, added, removed };
             ForwardingCommand::ChangeForward { change, keeps_copy }
         }),
         (any::<bool>(), targets(), targets()).prop_map(|(replaces, added, removed)| {
-            ForwardingCommand::ChangeTargets(TargetChange {
-                replaces,
-                added,
-                removed,
-            })
+            ForwardingCommand::ChangeTargets(TargetChange { replaces, added, removed })
         }),
     ]
 }

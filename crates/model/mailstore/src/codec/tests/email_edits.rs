@@ -16,16 +16,8 @@ use crate::reply::Expunged;
 use crate::undelete::SelfServicePolicy;
 
 fn set_patch<S: Strategy<Value: Ord>>(member: fn() -> S) -> impl Strategy<Value = SetPatch<S::Value>> {
-    let parts = (
-        any::<bool>(),
-        btree_set(member(), 0..3),
-        btree_set(member(), 0..3),
-    );
-    parts.prop_map(|(replaces, added, removed)| SetPatch {
-        replaces,
-        added,
-        removed,
-    })
+    let parts = (any::<bool>(), btree_set(member(), 0..3), btree_set(member(), 0..3));
+    parts.prop_map(|(replaces, added, removed)| SetPatch { replaces, added, removed })
 }
 
 fn edits() -> impl Strategy<Value = Edits> {
@@ -33,18 +25,9 @@ fn edits() -> impl Strategy<Value = Edits> {
         .prop_map(|(message, mailboxes)| NewEmail { message, mailboxes });
     let patch = (set_patch(mailbox_id), set_patch(text))
         .prop_map(|(mailboxes, keywords)| Patch { mailboxes, keywords });
-    let parts = (
-        vec(new, 0..3),
-        btree_map(email_id(), patch, 0..3),
-        btree_set(email_id(), 0..3),
-        any::<bool>(),
-    );
-    parts.prop_map(|(create, update, destroy, keeps_drafts)| Edits {
-        create,
-        update,
-        destroy,
-        keeps_drafts,
-    })
+    let parts =
+        (vec(new, 0..3), btree_map(email_id(), patch, 0..3), btree_set(email_id(), 0..3), any::<bool>());
+    parts.prop_map(|(create, update, destroy, keeps_drafts)| Edits { create, update, destroy, keeps_drafts })
 }
 
 pub fn edit_command() -> BoxedStrategy<Box<EditCommand>> {
@@ -53,36 +36,24 @@ pub fn edit_command() -> BoxedStrategy<Box<EditCommand>> {
     let undelete =
         (option::of(name()), any::<bool>()).prop_map(|(mailbox, purge)| SelfServicePolicy { mailbox, purge });
     let unscripted = option::of(btree_set(mailbox_id(), 0..3));
-    let parts = (
-        edits(),
-        option::of(outgoing_mail()),
-        located,
-        unscripted,
-        option::of(undelete),
-        usage(),
-    );
-    let command = parts.prop_map(
-        |(edits, outgoing, located, unscripted, undelete, trash_allowance)| {
-            Box::new(EditCommand {
-                charges_net_size: true,
-                reader: unscripted.as_ref().map(|mailboxes| crate::emails::edit::Reader {
-                    account: crate::AccountId([7; 16]),
-                    scope: crate::emails::Scope(
-                        mailboxes
-                            .iter()
-                            .map(|id| (*id, crate::rights::Rights::ALL))
-                            .collect(),
-                    ),
-                }),
-                edits,
-                outgoing,
-                located,
-                unscripted,
-                undelete,
-                trash_allowance,
-            })
-        },
-    );
+    let parts = (edits(), option::of(outgoing_mail()), located, unscripted, option::of(undelete), usage());
+    let command = parts.prop_map(|(edits, outgoing, located, unscripted, undelete, trash_allowance)| {
+        Box::new(EditCommand {
+            charges_net_size: true,
+            reader: unscripted.as_ref().map(|mailboxes| crate::emails::edit::Reader {
+                account: crate::AccountId([7; 16]),
+                scope: crate::emails::Scope(
+                    mailboxes.iter().map(|id| (*id, crate::rights::Rights::ALL)).collect(),
+                ),
+            }),
+            edits,
+            outgoing,
+            located,
+            unscripted,
+            undelete,
+            trash_allowance,
+        })
+    });
     command.boxed()
 }
 
@@ -91,22 +62,12 @@ pub fn edited() -> BoxedStrategy<Edited> {
         (0..3, mailbox_id(), name(), copied()).prop_map(|(kind, source, target, copied)| match kind {
             0 => Relocation::Copied(source, target, copied),
             1 => Relocation::Moved(source, target, copied),
-            _ => Relocation::Expunged(
-                source,
-                Expunged {
-                    uids: copied.uids,
-                    modseq: copied.modseq,
-                },
-            ),
+            _ => Relocation::Expunged(source, Expunged { uids: copied.uids, modseq: copied.modseq }),
         });
     let refusals = btree_map((select(Operation::ALL.to_vec()), email_id()), rejection(), 0..3);
     let parts = (refusals, any::<u64>(), vec(relocation, 0..3));
     parts
-        .prop_map(|(refusals, modseq_steps, relocations)| Edited {
-            refusals,
-            modseq_steps,
-            relocations,
-        })
+        .prop_map(|(refusals, modseq_steps, relocations)| Edited { refusals, modseq_steps, relocations })
         .boxed()
 }
 

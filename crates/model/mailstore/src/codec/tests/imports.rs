@@ -36,12 +36,7 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
             highest_modseq,
         })
     });
-    let message = (
-        new_message(),
-        option::of(uid()),
-        option::of(time()),
-        option::of(uidl()),
-    );
+    let message = (new_message(), option::of(uid()), option::of(time()), option::of(uidl()));
     let message = message.prop_map(|(message, uid, saved, uidl)| ImportedMessage {
         joined_thread: saved.map(|_| crate::message::ThreadId([7; 12])),
         message,
@@ -64,11 +59,7 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
             .prop_map(|(name, content)| ImportCommand::WithheldScript(Script { name, content })),
     ];
     let origin = (any::<[u8; 16]>(), name(), uid_validity()).prop_map(|(source, mailbox, uid_validity)| {
-        ImportOrigin {
-            source: SourceId(source),
-            mailbox,
-            uid_validity,
-        }
+        ImportOrigin { source: SourceId(source), mailbox, uid_validity }
     });
     let undelete =
         (option::of(name()), any::<bool>()).prop_map(|(mailbox, purge)| SelfServicePolicy { mailbox, purge });
@@ -83,12 +74,7 @@ pub fn import_command() -> impl Strategy<Value = ImportCommand> {
             ImportCommand::Changes { mailbox, flags, gone } => ImportStep::Changes { mailbox, flags, gone },
             ImportCommand::Script(_) | ImportCommand::WithheldScript(_) | ImportCommand::Tracked(_) => other,
         };
-        ImportCommand::Tracked(TrackedImport {
-            origin,
-            step,
-            force,
-            undelete,
-        })
+        ImportCommand::Tracked(TrackedImport { origin, step, force, undelete })
     })
 }
 
@@ -98,11 +84,7 @@ fn other_step() -> impl Strategy<Value = ImportStep<ImportedMessage>> {
     prop_oneof![
         (mailbox_id(), uids).prop_map(|(mailbox, uids)| ImportStep::Link { mailbox, uids }),
         (mailbox_id(), option::of(uid()), modseq()).prop_map(|(mailbox, uid_next, highest_modseq)| {
-            ImportStep::Finish {
-                mailbox,
-                uid_next,
-                highest_modseq,
-            }
+            ImportStep::Finish { mailbox, uid_next, highest_modseq }
         }),
         (mailbox_id(), uid_set()).prop_map(|(mailbox, uids)| ImportStep::Unlink { mailbox, uids }),
         mailbox_id().prop_map(|mailbox| ImportStep::Retire { mailbox }),
@@ -112,14 +94,12 @@ fn other_step() -> impl Strategy<Value = ImportStep<ImportedMessage>> {
 pub fn import_reply() -> impl Strategy<Value = ImportReply> {
     let counts = (any::<bool>(), any::<u32>());
     let parts = (mailbox_id(), uid_validity(), option::of(uid()), uid_set(), counts);
-    parts.prop_map(
-        |(mailbox, uid_validity, uid_next, imported, counts)| ImportReply {
-            mailbox,
-            uid_validity,
-            preserves_uids: counts.0,
-            uid_next,
-            imported,
-            keywords_dropped: counts.1,
-        },
-    )
+    parts.prop_map(|(mailbox, uid_validity, uid_next, imported, counts)| ImportReply {
+        mailbox,
+        uid_validity,
+        preserves_uids: counts.0,
+        uid_next,
+        imported,
+        keywords_dropped: counts.1,
+    })
 }

@@ -24,20 +24,12 @@ pub fn script_name() -> impl Strategy<Value = ScriptName> {
 }
 
 pub fn script_list() -> impl Strategy<Value = ScriptList> {
-    let scripts = btree_map(
-        script_name(),
-        (any::<u32>(), option::of(script_failure()), any::<bool>()),
-        0..4,
-    );
+    let scripts = btree_map(script_name(), (any::<u32>(), option::of(script_failure()), any::<bool>()), 0..4);
     (scripts, option::of(script_name())).prop_map(|(scripts, active)| {
-        let mut list = ScriptList {
-            active,
-            ..ScriptList::default()
-        };
+        let mut list = ScriptList { active, ..ScriptList::default() };
         for (name, (size, failure, is_withheld)) in scripts {
             list.withheld.extend(is_withheld.then(|| name.clone()));
-            list.failures
-                .extend(failure.map(|failure| (name.clone(), failure)));
+            list.failures.extend(failure.map(|failure| (name.clone(), failure)));
             list.sizes.insert(name, size);
         }
         list
@@ -71,11 +63,7 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
     });
     let reported = option::of(prop_oneof![Just(DsnReturn::Full), Just(DsnReturn::Headers)]);
     let deliver_by = (time(), any::<bool>(), any::<bool>());
-    let deliver_by = deliver_by.prop_map(|(time, returns, traces)| DeliverBy {
-        time,
-        returns,
-        traces,
-    });
+    let deliver_by = deliver_by.prop_map(|(time, returns, traces)| DeliverBy { time, returns, traces });
     let content = prop_oneof![
         (blob(), any::<u32>()).prop_map(|(blob, size)| DeliveryContent::Stored(StoredBlob { blob, size })),
         bytes().prop_map(DeliveryContent::Inline),
@@ -83,31 +71,27 @@ pub fn outgoing_mail() -> impl Strategy<Value = OutgoingMail> {
     let envelope = (text(), vec(recipient, 0..3), reported, option::of(text()));
     let parts = (envelope, option::of(deliver_by), bytes(), content, any::<bool>());
     let parts = (parts, option::of(fallback().prop_map(Box::new)));
-    parts.prop_map(
-        |((envelope, deliver_by, head, content, notify_owner), fallback)| {
-            let (sender, recipients, reported, envelope_id) = envelope;
-            OutgoingMail {
-                sender,
-                recipients,
-                reported,
-                envelope_id,
-                deliver_by,
-                head,
-                content,
-                notify_owner,
-                fallback,
-                expansion: None,
-                submission: None,
-            }
-        },
-    )
+    parts.prop_map(|((envelope, deliver_by, head, content, notify_owner), fallback)| {
+        let (sender, recipients, reported, envelope_id) = envelope;
+        OutgoingMail {
+            sender,
+            recipients,
+            reported,
+            envelope_id,
+            deliver_by,
+            head,
+            content,
+            notify_owner,
+            fallback,
+            expansion: None,
+            submission: None,
+        }
+    })
 }
 
 pub fn fallback() -> impl Strategy<Value = Fallback> {
-    let source = failed_script().prop_map(|failed| ScriptLine {
-        script: failed.name,
-        line: failed.failure.line,
-    });
+    let source =
+        failed_script().prop_map(|failed| ScriptLine { script: failed.name, line: failed.failure.line });
     let copy = (tracking(), name(), new_message()).prop_map(|(tracking, mailbox, message)| FallbackCopy {
         key: tracking.key,
         mailbox,
@@ -156,12 +140,7 @@ pub fn outgoing_command() -> impl Strategy<Value = OutgoingCommand> {
     let report = option::of(outgoing_mail().prop_map(Box::new));
     prop_oneof![
         (number(), any::<u32>(), time(), option::of(text())).prop_map(|(number, attempts, due, answer)| {
-            OutgoingCommand::RecordAttempt {
-                number,
-                attempts,
-                due,
-                last_result: answer,
-            }
+            OutgoingCommand::RecordAttempt { number, attempts, due, last_result: answer }
         }),
         number().prop_map(OutgoingCommand::Retry),
         (number(), time(), any::<bool>(), outgoing_mail()).prop_map(
@@ -175,17 +154,10 @@ pub fn outgoing_command() -> impl Strategy<Value = OutgoingCommand> {
                 mail: Box::new(mail)
             }
         ),
-        (number(), outgoing_mail()).prop_map(|(number, mail)| OutgoingCommand::Requeue {
-            number,
-            mail: Box::new(mail)
-        }),
+        (number(), outgoing_mail())
+            .prop_map(|(number, mail)| OutgoingCommand::Requeue { number, mail: Box::new(mail) }),
         (number(), vec(text(), 0..3), report).prop_map(|(number, recipients, report)| {
-            OutgoingCommand::Settle {
-                number,
-                recipients,
-                report,
-                failures: Vec::new(),
-            }
+            OutgoingCommand::Settle { number, recipients, report, failures: Vec::new() }
         }),
     ]
 }
@@ -208,12 +180,7 @@ pub fn filter_program() -> impl Strategy<Value = FilterProgram> {
 
 pub fn filter_result() -> impl Strategy<Value = FilterResult> {
     let filtered = (uid(), option::of(text())).prop_map(|(uid, fault)| FilteredMessage { uid, fault });
-    let parts = (
-        option::of(text()),
-        vec(filtered, 0..4),
-        option::of(uid()),
-        any::<u32>(),
-    );
+    let parts = (option::of(text()), vec(filtered, 0..4), option::of(uid()), any::<u32>());
     parts.prop_map(|(diagnostics, filtered, stopped_at, spent)| FilterResult {
         diagnostics,
         filtered,

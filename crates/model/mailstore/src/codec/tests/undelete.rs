@@ -17,21 +17,15 @@ pub fn undelete_command() -> impl Strategy<Value = UndeleteCommand> {
     let self_service = (option::of(name()), any::<bool>());
     let self_service = self_service.prop_map(|(mailbox, purge)| SelfServicePolicy { mailbox, purge });
     prop_oneof![
-        (deletion, self_service).prop_map(|(deletion, self_service)| UndeleteCommand::Keep {
-            deletion,
-            self_service,
-        }),
+        (deletion, self_service)
+            .prop_map(|(deletion, self_service)| UndeleteCommand::Keep { deletion, self_service }),
         (uid_set(), vec(mailbox_id(), 0..3))
             .prop_map(|(messages, mailboxes)| UndeleteCommand::Restore { messages, mailboxes }),
-        (time(), option::of(name())).prop_map(|(deleted_before, mailbox)| UndeleteCommand::Expire {
-            deleted_before,
-            mailbox,
-        }),
+        (time(), option::of(name()))
+            .prop_map(|(deleted_before, mailbox)| UndeleteCommand::Expire { deleted_before, mailbox }),
         Just(UndeleteCommand::Purge),
-        (time(), time(), time()).prop_map(|(first, last, to)| UndeleteCommand::Redate {
-            wrong: first..=last,
-            to
-        }),
+        (time(), time(), time())
+            .prop_map(|(first, last, to)| UndeleteCommand::Redate { wrong: first..=last, to }),
     ]
 }
 

@@ -76,9 +76,7 @@ pub fn uid_set() -> impl Strategy<Value = UidSet> {
     ];
     vec(ranges, 0..6).prop_map(|ranges| {
         let mut set = UidSet::new();
-        ranges
-            .into_iter()
-            .for_each(|(one, other)| set.insert_range(one, other));
+        ranges.into_iter().for_each(|(one, other)| set.insert_range(one, other));
         set
     })
 }
@@ -106,11 +104,7 @@ pub fn entry_name() -> impl Strategy<Value = EntryName> {
 
 pub fn annotation() -> impl Strategy<Value = Annotation> {
     let parts = (option::of(mailbox_id()), entry_name(), bytes());
-    parts.prop_map(|(mailbox, entry, value)| Annotation {
-        mailbox,
-        entry,
-        value,
-    })
+    parts.prop_map(|(mailbox, entry, value)| Annotation { mailbox, entry, value })
 }
 
 pub fn annotation_query() -> impl Strategy<Value = AnnotationQuery> {
@@ -140,9 +134,7 @@ pub fn grantee() -> impl Strategy<Value = Grantee> {
     let account = (account_id(), address());
     prop_oneof![
         Just(Grantee::Anyone),
-        Just(Grantee::Domain(
-            DomainName::parse("example.org").expect("a domain")
-        )),
+        Just(Grantee::Domain(DomainName::parse("example.org").expect("a domain"))),
         account.prop_map(|(account, address)| Grantee::Account { account, address }),
     ]
 }
@@ -151,11 +143,7 @@ pub fn access() -> impl Strategy<Value = AccountAccess> {
     let grant = (grantee(), rights(), rights());
     let grant = grant.prop_map(|(to, rights, denied)| Grant { to, rights, denied });
     let mailbox = (mailbox(), rights(), vec(grant, 0..3));
-    let mailbox = mailbox.prop_map(|(mailbox, rights, grants)| MailboxAccess {
-        mailbox,
-        rights,
-        grants,
-    });
+    let mailbox = mailbox.prop_map(|(mailbox, rights, grants)| MailboxAccess { mailbox, rights, grants });
     let parts = (address(), vec(mailbox, 0..3));
     parts.prop_map(|(owner, mailboxes)| AccountAccess { owner, mailboxes })
 }
@@ -188,17 +176,12 @@ pub fn keyword() -> impl Strategy<Value = Keyword> {
 }
 
 pub fn named_flags() -> impl Strategy<Value = NamedFlags> {
-    (0_u128..32, vec(keyword(), 0..4)).prop_map(|(system, keywords)| NamedFlags {
-        system: FlagBits(system),
-        keywords,
-    })
+    (0_u128..32, vec(keyword(), 0..4))
+        .prop_map(|(system, keywords)| NamedFlags { system: FlagBits(system), keywords })
 }
 
 pub fn internal_date() -> impl Strategy<Value = InternalDate> {
-    (any::<i64>(), any::<i16>()).prop_map(|(seconds, zone_minutes)| InternalDate {
-        seconds,
-        zone_minutes,
-    })
+    (any::<i64>(), any::<i16>()).prop_map(|(seconds, zone_minutes)| InternalDate { seconds, zone_minutes })
 }
 
 pub fn blob() -> impl Strategy<Value = BlobId> {
@@ -216,49 +199,31 @@ pub fn thread_id() -> impl Strategy<Value = ThreadId> {
 pub fn limits() -> impl Strategy<Value = QuotaLimits> {
     option::of(any::<(Option<u64>, Option<u64>, Option<u64>)>()).prop_map(|limits| {
         let (storage_bytes, messages, mailboxes) = limits.unwrap_or_default();
-        QuotaLimits {
-            storage_bytes,
-            messages,
-            mailboxes,
-        }
+        QuotaLimits { storage_bytes, messages, mailboxes }
     })
 }
 
 pub fn usage() -> impl Strategy<Value = QuotaUsage> {
-    any::<(u64, u64)>().prop_map(|(storage_bytes, messages)| QuotaUsage {
-        storage_bytes,
-        messages,
-    })
+    any::<(u64, u64)>().prop_map(|(storage_bytes, messages)| QuotaUsage { storage_bytes, messages })
 }
 
 pub fn login_rules() -> impl Strategy<Value = LoginRules> {
     let network = (any::<IpAddr>(), 0..=32_u8);
     let network = network.prop_map(|(address, length)| IpNet::new(address, length).expect("a network"));
-    (any::<u8>(), vec(network, 0..3)).prop_map(|(protocols, networks)| LoginRules {
-        protocols: Protocols::from_bits(protocols),
-        networks,
-    })
+    (any::<u8>(), vec(network, 0..3))
+        .prop_map(|(protocols, networks)| LoginRules { protocols: Protocols::from_bits(protocols), networks })
 }
 
 pub fn app_password() -> impl Strategy<Value = AppPassword> {
-    let parts = (
-        "[a-z]{1,9}",
-        any::<u32>(),
-        any::<u8>(),
-        bytes(),
-        time(),
-        option::of(time()),
-    );
-    parts.prop_map(
-        |(name, number, protocols, credentials, created, used)| AppPassword {
-            number: AppPasswordNumber(number),
-            name: AppPasswordName::parse(&name).expect("a name"),
-            protocols: Protocols::from_bits(protocols),
-            credentials: Credentials(credentials),
-            created,
-            used,
-        },
-    )
+    let parts = ("[a-z]{1,9}", any::<u32>(), any::<u8>(), bytes(), time(), option::of(time()));
+    parts.prop_map(|(name, number, protocols, credentials, created, used)| AppPassword {
+        number: AppPasswordNumber(number),
+        name: AppPasswordName::parse(&name).expect("a name"),
+        protocols: Protocols::from_bits(protocols),
+        credentials: Credentials(credentials),
+        created,
+        used,
+    })
 }
 
 pub fn account() -> impl Strategy<Value = Account> {
@@ -292,13 +257,8 @@ pub fn account() -> impl Strategy<Value = Account> {
 }
 
 pub fn restoration() -> impl Strategy<Value = Restoration> {
-    (option::of(account_id()), any::<bool>(), any::<Option<u64>>()).prop_map(
-        |(of, is_complete, partial_at)| Restoration {
-            of,
-            is_complete,
-            partial_at,
-        },
-    )
+    (option::of(account_id()), any::<bool>(), any::<Option<u64>>())
+        .prop_map(|(of, is_complete, partial_at)| Restoration { of, is_complete, partial_at })
 }
 
 pub fn body_key() -> impl Strategy<Value = BodyKey> {
@@ -327,11 +287,8 @@ fn backend() -> impl Strategy<Value = BackendAssignment> {
 }
 
 pub fn address_record() -> impl Strategy<Value = AddressRecord> {
-    let state = prop_oneof![
-        Just(AddressState::Reserved),
-        Just(AddressState::Active),
-        Just(AddressState::Alias),
-    ];
+    let state =
+        prop_oneof![Just(AddressState::Reserved), Just(AddressState::Active), Just(AddressState::Alias),];
     (address(), account_id(), state).prop_map(|(address, account, state)| AddressRecord {
         address,
         account,
@@ -341,13 +298,7 @@ pub fn address_record() -> impl Strategy<Value = AddressRecord> {
 
 fn mailbox() -> impl Strategy<Value = Mailbox> {
     let first = (mailbox_id(), name(), uid_validity(), option::of(uid()), modseq());
-    let second = (
-        modseq(),
-        option::of(uid()),
-        special_use(),
-        vec(keyword(), 0..5),
-        time(),
-    );
+    let second = (modseq(), option::of(uid()), special_use(), vec(keyword(), 0..5), time());
     let counts = any::<(u32, u32, u32, u32, u64)>();
     (first, second, counts, any::<bool>()).prop_map(|(first, second, counts, is_virtual)| {
         let (id, name, uid_validity, uid_next, highest_modseq) = first;
@@ -376,17 +327,9 @@ fn mailbox() -> impl Strategy<Value = Mailbox> {
 
 pub fn tree() -> impl Strategy<Value = MailboxTree> {
     let entry = (name(), option::of(mailbox()), any::<bool>());
-    let entry = entry.prop_map(|(name, mailbox, subscribed)| TreeEntry {
-        name,
-        mailbox,
-        subscribed,
-    });
+    let entry = entry.prop_map(|(name, mailbox, subscribed)| TreeEntry { name, mailbox, subscribed });
     let parts = (vec(entry, 0..4), vec(account_id(), 0..3), vec(account_id(), 0..3));
-    parts.prop_map(|(entries, sharers, memberships)| MailboxTree {
-        entries,
-        sharers,
-        memberships,
-    })
+    parts.prop_map(|(entries, sharers, memberships)| MailboxTree { entries, sharers, memberships })
 }
 
 fn states() -> impl Strategy<Value = Vec<MessageState>> {
@@ -407,49 +350,37 @@ pub fn changes() -> impl Strategy<Value = MailboxChanges> {
         uid_set().prop_map(|present| Vanished::AllBut { present }),
     ];
     let parts = (mailbox(), modseq(), states(), vanished);
-    parts.prop_map(|(mailbox, since, changed, vanished)| MailboxChanges {
-        mailbox,
-        since,
-        changed,
-        vanished,
-    })
+    parts.prop_map(|(mailbox, since, changed, vanished)| MailboxChanges { mailbox, since, changed, vanished })
 }
 
 pub fn mailbox_ref() -> impl Strategy<Value = MailboxRef> {
-    prop_oneof![
-        name().prop_map(MailboxRef::Name),
-        mailbox_id().prop_map(MailboxRef::Id)
-    ]
+    prop_oneof![name().prop_map(MailboxRef::Name), mailbox_id().prop_map(MailboxRef::Id)]
 }
 
 pub fn record() -> impl Strategy<Value = MessageRecord> {
     let parts = (uid(), blob(), any::<u32>(), internal_date(), time(), email_id());
-    parts.prop_map(
-        |(uid, blob, size, internal_date, saved, email_id)| MessageRecord {
-            joined_thread: (email_id.0[0] < 128).then_some(crate::message::ThreadId(email_id.0)),
-            uid,
-            blob,
-            size,
-            internal_date,
-            saved,
-            email_id,
-        },
-    )
+    parts.prop_map(|(uid, blob, size, internal_date, saved, email_id)| MessageRecord {
+        joined_thread: (email_id.0[0] < 128).then_some(crate::message::ThreadId(email_id.0)),
+        uid,
+        blob,
+        size,
+        internal_date,
+        saved,
+        email_id,
+    })
 }
 
 pub fn copied() -> impl Strategy<Value = Copied> {
     let uids = (uid_set(), uid_set());
     let parts = (mailbox_id(), uid_validity(), uids, modseq(), any::<bool>());
-    parts.prop_map(
-        |(target, uid_validity, (source, uids), modseq, quota_reached)| Copied {
-            target,
-            uid_validity,
-            source,
-            uids,
-            modseq,
-            quota_reached,
-        },
-    )
+    parts.prop_map(|(target, uid_validity, (source, uids), modseq, quota_reached)| Copied {
+        target,
+        uid_validity,
+        source,
+        uids,
+        modseq,
+        quota_reached,
+    })
 }
 
 pub fn transfer_outcome() -> impl Strategy<Value = TransferOutcome> {
@@ -485,24 +416,11 @@ pub fn payload() -> impl Strategy<Value = TransferPayload> {
 pub fn reply() -> impl Strategy<Value = Reply> {
     let appended = (mailbox_id(), uid_validity(), uid_set(), modseq(), any::<bool>());
     let appended = appended.prop_map(|(mailbox, uid_validity, uids, modseq, quota_reached)| {
-        Reply::Appended(Appended {
-            mailbox,
-            uid_validity,
-            uids,
-            modseq,
-            quota_reached,
-        })
+        Reply::Appended(Appended { mailbox, uid_validity, uids, modseq, quota_reached })
     });
     let stored = (modseq(), modseq(), uid_set(), uid_set(), uid_set(), states());
     let stored = stored.prop_map(|(modseq, previous, changed, modified, missing, states)| {
-        Reply::Stored(Stored {
-            modseq,
-            previous,
-            changed,
-            modified,
-            missing,
-            states,
-        })
+        Reply::Stored(Stored { modseq, previous, changed, modified, missing, states })
     });
     prop_oneof![
         Just(Reply::Done),
@@ -532,13 +450,8 @@ pub fn slot() -> impl Strategy<Value = Slot> {
 }
 
 pub fn rejection() -> impl Strategy<Value = Rejection> {
-    let names = [
-        NameError::Empty,
-        NameError::TooLong,
-        NameError::TooDeep,
-        NameError::Level,
-        NameError::Character,
-    ];
+    let names =
+        [NameError::Empty, NameError::TooLong, NameError::TooDeep, NameError::Level, NameError::Character];
     let mut all = vec![
         Rejection::NoSuchAccount,
         Rejection::AccountExists,
@@ -619,13 +532,8 @@ pub fn store_error() -> impl Strategy<Value = StoreError> {
 
 pub fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
-        (account_id(), mailbox_id(), modseq()).prop_map(|(account, mailbox, modseq)| {
-            Event::MailboxChanged {
-                account,
-                mailbox,
-                modseq,
-            }
-        }),
+        (account_id(), mailbox_id(), modseq())
+            .prop_map(|(account, mailbox, modseq)| { Event::MailboxChanged { account, mailbox, modseq } }),
         (account_id(), mailbox_id())
             .prop_map(|(account, mailbox)| Event::MailboxDeleted { account, mailbox }),
         account_id().prop_map(|account| Event::TreeChanged { account }),
@@ -657,13 +565,7 @@ pub fn search_program() -> impl Strategy<Value = SearchProgram> {
     ];
     let criterion = (prop::sample::select(keys.to_vec()), any::<bool>());
     let criterion = criterion.prop_map(|(key, reverse)| SortCriterion { key, reverse });
-    let parts = (
-        search_key(),
-        comparator(),
-        uid_set(),
-        vec(criterion, 0..3),
-        any::<bool>(),
-    );
+    let parts = (search_key(), comparator(), uid_set(), vec(criterion, 0..3), any::<bool>());
     parts.prop_map(|(key, comparator, within, order, relevancy)| SearchProgram {
         key,
         comparator,
@@ -678,11 +580,7 @@ fn comparator() -> impl Strategy<Value = Comparator> {
 }
 
 pub fn thread_program() -> impl Strategy<Value = ThreadProgram> {
-    let algorithms = [
-        ThreadAlgorithm::OrderedSubject,
-        ThreadAlgorithm::References,
-        ThreadAlgorithm::Refs,
-    ];
+    let algorithms = [ThreadAlgorithm::OrderedSubject, ThreadAlgorithm::References, ThreadAlgorithm::Refs];
     let algorithm = prop::sample::select(algorithms.to_vec());
     let parts = (algorithm, search_key(), comparator(), uid_set());
     parts.prop_map(|(algorithm, key, comparator, within)| ThreadProgram {
@@ -707,11 +605,7 @@ pub fn threads() -> impl Strategy<Value = Vec<ThreadMember>> {
 }
 
 fn text_scope() -> impl Strategy<Value = TextScope> {
-    prop_oneof![
-        text().prop_map(TextScope::Header),
-        Just(TextScope::Body),
-        Just(TextScope::Text),
-    ]
+    prop_oneof![text().prop_map(TextScope::Header), Just(TextScope::Body), Just(TextScope::Text),]
 }
 
 pub fn search_key() -> impl Strategy<Value = SearchKey> {

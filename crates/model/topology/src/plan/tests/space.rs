@@ -10,20 +10,10 @@ fn with_new_nodes(spare: &[u64]) -> (Option<Topology>, NodeLiveness) {
     converge(&mut topology, &NodeLiveness::default());
     let mut observed = NodeLiveness::default();
     let groups = (0..8).map(|group| (GroupId(group), BODY_BYTES)).collect();
-    observed.disks.insert(
-        NodeId(1),
-        DiskSpace {
-            spare_bytes: 0,
-            groups,
-            usage: None,
-        },
-    );
+    observed.disks.insert(NodeId(1), DiskSpace { spare_bytes: 0, groups, usage: None });
     for (number, spare_bytes) in (4..).zip(spare.iter().copied()) {
         apply_ok(&mut topology, Command::Announce(announcement(number, "")));
-        let disk = DiskSpace {
-            spare_bytes,
-            ..DiskSpace::default()
-        };
+        let disk = DiskSpace { spare_bytes, ..DiskSpace::default() };
         observed.disks.insert(NodeId(number.into()), disk);
     }
     (topology, observed)

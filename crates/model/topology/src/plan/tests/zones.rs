@@ -34,10 +34,7 @@ fn grown(zones: &[&str], voters: u32) -> Option<Topology> {
 
 /// Returns a cluster as a list of nodes bootstraps it: each group on consecutive nodes, whatever their zones.
 fn bootstrapped_in_zones(zones: &[&str], voters: u32) -> Option<Topology> {
-    let mut topology = Some(Topology {
-        voters,
-        ..one_node(GROUPS)
-    });
+    let mut topology = Some(Topology { voters, ..one_node(GROUPS) });
     for (number, zone) in (1..).zip(zones) {
         apply_ok(&mut topology, Command::Announce(announcement(number, zone)));
     }
@@ -101,11 +98,7 @@ fn fourth_node_takes_replicas_only_from_its_own_zone() {
 #[test]
 fn violations_are_reported_until_a_rebalance_repairs_them() {
     let mut topology = bootstrapped_in_zones(&["a", "a", "b", "b", "c", "c"], 3);
-    assert_eq!(
-        converge(&mut topology, &NodeLiveness::default()),
-        0,
-        "no rebalance was requested"
-    );
+    assert_eq!(converge(&mut topology, &NodeLiveness::default()), 0, "no rebalance was requested");
     let all: Vec<GroupId> = (0..=GROUPS).map(GroupId).collect();
     assert_eq!(known(&topology).zone_violations(), all);
     rebalance(&mut topology, &NodeLiveness::default());
@@ -130,14 +123,10 @@ fn replacement_waits_for_a_restarting_node_in_the_right_zone() {
     join(&mut topology, "c");
     apply_ok(&mut topology, Command::SetNodeState(NodeId(3), NodeState::Lost));
     let targets = |unreachable: Duration| {
-        let observed = NodeLiveness {
-            unreachable: [(NodeId(5), unreachable)].into(),
-            ..NodeLiveness::default()
-        };
+        let observed =
+            NodeLiveness { unreachable: [(NodeId(5), unreachable)].into(), ..NodeLiveness::default() };
         let planned = plan(known(&topology), &observed, &LIMITS).into_iter();
-        planned
-            .filter_map(|change| change.add_on)
-            .collect::<BTreeSet<_>>()
+        planned.filter_map(|change| change.add_on).collect::<BTreeSet<_>>()
     };
     assert_eq!(targets(Duration::from_secs(5)), [].into());
     assert_eq!(targets(LIMITS.gone_after), [NodeId(4)].into());
@@ -199,16 +188,10 @@ fn apply_event(event: &Event, topology: &mut Option<Topology>, observed: &mut No
             apply_ok(topology, Command::MarkGroupInitialized(group));
         }
         Event::Leave(node) if has_spare => {
-            apply_ok(
-                topology,
-                Command::SetNodeState(*node.get(&usable), NodeState::Leaving),
-            );
+            apply_ok(topology, Command::SetNodeState(*node.get(&usable), NodeState::Leaving));
         }
         Event::Lose(node) if has_spare => {
-            apply_ok(
-                topology,
-                Command::SetNodeState(*node.get(&usable), NodeState::Lost),
-            );
+            apply_ok(topology, Command::SetNodeState(*node.get(&usable), NodeState::Lost));
         }
         Event::Vanish(node) if has_spare => {
             observed.unreachable.insert(*node.get(&usable), LIMITS.gone_after);

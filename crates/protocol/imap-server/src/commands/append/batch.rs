@@ -109,8 +109,7 @@ impl AppendBatch {
             self.ready.insert(position, describe(named));
             self.inline_contents.push(received.rest);
             self.inline_bytes += bytes;
-            self.load
-                .set(usize::try_from(self.inline_bytes).unwrap_or(usize::MAX));
+            self.load.set(usize::try_from(self.inline_bytes).unwrap_or(usize::MAX));
             return;
         }
         self.storing_bytes += storing_bytes(bytes);

@@ -65,9 +65,7 @@ impl MessageBuilder {
         let charged = (room.earlier + whole).saturating_sub(room.replaced);
         if charged > room.unused {
             // The storage refuses it and tells the webhook, unless room has been made meanwhile.
-            self.store
-                .check_append(&self.mailbox, whole, Some(charged))
-                .await?;
+            self.store.check_append(&self.mailbox, whole, Some(charged)).await?;
             room.unused = charged;
         }
         Ok(())
@@ -90,10 +88,6 @@ impl MessageBuilder {
 
     /// Returns the whole message.
     pub(super) fn finish(self) -> Received {
-        Received {
-            upload: self.upload,
-            rest: self.pending.into(),
-            bytes: self.bytes,
-        }
+        Received { upload: self.upload, rest: self.pending.into(), bytes: self.bytes }
     }
 }

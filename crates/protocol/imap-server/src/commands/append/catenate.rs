@@ -172,11 +172,7 @@ async fn find(connection: &mut Connection, url: &[u8]) -> Result<Option<SectionR
 }
 
 fn fetch_item_of(url: MessageUrl) -> FetchItem {
-    FetchItem::Body {
-        peek: true,
-        section: url.section,
-        partial: url.partial,
-    }
+    FetchItem::Body { peek: true, section: url.section, partial: url.partial }
 }
 
 /// Returns the mailbox that a URL names, or the selected one.

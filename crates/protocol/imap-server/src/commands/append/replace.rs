@@ -25,9 +25,7 @@ impl ReplacedMessage {
     /// Returns its size in bytes.
     pub(super) async fn bytes(&self, store: &AccountHandle) -> Result<u64, StoreError> {
         let only = UidSet::range(self.uid, self.uid);
-        let mut batches = store
-            .messages(self.mailbox, &only, MessageParts::default())
-            .await?;
+        let mut batches = store.messages(self.mailbox, &only, MessageParts::default()).await?;
         let batch = batches.next().await.transpose()?.unwrap_or_default();
         Ok(batch.first().map_or(0, |fetched| u64::from(fetched.record.size)))
     }

@@ -59,13 +59,7 @@ pub(in crate::commands) async fn describe(
     } else if selected.resume_point.is_past(new.mailbox.highest_modseq) {
         // They have waited, and the client may have newer flags.
         let store = connection.store()?;
-        Some(
-            connection
-                .services
-                .views
-                .refresh(&store, selected.mailbox)
-                .await?,
-        )
+        Some(connection.services.views.refresh(&store, selected.mailbox).await?)
     } else {
         Snapshot::new(new).map(Arc::new)
     };
@@ -77,9 +71,7 @@ pub(in crate::commands) async fn describe(
     }
     if job.plan.needs_record() {
         // An unreadable message is omitted; the client already knows that it exists.
-        content::fetch(connection, &mut job, &uids, super::Prefetched::default())
-            .await
-            .map(drop)
+        content::fetch(connection, &mut job, &uids, super::Prefetched::default()).await.map(drop)
     } else {
         write::states(connection, &job, &uids).await
     }

@@ -60,15 +60,7 @@ pub(super) async fn fetch(
     let mut rest = uids.difference(&prefetched.answered);
     let mut counts = FetchCounts::default();
     if !prefetched.batch.is_empty() {
-        write_batch(
-            connection,
-            job,
-            uids,
-            prefetched.batch,
-            prefetched.content,
-            &mut counts,
-        )
-        .await?;
+        write_batch(connection, job, uids, prefetched.batch, prefetched.content, &mut counts).await?;
     }
     while !rest.is_empty() {
         let caller = store.caller();
@@ -80,15 +72,8 @@ pub(super) async fn fetch(
                 Some(Err(error)) => break error,
                 Some(Ok(batch)) => {
                     let last = batch.last().map(|fetched| fetched.record.uid);
-                    write_batch(
-                        connection,
-                        job,
-                        uids,
-                        batch,
-                        PrefetchedContent::default(),
-                        &mut counts,
-                    )
-                    .await?;
+                    write_batch(connection, job, uids, batch, PrefetchedContent::default(), &mut counts)
+                        .await?;
                     if let Some(last) = last {
                         rest = rest.difference(&UidSet::range(mailstore::Uid::MIN, last));
                     }
@@ -125,15 +110,8 @@ async fn write_batch(
 ) -> Result<(), Failure> {
     let summaries = batch.iter().filter_map(|fetched| fetched.summary.as_ref());
     let bytes = size_of_val(&*batch) + summaries.map(Bytes::len).sum::<usize>() + content.bytes();
-    let window_bytes = if job.marking.is_needed() {
-        WINDOW_BYTES_MAX
-    } else {
-        0
-    };
-    connection
-        .client
-        .transport
-        .set_pending_bytes(bytes + window_bytes);
+    let window_bytes = if job.marking.is_needed() { WINDOW_BYTES_MAX } else { 0 };
+    connection.client.transport.set_pending_bytes(bytes + window_bytes);
     let selected = connection.selected()?;
     let mut walk = selected.sequence().walk();
     let mut messages = Vec::with_capacity(batch.len());
@@ -149,16 +127,10 @@ async fn write_batch(
             }
         }
     }
-    let ranges = messages
-        .iter()
-        .flat_map(|message| pieces::ranges(message.record.uid, &message.pieces));
-    let mut reader = ContentReader::new(
-        connection.store()?,
-        selected.mailbox,
-        ReadPermit::of(&batch),
-        ranges.collect(),
-    )
-    .with_prefetched(content);
+    let ranges = messages.iter().flat_map(|message| pieces::ranges(message.record.uid, &message.pieces));
+    let mut reader =
+        ContentReader::new(connection.store()?, selected.mailbox, ReadPermit::of(&batch), ranges.collect())
+            .with_prefetched(content);
     let mut rest = messages.as_slice();
     while !rest.is_empty() {
         let mut bytes = 0;
@@ -245,13 +217,7 @@ fn prepare<'a>(
             resume(piece, &slice);
         }
     }
-    Message {
-        number,
-        record,
-        is_described: summary.is_ok(),
-        summary: summary.ok().flatten(),
-        pieces,
-    }
+    Message { number, record, is_described: summary.is_ok(), summary: summary.ok().flatten(), pieces }
 }
 
 /// Resumes decoding where the last slice of the same part ended.
@@ -314,9 +280,7 @@ async fn write_message(
     let mut writer = write_head(connection, job, message)?;
     let summary = message.summary;
     for (item, piece) in job.plan.sections.iter().zip(pieces) {
-        let header = summary
-            .and_then(|summary| summary.listing_fields())
-            .unwrap_or_default();
+        let header = summary.and_then(|summary| summary.listing_fields()).unwrap_or_default();
         match piece {
             Piece::Absent => writer.no_body(connection.out(), write::body_name(&item.label)),
             Piece::Empty => writer.body(connection.out(), write::body_name(&item.label), 0),
@@ -368,11 +332,7 @@ async fn send_decoded(
 ) -> Result<(), Failure> {
     let name = write::body_name(&item.label);
     let announce = |out: &mut Vec<u8>, bytes: u64, has_nul: bool| {
-        if has_nul {
-            writer.body_with_nul(out, name, bytes)
-        } else {
-            writer.body(out, name, bytes)
-        }
+        if has_nul { writer.body_with_nul(out, name, bytes) } else { writer.body(out, name, bytes) }
     };
     let position = decoded::send(connection, announce, reader, encoded).await?;
     if item.partial.is_some() {

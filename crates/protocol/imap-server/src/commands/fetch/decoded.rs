@@ -102,9 +102,7 @@ pub(super) async fn send(
 }
 
 fn length_mismatch() -> Failure {
-    abort_response(StoreError::Internal(
-        "decoded length differs from the announced length".to_owned(),
-    ))
+    abort_response(StoreError::Internal("decoded length differs from the announced length".to_owned()))
 }
 
 /// Returns the decoded body's size in bytes and its line count.

@@ -48,11 +48,7 @@ impl Piece {
 
 /// Returns how many content ranges these pieces request.
 pub(super) fn readings(pieces: &[Piece]) -> usize {
-    pieces
-        .iter()
-        .filter_map(Piece::read)
-        .map(|(_, times)| times)
-        .sum()
+    pieces.iter().filter_map(Piece::read).map(|(_, times)| times).sum()
 }
 
 /// Returns how many bytes these pieces read.
@@ -72,11 +68,7 @@ pub(crate) fn pieces(plan: &Plan, size: u32, summary: Option<SummaryRef<'_>>) ->
 }
 
 fn content(span: Span) -> Piece {
-    if span.is_empty() {
-        Piece::Empty
-    } else {
-        Piece::Content(span)
-    }
+    if span.is_empty() { Piece::Empty } else { Piece::Content(span) }
 }
 
 /// Returns a section as stored in the message, or its size.
@@ -132,19 +124,12 @@ fn piece(item: &SectionItem, summary: SummaryRef<'_>) -> Piece {
         return decoded(item, span, summary);
     }
     let own_header = item.path.is_empty() && item.part == Section::Header;
-    let inline = if item.needs_whole_header() {
-        summary.header()
-    } else {
-        summary.listing_fields()
-    };
+    let inline = if item.needs_whole_header() { summary.header() } else { summary.listing_fields() };
     if own_header && inline.is_some() {
         return Piece::Inline;
     }
     let wanted = match &item.fields {
-        Some(_) => Span::new(
-            span.start(),
-            span.end().min(span.start().saturating_add(HEADER_BYTES_MAX)),
-        ),
+        Some(_) => Span::new(span.start(), span.end().min(span.start().saturating_add(HEADER_BYTES_MAX))),
         None => item.partial_of(span),
     };
     match &item.fields {
@@ -186,11 +171,7 @@ impl SectionItem {
 pub(crate) fn ranges(uid: Uid, pieces: &[Piece]) -> impl Iterator<Item = ContentRange> {
     let read = pieces.iter().filter_map(Piece::read);
     read.flat_map(move |(span, times)| {
-        let range = ContentRange {
-            uid,
-            offset: span.start(),
-            length: span.len(),
-        };
+        let range = ContentRange { uid, offset: span.start(), length: span.len() };
         std::iter::repeat_n(range, times)
     })
 }
@@ -207,10 +188,7 @@ mod tests {
     const MESSAGE: &[u8] = b"Subject: hi\r\nTo: you\r\n\r\nbody\r\n";
 
     fn item(text: Option<SectionText>, partial: Option<(u64, u64)>) -> SectionItem {
-        let section = Wire {
-            part: Vec::new(),
-            text,
-        };
+        let section = Wire { part: Vec::new(), text };
         let plan = Plan::new(&[FetchItem::Body {
             peek: true,
             section,
@@ -222,10 +200,7 @@ mod tests {
     fn check(text: Option<SectionText>, partial: Option<(u64, u64)>, expected: &[u8]) {
         let summary = Summary::of(MESSAGE).unwrap();
         let item = item(text, partial);
-        let plan = Plan {
-            sections: vec![item.clone()],
-            ..Plan::default()
-        };
+        let plan = Plan { sections: vec![item.clone()], ..Plan::default() };
         let size = u32::try_from(MESSAGE.len()).unwrap();
         let found = pieces(&plan, size, Some(summary.view()));
         if !plan.needs_summary() {
@@ -260,29 +235,16 @@ mod tests {
         let found = |encoding: &str, path: &[u32]| {
             let message = format!("Content-Transfer-Encoding: {encoding}\r\n\r\naGk=\r\n");
             let summary = Summary::of(message.as_bytes()).unwrap();
-            let part: Vec<_> = path
-                .iter()
-                .filter_map(|number| NonZeroU32::new(*number))
-                .collect();
-            let item = FetchItem::Binary {
-                peek: true,
-                part: part.clone(),
-                partial: None,
-            };
+            let part: Vec<_> = path.iter().filter_map(|number| NonZeroU32::new(*number)).collect();
+            let item = FetchItem::Binary { peek: true, part: part.clone(), partial: None };
             let plan = Plan::new(&[item, FetchItem::BinarySize { part }]);
             let size = u32::try_from(message.len()).unwrap();
             let all = pieces(&plan, size, Some(summary.view()));
             (all[0], all[1])
         };
-        assert!(matches!(
-            found("base64", &[1]),
-            (Piece::Decoded(_), Piece::DecodedSize(_))
-        ));
+        assert!(matches!(found("base64", &[1]), (Piece::Decoded(_), Piece::DecodedSize(_))));
         assert!(matches!(found("8bit", &[1]), (Piece::Decoded(_), Piece::Size(6))));
-        assert!(matches!(
-            found("base64", &[]),
-            (Piece::Decoded(_), Piece::Size(_))
-        ));
+        assert!(matches!(found("base64", &[]), (Piece::Decoded(_), Piece::Size(_))));
         assert_eq!(found("x-uue", &[1]), (Piece::Undecodable, Piece::Undecodable));
         assert_eq!(found("base64", &[2]), (Piece::Absent, Piece::Size(0)));
     }

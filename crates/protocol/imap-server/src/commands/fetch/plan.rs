@@ -144,22 +144,14 @@ impl Plan {
             FetchItem::Rfc822 => self.add_named(Label::Rfc822, Part::Whole, true),
             FetchItem::Rfc822Header => self.add_named(Label::Rfc822Header, Part::Header, false),
             FetchItem::Rfc822Text => self.add_named(Label::Rfc822Text, Part::Text, true),
-            FetchItem::Body {
-                peek,
-                section,
-                partial,
-            } => {
+            FetchItem::Body { peek, section, partial } => {
                 self.sets_seen |= !peek;
                 self.add_section(SectionItem::new(section, *partial));
             }
             FetchItem::Binary { peek, part, partial } => {
                 self.sets_seen |= !peek;
                 let origin = partial.map(|partial| partial.origin);
-                self.add_section(SectionItem::decoded(
-                    Label::Binary(part.clone(), origin),
-                    part,
-                    *partial,
-                ));
+                self.add_section(SectionItem::decoded(Label::Binary(part.clone(), origin), part, *partial));
             }
             FetchItem::BinarySize { part } => {
                 self.add_section(SectionItem::decoded(Label::BinarySize(part.clone()), part, None));
@@ -177,13 +169,7 @@ impl Plan {
 
     fn add_named(&mut self, label: Label, part: Part, sets_seen: bool) {
         self.sets_seen |= sets_seen;
-        self.add_section(SectionItem {
-            label,
-            path: Vec::new(),
-            part,
-            fields: None,
-            partial: None,
-        });
+        self.add_section(SectionItem { label, path: Vec::new(), part, fields: None, partial: None });
     }
 
     fn add_section(&mut self, section: SectionItem) {
@@ -239,10 +225,7 @@ impl SectionItem {
 
 impl Fields {
     fn new(selection: FieldSelection, names: &[Vec<u8>]) -> Self {
-        Self {
-            selection,
-            names: names.to_vec(),
-        }
+        Self { selection, names: names.to_vec() }
     }
 }
 
@@ -264,16 +247,10 @@ mod tests {
         assert_eq!(needs(&[FetchItem::Rfc822Text]), (true, true, true));
         assert_eq!(needs(&[FetchItem::Rfc822Header]), (false, true, true));
         assert_eq!(needs(&[FetchItem::ThreadId]), (false, false, false));
-        let plan = Plan {
-            knows_threads: true,
-            ..Plan::new(&[FetchItem::ThreadId])
-        };
+        let plan = Plan { knows_threads: true, ..Plan::new(&[FetchItem::ThreadId]) };
         assert!(plan.needs_summary() && plan.needs_record());
         assert_eq!(needs(&[FetchItem::SaveDate]), (false, true, false));
-        assert_eq!(
-            needs(&[FetchItem::BinarySize { part: Vec::new() }]),
-            (false, true, false)
-        );
+        assert_eq!(needs(&[FetchItem::BinarySize { part: Vec::new() }]), (false, true, false));
     }
 
     /// RFC 8970 §4.1: a non-lazy request takes precedence.
@@ -289,11 +266,7 @@ mod tests {
 
     #[test]
     fn duplicate_item_is_sent_once() {
-        let item = FetchItem::Body {
-            peek: true,
-            section: Section::default(),
-            partial: None,
-        };
+        let item = FetchItem::Body { peek: true, section: Section::default(), partial: None };
         let peeked = Plan::new(&[item.clone(), item]);
         assert_eq!(peeked.sections.len(), 1);
         assert!(!peeked.sets_seen);

@@ -22,9 +22,8 @@ pub(super) fn wanted(connection: &Connection, fetch: &Fetch, plan: &Plan) -> Wan
     if !plan.needs_record() || fetch.changed_since.is_some() || fetch.partial.is_some() {
         return WantedMessages::default();
     }
-    let named = connection
-        .login()
-        .and_then(|login| message_set::resolve(login, &fetch.set, fetch.addressing.into()));
+    let named =
+        connection.login().and_then(|login| message_set::resolve(login, &fetch.set, fetch.addressing.into()));
     let everything = Span::new(0, u32::MAX);
     let is_header = |item: &SectionItem| item.path.is_empty() && item.part == Section::Header;
     let (span, content_bytes_max) = match &plan.sections[..] {
@@ -37,10 +36,7 @@ pub(super) fn wanted(connection: &Connection, fetch: &Fetch, plan: &Plan) -> Wan
         _ => (everything, FOR_PARTS_BYTES_MAX),
     };
     WantedMessages {
-        uids: named
-            .ok()
-            .filter(|uids| uids.len() <= MESSAGES_MAX)
-            .unwrap_or_default(),
+        uids: named.ok().filter(|uids| uids.len() <= MESSAGES_MAX).unwrap_or_default(),
         parts: plan.message_parts(),
         offset: span.start(),
         length: span.len(),
@@ -74,11 +70,7 @@ impl Prefetched {
             };
             Some(((uid, std::mem::replace(&mut offset, next)), chunk.bytes))
         });
-        Self {
-            content: PrefetchedContent(pieces.collect()),
-            answered: found.answered,
-            batch: found.batch,
-        }
+        Self { content: PrefetchedContent(pieces.collect()), answered: found.answered, batch: found.batch }
     }
 }
 
@@ -89,9 +81,7 @@ impl PrefetchedContent {
 
     /// Returns the first chunk of a range, if it is here.
     pub(super) fn chunk_of(&self, range: &ContentRange) -> Option<ContentChunk> {
-        let after = self
-            .0
-            .partition_point(|(start, _)| *start <= (range.uid, range.offset));
+        let after = self.0.partition_point(|(start, _)| *start <= (range.uid, range.offset));
         let ((uid, start), bytes) = self.0.get(after.checked_sub(1)?)?;
         let from = range.offset.checked_sub(*start)? as usize;
         if *uid != range.uid || from >= bytes.len() {
@@ -116,17 +106,10 @@ mod tests {
     fn range_is_served_only_from_its_own_message_and_offset() {
         let uid = |number| Uid::new(number).expect("a UID");
         let piece = |number, offset, text| ((uid(number), offset), Bytes::from_static(text));
-        let content = PrefetchedContent(vec![
-            piece(2, 10, b"abcd"),
-            piece(2, 14, b"ef"),
-            piece(5, 10, b"xyz"),
-        ]);
+        let content =
+            PrefetchedContent(vec![piece(2, 10, b"abcd"), piece(2, 14, b"ef"), piece(5, 10, b"xyz")]);
         let chunk = |number, offset, length| {
-            let chunk = content.chunk_of(&ContentRange {
-                uid: uid(number),
-                offset,
-                length,
-            })?;
+            let chunk = content.chunk_of(&ContentRange { uid: uid(number), offset, length })?;
             Some((String::from_utf8_lossy(&chunk.bytes).into_owned(), chunk.last))
         };
         assert_eq!(chunk(2, 11, 2), Some(("bc".into(), true)));

@@ -87,10 +87,7 @@ impl ContentReader {
 
     /// Lets the reader renew its permit, which a slow client's read can outlast.
     pub(super) fn authorized_by(self, url: SignedUrl) -> Self {
-        Self {
-            url: Some((url, Instant::now())),
-            ..self
-        }
+        Self { url: Some((url, Instant::now())), ..self }
     }
 
     /// Reads ahead in the message of the next pieces, and skips them if it is not readable. Earlier messages must be consumed, or
@@ -145,9 +142,7 @@ impl ContentReader {
             let chunk = self.next().await?;
             bytes.extend_from_slice(&chunk.bytes);
             if bytes.len() > span.len() as usize {
-                return Err(StoreError::Internal(
-                    "content is longer than requested".to_owned(),
-                ));
+                return Err(StoreError::Internal("content is longer than requested".to_owned()));
             }
             if chunk.last {
                 return Ok(bytes);
@@ -171,11 +166,7 @@ impl ContentReader {
     /// Returns the next chunk of the current range. A message that has gone since it was loaded is an error, not an empty range.
     pub(super) async fn next(&mut self) -> Result<ContentChunk, StoreError> {
         let chunk = self.receive().await?;
-        if chunk.missing {
-            Err(StoreError::ContentUnavailable)
-        } else {
-            Ok(chunk)
-        }
+        if chunk.missing { Err(StoreError::ContentUnavailable) } else { Ok(chunk) }
     }
 
     async fn receive(&mut self) -> Result<ContentChunk, StoreError> {
@@ -199,11 +190,7 @@ impl ContentReader {
                     let ranges: Vec<_> = self.rest.iter().copied().collect();
                     self.caller = self.store.caller();
                     let stream = match &self.permit {
-                        Some(permit) => {
-                            self.store
-                                .content_by_permit(self.mailbox, permit, &ranges)
-                                .await?
-                        }
+                        Some(permit) => self.store.content_by_permit(self.mailbox, permit, &ranges).await?,
                         None => self.store.content(self.mailbox, &ranges).await?,
                     };
                     self.stream.insert(stream)

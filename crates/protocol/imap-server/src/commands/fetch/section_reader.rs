@@ -30,11 +30,7 @@ impl SectionReader {
         section: FetchItem,
     ) -> Result<Option<Self>, StoreError> {
         let plan = Plan::new(&[section]);
-        let parts = MessageParts {
-            summary: plan.needs_summary(),
-            permit: true,
-            ..MessageParts::default()
-        };
+        let parts = MessageParts { summary: plan.needs_summary(), permit: true, ..MessageParts::default() };
         let mut batches = store.messages(mailbox, &UidSet::range(uid, uid), parts).await?;
         let batch = batches.next().await.transpose()?.unwrap_or_default();
         Self::of(store, mailbox, &batch, &plan).await
@@ -46,13 +42,7 @@ impl SectionReader {
         section: FetchItem,
     ) -> Result<Option<Self>, StoreError> {
         let batch = std::slice::from_ref(&authorized.linked.message);
-        Self::of(
-            &authorized.store,
-            authorized.linked.mailbox,
-            batch,
-            &Plan::new(&[section]),
-        )
-        .await
+        Self::of(&authorized.store, authorized.linked.mailbox, batch, &Plan::new(&[section])).await
     }
 
     async fn of(
@@ -76,20 +66,14 @@ impl SectionReader {
         let header = summary.and_then(|summary| summary.header()).unwrap_or_default();
         let buffered = match found.first() {
             Some(Piece::Content(_)) => {
-                return Ok(Some(Self {
-                    buffered: None,
-                    reader: Some(reader),
-                }));
+                return Ok(Some(Self { buffered: None, reader: Some(reader) }));
             }
             Some(Piece::HeaderContent(span)) => item.of_header(&reader.collect(*span).await?),
             Some(Piece::Inline) => item.of_header(header),
             Some(Piece::Empty) => Vec::new(),
             _ => return Ok(None),
         };
-        Ok(Some(Self {
-            buffered: Some(buffered.into()),
-            reader: None,
-        }))
+        Ok(Some(Self { buffered: Some(buffered.into()), reader: None }))
     }
 
     /// Returns the next bytes, or `None` at the end.

@@ -30,9 +30,7 @@ impl Marking {
     pub(super) fn of(selected: &Selected, job: &FetchJob, uids: &UidSet) -> Self {
         let mut marking = Self::default();
         if let (Some(view), true) = (&job.view, job.plan.sets_seen && selected.may(Rights::SEEN)) {
-            let states = uids
-                .ranges()
-                .flat_map(|(first, last)| view.view().range(first, last));
+            let states = uids.ranges().flat_map(|(first, last)| view.view().range(first, last));
             let unseen = states.filter(|state| !state.flags.has(SystemFlag::Seen));
             marking.unseen.extend(unseen.map(|state| state.uid));
         }
@@ -75,9 +73,7 @@ impl Marking {
 
     /// Marks those messages, and returns whether there is a change to report.
     pub(super) async fn mark_streamed(&mut self, connection: &mut Connection) -> Result<bool, Failure> {
-        Ok(commit(connection, std::mem::take(&mut self.streamed))
-            .await?
-            .is_some())
+        Ok(commit(connection, std::mem::take(&mut self.streamed)).await?.is_some())
     }
 }
 
@@ -89,10 +85,7 @@ async fn commit(connection: &mut Connection, uids: UidSet) -> Result<Option<Stor
         mailbox: connection.selected()?.mailbox,
         uids,
         operation: FlagOperation::Add,
-        flags: NamedFlags {
-            system: FlagBits::system(SystemFlag::Seen),
-            keywords: Vec::new(),
-        },
+        flags: NamedFlags { system: FlagBits::system(SystemFlag::Seen), keywords: Vec::new() },
         unchanged_since: None,
     };
     let mut stored = match connection.store()?.change_messages(command).await {

@@ -38,11 +38,7 @@ pub(in crate::commands) async fn send_url(
         return Ok(());
     };
     let structure = if fetched.structure {
-        let known = if connection.session.enabled.rev2 {
-            summary
-        } else {
-            known
-        };
+        let known = if connection.session.enabled.rev2 { summary } else { known };
         Some(structure(fetched, url, authorized, known, summary).await?)
     } else {
         None
@@ -59,16 +55,7 @@ pub(in crate::commands) async fn send_url(
     }
     if sends_content {
         let header = summary.header().unwrap_or_default();
-        send(
-            connection,
-            &mut writer,
-            fetched.content,
-            &mut reader,
-            section,
-            piece,
-            header,
-        )
-        .await?;
+        send(connection, &mut writer, fetched.content, &mut reader, section, piece, header).await?;
     }
     writer.end(connection.out());
     Ok(())
@@ -89,16 +76,10 @@ fn no_such_part(connection: &mut Connection, fetched: &FetchedUrl) {
 /// Returns the equivalent FETCH item. Of the sections a URL can name, only a part's body has a transfer encoding.
 fn section(url: &MessageUrl, content: Option<UrlContent>) -> FetchItem {
     match (content, &url.section.text) {
-        (Some(UrlContent::Binary), None) => FetchItem::Binary {
-            peek: true,
-            part: url.section.part.clone(),
-            partial: url.partial,
-        },
-        _ => FetchItem::Body {
-            peek: true,
-            section: url.section.clone(),
-            partial: url.partial,
-        },
+        (Some(UrlContent::Binary), None) => {
+            FetchItem::Binary { peek: true, part: url.section.part.clone(), partial: url.partial }
+        }
+        _ => FetchItem::Body { peek: true, section: url.section.clone(), partial: url.partial },
     }
 }
 
@@ -106,13 +87,8 @@ fn reader(authorized: &AuthorizedMessage, pieces: &[Piece]) -> ContentReader {
     let message = &authorized.linked.message;
     let permit = ReadPermit::of(std::slice::from_ref(message));
     let ranges = pieces::ranges(message.record.uid, pieces).collect();
-    ContentReader::new(
-        Arc::clone(&authorized.store),
-        authorized.linked.mailbox,
-        permit,
-        ranges,
-    )
-    .authorized_by(authorized.url.clone())
+    ContentReader::new(Arc::clone(&authorized.store), authorized.linked.mailbox, permit, ranges)
+        .authorized_by(authorized.url.clone())
 }
 
 /// Returns the BODYSTRUCTURE of the URL's part, from the structure that this client sees or else from the full one. A
@@ -126,9 +102,7 @@ async fn structure(
 ) -> Result<Vec<u8>, StoreError> {
     let part = &url.section.part;
     let path: Vec<u32> = part.iter().map(|number| number.get()).collect();
-    let stored = known
-        .part_structure(&path)
-        .or_else(|| summary.part_structure(&path));
+    let stored = known.part_structure(&path).or_else(|| summary.part_structure(&path));
     let stored = stored
         .ok_or_else(|| StoreError::Internal("message summary has no structure for the part".to_owned()))?;
     if fetched.content != Some(UrlContent::Binary) || url.section.text.is_some() {

@@ -87,13 +87,7 @@ pub(super) struct Shown<'a> {
 
 impl<'a> Shown<'a> {
     fn plain(state: MessageState, names: FlagNames<'a>) -> Self {
-        Self {
-            state,
-            names,
-            changed: false,
-            condstore: false,
-            needs_uid: false,
-        }
+        Self { state, names, changed: false, condstore: false, needs_uid: false }
     }
 }
 

@@ -25,9 +25,7 @@ impl<'a> ShownTree<'a> {
     pub(super) fn new(tree: &'a MailboxTree, style: &NameStyle) -> Self {
         let entries = tree.entries.iter();
         Self {
-            entries: entries
-                .map(|entry| (style.show(entry.name.as_str()), entry))
-                .collect(),
+            entries: entries.map(|entry| (style.show(entry.name.as_str()), entry)).collect(),
             separator: style.separator(),
         }
     }
@@ -68,10 +66,7 @@ impl ListQuery {
     /// Returns the names, sorted.
     pub(super) fn select<'a>(&self, tree: &'a ShownTree<'_>) -> Vec<Listed<'a>> {
         let nodes = self.nodes(tree);
-        nodes
-            .iter()
-            .filter_map(|(name, node)| self.listed(name, node))
-            .collect()
+        nodes.iter().filter_map(|(name, node)| self.listed(name, node)).collect()
     }
 
     /// Builds a node for every name and ancestor, propagating descendant information upwards.
@@ -141,41 +136,24 @@ mod tests {
     fn tree(names: &[&str]) -> MailboxTree {
         let mut entries: Vec<TreeEntry> = names.iter().map(|name| entry(name)).collect();
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        MailboxTree {
-            entries,
-            sharers: Vec::new(),
-            memberships: Vec::new(),
-        }
+        MailboxTree { entries, sharers: Vec::new(), memberships: Vec::new() }
     }
 
     fn entry(text: &str) -> TreeEntry {
         let subscribed = text.ends_with('!');
         let exists = !text.starts_with('(');
         let name = MailboxName::parse(text.trim_matches(['!', '(', ')'])).unwrap();
-        TreeEntry {
-            mailbox: exists.then(|| mailbox(name.clone())),
-            name,
-            subscribed,
-        }
+        TreeEntry { mailbox: exists.then(|| mailbox(name.clone())), name, subscribed }
     }
 
     fn mailbox(name: MailboxName) -> Mailbox {
-        Mailbox::empty(
-            MailboxId(1),
-            name,
-            UidValidity::MIN,
-            ModSeq(1),
-            mailstore::time::Timestamp(0),
-        )
+        Mailbox::empty(MailboxId(1), name, UidValidity::MIN, ModSeq(1), mailstore::time::Timestamp(0))
     }
 
     /// Lists `pattern` and writes each name with `-` (no mailbox), `!` (subscribed), `+` (children),
     /// `?` (CHILDINFO).
     fn check(names: &[&str], pattern: &str, selection: ListSelection, expected: &[&str]) {
-        let wanted = ListQuery {
-            patterns: vec![Pattern::new(pattern).unwrap()],
-            selection,
-        };
+        let wanted = ListQuery { patterns: vec![Pattern::new(pattern).unwrap()], selection };
         let tree = tree(names);
         let tree = ShownTree::new(&tree, &NameStyle::default());
         let show = |listed: &Listed<'_>| {
@@ -193,20 +171,10 @@ mod tests {
         assert_eq!(listed, expected, "{pattern}");
     }
 
-    const ALL: ListSelection = ListSelection {
-        subscribed: false,
-        remote: false,
-        recursive_match: false,
-        special_use: false,
-    };
-    const SUBSCRIBED: ListSelection = ListSelection {
-        subscribed: true,
-        ..ALL
-    };
-    const RECURSIVE: ListSelection = ListSelection {
-        recursive_match: true,
-        ..SUBSCRIBED
-    };
+    const ALL: ListSelection =
+        ListSelection { subscribed: false, remote: false, recursive_match: false, special_use: false };
+    const SUBSCRIBED: ListSelection = ListSelection { subscribed: true, ..ALL };
+    const RECURSIVE: ListSelection = ListSelection { recursive_match: true, ..SUBSCRIBED };
 
     #[test]
     fn wildcards_respect_hierarchy() {
@@ -227,10 +195,7 @@ mod tests {
             ("Work/*", false),
             ("Other Users Too/*", false),
         ] {
-            let wanted = ListQuery {
-                patterns: vec![Pattern::new(pattern).unwrap()],
-                selection: ALL,
-            };
+            let wanted = ListQuery { patterns: vec![Pattern::new(pattern).unwrap()], selection: ALL };
             assert_eq!(wanted.reaches("Other Users"), expected, "{pattern}");
         }
     }

@@ -26,20 +26,13 @@ pub(in crate::commands) fn keep(
 ) -> Result<(), Failure> {
     if is_by_relevancy(&searching.order) {
         // Updates re-sort unchanged messages without reading their text.
-        report_noupdate(
-            connection,
-            tag,
-            "Updates are not supported when sorting by relevancy",
-        );
+        report_noupdate(connection, tag, "Updates are not supported when sorting by relevancy");
         return Ok(());
     }
     let key = program::pin_to_uids(&searching.search.key, Messages::of(connection.login()?)?);
     let context = Context {
         tag: tag.clone(),
-        search: Search {
-            key,
-            ..searching.search
-        },
+        search: Search { key, ..searching.search },
         comparator: connection.session.collation.comparator,
         order: searching.order,
         source: searching.source,
@@ -53,12 +46,8 @@ pub(in crate::commands) fn keep(
 
 /// Sends NOUPDATE for a search context that is refused or ended (RFC 5267 §4.3.1).
 pub(in crate::commands) fn report_noupdate(connection: &mut Connection, tag: &Tag, text: &str) {
-    let status = Status {
-        tag: None,
-        condition: Condition::No,
-        code: Some(ResponseCode::NoUpdate(tag)),
-        text,
-    };
+    let status =
+        Status { tag: None, condition: Condition::No, code: Some(ResponseCode::NoUpdate(tag)), text };
     connection.write_status(status);
 }
 
@@ -75,10 +64,7 @@ pub(in crate::commands) async fn update(connection: &mut Connection) -> Result<(
     let Some(selected) = connection.session.selected() else {
         return Ok(());
     };
-    let touched = selected
-        .contexts
-        .touched()
-        .intersection(&selected.sequence().uids());
+    let touched = selected.contexts.touched().intersection(&selected.sequence().uids());
     let mut index = 0;
     while !touched.is_empty()
         && let Some(context) = connection.selected()?.contexts.get(index)
@@ -96,14 +82,8 @@ pub(in crate::commands) async fn update(connection: &mut Connection) -> Result<(
         let mut responses = Vec::new();
         let selected = connection.selected_mut()?;
         let sequence = Arc::clone(selected.sequence());
-        let Change {
-            removed,
-            added,
-            sorted,
-        } = change;
-        selected
-            .contexts
-            .change(index, &removed, &added, sorted, &sequence, &mut responses);
+        let Change { removed, added, sorted } = change;
+        selected.contexts.change(index, &removed, &added, sorted, &sequence, &mut responses);
         connection.out().append(&mut responses);
         index += 1;
     }

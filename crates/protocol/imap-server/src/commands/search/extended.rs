@@ -37,19 +37,14 @@ impl ExtendedResponse<'_> {
         let results = &matched.results;
         let returns = self.returns;
         let addressing = self.addressing;
-        let nothing_but_save = SearchReturn {
-            save: true,
-            ..SearchReturn::default()
-        };
+        let nothing_but_save = SearchReturn { save: true, ..SearchReturn::default() };
         // RFC 5182 §2.1; RFC 7377 §2.1: mailboxes without results are not reported.
         if returns == nothing_but_save || self.source.is_some() && results.uids().is_empty() {
             return;
         }
         let number = |uid: Option<Uid>| uid.and_then(|uid| results::number(uid, sequence, addressing));
         let all = returns.all.then(|| results.ranges(sequence, addressing));
-        let page = returns
-            .partial
-            .map(|range| (range, results.page(range).ranges(sequence, addressing)));
+        let page = returns.partial.map(|range| (range, results.page(range).ranges(sequence, addressing)));
         let response = ESearch {
             tag: self.tag,
             source: self.source.map(Source::as_wire),

@@ -36,9 +36,7 @@ pub(super) async fn expand(connection: &Connection, search: &mut Search) -> Resu
     if matches!(search.charset, Charset::Other(_)) {
         // RFC 5466 §3.1: here it is BAD.
         let code = ResponseCode::BadCharset(&["US-ASCII", "UTF-8"]);
-        return Err(Completion::bad("Filters require the UTF-8 charset")
-            .with_plain(code)
-            .into());
+        return Err(Completion::bad("Filters require the UTF-8 charset").with_plain(code).into());
     }
     search.charset = Charset::Utf8;
     let mut passes = 0;
@@ -56,9 +54,7 @@ pub(super) async fn expand(connection: &Connection, search: &mut Search) -> Resu
         search.key = Filters::new(stored).insert_into(&search.key)?;
         names = names_in(&search.key);
     }
-    let is_by_number = search
-        .key
-        .any(&mut |key| matches!(key, SearchKey::Sequence(MessageSet::Numbers(_))));
+    let is_by_number = search.key.any(&mut |key| matches!(key, SearchKey::Sequence(MessageSet::Numbers(_))));
     if connection.session.enabled.uid_only && is_by_number {
         return Err(uid_required().into());
     }
@@ -200,10 +196,8 @@ mod tests {
     #[test]
     fn expansion_is_bounded() {
         let (long, deep) = (vec!["SEEN"; 5000].join(" "), "NOT ".repeat(20) + "SEEN");
-        let filters = filters(&[
-            ("/private/filters/values/long", &long),
-            ("/private/filters/values/deep", &deep),
-        ]);
+        let filters =
+            filters(&[("/private/filters/values/long", &long), ("/private/filters/values/deep", &deep)]);
         let check = |search: &str, expected| check(&filters, search, expected);
         let limit = || Err(Code::Plain(ResponseCode::Limit));
         check(&["FILTER long"; 6].join(" "), limit());

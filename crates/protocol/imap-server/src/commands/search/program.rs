@@ -87,11 +87,7 @@ fn by_content(key: &Wire, charset: &Charset, terms: &CompileContext<'_>) -> Resu
     };
     let text = |field, exact: fn(String) -> SearchKey, value| {
         let text = text::decode(value, charset)?;
-        Ok::<_, Failure>(if terms.fuzzy {
-            SearchKey::Fuzzy(field, text)
-        } else {
-            exact(text)
-        })
+        Ok::<_, Failure>(if terms.fuzzy { SearchKey::Fuzzy(field, text) } else { exact(text) })
     };
     Ok(match key {
         Wire::Bcc(value) => header("Bcc", value)?,
@@ -163,8 +159,5 @@ fn size(comparison: Comparison, bytes: u64) -> SearchKey {
 }
 
 fn younger(seconds: u32, now: Timestamp) -> SearchKey {
-    SearchKey::Younger {
-        seconds,
-        now: i64::try_from(now.seconds()).unwrap_or(i64::MAX),
-    }
+    SearchKey::Younger { seconds, now: i64::try_from(now.seconds()).unwrap_or(i64::MAX) }
 }

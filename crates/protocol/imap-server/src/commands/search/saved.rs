@@ -40,9 +40,7 @@ pub(in crate::commands) async fn search_change(
     };
     let (sources, key) = parse::saved_search(value).map_err(|(error, found)| {
         let reason = found.explain(error);
-        cannot(format!(
-            "A virtual mailbox must be defined by a valid search. {reason}"
-        ))
+        cannot(format!("A virtual mailbox must be defined by a valid search. {reason}"))
     })?;
     let mut search = Search {
         addressing: Addressing::Uid,
@@ -53,18 +51,12 @@ pub(in crate::commands) async fn search_change(
     };
     filters::expand(connection, &mut search).await?;
     if search.key.any(&mut is_about_one_mailbox) {
-        return Err(cannot(
-            "Sequence numbers, UIDs, MODSEQ and RECENT cannot be used across mailboxes",
-        ));
+        return Err(cannot("Sequence numbers, UIDs, MODSEQ and RECENT cannot be used across mailboxes"));
     }
     let sequence = SequenceMap::default();
     let none = UidSet::new();
     let terms = program::CompileContext {
-        messages: Messages {
-            sequence: &sequence,
-            saved: &none,
-            recent: &none,
-        },
+        messages: Messages { sequence: &sequence, saved: &none, recent: &none },
         // The current time is substituted on each access to the mailbox.
         now: Timestamp(0),
         storage: connection.services.storage_level(),
@@ -72,10 +64,7 @@ pub(in crate::commands) async fn search_change(
     };
     let key = program::compile(&search.key, &search.charset, &terms)?;
     let mailboxes = sources.iter().map(|source| searched(connection, source));
-    Ok(SearchChange::Show(SavedSearch {
-        key,
-        mailboxes: mailboxes.collect::<Result<_, Failure>>()?,
-    }))
+    Ok(SearchChange::Show(SavedSearch { key, mailboxes: mailboxes.collect::<Result<_, Failure>>()? }))
 }
 
 fn cannot(text: impl Into<Cow<'static, str>>) -> Failure {
@@ -112,9 +101,9 @@ fn searched(connection: &Connection, source: &MailboxFilter) -> Result<SearchedM
     };
     let is_root = |name: &wire::MailboxName| connection.name_style().is_root(name.as_str());
     match source {
-        MailboxFilter::Selected | MailboxFilter::SelectedDelayed => Err(cannot(
-            "The selected mailbox cannot be a source, name mailboxes instead",
-        )),
+        MailboxFilter::Selected | MailboxFilter::SelectedDelayed => {
+            Err(cannot("The selected mailbox cannot be a source, name mailboxes instead"))
+        }
         MailboxFilter::Inboxes | MailboxFilter::Personal => Ok(SearchedMailboxes::All),
         MailboxFilter::Subscribed => Ok(SearchedMailboxes::Subscribed),
         MailboxFilter::Subtree(names) if names.iter().any(is_root) => Ok(SearchedMailboxes::All),

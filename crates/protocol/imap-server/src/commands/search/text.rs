@@ -6,14 +6,7 @@ use imap_wire::types::{Charset, SearchText};
 use crate::completion::{Completion, Failure};
 
 /// Charsets named in `[BADCHARSET]`: those that every client can be expected to have.
-pub(super) const CHARSETS: &[&str] = &[
-    "US-ASCII",
-    "UTF-8",
-    "ISO-8859-1",
-    "ISO-8859-15",
-    "KOI8-R",
-    "GB18030",
-];
+pub(super) const CHARSETS: &[&str] = &["US-ASCII", "UTF-8", "ISO-8859-1", "ISO-8859-15", "KOI8-R", "GB18030"];
 
 /// Returns whether the charset is supported.
 pub(super) fn is_known(charset: &Charset) -> bool {
@@ -25,11 +18,7 @@ pub(super) fn is_known(charset: &Charset) -> bool {
 
 /// Decodes a search string to UTF-8.
 pub(super) fn decode(text: &SearchText, charset: &Charset) -> Result<String, Failure> {
-    let invalid = || {
-        Failure::from(Completion::bad(
-            "The search string is not valid in the given charset",
-        ))
-    };
+    let invalid = || Failure::from(Completion::bad("The search string is not valid in the given charset"));
     match charset {
         Charset::Utf8 => String::from_utf8(text.0.clone()).map_err(|_| invalid()),
         // Bytes above 127 are not US-ASCII, but clients send UTF-8 here anyway.
@@ -37,11 +26,7 @@ pub(super) fn decode(text: &SearchText, charset: &Charset) -> Result<String, Fai
         Charset::Other(label) => {
             let encoding = Encoding::for_label_no_replacement(label.as_bytes()).ok_or_else(invalid)?;
             let (decoded, _, malformed) = encoding.decode(&text.0);
-            if malformed {
-                Err(invalid())
-            } else {
-                Ok(decoded.into_owned())
-            }
+            if malformed { Err(invalid()) } else { Ok(decoded.into_owned()) }
         }
     }
 }

@@ -92,10 +92,7 @@ impl<'a> Comparison<'a> {
             names.entry(name.as_str()).or_default();
         }
         if let (Some(parent), Some((text, _))) = (name.parent(), name.as_str().rsplit_once(SEPARATOR))
-            && self
-                .interest
-                .events_of(&parent, self.is_subscribed(&parent))
-                .names
+            && self.interest.events_of(&parent, self.is_subscribed(&parent)).names
         {
             names.entry(text).or_default();
         }
@@ -294,25 +291,15 @@ mod tests {
             name,
             mailbox,
         });
-        Arc::new(MailboxTree {
-            entries: entries.collect(),
-            sharers: Vec::new(),
-            memberships: Vec::new(),
-        })
+        Arc::new(MailboxTree { entries: entries.collect(), sharers: Vec::new(), memberships: Vec::new() })
     }
 
     fn view(mailboxes: &[(u32, &str)], subscribed: &[&str]) -> AccountView {
-        AccountView::new(
-            Names::own(OWNER, tree(mailboxes, subscribed)),
-            Annotations::default(),
-        )
+        AccountView::new(Names::own(OWNER, tree(mailboxes, subscribed)), Annotations::default())
     }
 
     fn interest(events: &[NotifyEvent]) -> Interest {
-        let group = EventGroup {
-            mailboxes: MailboxFilter::Personal,
-            events: events.to_vec(),
-        };
+        let group = EventGroup { mailboxes: MailboxFilter::Personal, events: events.to_vec() };
         Interest::new(&[group], &Default::default()).expect("some")
     }
 
@@ -354,11 +341,7 @@ mod tests {
         check(&[], &[(2, "a/b/c")], &["a/b", "a/b/c"]);
         check(&[(2, "a"), (3, "a/b")], &[(2, "a")], &["a", "a/b"]);
         check(&[(2, "a"), (3, "a/b/c")], &[(2, "x"), (3, "x/b/c")], &["x<a"]);
-        check(
-            &[(2, "a"), (3, "a/b")],
-            &[(2, "x"), (3, "x/c")],
-            &["x<a", "x/c<a/b"],
-        );
+        check(&[(2, "a"), (3, "a/b")], &[(2, "x"), (3, "x/c")], &["x<a", "x/c<a/b"]);
         // Another mailbox took over the name.
         check(&[(2, "a")], &[(3, "a"), (2, "b")], &["a", "b<a"]);
         check(&[(1, "INBOX")], &[(1, "Old"), (2, "INBOX")], &["Old<INBOX"]);
@@ -369,10 +352,7 @@ mod tests {
         let mailboxes = [(2, "a"), (3, "b")];
         let (before, now) = (view(&mailboxes, &["a", "gone"]), view(&mailboxes, &["b"]));
         let all = interest(&NAMES);
-        assert_eq!(
-            reported(&before, &now, &all, &OwnChanges::default()),
-            ["a", "b", "gone"]
-        );
+        assert_eq!(reported(&before, &now, &all, &OwnChanges::default()), ["a", "b", "gone"]);
         let names = interest(&[NotifyEvent::MailboxName]);
         assert!(reported(&before, &now, &names, &OwnChanges::default()).is_empty());
     }
@@ -433,21 +413,12 @@ mod tests {
         assert!(reported(&before, &now, &personal, &none).is_empty());
         let above = imap_wire::types::MailboxName::new("Other Users").expect("a name");
         let subtree = Interest::new(
-            &[EventGroup {
-                mailboxes: MailboxFilter::Subtree(vec![above]),
-                events: NAMES.to_vec(),
-            }],
+            &[EventGroup { mailboxes: MailboxFilter::Subtree(vec![above]), events: NAMES.to_vec() }],
             &Default::default(),
         );
         let subtree = subtree.expect("some");
-        assert_eq!(
-            reported(&before, &now, &subtree, &none),
-            ["Other Users/ada", shared]
-        );
-        assert_eq!(
-            reported(&now, &before, &subtree, &none),
-            ["Other Users/ada", shared]
-        );
+        assert_eq!(reported(&before, &now, &subtree, &none), ["Other Users/ada", shared]);
+        assert_eq!(reported(&now, &before, &subtree, &none), ["Other Users/ada", shared]);
     }
 
     /// The mailbox was selected, and the client got updates newer than this view.
@@ -472,11 +443,7 @@ mod tests {
                 annotations.put(mailbox.map(MailboxId), entry, Fingerprint::of(value.as_bytes()));
             }
             let entries = view(&[(2, "a"), (3, "b")], &[]).entries().to_vec();
-            let tree = MailboxTree {
-                entries,
-                sharers: Vec::new(),
-                memberships: Vec::new(),
-            };
+            let tree = MailboxTree { entries, sharers: Vec::new(), memberships: Vec::new() };
             AccountView::new(Names::own(OWNER, Arc::new(tree)), annotations)
         };
         let before = annotated(&[
@@ -512,10 +479,7 @@ mod tests {
         let mut names = Names::own(OWNER, tree(&[(2, sent)], &[]));
         names.others.insert(name(sent), ada);
         let mut before = AccountView::new(names.clone(), Annotations::default());
-        let changed = Mailbox {
-            special_use: SpecialUse::SENT,
-            ..mailbox(2, "Sent", 1, 7)
-        };
+        let changed = Mailbox { special_use: SpecialUse::SENT, ..mailbox(2, "Sent", 1, 7) };
         before.put_named_by(ada, Arc::new(changed));
         let now = AccountView::new(names, Annotations::default());
         let annotations = interest(&[NotifyEvent::MailboxMetadataChange]);
@@ -527,10 +491,7 @@ mod tests {
     fn flag_reports_depend_on_condstore() {
         let before = view(&[(2, "a")], &[]);
         let mut now = before.clone();
-        let changed = Mailbox {
-            unseen: 1,
-            ..mailbox(2, "a", 0, 5)
-        };
+        let changed = Mailbox { unseen: 1, ..mailbox(2, "a", 0, 5) };
         now.put(Arc::new(changed));
         let all = [COUNTS.as_slice(), &[NotifyEvent::FlagChange]].concat();
         let (interest, own) = (interest(&all), OwnChanges::default());

@@ -46,11 +46,7 @@ impl OwnChanges {
 
     pub(crate) fn add_messages(&mut self, mailbox: MailboxKey, modseq: ModSeq, count: u32) {
         if self.added.len() < CHANGES_MAX {
-            self.added.push(Added {
-                mailbox,
-                modseq,
-                count,
-            });
+            self.added.push(Added { mailbox, modseq, count });
         }
     }
 

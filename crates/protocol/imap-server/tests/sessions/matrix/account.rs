@@ -17,10 +17,7 @@ pub struct Account {
 impl Account {
     /// Creates the account, with a second mailbox that is subscribed and has a message.
     pub async fn new(options: ProxyOptions, mailbox: &str) -> Self {
-        let limits = QuotaLimits {
-            messages: Some(1000),
-            ..QuotaLimits::default()
-        };
+        let limits = QuotaLimits { messages: Some(1000), ..QuotaLimits::default() };
         let server = Server::new(options, limits);
         let other = server.logged_in().await;
         let mut account = Self { server, other };

@@ -84,15 +84,11 @@ impl ExpectedReport {
 #[tokio::test(start_paused = true)]
 async fn change_reports_follow_enabled_extensions() {
     let mut failures = Vec::new();
-    let lines = LINES
-        .iter()
-        .filter(|line| line.has(Fact::Removes) || line.has(Fact::Flags));
+    let lines = LINES.iter().filter(|line| line.has(Fact::Removes) || line.has(Fact::Flags));
     let extensions = ["", "CONDSTORE", "QRESYNC", "UIDONLY", "IMAP4rev2"];
     for (line, enabled) in lines.flat_map(|line| extensions.map(|enabled| (line, enabled))) {
-        let (expected, unsolicited) = (
-            ExpectedReport::of(line, enabled),
-            ExpectedReport::unsolicited(line, enabled),
-        );
+        let (expected, unsolicited) =
+            (ExpectedReport::of(line, enabled), ExpectedReport::unsolicited(line, enabled));
         let variants = line.variants("2", "Work").into_iter();
         for variant in variants.filter(|variant| enabled != "UIDONLY" || !variant.by_number) {
             let account = Account::new(local_options(), "Work").await;
@@ -128,9 +124,6 @@ async fn close_does_not_report_expunges() {
         let reply = account.session(enabled).await.command("a", "CLOSE").await;
         assert_eq!(reply, ["a OK Closed"], "{enabled}");
         let status = account.change("STATUS INBOX (MESSAGES)").await;
-        assert!(
-            status.contains(&"* STATUS INBOX (MESSAGES 0)".to_owned()),
-            "{status:?}"
-        );
+        assert!(status.contains(&"* STATUS INBOX (MESSAGES 0)".to_owned()), "{status:?}");
     }
 }

@@ -67,11 +67,7 @@ pub struct Variant {
 }
 
 const fn line(permitted: Permitted, text: &'static str, facts: &'static [Fact]) -> Line {
-    Line {
-        permitted,
-        text,
-        facts,
-    }
+    Line { permitted, text, facts }
 }
 
 /// Every command, one per line for easy comparison.
@@ -180,14 +176,8 @@ impl Line {
     pub fn variants(&self, messages: &str, mailbox: &str) -> Vec<Variant> {
         let text = self.text.replace('#', messages).replace("{}", mailbox);
         let has_both = self.spec().uid == UidForm::Both && !text.starts_with("UID ");
-        let uid_form = has_both.then(|| Variant {
-            text: format!("UID {text}"),
-            by_number: false,
-        });
-        let plain = Variant {
-            text,
-            by_number: has_both || self.has(ByNumber),
-        };
+        let uid_form = has_both.then(|| Variant { text: format!("UID {text}"), by_number: false });
+        let plain = Variant { text, by_number: has_both || self.has(ByNumber) };
         std::iter::once(plain).chain(uid_form).collect()
     }
 }

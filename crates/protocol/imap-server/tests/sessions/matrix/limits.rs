@@ -17,10 +17,7 @@ async fn every_command_honours_and_reports_the_limit() {
     let mut failures = Vec::new();
     // With QRESYNC some tagged responses have a code already.
     for enabled in ["", "QRESYNC"] {
-        for line in LINES
-            .iter()
-            .filter(|line| line.permitted != Permitted::BeforeLogin)
-        {
+        for line in LINES.iter().filter(|line| line.permitted != Permitted::BeforeLogin) {
             for variant in line.variants("1:*", "Work") {
                 let account = Account::new(options.clone(), "Work").await;
                 let mut peer = account.session(enabled).await;

@@ -14,21 +14,9 @@ struct Spelling {
 }
 
 const SPELLINGS: [Spelling; 3] = [
-    Spelling {
-        enabled: "",
-        name: "Entw&APw-rfe",
-        reported: "Entw&APw-rfe",
-    },
-    Spelling {
-        enabled: "QRESYNC UTF8=ACCEPT",
-        name: "Entwürfe",
-        reported: "\"Entwürfe",
-    },
-    Spelling {
-        enabled: "IMAP4rev2",
-        name: "Entwürfe",
-        reported: "\"Entwürfe",
-    },
+    Spelling { enabled: "", name: "Entw&APw-rfe", reported: "Entw&APw-rfe" },
+    Spelling { enabled: "QRESYNC UTF8=ACCEPT", name: "Entwürfe", reported: "\"Entwürfe" },
+    Spelling { enabled: "IMAP4rev2", name: "Entwürfe", reported: "\"Entwürfe" },
 ];
 
 /// The name in the default encoding.
@@ -81,11 +69,7 @@ async fn every_command_accepts_any_normalization_form() {
     for line in LINES.iter().filter(|line| line.names_mailbox()) {
         for variant in line.variants("2", decomposed) {
             let account = Account::new(local_options(), PLAIN).await;
-            let reply = account
-                .session("IMAP4rev2")
-                .await
-                .command("a", &variant.text)
-                .await;
+            let reply = account.session("IMAP4rev2").await.command("a", &variant.text).await;
             let corrects = |response: &String| {
                 response.starts_with("* LIST (")
                     && response.contains(" \"/\" \"Entwürfe")
@@ -110,9 +94,7 @@ async fn notify_uses_the_session_name_encoding() {
             for variant in line.variants("2", PLAIN) {
                 let mut account = Account::new(local_options(), PLAIN).await;
                 let mut peer = account.session(spelling.enabled).await;
-                let notify = peer
-                    .command("n", &format!("NOTIFY SET (personal ({events}))"))
-                    .await;
+                let notify = peer.command("n", &format!("NOTIFY SET (personal ({events}))")).await;
                 assert!(is_ok(&notify), "{notify:?}");
                 account.change(&variant.text).await;
                 let received = peer.until("* ").await;

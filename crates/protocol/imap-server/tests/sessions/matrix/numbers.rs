@@ -8,9 +8,7 @@ use crate::support::{local_options, tagged};
 #[tokio::test(start_paused = true)]
 async fn uidonly_excludes_sequence_numbers_from_every_command() {
     let mut failures = Vec::new();
-    let lines = LINES
-        .iter()
-        .filter(|line| line.permitted != Permitted::BeforeLogin);
+    let lines = LINES.iter().filter(|line| line.permitted != Permitted::BeforeLogin);
     for variant in lines.flat_map(|line| line.variants("2", "Work")) {
         let mut account = Account::new(local_options(), "Work").await;
         let mut peer = account.session("UIDONLY").await;

@@ -13,10 +13,7 @@ async fn rev2_omits_recent_and_uses_only_esearch() {
     // Without IMAP4rev2, recent messages are reported.
     assert!(reports_recent(&among_recent("", "NOOP").await));
     let mut failures = Vec::new();
-    for line in LINES
-        .iter()
-        .filter(|line| line.permitted != Permitted::BeforeLogin)
-    {
+    for line in LINES.iter().filter(|line| line.permitted != Permitted::BeforeLogin) {
         let is_search = line.spec().kind == CommandKind::Search;
         for variant in line.variants("1:*", "Work") {
             let reply = among_recent("IMAP4rev2", &variant.text).await;
@@ -42,7 +39,5 @@ async fn among_recent(enabled: &str, command: &str) -> Vec<String> {
 }
 
 fn reports_recent(responses: &[String]) -> bool {
-    responses
-        .iter()
-        .any(|response| response.contains("RECENT") || response.contains("\\Recent"))
+    responses.iter().any(|response| response.contains("RECENT") || response.contains("\\Recent"))
 }

@@ -17,12 +17,7 @@ enum State {
 }
 
 impl State {
-    const ALL: [Self; 4] = [
-        Self::NotAuthenticated,
-        Self::Authenticated,
-        Self::Examined,
-        Self::Selected,
-    ];
+    const ALL: [Self; 4] = [Self::NotAuthenticated, Self::Authenticated, Self::Examined, Self::Selected];
 
     async fn enter(self, server: &Server) -> Peer {
         match self {
@@ -62,11 +57,10 @@ impl State {
 async fn every_command_is_accepted_only_in_its_states() {
     let mut failures = Vec::new();
     for state in State::ALL {
-        for (line, variant) in LINES.iter().flat_map(|line| {
-            line.variants("2", "Work")
-                .into_iter()
-                .map(move |variant| (line, variant))
-        }) {
+        for (line, variant) in LINES
+            .iter()
+            .flat_map(|line| line.variants("2", "Work").into_iter().map(move |variant| (line, variant)))
+        {
             let account = Account::new(local_options(), "Work").await;
             let mut peer = state.enter(&account.server).await;
             let reply = peer.command("a", &variant.text).await;

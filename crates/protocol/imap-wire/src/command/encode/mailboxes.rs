@@ -47,12 +47,7 @@ impl QResync {
 
 impl List {
     pub(super) fn encode(&self, out: &mut Vec<u8>, names: NameEncoding) {
-        let ListSelection {
-            subscribed,
-            remote,
-            recursive_match,
-            special_use,
-        } = self.selection;
+        let ListSelection { subscribed, remote, recursive_match, special_use } = self.selection;
         if self.selection != ListSelection::default() {
             out.push(b' ');
             words(
@@ -100,9 +95,7 @@ impl ListReturn {
             // The items follow STATUS, which is the last word.
             out.pop();
             out.push(b' ');
-            encode::list(out, items, |out, item| {
-                out.extend_from_slice(item.name().as_bytes())
-            });
+            encode::list(out, items, |out, item| out.extend_from_slice(item.name().as_bytes()));
             out.push(b')');
         }
         if !self.metadata.is_empty() {
@@ -146,11 +139,8 @@ impl SetMetadata {
                 None => encode::nil(out),
                 // Only a literal8 can hold NUL.
                 Some(value) if value.contains(&0) => {
-                    let literal = Literal {
-                        bytes: encode::as_u64(value.len()),
-                        synchronising: false,
-                        binary: true,
-                    };
+                    let literal =
+                        Literal { bytes: encode::as_u64(value.len()), synchronising: false, binary: true };
                     literal.encode(out);
                     out.extend_from_slice(value);
                 }

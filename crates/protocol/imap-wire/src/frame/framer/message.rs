@@ -20,14 +20,9 @@ impl Framer {
     /// Starts a message: either its literal, or its part list, which occupies the last `tail_bytes` bytes of the line.
     fn begin_message(&mut self, data: MessageData, tail_bytes: usize) -> Option<Event<'static>> {
         match data {
-            MessageData::Literal { literal, utf8 } => self.begin_literal(
-                literal,
-                if utf8 {
-                    LiteralWrapper::Utf8
-                } else {
-                    LiteralWrapper::Nothing
-                },
-            ),
+            MessageData::Literal { literal, utf8 } => {
+                self.begin_literal(literal, if utf8 { LiteralWrapper::Utf8 } else { LiteralWrapper::Nothing })
+            }
             MessageData::Parts => {
                 self.begin_parts(tail_bytes);
                 None

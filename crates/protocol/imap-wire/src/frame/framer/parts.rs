@@ -16,19 +16,13 @@ pub(super) struct PartsCursor {
 impl Framer {
     /// Starts a part list that occupies the last `tail_bytes` bytes of the line.
     pub(super) fn begin_parts(&mut self, tail_bytes: usize) {
-        self.parts = PartsCursor {
-            offset: self.buffer.len().saturating_sub(tail_bytes),
-            is_first: true,
-        };
+        self.parts = PartsCursor { offset: self.buffer.len().saturating_sub(tail_bytes), is_first: true };
         self.state = State::Parts;
     }
 
     /// Continues with the part that begins at offset `start` of the line.
     pub(super) fn continue_parts(&mut self, start: usize) {
-        self.parts = PartsCursor {
-            offset: start,
-            is_first: false,
-        };
+        self.parts = PartsCursor { offset: start, is_first: false };
         self.state = State::Parts;
     }
 
@@ -50,11 +44,7 @@ impl Framer {
             }
             Part::UrlLiteral(literal) => self.argument_announced(literal, |left| State::PartLiteral { left }),
             Part::Text { literal, utf8 } => {
-                let within = if utf8 {
-                    LiteralWrapper::Utf8Part
-                } else {
-                    LiteralWrapper::Parts
-                };
+                let within = if utf8 { LiteralWrapper::Utf8Part } else { LiteralWrapper::Parts };
                 let rejected = self.begin_literal(literal, within);
                 Some(rejected.unwrap_or(Event::Text(literal)))
             }

@@ -35,12 +35,7 @@ impl Framer {
             }
             None => Recovery::Resume,
         };
-        Event::Rejected(Rejection {
-            tag,
-            error,
-            found,
-            recovery,
-        })
+        Event::Rejected(Rejection { tag, error, found, recovery })
     }
 
     /// Rejects a command in the middle of an overlong line. The rest of the line and any literal that it announces are
@@ -55,24 +50,15 @@ impl Framer {
         let end = Zeroizing::new(end_of(line).to_vec());
         self.reset();
         self.buffer.extend_from_slice(&end);
-        self.state = State::SkipLine {
-            budget: self.limits.skip_bytes_max,
-        };
-        Event::Rejected(Rejection {
-            tag,
-            error,
-            found: Found::Omitted,
-            recovery: Recovery::Resume,
-        })
+        self.state = State::SkipLine { budget: self.limits.skip_bytes_max };
+        Event::Rejected(Rejection { tag, error, found: Found::Omitted, recovery: Recovery::Resume })
     }
 
     /// Skips a literal and what follows it, which is at least one line.
     pub(super) fn skip(&mut self, bytes: u64) {
         let line_bytes_max = crate::encode::as_u64(self.limits.line_bytes_max);
-        self.state = State::SkipLiteral {
-            left: bytes,
-            budget: self.limits.skip_bytes_max.max(line_bytes_max),
-        };
+        self.state =
+            State::SkipLiteral { left: bytes, budget: self.limits.skip_bytes_max.max(line_bytes_max) };
     }
 
     pub(super) fn skip_literal(
@@ -110,10 +96,7 @@ impl Framer {
         let Some(budget) = budget.checked_sub(literal.bytes) else {
             return Some(Some(self.close(WireError::LiteralTooLarge)));
         };
-        self.state = State::SkipLiteral {
-            left: literal.bytes,
-            budget,
-        };
+        self.state = State::SkipLiteral { left: literal.bytes, budget };
         Some(None)
     }
 
@@ -128,12 +111,7 @@ impl Framer {
         let tag = self.tag();
         self.reset();
         self.state = State::Closed;
-        Event::Rejected(Rejection {
-            tag,
-            error,
-            found: Found::Omitted,
-            recovery: Recovery::Close,
-        })
+        Event::Rejected(Rejection { tag, error, found: Found::Omitted, recovery: Recovery::Close })
     }
 
     /// Returns the tag of the current command. A non-command line has none, since it may be a password.

@@ -7,10 +7,7 @@ fn oversize_literals() {
     let run = |input: &str| run(Limits::before_login(), Messages::Accept, [input.as_bytes()]);
     assert_eq!(
         run("a LOGIN {8193}\r\nb NOOP\r\n"),
-        [
-            rejected("a", WireError::LiteralTooLarge, Recovery::Resume),
-            command("b NOOP\r\n")
-        ]
+        [rejected("a", WireError::LiteralTooLarge, Recovery::Resume), command("b NOOP\r\n")]
     );
     assert_eq!(
         run("a LOGIN {8193+}\r\nb NOOP\r\n"),
@@ -22,10 +19,7 @@ fn oversize_literals() {
     );
     check(
         "a CREATE ~{1+}\r\n\0\r\nb NOOP\r\n",
-        &[
-            rejected("a", WireError::LiteralForbidden, Recovery::Resume),
-            command("b NOOP\r\n"),
-        ],
+        &[rejected("a", WireError::LiteralForbidden, Recovery::Resume), command("b NOOP\r\n")],
     );
 }
 
@@ -38,10 +32,7 @@ fn skipping_is_bounded() {
         [nul.clone(), rejected("", WireError::LineTooLong, Recovery::Close)]
     );
     assert_eq!(
-        run(format!(
-            "a \0 {{200000+}}\r\n{} {{270000+}}\r\n",
-            "x".repeat(200_000)
-        )),
+        run(format!("a \0 {{200000+}}\r\n{} {{270000+}}\r\n", "x".repeat(200_000))),
         [nul, rejected("", WireError::LiteralTooLarge, Recovery::Close)]
     );
 }
@@ -50,10 +41,7 @@ fn skipping_is_bounded() {
 fn many_small_literals_are_bounded_together() {
     let input = format!("a X {}", "{1+}\r\nx ".repeat(100_000));
     let last = run(Limits::after_login(), Messages::Accept, [input.as_bytes()]).pop();
-    assert!(
-        matches!(last, Some(Seen::Rejected(_, _, Recovery::Close))),
-        "{last:?}"
-    );
+    assert!(matches!(last, Some(Seen::Rejected(_, _, Recovery::Close))), "{last:?}");
 }
 
 #[test]
@@ -77,10 +65,7 @@ fn lines_are_bounded() {
 /// The tail of an overlong line may look like commands, and so may the literals that it announces.
 #[test]
 fn overlong_line_is_never_parsed_as_commands() {
-    let limits = Limits {
-        line_bytes_max: 32,
-        ..Limits::after_login()
-    };
+    let limits = Limits { line_bytes_max: 32, ..Limits::after_login() };
     let rejected = rejected("a", WireError::LineTooLong, Recovery::Resume);
     let (set, next) = ("1,".repeat(10), "c NOOP\r\n");
     for rest in [
@@ -128,10 +113,7 @@ fn id_may_be_long_before_login() {
 
 #[test]
 fn literal_minus() {
-    let limits = Limits {
-        non_synchronising_bytes_max: 4096,
-        ..Limits::after_login()
-    };
+    let limits = Limits { non_synchronising_bytes_max: 4096, ..Limits::after_login() };
     let run = |input: &str| run(limits, Messages::Accept, [input.as_bytes()]);
     assert_eq!(run("a APPEND x {4097}\r\n"), [Seen::Append("x".into(), 4097)]);
     let refused = rejected("a", WireError::LiteralTooLarge, Recovery::Resume);

@@ -38,10 +38,7 @@ pub(super) fn after_or<'a>(context: &Context, input: &'a [u8], depth: Depth) -> 
                 missing += 2;
                 total += 1;
             } else if let Ok((after, ())) = keyword("(OR")(rest) {
-                open.push(Parenthesis {
-                    start: found.len(),
-                    missing,
-                });
+                open.push(Parenthesis { start: found.len(), missing });
                 rest = after;
                 missing = 2;
                 total += 1;
@@ -87,16 +84,13 @@ mod tests {
 
     /// Nests a pattern, in which `_` is the text so far and `#` the next number.
     fn nested(pattern: &str, count: usize) -> String {
-        (2..=count).fold("1".to_owned(), |text, next| {
-            pattern.replace('#', &next.to_string()).replace('_', &text)
-        })
+        (2..=count)
+            .fold("1".to_owned(), |text, next| pattern.replace('#', &next.to_string()).replace('_', &text))
     }
 
     #[test]
     fn every_way_of_nesting_gives_a_shallow_tree() {
-        let mut keys: Vec<_> = (1..=1000)
-            .map(|number| parse(&number.to_string()).unwrap())
-            .collect();
+        let mut keys: Vec<_> = (1..=1000).map(|number| parse(&number.to_string()).unwrap()).collect();
         for patterns in [["OR _ #", "(OR _ (#))"], ["OR # _", "or (#) (_)"]] {
             for pattern in patterns {
                 let key = parse(&nested(pattern, 1000)).unwrap();
@@ -110,10 +104,7 @@ mod tests {
     fn parenthesis_keeps_its_conjunction() {
         let keys = |texts: [&str; 2]| texts.map(|text| parse(text).unwrap()).to_vec();
         assert_eq!(parse("OR (OR 1 2 3) 4"), Ok(balanced(keys(["OR 1 2 3", "4"]))));
-        assert_eq!(
-            parse("OR 1 (OR 2 3) 4"),
-            Ok(SearchKey::And(keys(["OR 1 OR 2 3", "4"])))
-        );
+        assert_eq!(parse("OR 1 (OR 2 3) 4"), Ok(SearchKey::And(keys(["OR 1 OR 2 3", "4"]))));
         for incomplete in ["OR 1", "OR (OR 1) 2 3", "OR 1 (OR 2 3", "OR (OR 1 2)"] {
             assert!(parse(incomplete).is_err(), "{incomplete}");
         }
@@ -125,11 +116,7 @@ mod tests {
         assert_eq!(chain(SEARCH_ALTERNATIVES_MAX), Ok(()));
         assert_eq!(chain(SEARCH_ALTERNATIVES_MAX + 1), Err(WireError::TooDeep));
         for pattern in ["(OR _ # ALL)", "OR # NOT _", "OR # (ALL _)"] {
-            assert_eq!(
-                parse(&nested(pattern, 1000)),
-                Err(WireError::TooDeep),
-                "{pattern}"
-            );
+            assert_eq!(parse(&nested(pattern, 1000)), Err(WireError::TooDeep), "{pattern}");
         }
     }
 }

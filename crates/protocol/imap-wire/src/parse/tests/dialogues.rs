@@ -12,13 +12,7 @@ fn commands(stream: &str) -> Vec<&'static str> {
     while let Some(event) = framer.advance(&mut input) {
         match event {
             Event::Command(frame) => {
-                let command = command(
-                    &frame,
-                    ParseOptions {
-                        strict: true,
-                        ..ParseOptions::default()
-                    },
-                );
+                let command = command(&frame, ParseOptions { strict: true, ..ParseOptions::default() });
                 names.push(command.expect("an example of an RFC").body.kind().spec().name);
                 if names.ends_with(&["IDLE"]) {
                     framer.expect_line();
@@ -126,10 +120,7 @@ a004 fetch 12 body[header]
 a005 store 12 +flags \\deleted
 a006 logout
 ";
-    assert_eq!(
-        commands(dialogue),
-        ["LOGIN", "SELECT", "FETCH", "FETCH", "STORE", "LOGOUT"]
-    );
+    assert_eq!(commands(dialogue), ["LOGIN", "SELECT", "FETCH", "FETCH", "STORE", "LOGOUT"]);
 }
 
 #[test]

@@ -22,11 +22,7 @@ fn an_atom() -> impl Strategy<Value = Atom> {
 
 /// Any bytes but NUL, which no string may hold.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    prop_oneof![
-        "[ -~]{0,12}".prop_map(String::into_bytes),
-        vec(1_u8..=255, 0..12),
-        Just(b"NIL".to_vec()),
-    ]
+    prop_oneof!["[ -~]{0,12}".prop_map(String::into_bytes), vec(1_u8..=255, 0..12), Just(b"NIL".to_vec()),]
 }
 
 fn a_mailbox() -> impl Strategy<Value = MailboxName> {
@@ -64,13 +60,7 @@ fn a_mod_seq() -> impl Strategy<Value = ModSeq> {
 
 fn a_flag() -> impl Strategy<Value = Flag> {
     prop_oneof![
-        select(vec![
-            Flag::Answered,
-            Flag::Flagged,
-            Flag::Deleted,
-            Flag::Seen,
-            Flag::Draft
-        ]),
+        select(vec![Flag::Answered, Flag::Flagged, Flag::Deleted, Flag::Seen, Flag::Draft]),
         "[$a-zA-Z0-9]{1,8}".prop_map(|text| keyword(&text)),
     ]
 }
@@ -152,14 +142,7 @@ fn fetch_items() -> impl Strategy<Value = Vec<FetchItem>> {
 }
 
 fn a_fetch() -> impl Strategy<Value = CommandBody> {
-    (
-        an_addressing(),
-        a_message_set(),
-        fetch_items(),
-        of(a_mod_seq()),
-        any::<bool>(),
-        of(a_partial_range()),
-    )
+    (an_addressing(), a_message_set(), fetch_items(), of(a_mod_seq()), any::<bool>(), of(a_partial_range()))
         .prop_map(|(addressing, set, items, changed_since, vanished, partial)| {
             let vanished = vanished && changed_since.is_some() && addressing == Addressing::Uid;
             CommandBody::Fetch(Fetch {
@@ -175,24 +158,11 @@ fn a_fetch() -> impl Strategy<Value = CommandBody> {
 
 fn a_store() -> impl Strategy<Value = CommandBody> {
     let action = select(vec![StoreAction::Replace, StoreAction::Add, StoreAction::Remove]);
-    (
-        an_addressing(),
-        a_message_set(),
-        of(a_mod_seq()),
-        action,
-        any::<bool>(),
-        vec(a_flag(), 0..4),
+    (an_addressing(), a_message_set(), of(a_mod_seq()), action, any::<bool>(), vec(a_flag(), 0..4)).prop_map(
+        |(addressing, set, unchanged_since, action, silent, flags)| {
+            CommandBody::Store(Store { addressing, set, unchanged_since, action, silent, flags })
+        },
     )
-        .prop_map(|(addressing, set, unchanged_since, action, silent, flags)| {
-            CommandBody::Store(Store {
-                addressing,
-                set,
-                unchanged_since,
-                action,
-                silent,
-                flags,
-            })
-        })
 }
 
 fn a_copy() -> impl Strategy<Value = CopyOrMove> {
@@ -204,12 +174,7 @@ fn a_copy() -> impl Strategy<Value = CopyOrMove> {
 }
 
 fn a_select() -> impl Strategy<Value = Select> {
-    let qresync = (
-        1..=u32::MAX,
-        a_mod_seq(),
-        of(a_closed_set()),
-        of((a_closed_set(), a_closed_set())),
-    )
+    let qresync = (1..=u32::MAX, a_mod_seq(), of(a_closed_set()), of((a_closed_set(), a_closed_set())))
         .prop_map(|(validity, mod_seq, known_uids, sequence_match)| QResync {
             uid_validity: UidValidity(nz(validity)),
             mod_seq,
@@ -248,12 +213,7 @@ fn a_list() -> impl Strategy<Value = CommandBody> {
             if selection != ListSelection::default() || returns.is_some() || patterns.len() > 1 {
                 patterns.retain(|pattern| !pattern.is_empty());
             }
-            CommandBody::List(List {
-                selection,
-                reference,
-                patterns,
-                returns,
-            })
+            CommandBody::List(List { selection, reference, patterns, returns })
         },
     )
 }
@@ -266,12 +226,7 @@ fn an_entry() -> impl Strategy<Value = EntryName> {
 fn a_get_metadata() -> impl Strategy<Value = CommandBody> {
     let options = (of(any::<u32>()), select(EntryDepth::ALL.to_vec()));
     (of(a_mailbox()), vec(an_entry(), 1..4), options).prop_map(|(mailbox, entries, (max_size, depth))| {
-        CommandBody::GetMetadata(GetMetadata {
-            mailbox,
-            entries,
-            max_size,
-            depth,
-        })
+        CommandBody::GetMetadata(GetMetadata { mailbox, entries, max_size, depth })
     })
 }
 
@@ -322,14 +277,8 @@ fn a_signed_url() -> impl Strategy<Value = FetchedUrl> {
 
 fn a_reset_key() -> impl Strategy<Value = ResetKey> {
     of((a_mailbox(), vec(an_atom(), 0..3))).prop_map(|of_mailbox| match of_mailbox {
-        Some((mailbox, mechanisms)) => ResetKey {
-            mailbox: Some(mailbox),
-            mechanisms,
-        },
-        None => ResetKey {
-            mailbox: None,
-            mechanisms: Vec::new(),
-        },
+        Some((mailbox, mechanisms)) => ResetKey { mailbox: Some(mailbox), mechanisms },
+        None => ResetKey { mailbox: None, mechanisms: Vec::new() },
     })
 }
 
@@ -386,10 +335,7 @@ fn a_mailbox_command() -> impl Strategy<Value = CommandBody> {
     prop_oneof![
         a_select().prop_map(Select),
         a_select().prop_map(Examine),
-        (a_mailbox(), special_uses).prop_map(|(mailbox, special_uses)| Create {
-            mailbox,
-            special_uses
-        }),
+        (a_mailbox(), special_uses).prop_map(|(mailbox, special_uses)| Create { mailbox, special_uses }),
         a_mailbox().prop_map(Delete),
         (a_mailbox(), a_mailbox()).prop_map(|(from, to)| Rename { from, to }),
         a_mailbox().prop_map(Subscribe),
@@ -424,11 +370,7 @@ pub(super) fn a_command() -> impl Strategy<Value = Command> {
         a_copy().prop_map(CommandBody::Move),
         a_message_set().prop_map(CommandBody::UidExpunge),
     ];
-    (a_tag(), body).prop_map(|(tag, body)| Command {
-        tag,
-        body,
-        leniencies: Leniencies::default(),
-    })
+    (a_tag(), body).prop_map(|(tag, body)| Command { tag, body, leniencies: Leniencies::default() })
 }
 
 /// Any APPEND, with a non-synchronising literal.
@@ -445,29 +387,14 @@ pub(super) fn an_append() -> impl Strategy<Value = Append> {
         (any::<bool>(), any::<bool>()),
         of((an_addressing(), 0_u32..9)),
     )
-        .prop_map(
-            |(tag, mailbox, flags, internal_date, bytes, (utf8, binary), replaced)| {
-                let literal = Literal {
-                    bytes,
-                    synchronising: false,
-                    binary: utf8 || binary,
-                };
-                let message = AppendMessage {
-                    flags,
-                    internal_date,
-                    data: MessageData::Literal { literal, utf8 },
-                };
-                let replaces = replaced.map(|(addressing, message)| Replaced {
-                    addressing,
-                    message: NonZeroU32::new(message).map_or(SequenceNumber::Largest, SequenceNumber::Number),
-                });
-                Append {
-                    tag,
-                    mailbox,
-                    replaces,
-                    message,
-                    leniencies: Leniencies::default(),
-                }
-            },
-        )
+        .prop_map(|(tag, mailbox, flags, internal_date, bytes, (utf8, binary), replaced)| {
+            let literal = Literal { bytes, synchronising: false, binary: utf8 || binary };
+            let message =
+                AppendMessage { flags, internal_date, data: MessageData::Literal { literal, utf8 } };
+            let replaces = replaced.map(|(addressing, message)| Replaced {
+                addressing,
+                message: NonZeroU32::new(message).map_or(SequenceNumber::Largest, SequenceNumber::Number),
+            });
+            Append { tag, mailbox, replaces, message, leniencies: Leniencies::default() }
+        })
 }

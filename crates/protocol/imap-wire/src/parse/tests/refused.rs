@@ -34,19 +34,7 @@ fn unexpected_arguments() {
 
 #[test]
 fn sets() {
-    for set in [
-        "0",
-        "",
-        "1,",
-        ",1",
-        "1:",
-        "x",
-        "1:2:3,",
-        "-1",
-        "4294967296",
-        "1:4294967296",
-        "**",
-    ] {
+    for set in ["0", "", "1,", ",1", "1:", "x", "1:2:3,", "-1", "4294967296", "1:4294967296", "**"] {
         assert!(parse(&format!("a FETCH {set} FLAGS")).is_err(), "{set}");
     }
     check_syntax("SELECT x (QRESYNC (1 1 1:*))", "numbers without *");
@@ -209,12 +197,7 @@ fn urls() {
 #[test]
 fn notify() {
     const TOGETHER: &str = "MessageNew and MessageExpunge together";
-    for events in [
-        "MessageNew",
-        "MessageExpunge",
-        "FlagChange",
-        "MailboxName AnnotationChange",
-    ] {
+    for events in ["MessageNew", "MessageExpunge", "FlagChange", "MailboxName AnnotationChange"] {
         check_syntax(&format!("NOTIFY SET (personal ({events}))"), TOGETHER);
     }
     check_syntax(
@@ -225,10 +208,7 @@ fn notify() {
         "NOTIFY SET (inboxes (MessageNew (UID) MessageExpunge))",
         "items of new messages for the selected mailbox alone",
     );
-    check_syntax(
-        "NOTIFY SET (selected NONE) (selected-delayed NONE)",
-        "the selected mailbox once",
-    );
+    check_syntax("NOTIFY SET (selected NONE) (selected-delayed NONE)", "the selected mailbox once");
     for arguments in [
         "",
         " FROB",
@@ -262,74 +242,26 @@ const SENTENCES: &[(&str, &str)] = &[
     ("NOOP now", "Expected the end of the line, found \"now\""),
     ("SELECT", "Expected a mailbox name, found the end of the line"),
     ("SELECT (x)", "Expected a mailbox name, found \"(x\""),
-    (
-        "FETCH 1 (FOO)",
-        "Expected a known item such as FLAGS, found \"FOO\"",
-    ),
-    (
-        "FETCH x FLAGS",
-        "Expected message numbers such as 1:5, found \"x\"",
-    ),
-    (
-        "FETCH 1",
-        "Expected an item such as FLAGS, found the end of the line",
-    ),
-    (
-        "FETCH 1 BODY[FOO]",
-        "Expected a known section as in BODY[TEXT], found \"FOO\"",
-    ),
-    (
-        "FETCH 1 BODY[1",
-        "Expected a section as in BODY[TEXT], found the end of the line",
-    ),
-    (
-        "FETCH 1 (FLAGS",
-        "Expected another argument or a closing parenthesis, found the end of the line",
-    ),
-    (
-        "STORE 1 FLAG x",
-        "Expected FLAGS, +FLAGS or -FLAGS, found \"FLAG\"",
-    ),
-    (
-        "SEARCH",
-        "Expected a search key such as UNSEEN, found the end of the line",
-    ),
-    (
-        "SEARCH FOO",
-        "Expected a known search key such as UNSEEN, found \"FOO\"",
-    ),
-    (
-        "SEARCH SINCE",
-        "Expected a date such as 1-Feb-2024, found the end of the line",
-    ),
-    (
-        "SEARCH SINCE 31-Feb-2024",
-        "Expected a valid date, found \"31-Feb-2024\"",
-    ),
-    (
-        "LIST \"\"",
-        "Expected a mailbox pattern, found the end of the line",
-    ),
-    (
-        "STATUS x (FOO)",
-        "Expected a known item such as MESSAGES, found \"FOO\"",
-    ),
-    (
-        "APPEND x hello",
-        "Expected a message as a literal, found \"hello\"",
-    ),
+    ("FETCH 1 (FOO)", "Expected a known item such as FLAGS, found \"FOO\""),
+    ("FETCH x FLAGS", "Expected message numbers such as 1:5, found \"x\""),
+    ("FETCH 1", "Expected an item such as FLAGS, found the end of the line"),
+    ("FETCH 1 BODY[FOO]", "Expected a known section as in BODY[TEXT], found \"FOO\""),
+    ("FETCH 1 BODY[1", "Expected a section as in BODY[TEXT], found the end of the line"),
+    ("FETCH 1 (FLAGS", "Expected another argument or a closing parenthesis, found the end of the line"),
+    ("STORE 1 FLAG x", "Expected FLAGS, +FLAGS or -FLAGS, found \"FLAG\""),
+    ("SEARCH", "Expected a search key such as UNSEEN, found the end of the line"),
+    ("SEARCH FOO", "Expected a known search key such as UNSEEN, found \"FOO\""),
+    ("SEARCH SINCE", "Expected a date such as 1-Feb-2024, found the end of the line"),
+    ("SEARCH SINCE 31-Feb-2024", "Expected a valid date, found \"31-Feb-2024\""),
+    ("LIST \"\"", "Expected a mailbox pattern, found the end of the line"),
+    ("STATUS x (FOO)", "Expected a known item such as MESSAGES, found \"FOO\""),
+    ("APPEND x hello", "Expected a message as a literal, found \"hello\""),
     ("ENABLE", "Expected a capability, found the end of the line"),
-    (
-        "ID x",
-        "Expected NIL or fields such as (\"name\" \"mutt\"), found \"x\"",
-    ),
+    ("ID x", "Expected NIL or fields such as (\"name\" \"mutt\"), found \"x\""),
     // No part of a password is echoed.
     ("LOGIN me", "Expected a password, found the end of the line"),
     ("LOGIN me my secret", "Expected the end of the line"),
-    (
-        "AUTHENTICATE PLAIN secret secret",
-        "The response is not valid base64",
-    ),
+    ("AUTHENTICATE PLAIN secret secret", "The response is not valid base64"),
 ];
 
 #[test]
@@ -342,23 +274,14 @@ fn error_messages_include_the_offending_input() {
 
 #[test]
 fn mailbox_names() {
-    check_error(
-        "DELETE a&b",
-        WireError::ModifiedUtf7(crate::mutf7::ModifiedUtf7Error::Unterminated),
-    );
+    check_error("DELETE a&b", WireError::ModifiedUtf7(crate::mutf7::ModifiedUtf7Error::Unterminated));
     check_error("DELETE ../x", WireError::MailboxName(MailboxNameError::Reserved));
-    check_error(
-        "DELETE \"\"",
-        WireError::MailboxName(MailboxNameError::EmptyLevel),
-    );
+    check_error("DELETE \"\"", WireError::MailboxName(MailboxNameError::EmptyLevel));
     check_error(
         "CREATE {3}\r\na\r\n",
         WireError::ModifiedUtf7(crate::mutf7::ModifiedUtf7Error::NotPrintable),
     );
-    check_error(
-        "CREATE &AA0ACg-",
-        WireError::MailboxName(MailboxNameError::Control),
-    );
+    check_error("CREATE &AA0ACg-", WireError::MailboxName(MailboxNameError::Control));
 }
 
 #[test]
@@ -371,17 +294,11 @@ fn nul_is_refused_everywhere() {
 
 #[test]
 fn charset_after_utf8_accept() {
-    let options = ParseOptions {
-        names: NameEncoding::Utf8,
-        ..ParseOptions::default()
-    };
+    let options = ParseOptions { names: NameEncoding::Utf8, ..ParseOptions::default() };
     let line = b"a SEARCH CHARSET UTF-8 ALL\r\n";
     let error = command(line, options).expect_err("RFC 9755 §3");
     assert_eq!(error.error, WireError::CharsetForbidden);
-    let rev2 = ParseOptions {
-        rev2: true,
-        ..options
-    };
+    let rev2 = ParseOptions { rev2: true, ..options };
     assert!(command(line, rev2).is_ok(), "RFC 9051 §6.4.4");
 }
 
@@ -394,10 +311,7 @@ fn nesting_is_bounded() {
     assert!(parse(&format!("a {}", nots(SEARCH_DEPTH_MAX))).is_ok());
     check_error(&nots(SEARCH_DEPTH_MAX + 1), WireError::TooDeep);
     check_error(&format!("SEARCH {}", "OR ".repeat(20_000)), WireError::TooDeep);
-    check_error(
-        &format!("FETCH 1 BODY[{}]", vec!["1"; 101].join(".")),
-        WireError::TooDeep,
-    );
+    check_error(&format!("FETCH 1 BODY[{}]", vec!["1"; 101].join(".")), WireError::TooDeep);
 }
 
 /// Every position in the grammar that allows a parenthesis, filled with only parentheses.
@@ -436,12 +350,7 @@ fn parenthesis_bombs() {
         "AUTHENTICATE ",
     ];
     for head in heads {
-        for bomb in [
-            "(".repeat(60_000),
-            ")".repeat(60_000),
-            "()".repeat(30_000),
-            "( ".repeat(30_000),
-        ] {
+        for bomb in ["(".repeat(60_000), ")".repeat(60_000), "()".repeat(30_000), "( ".repeat(30_000)] {
             assert!(parse(&format!("a {head}{bomb}")).is_err(), "{head}");
         }
     }
@@ -449,32 +358,11 @@ fn parenthesis_bombs() {
 
 #[test]
 fn lists_are_bounded() {
-    check_error(
-        &format!("ID ({})", vec!["\"a\" \"b\""; 31].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("LIST \"\" ({})", vec!["a"; 65].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("FETCH 1 ({})", vec!["UID"; 257].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("SORT ({}) UTF-8 ALL", vec!["DATE"; 21].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("ESEARCH IN ({}) ALL", vec!["personal"; 65].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("URLFETCH {}", vec!["X"; 101].join(" ")),
-        WireError::TooManyElements,
-    );
-    check_error(
-        &format!("ENABLE {}", vec!["X"; 65].join(" ")),
-        WireError::TooManyElements,
-    );
+    check_error(&format!("ID ({})", vec!["\"a\" \"b\""; 31].join(" ")), WireError::TooManyElements);
+    check_error(&format!("LIST \"\" ({})", vec!["a"; 65].join(" ")), WireError::TooManyElements);
+    check_error(&format!("FETCH 1 ({})", vec!["UID"; 257].join(" ")), WireError::TooManyElements);
+    check_error(&format!("SORT ({}) UTF-8 ALL", vec!["DATE"; 21].join(" ")), WireError::TooManyElements);
+    check_error(&format!("ESEARCH IN ({}) ALL", vec!["personal"; 65].join(" ")), WireError::TooManyElements);
+    check_error(&format!("URLFETCH {}", vec!["X"; 101].join(" ")), WireError::TooManyElements);
+    check_error(&format!("ENABLE {}", vec!["X"; 65].join(" ")), WireError::TooManyElements);
 }

@@ -10,10 +10,7 @@ use proptest::test_runner::TestRunner;
 use std::collections::HashSet;
 
 fn options(names: NameEncoding) -> ParseOptions {
-    ParseOptions {
-        names,
-        ..ParseOptions::default()
-    }
+    ParseOptions { names, ..ParseOptions::default() }
 }
 
 /// A new command must also be added to the generator, or it is not round-tripped.
@@ -23,19 +20,9 @@ fn every_command_is_generated() {
     let commands = a_command();
     let mut seen = HashSet::from([CommandKind::Append, CommandKind::Replace]); // by `an_append`
     for _ in 0..4000 {
-        seen.insert(
-            commands
-                .new_tree(&mut runner)
-                .expect("a command")
-                .current()
-                .body
-                .kind(),
-        );
+        seen.insert(commands.new_tree(&mut runner).expect("a command").current().body.kind());
     }
-    let missing: Vec<_> = COMMANDS
-        .iter()
-        .filter(|spec| !seen.contains(&spec.kind))
-        .collect();
+    let missing: Vec<_> = COMMANDS.iter().filter(|spec| !seen.contains(&spec.kind)).collect();
     assert!(missing.is_empty(), "{missing:?}");
 }
 

@@ -15,20 +15,14 @@ fn rights() {
         |out| list_rights(out, "~/Mail/saved", "smith", "la", &["r", "swicdkxte"], names),
         "* LISTRIGHTS ~/Mail/saved smith la r swicdkxte",
     );
-    check(
-        |out| my_rights(out, "INBOX", "rwiptsldaex", names),
-        "* MYRIGHTS INBOX rwiptsldaex",
-    );
+    check(|out| my_rights(out, "INBOX", "rwiptsldaex", names), "* MYRIGHTS INBOX rwiptsldaex");
 }
 
 #[test]
 fn listings() {
     let response = ListResponse {
         form: ListForm::List,
-        attributes: &[
-            ListAttribute::HasNoChildren,
-            ListAttribute::SpecialUse(SpecialUse::Sent),
-        ],
+        attributes: &[ListAttribute::HasNoChildren, ListAttribute::SpecialUse(SpecialUse::Sent)],
         name: "Gesendete Entwürfe",
         child_info: &[],
         old_name: None,
@@ -53,17 +47,8 @@ fn listings() {
         |out| extended.encode(out, NameEncoding::ModifiedUtf7),
         r#"* LIST () "/" Foo ("CHILDINFO" ("SUBSCRIBED") "OLDNAME" (Bar))"#,
     );
-    let root = ListResponse {
-        form: ListForm::Lsub,
-        name: "",
-        child_info: &[],
-        old_name: None,
-        ..extended
-    };
-    check(
-        |out| root.encode(out, NameEncoding::ModifiedUtf7),
-        r#"* LSUB () "/" """#,
-    );
+    let root = ListResponse { form: ListForm::Lsub, name: "", child_info: &[], old_name: None, ..extended };
+    check(|out| root.encode(out, NameEncoding::ModifiedUtf7), r#"* LSUB () "/" """#);
 }
 
 #[test]
@@ -76,23 +61,15 @@ fn a_name_never_ends_a_line() {
         old_name: None,
         delimiter: '/',
     };
-    check(
-        |out| response.encode(out, NameEncoding::ModifiedUtf7),
-        r#"* LIST () "/" a&AA0ACg-b"#,
-    );
-    check(
-        |out| response.encode(out, NameEncoding::Utf8),
-        "* LIST () \"/\" {4}\r\na\r\nb",
-    );
+    check(|out| response.encode(out, NameEncoding::ModifiedUtf7), r#"* LIST () "/" a&AA0ACg-b"#);
+    check(|out| response.encode(out, NameEncoding::Utf8), "* LIST () \"/\" {4}\r\na\r\nb");
 }
 
 #[test]
 fn namespaces() {
     let response = NamespaceResponse {
         personal: &[NamespaceRoot { prefix: "" }],
-        other_users: &[NamespaceRoot {
-            prefix: "Other Users/",
-        }],
+        other_users: &[NamespaceRoot { prefix: "Other Users/" }],
         shared: &[],
         delimiter: '/',
     };
@@ -118,10 +95,7 @@ fn status_of_a_mailbox() {
         StatusValue::AppendLimit(None),
         StatusValue::Size(8),
     ];
-    let response = StatusResponse {
-        mailbox: &mailbox,
-        values: &values,
-    };
+    let response = StatusResponse { mailbox: &mailbox, values: &values };
     check(
         |out| response.encode(out, NameEncoding::ModifiedUtf7),
         "* STATUS blurdybloop (MESSAGES 231 UIDNEXT 44292 MAILBOXID (F1) APPENDLIMIT NIL SIZE 8)",
@@ -136,21 +110,15 @@ fn metadata_of_mailboxes_and_of_the_server() {
         |out| metadata(out, "", &[("/shared/comment", Some(b"My comment"))], names),
         r#"* METADATA "" (/shared/comment "My comment")"#,
     );
-    let values: [(&str, Option<&[u8]>); 3] = [
-        ("/private/comment", None),
-        ("/private/a b", Some(b"x\0")),
-        ("/shared/comment", Some(b"a\r\nb")),
-    ];
+    let values: [(&str, Option<&[u8]>); 3] =
+        [("/private/comment", None), ("/private/a b", Some(b"x\0")), ("/shared/comment", Some(b"a\r\nb"))];
     check(
         |out| metadata(out, "Entw\u{fc}rfe", &values, names),
         "* METADATA Entw&APw-rfe (/private/comment NIL \"/private/a b\" ~{2}\r\nx\0 \
          /shared/comment {4}\r\na\r\nb)",
     );
     // RFC 5464 §4.4.2.
-    check(
-        |out| changed_metadata(out, "", &["/shared/comment"], names),
-        r#"* METADATA "" /shared/comment"#,
-    );
+    check(|out| changed_metadata(out, "", &["/shared/comment"], names), r#"* METADATA "" /shared/comment"#);
     check(
         |out| changed_metadata(out, "INBOX", &["/shared/comment", "/private/a b"], names),
         r#"* METADATA INBOX /shared/comment "/private/a b""#,
@@ -159,15 +127,8 @@ fn metadata_of_mailboxes_and_of_the_server() {
 
 #[test]
 fn quotas() {
-    let usage = QuotaUsage {
-        resource: QuotaResource::Storage,
-        used: 10,
-        limit: 512,
-    };
+    let usage = QuotaUsage { resource: QuotaResource::Storage, used: 10, limit: 512 };
     check(|out| quota(out, "", &[usage]), r#"* QUOTA "" (STORAGE 10 512)"#); // RFC 9208 §4.1.1
     let inbox = MailboxName::inbox();
-    check(
-        |out| quota_root(out, &inbox, &[""], NameEncoding::ModifiedUtf7),
-        r#"* QUOTAROOT INBOX """#,
-    );
+    check(|out| quota_root(out, &inbox, &[""], NameEncoding::ModifiedUtf7), r#"* QUOTAROOT INBOX """#);
 }

@@ -24,29 +24,18 @@ fn batches() {
     );
     check(|out| uid_batches(out, &tag, &[]), "* UIDBATCHES (TAG \"A143\")");
     check_code(ResponseCode::TooFew, "TOOFEW");
-    check_code(
-        ResponseCode::MessageLimit(1000, Some(Uid(nz(23221)))),
-        "MESSAGELIMIT 1000 23221",
-    ); // RFC 9738 §3
+    check_code(ResponseCode::MessageLimit(1000, Some(Uid(nz(23221)))), "MESSAGELIMIT 1000 23221"); // RFC 9738 §3
 }
 
 /// draft-bosch-imap-filter-sieve §3.2.
 #[test]
 fn filtered_messages() {
     let tag = Tag::new(b"A002").expect("tag");
-    let mut filtered = Filtered {
-        number: nz(116),
-        tag: &tag,
-        uid: None,
-        errors: None,
-    };
+    let mut filtered = Filtered { number: nz(116), tag: &tag, uid: None, errors: None };
     check(|out| filtered.encode(out), "* 116 FILTERED (TAG \"A002\") OK");
     filtered.uid = Some(nz(3321));
     filtered.errors = Some("two\r\nlines");
-    check(
-        |out| filtered.encode(out),
-        "* 116 FILTERED (TAG \"A002\") UID 3321 ERRORS {10}\r\ntwo\r\nlines",
-    );
+    check(|out| filtered.encode(out), "* 116 FILTERED (TAG \"A002\") UID 3321 ERRORS {10}\r\ntwo\r\nlines");
     check(
         |out| filter_errors(out, &tag, "line 1: unknown test"),
         "* FILTER (TAG \"A002\") ERRORS \"line 1: unknown test\"",
@@ -62,17 +51,9 @@ fn message_responses() {
         |out| vanished(out, Expunged::Earlier, set(&[(41, 41), (43, 116)])),
         "* VANISHED (EARLIER) 41,43:116",
     );
+    check(|out| vanished(out, Expunged::Now, set(&[(405, 405)])), "* VANISHED 405");
     check(
-        |out| vanished(out, Expunged::Now, set(&[(405, 405)])),
-        "* VANISHED 405",
-    );
-    check(
-        |out| {
-            flags(
-                out,
-                [FlagRef::Answered, FlagRef::Recent, FlagRef::Keyword("$Junk")],
-            )
-        },
+        |out| flags(out, [FlagRef::Answered, FlagRef::Recent, FlagRef::Keyword("$Junk")]),
         r"* FLAGS (\Answered \Recent $Junk)",
     );
     let mut out = Vec::new();
@@ -86,10 +67,7 @@ fn fetch_items() {
     let mut fetch = FetchWriter::begin(&mut out, SeqNum(nz(12)));
     fetch.uid(&mut out, Uid(nz(7)));
     fetch.flags(&mut out, [FlagRef::Seen, FlagRef::Keyword("a(b")]);
-    fetch.internal_date(
-        &mut out,
-        DateTime::from_unix_seconds(837_596_665, -420).expect("time"),
-    );
+    fetch.internal_date(&mut out, DateTime::from_unix_seconds(837_596_665, -420).expect("time"));
     fetch.rfc822_size(&mut out, 4286);
     fetch.envelope(&mut out, b"(NIL)");
     fetch.body_structure(&mut out, b"(\"TEXT\")");
@@ -110,24 +88,13 @@ fn fetch_items() {
 #[test]
 fn fetch_bodies_are_announced() {
     let mut out = Vec::new();
-    let section = Section {
-        part: vec![nz(1), nz(2)],
-        text: Some(SectionText::HeaderFields(vec![b"Date".to_vec()])),
-    };
+    let section =
+        Section { part: vec![nz(1), nz(2)], text: Some(SectionText::HeaderFields(vec![b"Date".to_vec()])) };
     let mut fetch = FetchWriter::begin(&mut out, SeqNum(nz(1)));
     fetch.body(&mut out, BodyName::Section(&section, None), 3);
     out.extend_from_slice(b"abc");
     fetch.body(&mut out, BodyName::Section(&Section::default(), Some(5)), 0);
-    fetch.no_body(
-        &mut out,
-        BodyName::Section(
-            &Section {
-                part: vec![nz(9)],
-                text: None,
-            },
-            None,
-        ),
-    );
+    fetch.no_body(&mut out, BodyName::Section(&Section { part: vec![nz(9)], text: None }, None));
     fetch.body(&mut out, BodyName::Rfc822Header, 2);
     out.extend_from_slice(b"\r\n");
     fetch.end(&mut out);
@@ -155,15 +122,9 @@ fn decoded_bodies_are_announced() {
 #[test]
 fn urls() {
     let urls = ["imap://a@h/x".to_owned(), "imap://b@h/x".to_owned()];
-    check(
-        |out| gen_url_auth(out, &urls),
-        r#"* GENURLAUTH "imap://a@h/x" "imap://b@h/x""#,
-    );
+    check(|out| gen_url_auth(out, &urls), r#"* GENURLAUTH "imap://a@h/x" "imap://b@h/x""#);
     check_code(ResponseCode::UrlMech, "URLMECH INTERNAL");
-    check(
-        |out| UrlFetchWriter::begin(out, b"x").nothing(out),
-        r#"* URLFETCH "x" NIL"#,
-    );
+    check(|out| UrlFetchWriter::begin(out, b"x").nothing(out), r#"* URLFETCH "x" NIL"#);
     let content = |form, bytes: &[u8], has_nul| {
         let mut out = Vec::new();
         let mut writer = UrlFetchWriter::begin(&mut out, b"x");
@@ -174,10 +135,7 @@ fn urls() {
     };
     assert_eq!(content(None, b"ab", false), "* URLFETCH \"x\" {2}\r\nab\r\n");
     assert_eq!(content(None, b"", false), "* URLFETCH \"x\" \"\"\r\n");
-    assert_eq!(
-        content(Some(UrlContent::Binary), b"a\0", true),
-        "* URLFETCH \"x\" (BINARY ~{2}\r\na\0)\r\n"
-    );
+    assert_eq!(content(Some(UrlContent::Binary), b"a\0", true), "* URLFETCH \"x\" (BINARY ~{2}\r\na\0)\r\n");
     check(
         |out| {
             let mut writer = UrlFetchWriter::begin(out, b"x");

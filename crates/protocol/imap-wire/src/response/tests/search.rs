@@ -4,15 +4,9 @@ use super::*;
 
 #[test]
 fn search_results() {
-    check(
-        |out| search(out, [nz(2), nz(84), nz(882)], None),
-        "* SEARCH 2 84 882",
-    ); // RFC 3501 §7.2.5
+    check(|out| search(out, [nz(2), nz(84), nz(882)], None), "* SEARCH 2 84 882"); // RFC 3501 §7.2.5
     check(|out| search(out, [], None), "* SEARCH");
-    check(
-        |out| search(out, [nz(2), nz(5)], ModSeq::new(917)),
-        "* SEARCH 2 5 (MODSEQ 917)",
-    );
+    check(|out| search(out, [nz(2), nz(5)], ModSeq::new(917)), "* SEARCH 2 5 (MODSEQ 917)");
     check(|out| sort(out, [nz(5), nz(3), nz(4)], None), "* SORT 5 3 4"); // RFC 5256 §3
     let tag = Tag::new(b"A285").expect("tag");
     let found = set(&[(43, 43), (45, 47)]);
@@ -32,17 +26,8 @@ fn search_results() {
         |out| response.encode(out),
         "* ESEARCH (TAG \"A285\") UID MIN 7 MAX 3800 COUNT 15 ALL 43,45:47 MODSEQ 917",
     );
-    response = ESearch {
-        addressing: Addressing::Sequence,
-        min: None,
-        max: None,
-        all: Some(&[]),
-        ..response
-    };
-    check(
-        |out| response.encode(out),
-        "* ESEARCH (TAG \"A285\") COUNT 15 MODSEQ 917",
-    );
+    response = ESearch { addressing: Addressing::Sequence, min: None, max: None, all: Some(&[]), ..response };
+    check(|out| response.encode(out), "* ESEARCH (TAG \"A285\") COUNT 15 MODSEQ 917");
     let (first, last) = (
         PartialRange::new(ResultEnd::First, nz(500), nz(1)),
         PartialRange::new(ResultEnd::Last, nz(1), nz(100)),
@@ -51,16 +36,8 @@ fn search_results() {
         (first, found.as_slice(), "PARTIAL (1:500 43,45:47)"),
         (last, [].as_slice(), "PARTIAL (-1:-100 NIL)"), // RFC 9394 §3.1
     ] {
-        let response = ESearch {
-            count: None,
-            partial: Some((range, results)),
-            mod_seq: None,
-            ..response
-        };
-        check(
-            |out| response.encode(out),
-            &format!("* ESEARCH (TAG \"A285\") {expected}"),
-        );
+        let response = ESearch { count: None, partial: Some((range, results)), mod_seq: None, ..response };
+        check(|out| response.encode(out), &format!("* ESEARCH (TAG \"A285\") {expected}"));
     }
 }
 
@@ -81,10 +58,7 @@ fn results_with_their_relevancy() {
         relevancy: &[4, 99, 42],
         mod_seq: None,
     };
-    check(
-        |out| response.encode(out),
-        "* ESEARCH (TAG \"B1\") ALL 1,5,10 RELEVANCY (4 99 42)",
-    );
+    check(|out| response.encode(out), "* ESEARCH (TAG \"B1\") ALL 1,5,10 RELEVANCY (4 99 42)");
 }
 
 /// RFC 7377 §2.1, §3.
@@ -136,10 +110,7 @@ fn changed_results() {
         change: ResultChange::AddTo,
         blocks: &[(0, set(&[(32768, 32769)]))],
     };
-    check(
-        |out| update.encode(out),
-        "* ESEARCH (TAG \"B01\") UID ADDTO (0 32768:32769)",
-    ); // RFC 5267 §4.3.3
+    check(|out| update.encode(out), "* ESEARCH (TAG \"B01\") UID ADDTO (0 32768:32769)"); // RFC 5267 §4.3.3
     let blocks = [(7, set(&[(9, 9), (4, 5)])), (1, set(&[(2, 2)]))];
     update = ResultUpdate {
         addressing: Addressing::Sequence,
@@ -147,24 +118,17 @@ fn changed_results() {
         blocks: &blocks,
         ..update
     };
-    check(
-        |out| update.encode(out),
-        "* ESEARCH (TAG \"B01\") REMOVEFROM (7 9,4:5 1 2)",
-    );
+    check(|out| update.encode(out), "* ESEARCH (TAG \"B01\") REMOVEFROM (7 9,4:5 1 2)");
     check_code(ResponseCode::NoUpdate(&tag), "NOUPDATE \"B01\"");
     let filter = FilterName::new(b"on-the-road").expect("a name");
-    check_code(
-        ResponseCode::UndefinedFilter(&filter),
-        "UNDEFINED-FILTER on-the-road",
-    ); // RFC 5466 §3.1
+    check_code(ResponseCode::UndefinedFilter(&filter), "UNDEFINED-FILTER on-the-road"); // RFC 5466 §3.1
 }
 
 /// Zero stands for a message that is missing.
 fn check_threads(members: &[(u32, u32)], expected: &str) {
-    let members = members.iter().map(|(number, depth)| ThreadMember {
-        number: NonZeroU32::new(*number),
-        depth: *depth,
-    });
+    let members = members
+        .iter()
+        .map(|(number, depth)| ThreadMember { number: NonZeroU32::new(*number), depth: *depth });
     let members: Vec<ThreadMember> = members.collect();
     check(|out| thread(out, &members), expected);
 }
@@ -180,16 +144,7 @@ fn threads() {
     check_threads(&[(0, 0), (3, 1), (5, 1)], "* THREAD ((3)(5))");
     let replies = [(196, 0), (197, 1), (198, 1), (199, 0), (200, 0), (202, 1)];
     check_threads(&replies, "* THREAD (196 (197)(198))(199)(200 202)");
-    let missing = [
-        (0, 0),
-        (177, 1),
-        (188, 1),
-        (184, 2),
-        (189, 2),
-        (185, 1),
-        (186, 2),
-        (190, 0),
-    ];
+    let missing = [(0, 0), (177, 1), (188, 1), (184, 2), (189, 2), (185, 1), (186, 2), (190, 0)];
     check_threads(&missing, "* THREAD ((177)(188 (184)(189))(185 186))(190)");
 }
 
@@ -200,12 +155,8 @@ fn deeply_nested_threads() {
     // Each message has two replies, and the second one continues the thread.
     let forks = (0..50_000).flat_map(|depth| [(7, depth), (7, depth)]).skip(1);
     let mut out = Vec::new();
-    let members: Vec<ThreadMember> = forks
-        .map(|(number, depth)| ThreadMember {
-            number: NonZeroU32::new(number),
-            depth,
-        })
-        .collect();
+    let members: Vec<ThreadMember> =
+        forks.map(|(number, depth)| ThreadMember { number: NonZeroU32::new(number), depth }).collect();
     thread(&mut out, &members);
     let count = |byte| out.iter().filter(|other| **other == byte).count();
     assert_eq!((count(b'('), count(b')')), (99_999, 99_999));

@@ -27,10 +27,7 @@ pub(super) async fn edit(
     }
     let mut refusals = Refusals::new();
     while !edits.is_empty() {
-        let mut request = EditRequest {
-            edits: edits.take_entry(),
-            ..EditRequest::default()
-        };
+        let mut request = EditRequest { edits: edits.take_entry(), ..EditRequest::default() };
         let committed = without_conflict!(edit_in_state(call, response, &mut request).await);
         match response.of_record(committed)? {
             Ok(refused) => refusals.extend(refused),
@@ -41,9 +38,7 @@ pub(super) async fn edit(
                 }
             }
         }
-        edits.keeps_drafts |= refusals
-            .keys()
-            .any(|(operation, _)| *operation == Operation::Create);
+        edits.keeps_drafts |= refusals.keys().any(|(operation, _)| *operation == Operation::Create);
     }
     Ok(refusals)
 }
@@ -75,15 +70,9 @@ pub(in crate::methods) async fn send(
 ) -> Result<Result<Refusals, SendRefusal>, Failure> {
     let before = call.may_have_changed;
     let outcome = if edits.is_empty() && !call.user.has_atomic_edits() {
-        stepwise::send(call, &submission)
-            .await?
-            .map_or(Ok(Refusals::new()), Err)
+        stepwise::send(call, &submission).await?.map_or(Ok(Refusals::new()), Err)
     } else {
-        let request = EditRequest {
-            edits,
-            modseq: None,
-            submission: Some(submission),
-        };
+        let request = EditRequest { edits, modseq: None, submission: Some(submission) };
         commit(call, &request).await?
     };
     if outcome.is_err() {
@@ -103,13 +92,8 @@ async fn edit_in_state(
         response.observe(call, ids::state(now.states.email))?;
         request.modseq = Some(now.modseq);
     }
-    let refused = |_| {
-        MethodError::new(
-            "serverFail",
-            "the storage has refused a message that was not sent",
-        )
-        .into()
-    };
+    let refused =
+        |_| MethodError::new("serverFail", "the storage has refused a message that was not sent").into();
     commit(call, request).await?.map_err(refused)
 }
 
@@ -134,9 +118,7 @@ async fn commit(
     call.own_steps += edited.modseq_steps;
     for relocation in &edited.relocations {
         let (command, reply) = relocation.as_imap();
-        user.session
-            .storage
-            .log_change(user.account(), &command, &reply, Default::default());
+        user.session.storage.log_change(user.account(), &command, &reply, Default::default());
     }
     let refusals = edited.refusals.into_iter().map(|((operation, id), rejection)| {
         tracing::debug!(account = %user.account(), email = ids::email(id), ?operation, %rejection, "refused to edit an Email");

@@ -22,13 +22,7 @@ use crate::server::Service;
 use crate::transfers::OCTETS;
 use crate::{dates, ids};
 
-const BODY_PROPERTIES: [&str; 5] = [
-    "bodyStructure",
-    "textBody",
-    "htmlBody",
-    "attachments",
-    "bodyValues",
-];
+const BODY_PROPERTIES: [&str; 5] = ["bodyStructure", "textBody", "htmlBody", "attachments", "bodyValues"];
 const PART_PROPERTIES: [&str; 11] = [
     "partId",
     "blobId",
@@ -57,39 +51,24 @@ pub(super) async fn compose(call: &Call<'_>, record: &Object) -> Result<Bytes, F
     let (blobs, bytes) = read_blobs(call, &structure, record.get("bodyValues")).await?;
     // Quoted-printable can take three times the bytes, but is only chosen while it is shorter than Base64.
     let memory = call.memory.sibling(2 * bytes).map_err(as_too_large)?;
-    let builder = Builder {
-        values: record.get("bodyValues").unwrap_or(&Value::Null),
-        blobs: &blobs,
-        service,
-    };
-    let mut root = builder
-        .part(&structure)
-        .map_err(|description| invalid_body(record, description))?;
-    if let Some((name, _)) = root
-        .headers
-        .iter()
-        .find(|(name, _)| fields.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)))
+    let builder =
+        Builder { values: record.get("bodyValues").unwrap_or(&Value::Null), blobs: &blobs, service };
+    let mut root = builder.part(&structure).map_err(|description| invalid_body(record, description))?;
+    if let Some((name, _)) =
+        root.headers.iter().find(|(name, _)| fields.iter().any(|(own, _)| own.eq_ignore_ascii_case(name)))
     {
         return Err(
-            SetError::property("bodyStructure", format!("the Email has a field {name} already")).into(),
+            SetError::property("bodyStructure", format!("the Email has a field {name} already")).into()
         );
     }
     fields.append(&mut root.headers);
     let mut message = Vec::with_capacity(bytes / 2 * 3);
-    MimePart {
-        headers: fields,
-        contents: root.contents,
-    }
-    .write_part(&mut message);
+    MimePart { headers: fields, contents: root.contents }.write_part(&mut message);
     Ok(memory.attach(message))
 }
 
 pub(super) fn as_too_large(error: MethodError) -> Failure {
-    if error.is_too_large() {
-        SetError::bare("tooLarge").into()
-    } else {
-        error.into()
-    }
+    if error.is_too_large() { SetError::bare("tooLarge").into() } else { error.into() }
 }
 
 fn invalid_body(record: &Object, description: &'static str) -> SetError {
@@ -108,25 +87,15 @@ pub(super) fn message_fields(record: &Object, service: &Service) -> Result<Field
             return Err("the field belongs to a part, or is given twice");
         }
         let values = header.write(value).ok_or("the value is invalid")?;
-        fields.extend(
-            values
-                .into_iter()
-                .map(|value| (header.field.clone().into(), value)),
-        );
+        fields.extend(values.into_iter().map(|value| (header.field.clone().into(), value)));
         Ok(())
     };
-    let given = record
-        .iter()
-        .filter(|(name, value)| !BODY_PROPERTIES.contains(&name.as_str()) && !value.is_null());
-    SetError::merge(given.filter_map(|(name, value)| {
-        add(name, value)
-            .err()
-            .map(|cause| SetError::property(name, cause))
-    }))?;
-    let now = SentDate {
-        unix_seconds: service.now(),
-        offset_minutes: 0,
-    };
+    let given =
+        record.iter().filter(|(name, value)| !BODY_PROPERTIES.contains(&name.as_str()) && !value.is_null());
+    SetError::merge(
+        given.filter_map(|(name, value)| add(name, value).err().map(|cause| SetError::property(name, cause))),
+    )?;
+    let now = SentDate { unix_seconds: service.now(), offset_minutes: 0 };
     for (name, value) in [
         ("Date", dates::in_header(now)),
         ("Message-ID", service.new_message_id()),
@@ -158,20 +127,13 @@ fn structure(record: &Object) -> Result<Value, SetError> {
     }
     let single = |name, mut parts: Vec<Value>, media_type: &str| match &mut parts[..] {
         [] => Ok(None),
-        [part]
-            if part["type"]
-                .as_str()
-                .is_none_or(|own| is_of_type(own, media_type)) =>
-        {
+        [part] if part["type"].as_str().is_none_or(|own| is_of_type(own, media_type)) => {
             if !part["type"].as_str().is_some_and(|own| own.contains('/')) {
                 part["type"] = media_type.into();
             }
             Ok(parts.pop())
         }
-        _ => Err(SetError::property(
-            name,
-            format!("it has one part, of the type {media_type}"),
-        )),
+        _ => Err(SetError::property(name, format!("it has one part, of the type {media_type}"))),
     };
     let text = single("textBody", text, "text/plain")?;
     let html = single("htmlBody", html, "text/html")?;
@@ -184,11 +146,7 @@ fn structure(record: &Object) -> Result<Value, SetError> {
         .for_each(|part| part["disposition"] = "attachment".into());
     let html = multipart("related", html.into_iter().chain(embedded));
     let body = multipart("alternative", text.into_iter().chain(html));
-    let body = body.or_else(|| {
-        attached
-            .is_empty()
-            .then(|| json!({ "type": "text/plain", "partId": null }))
-    });
+    let body = body.or_else(|| attached.is_empty().then(|| json!({ "type": "text/plain", "partId": null })));
     Ok(multipart("mixed", body.into_iter().chain(attached)).unwrap_or_default())
 }
 
@@ -202,21 +160,16 @@ fn multipart(subtype: &str, parts: impl Iterator<Item = Value>) -> Option<Value>
     match parts.len() {
         0 | 1 => parts.pop(),
         _ => Some(
-            [
-                ("type", format!("multipart/{subtype}").into()),
-                ("subParts", Value::from(parts)),
-            ]
-            .into_iter()
-            .collect::<Value>(),
+            [("type", format!("multipart/{subtype}").into()), ("subParts", Value::from(parts))]
+                .into_iter()
+                .collect::<Value>(),
         ),
     }
 }
 
 /// Returns the blob of a part, and whether the part has it as a message, whose lines must end in CRLF.
 fn blob_key(part: &Value) -> Option<(String, bool)> {
-    let media_type = part["type"]
-        .as_str()
-        .and_then(|text| MediaType::parse(text, OCTETS));
+    let media_type = part["type"].as_str().and_then(|text| MediaType::parse(text, OCTETS));
     let is_message = media_type.is_some_and(|media_type| media_type.is_message());
     Some((part["blobId"].as_str()?.to_owned(), is_message))
 }
@@ -235,16 +188,10 @@ async fn read_blobs(
     while let Some(part) = open.pop() {
         open.extend(part["subParts"].as_array().into_iter().flatten());
         let key = blob_key(part);
-        if let Some((id, is_message)) = key
-            .clone()
-            .filter(|key| !blobs.contains_key(key) && !missing.contains(&key.0))
+        if let Some((id, is_message)) =
+            key.clone().filter(|key| !blobs.contains_key(key) && !missing.contains(&key.0))
         {
-            match call
-                .user
-                .read_blob(&id, &call.memory)
-                .await
-                .map_err(as_too_large)?
-            {
+            match call.user.read_blob(&id, &call.memory).await.map_err(as_too_large)? {
                 Some(mut content) => {
                     if is_message {
                         content = as_attached_message(content, &call.memory)?;
@@ -254,15 +201,8 @@ async fn read_blobs(
                 None => drop(missing.insert(id)),
             }
         }
-        let text = part["partId"]
-            .as_str()
-            .and_then(|id| values?[id]["value"].as_str())
-            .map(str::len);
-        bytes += key
-            .and_then(|key| blobs.get(&key))
-            .map(Bytes::len)
-            .or(text)
-            .unwrap_or(0);
+        let text = part["partId"].as_str().and_then(|id| values?[id]["value"].as_str()).map(str::len);
+        bytes += key.and_then(|key| blobs.get(&key)).map(Bytes::len).or(text).unwrap_or(0);
         count += 1;
         if bytes > call.user.service.options.message_bytes_max || count > PARTS_MAX {
             return Err(SetError::bare("tooLarge").into());
@@ -271,9 +211,7 @@ async fn read_blobs(
     if missing.is_empty() {
         Ok((blobs, bytes))
     } else {
-        Err(SetError::bare("blobNotFound")
-            .with("notFound", json!(missing))
-            .into())
+        Err(SetError::bare("blobNotFound").with("notFound", json!(missing)).into())
     }
 }
 
@@ -308,14 +246,11 @@ impl<'a> Builder<'a> {
         let parameter = match (&contents, text("charset")?) {
             (BodyPart::Multipart(_), _) => Some(("boundary", ids::hex("=_", &self.service.random::<12>()))),
             (BodyPart::Text(_), _) => Some(("charset", "utf-8".to_owned())),
-            (BodyPart::Binary(_), charset) => charset
-                .filter(|charset| is_token(charset))
-                .map(|charset| ("charset", charset)),
+            (BodyPart::Binary(_), charset) => {
+                charset.filter(|charset| is_token(charset)).map(|charset| ("charset", charset))
+            }
         };
-        for (attribute, value) in parameter
-            .into_iter()
-            .chain(name.clone().map(|name| ("name", name)))
-        {
+        for (attribute, value) in parameter.into_iter().chain(name.clone().map(|name| ("name", name))) {
             media_type.parameters.insert(attribute.to_owned(), value);
         }
         let mut content_type = ContentType::new(media_type.name);
@@ -339,21 +274,15 @@ impl<'a> Builder<'a> {
 
     /// Returns the content of a part, and the type that it has by default.
     fn contents(&self, part: &Value) -> Result<(&'static str, BodyPart<'a>), &'static str> {
-        let children = part["subParts"]
-            .as_array()
-            .filter(|children| !children.is_empty());
+        let children = part["subParts"].as_array().filter(|children| !children.is_empty());
         Ok(match (part["partId"].as_str(), blob_key(part), children) {
             (None, None, Some(children)) => {
-                let parts = children
-                    .iter()
-                    .map(|child| self.part(child))
-                    .collect::<Result<_, _>>()?;
+                let parts = children.iter().map(|child| self.part(child)).collect::<Result<_, _>>()?;
                 ("multipart/mixed", BodyPart::Multipart(parts))
             }
-            (None, Some(key), None) => (
-                OCTETS,
-                BodyPart::Binary(self.blobs.get(&key).map_or(&[][..], |blob| blob).into()),
-            ),
+            (None, Some(key), None) => {
+                (OCTETS, BodyPart::Binary(self.blobs.get(&key).map_or(&[][..], |blob| blob).into()))
+            }
             (Some(id), None, None) => {
                 let value = &self.values[id];
                 let text = value["value"]
@@ -375,10 +304,9 @@ impl<'a> Builder<'a> {
 /// mail-builder would label it `7bit`, and has no option for the encoding. It recognises a text file only by the usual spelling of the name.
 fn with_safe_encoding(contents: BodyPart<'_>) -> (&'static str, BodyPart<'_>) {
     match contents {
-        BodyPart::Text(text) if is_binary(text.as_bytes()) => (
-            "Content-type",
-            BodyPart::Binary(text.into_owned().into_bytes().into()),
-        ),
+        BodyPart::Text(text) if is_binary(text.as_bytes()) => {
+            ("Content-type", BodyPart::Binary(text.into_owned().into_bytes().into()))
+        }
         BodyPart::Binary(ref bytes) if is_binary(bytes) => ("Content-type", contents),
         plain => ("Content-Type", plain),
     }
@@ -386,9 +314,8 @@ fn with_safe_encoding(contents: BodyPart<'_>) -> (&'static str, BodyPart<'_>) {
 
 /// Adds the `header:` properties of a part.
 fn add_given_fields(members: &Object, headers: &mut Fields<'_>) -> Result<(), &'static str> {
-    for (property, value) in members
-        .iter()
-        .filter(|(name, value)| !PART_PROPERTIES.contains(&name.as_str()) && !value.is_null())
+    for (property, value) in
+        members.iter().filter(|(name, value)| !PART_PROPERTIES.contains(&name.as_str()) && !value.is_null())
     {
         let header =
             HeaderProperty::parse(property).ok_or("a property of a part is unknown, or cannot be set")?;
@@ -396,14 +323,8 @@ fn add_given_fields(members: &Object, headers: &mut Fields<'_>) -> Result<(), &'
         if headers.iter().any(|(name, _)| is_same(name)) || DERIVED_FIELDS.into_iter().any(is_same) {
             return Err("a field of a part is given twice, or follows from its other properties");
         }
-        let values = header
-            .write(value)
-            .ok_or("the value of a part's field is invalid")?;
-        headers.extend(
-            values
-                .into_iter()
-                .map(|value| (header.field.clone().into(), value)),
-        );
+        let values = header.write(value).ok_or("the value of a part's field is invalid")?;
+        headers.extend(values.into_iter().map(|value| (header.field.clone().into(), value)));
     }
     Ok(())
 }
@@ -415,9 +336,7 @@ fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'stati
         let disposition = ContentType::new(Some(kind).filter(|kind| is_token(kind))?.to_ascii_lowercase());
         fields.push((
             "Content-Disposition".into(),
-            name.into_iter()
-                .fold(disposition, |field, name| field.attribute("filename", name))
-                .into(),
+            name.into_iter().fold(disposition, |field, name| field.attribute("filename", name)).into(),
         ));
     }
     let languages = Some(property::<Vec<String>>(part, "language").ok()?)
@@ -433,9 +352,6 @@ fn describing_fields(part: &Value, name: Option<String>) -> Option<Fields<'stati
         ("Content-Language", languages),
         ("Content-Location", location),
     ];
-    fields.extend(
-        raw.into_iter()
-            .filter_map(|(name, value)| Some((name.into(), Raw::new(value?).into()))),
-    );
+    fields.extend(raw.into_iter().filter_map(|(name, value)| Some((name.into(), Raw::new(value?).into()))));
     Some(fields)
 }

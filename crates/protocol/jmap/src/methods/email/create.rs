@@ -32,11 +32,7 @@ struct Filing {
 pub(super) async fn composed(call: &Call<'_>, record: &mut Object) -> Result<NewEmail, Failure> {
     let filing = Filing::take(call, record);
     if let Err(error) = &filing {
-        SetError::merge(
-            [error.clone()]
-                .into_iter()
-                .chain(message_fields(record, &call.user.service).err()),
-        )?;
+        SetError::merge([error.clone()].into_iter().chain(message_fields(record, &call.user.service).err()))?;
     }
     let filing = filing?;
     let content = compose(call, record).await?;
@@ -49,21 +45,14 @@ pub(super) async fn imported(call: &Call<'_>, record: &mut Object) -> Result<New
     if let Some(unknown) = record.keys().next() {
         return Err(SetError::property(unknown, "an import has no such property").into());
     }
-    let content = call
-        .user
-        .read_blob(
-            blob.as_ref().and_then(Value::as_str).unwrap_or_default(),
-            &call.memory,
-        )
-        .await?;
+    let content =
+        call.user.read_blob(blob.as_ref().and_then(Value::as_str).unwrap_or_default(), &call.memory).await?;
     let content = content.ok_or_else(|| SetError::property("blobId", "there is no such blob"))?;
     let content = crate::blobs::without_bom(&content);
     if !super::read::is_message(&content) {
         return Err(SetError::new("invalidEmail", "the blob does not begin with a header field").into());
     }
-    let arrival = fields_named(&content, "Received")
-        .next()
-        .and_then(|field| field.date());
+    let arrival = fields_named(&content, "Received").next().and_then(|field| field.date());
     filing.received = filing.received.or(arrival.map(|date| date.unix_seconds));
     let content = with_crlf(content, &call.memory)?;
     filing.store(call, content).await
@@ -86,9 +75,7 @@ pub(super) async fn copied(
         filing.keywords = original.keywords().into_iter().map(str::to_owned).collect();
     }
     filing.received.get_or_insert(original.received);
-    let content = source
-        .read_blob(&BlobName::of_email(original.id).to_string(), &call.memory)
-        .await?;
+    let content = source.read_blob(&BlobName::of_email(original.id).to_string(), &call.memory).await?;
     filing.store(call, content.ok_or_else(SetError::not_found)?).await
 }
 

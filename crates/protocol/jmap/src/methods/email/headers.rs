@@ -97,22 +97,14 @@ impl HeaderProperty {
             .map(|(_, form)| *form);
         let form = form.inspect(|_| _ = pieces.next()).unwrap_or(Form::Raw);
         let is_all = pieces.next_if_eq(&"all").is_some();
-        pieces.next().is_none().then(|| Self {
-            field: field.to_owned(),
-            form,
-            is_all,
-        })
+        pieces.next().is_none().then(|| Self { field: field.to_owned(), form, is_all })
     }
 
     /// As [`parse`](Self::parse), but also takes the properties that only a whole Email has.
     pub(super) fn of_email(property: &str) -> Option<Self> {
         let convenient = CONVENIENT.iter().find(|(name, _, _)| *name == property);
         convenient
-            .map(|(_, field, form)| Self {
-                field: (*field).to_owned(),
-                form: *form,
-                is_all: false,
-            })
+            .map(|(_, field, form)| Self { field: (*field).to_owned(), form: *form, is_all: false })
             .or_else(|| Self::parse(property))
     }
 
@@ -127,9 +119,7 @@ impl HeaderProperty {
 
     fn value(&self, field: &HeaderField<'_>) -> Value {
         let addresses = |list: Vec<EmailAddress>| {
-            list.into_iter()
-                .map(|one| json!({ "name": one.name, "email": one.email }))
-                .collect::<Value>()
+            list.into_iter().map(|one| json!({ "name": one.name, "email": one.email })).collect::<Value>()
         };
         match self.form {
             Form::Raw => field.as_raw().into(),
@@ -148,33 +138,22 @@ impl HeaderProperty {
 
     /// Returns the fields for a client's value; `None` if that is invalid. No text can end its field.
     pub(super) fn write(&self, value: &Value) -> Option<Vec<HeaderType<'static>>> {
-        let values = if self.is_all && !value.is_null() {
-            value.as_array()?
-        } else {
-            std::slice::from_ref(value)
-        };
+        let values =
+            if self.is_all && !value.is_null() { value.as_array()? } else { std::slice::from_ref(value) };
         let is_present =
             |value: &&Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
         let present = values.iter().filter(is_present);
         let is_usable = |value: &&Value| {
             !matches!(self.form, Form::MessageIds) || message_ids(value).is_none_or(|ids| !ids.is_empty())
         };
-        present
-            .filter(is_usable)
-            .map(|value| self.field_for(value))
-            .collect()
+        present.filter(is_usable).map(|value| self.field_for(value)).collect()
     }
 
     fn field_for(&self, value: &Value) -> Option<HeaderType<'static>> {
         Some(match self.form {
-            Form::Raw => Raw::new(
-                value
-                    .as_str()
-                    .filter(|raw| is_one_field(raw))?
-                    .trim_start()
-                    .to_owned(),
-            )
-            .into(),
+            Form::Raw => {
+                Raw::new(value.as_str().filter(|raw| is_one_field(raw))?.trim_start().to_owned()).into()
+            }
             Form::Text => Text::new(one_line(value.as_str()?)).into(),
             Form::Addresses => Written::new_list(written(Vec::deserialize(value).ok()?)).into(),
             Form::GroupedAddresses => {
@@ -192,9 +171,7 @@ impl HeaderProperty {
             Form::MessageIds => MessageId::new_list(message_ids(value)?.into_iter()).into(),
             Form::Date => Raw::new(dates::in_header(dates::parse(value.as_str()?)?)).into(),
             Form::Urls => URL::new_list(
-                without_brackets(value)
-                    .filter(|urls| urls.iter().all(|url| is_word(url)))?
-                    .into_iter(),
+                without_brackets(value).filter(|urls| urls.iter().all(|url| is_word(url)))?.into_iter(),
             )
             .into(),
         })
@@ -203,15 +180,8 @@ impl HeaderProperty {
 
 /// Returns a list of strings, each without its angle brackets.
 fn without_brackets(value: &Value) -> Option<Vec<String>> {
-    let bare = |item: &Value| {
-        Some(
-            item.as_str()?
-                .trim()
-                .trim_start_matches('<')
-                .trim_end_matches('>')
-                .to_owned(),
-        )
-    };
+    let bare =
+        |item: &Value| Some(item.as_str()?.trim().trim_start_matches('<').trim_end_matches('>').to_owned());
     value.as_array()?.iter().map(bare).collect()
 }
 
@@ -244,10 +214,7 @@ fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
     let written = addresses.into_iter().map(|Address { name, email }| {
         let typed = plain_address(&email.unwrap_or_default());
         let (typed_name, email) = split_mailbox(&typed);
-        let name = name
-            .as_deref()
-            .filter(|name| !name.is_empty())
-            .unwrap_or(typed_name);
+        let name = name.as_deref().filter(|name| !name.is_empty()).unwrap_or(typed_name);
         // With U-labels, the message would need SMTPUTF8 for all its recipients (RFC 6531 §3.2).
         let email = with_ascii_domain(email).into_owned();
         let is_safe = email.len() <= WORD_BYTES_MAX
@@ -265,10 +232,7 @@ fn written(addresses: Vec<Address>) -> Vec<Written<'static>> {
 /// Any other text is returned as the address, also if its name may be a further recipient.
 pub(in crate::methods) fn split_mailbox(text: &str) -> (&str, &str) {
     let text = text.trim().trim_end_matches([',', ';', ' ']);
-    if let Some(address) = text
-        .strip_prefix("mailto:")
-        .filter(|rest| !rest.contains(['?', '%']))
-    {
+    if let Some(address) = text.strip_prefix("mailto:").filter(|rest| !rest.contains(['?', '%'])) {
         return ("", address);
     }
     let Some((name, address)) = text.strip_suffix('>').and_then(|rest| rest.split_once('<')) else {
@@ -286,8 +250,7 @@ pub(in crate::methods) fn split_mailbox(text: &str) -> (&str, &str) {
 
 /// Replaces the characters that could end a field.
 pub(super) fn one_line(text: &str) -> String {
-    text.replace("\r\n", " ")
-        .replace(|character: char| character.is_control() && character != '\t', " ")
+    text.replace("\r\n", " ").replace(|character: char| character.is_control() && character != '\t', " ")
 }
 
 /// Returns whether a text can stand in angle brackets.
@@ -318,10 +281,7 @@ mod tests {
             ("jörg@müller.example", "jörg@müller.example"),
             ("müller", "müller"),
         ] {
-            let address = Address {
-                name: None,
-                email: Some(given.to_owned()),
-            };
+            let address = Address { name: None, email: Some(given.to_owned()) };
             let expected = Written::new_address(None::<String>, expected);
             assert_eq!(written(vec![address]), [expected]);
         }

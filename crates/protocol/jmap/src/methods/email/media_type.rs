@@ -42,7 +42,5 @@ impl MediaType {
 /// `token` (RFC 2045 §5.1).
 pub(super) fn is_token(text: &str) -> bool {
     (1..=200).contains(&text.len())
-        && text
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?=".contains(&byte))
+        && text.bytes().all(|byte| byte.is_ascii_graphic() && !b"()<>@,;:\\\"/[]?=".contains(&byte))
 }

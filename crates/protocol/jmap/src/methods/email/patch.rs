@@ -16,16 +16,10 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
     let mut keywords = SetPatch::default();
     let mut errors = Vec::new();
     for (path, value) in patch {
-        let (property, member) = path
-            .split_once('/')
-            .map_or((path.as_str(), None), |(property, member)| {
-                (property, Some(member))
-            });
+        let (property, member) =
+            path.split_once('/').map_or((path.as_str(), None), |(property, member)| (property, Some(member)));
         if member.is_some_and(|member| member.contains('/') || patch.contains_key(property)) {
-            return Err(SetError::new(
-                "invalidPatch",
-                "a path is too long, or lies within another",
-            ));
+            return Err(SetError::new("invalidPatch", "a path is too long, or lies within another"));
         }
         let given = (member.map(unescape), value);
         let parsed = match property {
@@ -37,10 +31,7 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
             _ => (path == "id" && value == id).then_some(()),
         };
         if parsed.is_none() {
-            errors.push(SetError::property(
-                property,
-                "the property is invalid, or cannot be changed",
-            ));
+            errors.push(SetError::property(property, "the property is invalid, or cannot be changed"));
         }
     }
     SetError::merge(errors)?;
@@ -53,10 +44,7 @@ pub(super) fn parse(call: &Call<'_>, id: &str, patch: &Object) -> Result<Patch, 
     if keywords.added.is_disjoint(&keywords.removed) && mailboxes.added.is_disjoint(&mailboxes.removed) {
         Ok(Patch { mailboxes, keywords })
     } else {
-        Err(SetError::new(
-            "invalidPatch",
-            "the same member is both added and removed",
-        ))
+        Err(SetError::new("invalidPatch", "the same member is both added and removed"))
     }
 }
 

@@ -17,15 +17,7 @@ use crate::memory::Reservation;
 use crate::methods::standard::{check_properties, take, unknown_property};
 use crate::{dates, ids};
 
-const METADATA: [&str; 7] = [
-    "id",
-    "blobId",
-    "threadId",
-    "mailboxIds",
-    "keywords",
-    "size",
-    "receivedAt",
-];
+const METADATA: [&str; 7] = ["id", "blobId", "threadId", "mailboxIds", "keywords", "size", "receivedAt"];
 const DEFAULT_CONTENT: [&str; 17] = [
     "messageId",
     "inReplyTo",
@@ -46,18 +38,8 @@ const DEFAULT_CONTENT: [&str; 17] = [
     "attachments",
 ];
 const PARTS: [&str; 4] = ["bodyStructure", "textBody", "htmlBody", "attachments"];
-const DEFAULT_OF_PART: [&str; 10] = [
-    "partId",
-    "blobId",
-    "size",
-    "name",
-    "type",
-    "charset",
-    "disposition",
-    "cid",
-    "language",
-    "location",
-];
+const DEFAULT_OF_PART: [&str; 10] =
+    ["partId", "blobId", "size", "name", "type", "charset", "disposition", "cid", "language", "location"];
 /// The most bytes that an encoding and a charset take for one byte of UTF-8.
 const ENCODED_BYTES_PER_BYTE: u32 = 16;
 /// What is read beyond that, because HTML may declare its charset late.
@@ -151,27 +133,13 @@ impl Wanted {
     pub(super) fn spans(&self, summary: &SummaryRef<'_>, root: &BodyPart) -> Vec<Span> {
         let has_fields = |list: &[Property]| header_scans(list) > 0;
         let of_parts = self.has_parts() && has_fields(&self.of_part);
-        let inline = if self.accepts_slim() {
-            summary.listing_fields()
-        } else {
-            summary.header()
-        };
+        let inline = if self.accepts_slim() { summary.listing_fields() } else { summary.header() };
         let mut spans: Vec<_> = ((of_parts || has_fields(&self.of_email)) && inline.is_none())
             .then_some(root.header)
             .into_iter()
             .collect();
-        spans.extend(
-            root.all()
-                .into_iter()
-                .skip(1)
-                .filter(|_| of_parts)
-                .map(|part| part.header),
-        );
-        spans.extend(
-            self.valued_parts(root)
-                .into_iter()
-                .map(|part| self.value_span(part)),
-        );
+        spans.extend(root.all().into_iter().skip(1).filter(|_| of_parts).map(|part| part.header));
+        spans.extend(self.valued_parts(root).into_iter().map(|part| self.value_span(part)));
         spans.retain(|span| !span.is_empty());
         spans
     }
@@ -185,24 +153,13 @@ impl Wanted {
             .into_iter()
             .zip(self.values)
             .filter(|(_, is_chosen)| *is_chosen);
-        let parts = chosen
-            .flat_map(|(parts, _)| parts)
-            .filter(|part| part.media_type.starts_with("text/"));
-        parts
-            .map(|part| (part.index, part))
-            .collect::<BTreeMap<_, _>>()
-            .into_values()
-            .collect()
+        let parts = chosen.flat_map(|(parts, _)| parts).filter(|part| part.media_type.starts_with("text/"));
+        parts.map(|part| (part.index, part)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
     fn value_span(&self, part: &BodyPart) -> Span {
-        let enough = |bytes: u32| {
-            bytes
-                .saturating_mul(ENCODED_BYTES_PER_BYTE)
-                .saturating_add(READ_BYTES_MIN)
-        };
-        part.body
-            .partial(0, self.value_bytes_max.map_or(u32::MAX, enough))
+        let enough = |bytes: u32| bytes.saturating_mul(ENCODED_BYTES_PER_BYTE).saturating_add(READ_BYTES_MIN);
+        part.body.partial(0, self.value_bytes_max.map_or(u32::MAX, enough))
     }
 
     /// Refuses a request that would scan the headers of a message for too long.
@@ -260,9 +217,7 @@ impl Wanted {
             "attachments" => root.lists().attachments,
             _ => return self.part(message, root, memory),
         };
-        list.into_iter()
-            .map(|part| self.part(message, part, memory))
-            .collect()
+        list.into_iter().map(|part| self.part(message, part, memory)).collect()
     }
 
     fn part(
@@ -279,10 +234,8 @@ impl Wanted {
         memory.keep(&object)?;
         // A structure is of no use without them, so they need not be asked for.
         if let Some(children) = &part.children {
-            object["subParts"] = children
-                .iter()
-                .map(|child| self.part(message, child, memory))
-                .collect::<Result<_, _>>()?;
+            object["subParts"] =
+                children.iter().map(|child| self.part(message, child, memory)).collect::<Result<_, _>>()?;
         }
         Ok(object)
     }
@@ -362,9 +315,7 @@ pub(super) fn decode_text(part: &BodyPart, encoded: &[u8], is_whole: bool) -> (S
 
 impl Described<'_> {
     pub(super) fn bytes(&self, span: Span) -> &[u8] {
-        self.content
-            .get(&(span.start(), span.end()))
-            .map_or(&[], |bytes| bytes)
+        self.content.get(&(span.start(), span.end())).map_or(&[], |bytes| bytes)
     }
 
     fn header_of(&self, part: &BodyPart) -> &[u8] {
@@ -384,11 +335,9 @@ impl Described<'_> {
             ("blobId", _, _) => self.blob.to_string().into(),
             ("id", Some(email), _) => ids::email(email.id).into(),
             ("threadId", Some(email), _) => ids::thread(email.thread).into(),
-            ("mailboxIds", Some(email), _) => set(email
-                .mailboxes()
-                .into_iter()
-                .map(|id| self.mailbox_ids.text(id))
-                .collect()),
+            ("mailboxIds", Some(email), _) => {
+                set(email.mailboxes().into_iter().map(|id| self.mailbox_ids.text(id)).collect())
+            }
             ("keywords", Some(email), _) => set(email.keywords().into_iter().map(str::to_owned).collect()),
             ("receivedAt", Some(email), _) => dates::utc(email.received).into(),
             ("size", Some(email), _) => email.size.into(),
@@ -414,12 +363,9 @@ impl Described<'_> {
         match property.name.as_str() {
             "partId" => is_leaf.then(|| part.index.to_string()).into(),
             "blobId" => is_leaf.then(|| self.blob.part(part.index).to_string()).into(),
-            "size" if is_leaf => self
-                .part_sizes
-                .get(part.index)
-                .copied()
-                .unwrap_or(part.estimated_size)
-                .into(),
+            "size" if is_leaf => {
+                self.part_sizes.get(part.index).copied().unwrap_or(part.estimated_size).into()
+            }
             "size" => 0.into(),
             "name" => part.name.clone().into(),
             "type" => part.media_type.clone().into(),

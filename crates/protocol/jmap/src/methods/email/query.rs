@@ -40,18 +40,11 @@ pub(in crate::methods) async fn query(call: &mut Call<'_>, mut arguments: Argume
     let request: Query = call.parse(arguments)?;
     let query = parse_query(call, &request.filter, &request.sort, collapses_threads)?;
     let missing = || MethodError::bare("anchorNotFound");
-    let anchor = request
-        .anchor
-        .as_ref()
-        .map(|id| ids::parse_email(call.id(id)).ok_or_else(missing))
-        .transpose()?;
+    let anchor =
+        request.anchor.as_ref().map(|id| ids::parse_email(call.id(id)).ok_or_else(missing)).transpose()?;
     let window = Window {
         anchor,
-        position: if anchor.is_some() {
-            request.anchor_offset
-        } else {
-            request.position
-        },
+        position: if anchor.is_some() { request.anchor_offset } else { request.position },
         limit: request.limit,
     };
     let page = run(call, &query, window).await?;
@@ -68,16 +61,12 @@ pub(in crate::methods) async fn query_changes(call: &mut Call<'_>, mut arguments
     let query = &parse_query(call, &request.filter, &request.sort, collapses_threads)?;
     let since = ids::parse_state(&request.since_query_state).ok_or(CANNOT_CALCULATE)?;
     let emails = &call.user.service.parts.emails;
-    let changes = call.user.call("query_changes", |caller| async move {
-        emails.query_changes(&caller, query, since).await
-    });
+    let changes = call
+        .user
+        .call("query_changes", |caller| async move { emails.query_changes(&caller, query, since).await });
     let changes = changes.await?.ok_or(CANNOT_CALCULATE)?;
     let removed = changes.removed.into_iter().map(ids::email).collect();
-    let added = changes
-        .added
-        .into_iter()
-        .map(|(index, id)| (index, ids::email(id)))
-        .collect();
+    let added = changes.added.into_iter().map(|(index, id)| (index, ids::email(id))).collect();
     let mut response = request.respond(&ids::state(changes.state), changes.total, removed, added)?;
     response["collapseThreads"] = collapses_threads.into();
     kept(call, response)
@@ -88,10 +77,7 @@ pub(in crate::methods) async fn all(
     call: &mut Call<'_>,
     collapses_threads: bool,
 ) -> Result<(Vec<EmailId>, State), MethodError> {
-    let window = Window {
-        limit: Some(OBJECTS_MAX as u64 + 1),
-        ..Window::default()
-    };
+    let window = Window { limit: Some(OBJECTS_MAX as u64 + 1), ..Window::default() };
     let query = parse_query(call, &Value::Null, &[], collapses_threads)?;
     let found = run(call, &query, window).await?;
     check_count(found.ids.len()).map(|()| (found.ids, found.state))
@@ -101,9 +87,7 @@ async fn run(call: &mut Call<'_>, query: &EmailQuery, window: Window) -> Result<
     let emails = &call.user.service.parts.emails;
     Ok(call
         .user
-        .call("query_emails", |caller| async move {
-            emails.query_emails(&caller, query, window).await
-        })
+        .call("query_emails", |caller| async move { emails.query_emails(&caller, query, window).await })
         .await?)
 }
 
@@ -130,10 +114,7 @@ fn parse_query(
             _ => SortProperty::Received,
         };
         let is_descending = comparator.is_descending();
-        Ok(Comparator {
-            property,
-            is_descending,
-        })
+        Ok(Comparator { property, is_descending })
     });
     Ok(EmailQuery {
         filter: parse_filter(filter, &|id| call.user.mailbox_ids().parse(call.id(id)))?,
@@ -180,10 +161,7 @@ impl Builder<'_> {
     }
 
     fn in_field(&mut self, name: &str, text: &str) -> Result<Filter, MethodError> {
-        self.search(text, |value| SearchKey::Header {
-            name: name.to_owned(),
-            value,
-        })
+        self.search(text, |value| SearchKey::Header { name: name.to_owned(), value })
     }
 }
 
@@ -237,9 +215,7 @@ impl FilterBuilder for Builder<'_> {
                 }
             },
             _ => {
-                return Err(unsupported_filter(format!(
-                    "Emails have no condition {property:.100}"
-                )));
+                return Err(unsupported_filter(format!("Emails have no condition {property:.100}")));
             }
         })
     }
@@ -257,9 +233,7 @@ impl FilterBuilder for Builder<'_> {
 /// Splits a text into words, and phrases in matching quotes (RFC 8621 §4.4.1).
 fn terms(text: &str) -> Vec<String> {
     // Phones replace quotation marks as they are typed.
-    let text = text
-        .replace(is_invisible, "")
-        .replace(['“', '”', '„', '«', '»'], "\"");
+    let text = text.replace(is_invisible, "").replace(['“', '”', '„', '«', '»'], "\"");
     let mut terms = Vec::new();
     let mut rest = text.trim_start();
     while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
@@ -268,16 +242,11 @@ fn terms(text: &str) -> Vec<String> {
             // Punctuation is searched for only if the text has nothing else. French puts a space before some of it.
             let bare = without_punctuation(word);
             let is_all = bare.is_empty() && word == text.trim();
-            (
-                if is_all { word.trim_end_matches('*') } else { bare }.to_owned(),
-                after,
-            )
+            (if is_all { word.trim_end_matches('*') } else { bare }.to_owned(), after)
         });
         terms.extend(Some(term.trim().to_owned()).filter(|term| !term.is_empty()));
         // What follows a closing quotation mark at once belongs to the sentence around it.
-        rest = after
-            .trim_start_matches(['.', ',', ';', ':', '!', '?', ')'])
-            .trim_start();
+        rest = after.trim_start_matches(['.', ',', ';', ':', '!', '?', ')']).trim_start();
     }
     terms
 }
@@ -302,14 +271,7 @@ fn phrase(text: &str, quote: char) -> Option<(String, &str)> {
             character if character == quote => {
                 // Bulwark also appends a star to each word of a phrase, and then to its closing quotation mark.
                 let rest = characters.as_str();
-                return Some((
-                    if rest.starts_with('*') {
-                        phrase.replace("* ", " ")
-                    } else {
-                        phrase
-                    },
-                    rest,
-                ));
+                return Some((if rest.starts_with('*') { phrase.replace("* ", " ") } else { phrase }, rest));
             }
             character => phrase.push(character),
         }

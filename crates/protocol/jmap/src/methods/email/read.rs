@@ -36,17 +36,10 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
         }
     };
     let valid: Vec<_> = given.iter().filter_map(|id| ids::parse_email(id)).collect();
-    let batch_size = if wanted.needs_summary() {
-        BATCH_EMAILS
-    } else {
-        valid.len().max(1)
-    };
+    let batch_size = if wanted.needs_summary() { BATCH_EMAILS } else { valid.len().max(1) };
     let mut list = Vec::new();
     let mut found = HashSet::new();
-    for batch in valid
-        .chunks(batch_size)
-        .chain(valid.is_empty().then_some(&[][..]))
-    {
+    for batch in valid.chunks(batch_size).chain(valid.is_empty().then_some(&[][..])) {
         let selection = Selection {
             emails: batch.to_vec(),
             has_summaries: wanted.needs_summary(),
@@ -70,18 +63,13 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, mut arguments: Argument
         tokio::task::yield_now().await;
     }
     let not_found = given.into_iter().filter(|id| !found.contains(id)).collect();
-    Ok(object([
-        ("state", state.map(ids::state).into()),
-        ("list", list.into()),
-        ("notFound", not_found),
-    ]))
+    Ok(object([("state", state.map(ids::state).into()), ("list", list.into()), ("notFound", not_found)]))
 }
 
 fn describe(email: &Email, has_summary: bool, mailbox_ids: MailboxIds) -> Result<Described<'_>, MethodError> {
     let summary = has_summary.then(|| {
-        let parsed = SummaryRef::parse(&email.summary)
-            .ok()
-            .and_then(|summary| Some((summary, root_part(&summary)?)));
+        let parsed =
+            SummaryRef::parse(&email.summary).ok().and_then(|summary| Some((summary, root_part(&summary)?)));
         // A storage node of another version may have written it.
         parsed.ok_or_else(|| MethodError::unavailable("the summary of a message cannot be read"))
     });
@@ -116,19 +104,13 @@ async fn read_spans(
 ) -> Result<BTreeMap<(u32, u32), Bytes>, MethodError> {
     let mut content = BTreeMap::new();
     for spans in spans.chunks(BATCH_SPANS) {
-        let reserved = spans.iter().map(|span| {
-            Ok((
-                memory.sibling(span.len() as usize)?,
-                Vec::with_capacity(span.len() as usize),
-            ))
-        });
+        let reserved = spans
+            .iter()
+            .map(|span| Ok((memory.sibling(span.len() as usize)?, Vec::with_capacity(span.len() as usize))));
         let mut buffers = reserved.collect::<Result<Vec<_>, MethodError>>()?;
         let mut pieces = user.content(email, spans).await?;
         while let Some((index, piece)) = pieces.try_next().await? {
-            buffers
-                .get_mut(index)
-                .into_iter()
-                .for_each(|(_, data)| data.extend_from_slice(&piece));
+            buffers.get_mut(index).into_iter().for_each(|(_, data)| data.extend_from_slice(&piece));
         }
         content.extend(
             spans
@@ -156,19 +138,13 @@ impl Source {
     ) -> Result<Self, MethodError> {
         let mut message = describe(email, true, MailboxIds::default())?;
         let Some((summary, root)) = message.summary.take() else {
-            return Err(MethodError::unavailable(
-                "the summary of a message cannot be read",
-            ));
+            return Err(MethodError::unavailable("the summary of a message cannot be read"));
         };
-        let parts = root
-            .all()
-            .into_iter()
-            .filter(|part| part.media_type.starts_with("text/"))
-            .map(|part| {
-                let span = part.body.partial(0, bytes_max);
-                bytes_max -= span.len();
-                (part, span)
-            });
+        let parts = root.all().into_iter().filter(|part| part.media_type.starts_with("text/")).map(|part| {
+            let span = part.body.partial(0, bytes_max);
+            bytes_max -= span.len();
+            (part, span)
+        });
         let parts: Vec<_> = parts.filter(|(_, span)| !span.is_empty()).collect();
         let spans: Vec<_> = parts
             .iter()
@@ -178,11 +154,7 @@ impl Source {
         message.content = read_spans(user, email, &spans, memory).await?;
         let texts = parts.iter().map(|(part, span)| {
             let (text, _) = decode_text(part, message.bytes(*span), *span == part.body);
-            if part.media_type == "text/html" {
-                html_text(&text)
-            } else {
-                text
-            }
+            if part.media_type == "text/html" { html_text(&text) } else { text }
         });
         let header = summary.header().unwrap_or_else(|| message.bytes(root.header));
         Ok(Self {
@@ -210,20 +182,15 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
     let mut not_parsable = Vec::new();
     let mut not_found = Vec::new();
     for id in request.blob_ids {
-        let Some((content, blob)) = call
-            .user
-            .read_blob(&id, &call.memory)
-            .await?
-            .zip(BlobName::parse(&id))
+        let Some((content, blob)) = call.user.read_blob(&id, &call.memory).await?.zip(BlobName::parse(&id))
         else {
             not_found.push(id);
             continue;
         };
         let content = without_bom(&content);
         let summary = Summary::of(&content).ok().filter(|_| is_message(&content));
-        let Some((summary, root)) = summary
-            .as_ref()
-            .and_then(|summary| Some((summary.view(), root_part(&summary.view())?)))
+        let Some((summary, root)) =
+            summary.as_ref().and_then(|summary| Some((summary.view(), root_part(&summary.view())?)))
         else {
             not_parsable.push(id);
             continue;
@@ -233,11 +200,7 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
             blob,
             email: None,
             mailbox_ids: MailboxIds::default(),
-            part_sizes: &if wanted.needs_part_sizes() {
-                part_sizes(&summary, &content)
-            } else {
-                Vec::new()
-            },
+            part_sizes: &if wanted.needs_part_sizes() { part_sizes(&summary, &content) } else { Vec::new() },
             content: spans
                 .map(|span| ((span.start(), span.end()), content.slice_ref(span.of(&content))))
                 .collect(),

@@ -91,8 +91,7 @@ impl Records {
     fn create(&mut self, name: String, new: Result<NewEmail, SetError>) {
         match new {
             Ok(new) => {
-                self.created
-                    .insert(name, (new.message.email_id, new.message.size));
+                self.created.insert(name, (new.message.email_id, new.message.size));
                 self.edits.create.push(new);
             }
             Err(error) => {
@@ -103,14 +102,11 @@ impl Records {
     }
 
     pub(in crate::methods) fn update(&mut self, call: &Call<'_>, given: &str, patch: &Object) {
-        let parsed = self
-            .find(call, given)
-            .and_then(|id| Ok((id, patch::parse(call, &ids::email(id), patch)?)));
+        let parsed =
+            self.find(call, given).and_then(|id| Ok((id, patch::parse(call, &ids::email(id), patch)?)));
         match parsed {
             Ok((id, patch)) => drop(self.edits.update.insert(id, patch)),
-            Err(error) => self
-                .invalid
-                .push((Operation::Update, call.id(given).to_owned(), error)),
+            Err(error) => self.invalid.push((Operation::Update, call.id(given).to_owned(), error)),
         }
     }
 
@@ -128,9 +124,7 @@ impl Records {
     /// Returns the Email that an ID names, which may be one that this call creates.
     fn find(&self, call: &Call<'_>, given: &str) -> Result<EmailId, SetError> {
         let created = given.strip_prefix('#').and_then(|name| self.created.get(name));
-        let id = created
-            .map(|(id, _)| *id)
-            .or_else(|| ids::parse_email(call.id(given)));
+        let id = created.map(|(id, _)| *id).or_else(|| ids::parse_email(call.id(given)));
         id.ok_or_else(SetError::not_found)
     }
 }
@@ -159,16 +153,11 @@ impl Outcome {
         records: Records,
         refusals: &mut Refusals,
     ) -> Result<(), MethodError> {
-        let edits = records
-            .edits
-            .operations()
-            .filter(|(operation, _)| *operation != Operation::Create);
+        let edits = records.edits.operations().filter(|(operation, _)| *operation != Operation::Create);
         let edits =
             edits.map(|(operation, id)| (operation, ids::email(id), refusals.remove(&(operation, id))));
-        let invalid = records
-            .invalid
-            .into_iter()
-            .map(|(operation, name, error)| (operation, name, Some(error)));
+        let invalid =
+            records.invalid.into_iter().map(|(operation, name, error)| (operation, name, Some(error)));
         for (operation, name, refusal) in edits.chain(invalid) {
             let outcome = refusal.map_or(Ok(Value::Null), |error| Err(Failure::Record(error)));
             match operation {
@@ -191,18 +180,13 @@ impl Outcome {
         self.record(call, records, &mut refusals)?;
         let stored = created.values().map(|(id, _)| *id);
         let selection = Selection {
-            emails: stored
-                .filter(|id| !refusals.contains_key(&(Operation::Create, *id)))
-                .collect(),
+            emails: stored.filter(|id| !refusals.contains_key(&(Operation::Create, *id))).collect(),
             includes_removed: true,
             ..Selection::default()
         };
         let now = call.user.snapshot(selection).await?;
-        let threads: BTreeMap<_, _> = now
-            .emails
-            .iter()
-            .map(|email| (email.id, ids::thread(email.thread)))
-            .collect();
+        let threads: BTreeMap<_, _> =
+            now.emails.iter().map(|email| (email.id, ids::thread(email.thread))).collect();
         for (name, (id, size)) in created {
             let outcome = match refusals.remove(&(Operation::Create, id)) {
                 Some(error) => Err(error.into()),
@@ -212,8 +196,6 @@ impl Outcome {
             };
             self.response.record_creation(call, name, outcome)?;
         }
-        Ok(self
-            .response
-            .finish_at(call, ids::state(now.states.email), now.modseq))
+        Ok(self.response.finish_at(call, ids::state(now.states.email), now.modseq))
     }
 }

@@ -65,18 +65,13 @@ pub(super) async fn send(
     let user = call.user;
     let request = call.next_request();
     let emails = &user.service.parts.emails;
-    let sent = user.call("send", |caller| async move {
-        emails.send(&caller, request, submission).await
-    });
+    let sent = user.call("send", |caller| async move { emails.send(&caller, request, submission).await });
     call.changing(sent).await
 }
 
 async fn drafts(call: &Call<'_>, emails: &BTreeSet<EmailId>) -> Result<Vec<EmailId>, MethodError> {
-    let selection = Selection {
-        emails: emails.iter().copied().collect(),
-        has_mailboxes: true,
-        ..Selection::default()
-    };
+    let selection =
+        Selection { emails: emails.iter().copied().collect(), has_mailboxes: true, ..Selection::default() };
     let found = call.user.snapshot(selection).await?;
     let has_drafts = |id| {
         let mut mailboxes = found.mailboxes.iter();
@@ -95,16 +90,10 @@ async fn create(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail)
     }
     let id = new.message.email_id;
     let edit = Edit::Update {
-        mailboxes: SetPatch {
-            added: new.mailboxes.clone(),
-            ..SetPatch::default()
-        },
+        mailboxes: SetPatch { added: new.mailboxes.clone(), ..SetPatch::default() },
         keywords: SetPatch::default(),
     };
-    if let Some(Err(error)) = Box::pin(Rounds::run(call, response, [(id, edit)].into()))
-        .await?
-        .remove(&id)
-    {
+    if let Some(Err(error)) = Box::pin(Rounds::run(call, response, [(id, edit)].into())).await?.remove(&id) {
         Box::pin(Rounds::run(call, response, [(id, Edit::Destroy)].into())).await?;
         return Err(error.into());
     }
@@ -127,7 +116,5 @@ pub(super) async fn append(
         create: false,
     };
     let guard = Guard::at(Some(snapshot.modseq));
-    call.submit(Command::Message(append), guard, Default::default())
-        .await
-        .map(drop)
+    call.submit(Command::Message(append), guard, Default::default()).await.map(drop)
 }

@@ -46,10 +46,7 @@ struct Editor<'a, 'b> {
 pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> MethodResult {
     let removes_emails: bool = take(&mut arguments, "onDestroyRemoveEmails")?;
     let request = Set::parse(call, arguments)?;
-    let mut editor = Editor {
-        response: SetResponse::new(request.if_in_state),
-        call,
-    };
+    let mut editor = Editor { response: SetResponse::new(request.if_in_state), call };
     let (tree, modseq) = editor.read().await?;
     editor.response.begin_at(editor.call, modseq);
     for (name, record) in parents_first(request.create) {
@@ -61,16 +58,9 @@ pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Argument
         let updated = Box::pin(editor.update(&id, &patch)).await;
         editor.response.record_update(id, updated)?;
     }
-    let mut destroyed: Vec<_> = request
-        .destroy
-        .iter()
-        .map(|id| editor.call.id(id).to_owned())
-        .collect();
+    let mut destroyed: Vec<_> = request.destroy.iter().map(|id| editor.call.id(id).to_owned()).collect();
     destroyed.sort_by_key(|id| {
-        std::cmp::Reverse(
-            tree.find(id)
-                .map_or(usize::MAX, |mailbox| mailbox.name.as_str().len()),
-        )
+        std::cmp::Reverse(tree.find(id).map_or(usize::MAX, |mailbox| mailbox.name.as_str().len()))
     });
     for id in destroyed {
         let outcome = without_conflict!(editor.destroy(&id, removes_emails).await);
@@ -81,9 +71,7 @@ pub(in crate::methods) async fn set(call: &mut Call<'_>, mut arguments: Argument
         Err(error) if error.is_no_account() && editor.call.user.is_guest() => Snapshot::default(),
         now => now?.0,
     };
-    Ok(editor
-        .response
-        .finish_at(editor.call, ids::state(now.states.mailbox), now.modseq))
+    Ok(editor.response.finish_at(editor.call, ids::state(now.states.mailbox), now.modseq))
 }
 
 /// Orders creations so that each follows the one that it names as its parent. Those in a cycle come last, and fail.
@@ -147,8 +135,7 @@ impl Editor<'_, '_> {
 
     async fn read(&mut self) -> Result<(Tree, ModSeq), MethodError> {
         let (tree, snapshot) = Tree::read(self.call.user).await?;
-        self.response
-            .observe(self.call, ids::state(snapshot.states.mailbox))?;
+        self.response.observe(self.call, ids::state(snapshot.states.mailbox))?;
         Ok((tree, snapshot.modseq))
     }
 
@@ -158,16 +145,7 @@ impl Editor<'_, '_> {
         guard: Guard,
         mailbox: Option<MailboxId>,
     ) -> Result<Reply, Failure> {
-        self.call
-            .submit(
-                Command::Mailbox(command),
-                guard,
-                ChangeContext {
-                    mailbox,
-                    target: None,
-                },
-            )
-            .await
+        self.call.submit(Command::Mailbox(command), guard, ChangeContext { mailbox, target: None }).await
     }
 
     /// Subscriptions are in the user's own account, also those to the mailboxes of another.
@@ -179,15 +157,10 @@ impl Editor<'_, '_> {
         guard: Guard,
     ) -> Result<(), Failure> {
         let Some(visit) = &tree.1 else {
-            return self
-                .submit(MailboxCommand::Subscribe { name, subscribed }, guard, None)
-                .await
-                .map(drop);
+            return self.submit(MailboxCommand::Subscribe { name, subscribed }, guard, None).await.map(drop);
         };
-        let command = &Command::Mailbox(MailboxCommand::Subscribe {
-            name: visit.subscription(&name)?,
-            subscribed,
-        });
+        let command =
+            &Command::Mailbox(MailboxCommand::Subscribe { name: visit.subscription(&name)?, subscribed });
         let home = self.call.user.at_home();
         let request = self.call.next_request();
         let mail = &home.service.parts.mail;
@@ -246,20 +219,11 @@ impl Editor<'_, '_> {
         let own: String = property(record, "name")?;
         let keeps_name = current.is_some_and(|current| tree.own_name(current) == own);
         if !keeps_name && (own.trim().is_empty() || own.contains([SEPARATOR, '%', '*'])) {
-            return Err(SetError::property(
-                "name",
-                "a name is not empty, and has no /, % or *",
-            ));
+            return Err(SetError::property("name", "a name is not empty, and has no /, % or *"));
         }
-        let own = if keeps_name {
-            own.as_str().into()
-        } else {
-            normal_form(&own)
-        };
-        let name = parent.map_or_else(
-            || own.to_string(),
-            |parent| format!("{}{SEPARATOR}{own}", parent.name),
-        );
+        let own = if keeps_name { own.as_str().into() } else { normal_form(&own) };
+        let name =
+            parent.map_or_else(|| own.to_string(), |parent| format!("{}{SEPARATOR}{own}", parent.name));
         let name =
             MailboxName::parse(&name).map_err(|error| SetError::property("name", error.to_string()))?;
         if current.is_none_or(|current| current.name != name) {
@@ -281,24 +245,11 @@ impl Editor<'_, '_> {
             return Err(SetError::property("parentId", "a mailbox cannot be below itself"));
         }
         if let Some(other) = tree.0.values().find(|other| other.name == *name) {
-            return Err(
-                SetError::new("alreadyExists", "its parent has a mailbox of this name")
-                    .with("existingId", tree.id(other.id).into()),
-            );
+            return Err(SetError::new("alreadyExists", "its parent has a mailbox of this name")
+                .with("existingId", tree.id(other.id).into()));
         }
-        if self
-            .call
-            .user
-            .service
-            .options
-            .reserved_names
-            .iter()
-            .any(|reserved| reserved == name.as_str())
-        {
-            Err(SetError::property(
-                "name",
-                "the name is reserved for shared mailboxes",
-            ))
+        if self.call.user.service.options.reserved_names.iter().any(|reserved| reserved == name.as_str()) {
+            Err(SetError::property("name", "the name is reserved for shared mailboxes"))
         } else {
             Ok(())
         }
@@ -320,10 +271,7 @@ impl Editor<'_, '_> {
         let name = wanted.name.clone();
         let special_use = wanted.special_use.take().unwrap_or_default();
         let guard = self.guard(modseq, wanted.parent.clone());
-        match self
-            .submit(MailboxCommand::Create { name, special_use }, guard, None)
-            .await?
-        {
+        match self.submit(MailboxCommand::Create { name, special_use }, guard, None).await? {
             Reply::Created { mailbox } => Ok((mailbox, wanted)),
             _ => Err(MethodError::new("serverFail", "the storage has not named the new mailbox").into()),
         }
@@ -335,11 +283,7 @@ impl Editor<'_, '_> {
         let mut named = SET_AFTER_NAME.to_vec();
         named.retain(|property| patch.contains_key(*property));
         let tree = self.converge(id, &wanted, &named).await?;
-        let actual = tree
-            .0
-            .get(&id)
-            .map(|mailbox| tree.object(mailbox))
-            .ok_or_else(SetError::not_found)?;
+        let actual = tree.0.get(&id).map(|mailbox| tree.object(mailbox)).ok_or_else(SetError::not_found)?;
         Ok(differences(&actual, &requested))
     }
 
@@ -354,8 +298,7 @@ impl Editor<'_, '_> {
             let from = current.name.clone();
             let to = wanted.name.clone();
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
-            self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id))
-                .await?;
+            self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id)).await?;
             if self.call.user.has_atomic_edits() && tree.1.is_none() {
                 return Ok((current.id, wanted, requested));
             }
@@ -363,13 +306,8 @@ impl Editor<'_, '_> {
                 .0
                 .values()
                 .filter(|mailbox| mailbox.id == current.id || mailbox.name.is_below(&current.name));
-            for old in moved
-                .filter(|mailbox| mailbox.is_subscribed)
-                .map(|mailbox| &mailbox.name)
-            {
-                let new = old
-                    .rebased(&current.name, &wanted.name)
-                    .unwrap_or_else(|| wanted.name.clone());
+            for old in moved.filter(|mailbox| mailbox.is_subscribed).map(|mailbox| &mailbox.name) {
+                let new = old.rebased(&current.name, &wanted.name).unwrap_or_else(|| wanted.name.clone());
                 for (name, subscribed) in [(old.clone(), false), (new, true)] {
                     self.subscribe(&tree, name, subscribed, Guard::default()).await?;
                 }
@@ -410,10 +348,7 @@ impl Editor<'_, '_> {
             }
             "sortOrder" if wanted.sort_order != current.sort_order && tree.1.is_none() => {
                 let order = (wanted.sort_order > 0).then(|| wanted.sort_order.to_string());
-                return self
-                    .call
-                    .annotate(Some(name), SORT_ORDER_ENTRY, order, guard)
-                    .await;
+                return self.call.annotate(Some(name), SORT_ORDER_ENTRY, order, guard).await;
             }
             "isSubscribed" if wanted.is_subscribed != current.is_subscribed => {
                 return self.subscribe(&tree, name, wanted.is_subscribed, guard).await;
@@ -448,12 +383,7 @@ impl Editor<'_, '_> {
             conditions.push(Condition::Empty(mailbox.id));
         }
         let guard = self.guard(modseq, conditions);
-        self.submit(
-            MailboxCommand::Delete { name: name.clone() },
-            guard,
-            Some(mailbox.id),
-        )
-        .await?;
+        self.submit(MailboxCommand::Delete { name: name.clone() }, guard, Some(mailbox.id)).await?;
         if mailbox.is_subscribed {
             self.subscribe(&tree, name, false, Guard::default()).await?;
         }

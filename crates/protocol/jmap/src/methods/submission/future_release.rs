@@ -45,10 +45,7 @@ pub(super) fn take(parameters: Option<&mut Object>, now: Timestamp) -> Result<Op
     match times[..] {
         [] => Ok(None),
         [Some(time)] if time <= now.after(DELAY_MAX) => Ok((time > now).then_some(time)),
-        [Some(_)] => Err(SetError::property(
-            "envelope",
-            "the delay exceeds `maxDelayedSend`",
-        )),
+        [Some(_)] => Err(SetError::property("envelope", "the delay exceeds `maxDelayedSend`")),
         _ => Err(SetError::property(
             "envelope",
             "give either HOLDFOR in seconds, or HOLDUNTIL as a date with its time and offset",

@@ -51,10 +51,7 @@ async fn read(call: &Call<'_>, ids: Option<&[String]>) -> Result<SubmissionList,
     if !call.user.has_submission_records() {
         return Ok(SubmissionList::default());
     }
-    let parsed = ids
-        .into_iter()
-        .flatten()
-        .filter_map(|id| ids::parse_hex::<12>(ID_PREFIX, call.id(id)));
+    let parsed = ids.into_iter().flatten().filter_map(|id| ids::parse_hex::<12>(ID_PREFIX, call.id(id)));
     let selection = &SubmissionSelection {
         is_all: ids.is_none(),
         ids: parsed.map(|id| Bytes::copy_from_slice(&id)).collect(),
@@ -62,9 +59,7 @@ async fn read(call: &Call<'_>, ids: Option<&[String]>) -> Result<SubmissionList,
     let emails = &call.user.service.parts.emails;
     Ok(call
         .user
-        .call("submissions", |caller| async move {
-            emails.submissions(&caller, selection).await
-        })
+        .call("submissions", |caller| async move { emails.submissions(&caller, selection).await })
         .await?)
 }
 
@@ -96,9 +91,7 @@ fn visible(list: &SubmissionList) -> impl Iterator<Item = (&SubmissionLabel, &Su
 }
 
 fn send_at(label: &SubmissionLabel) -> i64 {
-    Timestamp(label.hold_until.unwrap_or(label.submitted))
-        .seconds()
-        .cast_signed()
+    Timestamp(label.hold_until.unwrap_or(label.submitted)).seconds().cast_signed()
 }
 
 fn undo_status(record: &SubmissionRecord) -> &'static str {
@@ -125,21 +118,15 @@ pub(super) fn created(label: &SubmissionLabel) -> Value {
 fn object(label: &SubmissionLabel, record: &SubmissionRecord) -> Value {
     let mut object = created(label);
     let parameters = label.hold_until.map(|_| json!({ "HOLDUNTIL": object["sendAt"] }));
-    let recipients: Vec<_> = record
-        .recipients
-        .iter()
-        .map(|to| json!({ "email": to.address, "parameters": null }))
-        .collect();
+    let recipients: Vec<_> =
+        record.recipients.iter().map(|to| json!({ "email": to.address, "parameters": null })).collect();
     object["identityId"] = label.identity.as_str().into();
     object["emailId"] = label.email.as_str().into();
     object["envelope"] =
         json!({ "mailFrom": { "email": record.sender, "parameters": parameters }, "rcptTo": recipients });
     object["undoStatus"] = undo_status(record).into();
-    object["deliveryStatus"] = record
-        .recipients
-        .iter()
-        .map(|to| (to.address.as_str(), delivery_status(to)))
-        .collect();
+    object["deliveryStatus"] =
+        record.recipients.iter().map(|to| (to.address.as_str(), delivery_status(to))).collect();
     object
 }
 
@@ -166,23 +153,16 @@ pub(in crate::methods) async fn get(call: &mut Call<'_>, arguments: Arguments) -
         call,
         &state_of(&list),
         &PROPERTIES,
-        visible(&list)
-            .map(|(label, record)| object(label, record))
-            .collect(),
+        visible(&list).map(|(label, record)| object(label, record)).collect(),
     )
 }
 
 /// Returns the IDs that were created, updated and destroyed since a state.
 fn changed_since(list: &SubmissionList, state: &str) -> Result<[Vec<String>; 3], MethodError> {
     let log = list.log.clone().unwrap_or_default();
-    let since = if state == FIRST_STATE {
-        Some(State(0))
-    } else {
-        ids::parse_state(state)
-    };
-    let State(since) = since
-        .filter(|since| (log.oldest_state..=log.state).contains(&since.0))
-        .ok_or(CANNOT_CALCULATE)?;
+    let since = if state == FIRST_STATE { Some(State(0)) } else { ids::parse_state(state) };
+    let State(since) =
+        since.filter(|since| (log.oldest_state..=log.state).contains(&since.0)).ok_or(CANNOT_CALCULATE)?;
     let [mut created, mut updated, mut destroyed] = <[Vec<String>; 3]>::default();
     for record in list.records.iter().filter(|record| record.changed > since) {
         let id = ids::hex(ID_PREFIX, record.id());
@@ -194,10 +174,7 @@ fn changed_since(list: &SubmissionList, state: &str) -> Result<[Vec<String>; 3],
             updated.push(id);
         }
     }
-    let expired = log
-        .expired
-        .iter()
-        .filter(|old| (old.created..old.changed).contains(&since));
+    let expired = log.expired.iter().filter(|old| (old.created..old.changed).contains(&since));
     destroyed.extend(expired.map(|old| ids::hex(ID_PREFIX, &old.id)));
     Ok([created, updated, destroyed])
 }
@@ -219,11 +196,8 @@ fn is_match(
     record: &SubmissionRecord,
 ) -> Result<bool, MethodError> {
     let condition = |property: &str, value: &Value| {
-        let has = |own: &str| {
-            Ok(operand::<Vec<String>>(property, value)?
-                .iter()
-                .any(|id| call.id(id) == own))
-        };
+        let has =
+            |own: &str| Ok(operand::<Vec<String>>(property, value)?.iter().any(|id| call.id(id) == own));
         let time = || {
             value
                 .as_str()
@@ -238,9 +212,7 @@ fn is_match(
             "undoStatus" => Ok(value == undo_status(record)),
             "before" => Ok(send_at(label) < time()?.unix_seconds),
             "after" => Ok(send_at(label) >= time()?.unix_seconds),
-            _ => Err(unsupported_filter(format!(
-                "submissions have no condition {property:.100}"
-            ))),
+            _ => Err(unsupported_filter(format!("submissions have no condition {property:.100}"))),
         }
     };
     build_filter(filter, &mut Matcher(condition))
@@ -257,21 +229,14 @@ async fn matching(
         return Err(unsupported_filter("the filter is too large"));
     }
     // An invalid filter is refused even if there is no record.
-    is_match(
-        call,
-        filter,
-        &SubmissionLabel::default(),
-        &SubmissionRecord::default(),
-    )?;
+    is_match(call, filter, &SubmissionLabel::default(), &SubmissionRecord::default())?;
     let mut found = Vec::new();
     for (label, record) in visible(list) {
         found.extend(is_match(call, filter, label, record)?.then_some(label));
         tokio::task::consume_budget().await;
     }
     found.sort_by(|one, other| {
-        sort.iter()
-            .map(|by| compare(by, one, other))
-            .fold(Ordering::Equal, Ordering::then)
+        sort.iter().map(|by| compare(by, one, other)).fold(Ordering::Equal, Ordering::then)
     });
     Ok(found.iter().map(|label| ids::hex(ID_PREFIX, &label.id)).collect())
 }
@@ -282,11 +247,7 @@ fn compare(by: &Comparator, one: &SubmissionLabel, other: &SubmissionLabel) -> O
         "threadId" => one.thread.cmp(&other.thread),
         _ => send_at(one).cmp(&send_at(other)),
     };
-    if by.is_descending() {
-        order.reverse()
-    } else {
-        order
-    }
+    if by.is_descending() { order.reverse() } else { order }
 }
 
 pub(in crate::methods) async fn query(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
@@ -340,13 +301,7 @@ async fn change(call: &mut Call<'_>, kind: Kind) -> Result<(), Failure> {
     let request = call.next_request();
     let change = &SubmissionChange { kind: Some(kind) };
     let changed = user.call("change_submission", |caller| async move {
-        match user
-            .service
-            .parts
-            .emails
-            .change_submission(&caller, request, change)
-            .await
-        {
+        match user.service.parts.emails.change_submission(&caller, request, change).await {
             Err(StoreError::Rejected(Rejection::NoSuchMessage)) => Ok(Err(SetError::not_found())),
             Err(StoreError::Rejected(Rejection::NotPermitted)) => {
                 Ok(Err(SetError::new("cannotUnsend", "sending has begun")))

@@ -113,22 +113,12 @@ impl CatchUp<'_> {
             target.record_damage(state, account);
             return Ok(());
         }
-        let sides = Sides {
-            saved,
-            at_fork: at_fork.as_ref(),
-            ancestor,
-            restored: None,
-        };
+        let sides = Sides { saved, at_fork: at_fork.as_ref(), ancestor, restored: None };
         if stage == Stage::Access {
             if !is_reconfigured(sides)? {
                 return Ok(());
             }
-            self.findings
-                .lock()
-                .reconfigured
-                .entry(group.id)
-                .or_default()
-                .insert(id);
+            self.findings.lock().reconfigured.entry(group.id).or_default().insert(id);
         }
         self.merge_or_create(target, sides, group, stage).await
     }
@@ -148,10 +138,7 @@ impl CatchUp<'_> {
         match present {
             Some(present) if at_fork.is_some() || !is_created(&present) => {
                 let restored = self.restored_rows(group, id).await?;
-                let sides = Sides {
-                    restored: restored.as_ref(),
-                    ..sides
-                };
+                let sides = Sides { restored: restored.as_ref(), ..sides };
                 Box::pin(self.merge(target, sides, &present, stage)).await
             }
             None if at_fork.is_some() || group.has_accounts => {
@@ -168,10 +155,9 @@ impl CatchUp<'_> {
     async fn present_account(&self, saved: &Account) -> Result<Option<Account>, StoreError> {
         let service = &self.restorer.service;
         match service.existing_account(saved.id).await? {
-            None => Ok(service
-                .account_with(&saved.address)
-                .await?
-                .filter(|holder| continues(holder, saved.id))),
+            None => {
+                Ok(service.account_with(&saved.address).await?.filter(|holder| continues(holder, saved.id)))
+            }
             same => Ok(same),
         }
     }
@@ -209,10 +195,7 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let secured = self.merge_securing(target, sides, stage).await?;
-        let sides = Sides {
-            ancestor: secured.as_ref().or(sides.ancestor),
-            ..sides
-        };
+        let sides = Sides { ancestor: secured.as_ref().or(sides.ancestor), ..sides };
         match stage {
             // A rename has a second turn.
             Stage::Addresses => return self.merge_address(target, sides, stage).await,
@@ -244,9 +227,7 @@ impl CatchUp<'_> {
             self.restorer.change(target, renumber).await?;
             self.read_present(target, sides).await?;
         }
-        self.restorer
-            .add_queue(target, sides.saved, sides.at_fork)
-            .await?;
+        self.restorer.add_queue(target, sides.saved, sides.at_fork).await?;
         let transfer = read::next_transfer(&sides.saved.state.rows)?;
         if let Some(transfer) = transfer {
             target.fail(format!(
@@ -282,13 +263,7 @@ fn is_reconfigured(sides: Sides<'_>) -> Result<bool, StoreError> {
             .map(|(mailbox, _)| (mailbox.id, mailbox.name, mailbox.special_use))
             .collect();
         let settings = settings::settings_of(rows, account.id, &Default::default())?;
-        Ok::<_, StoreError>((
-            account.address,
-            account.state,
-            names,
-            settings,
-            read::all_grants(rows)?,
-        ))
+        Ok::<_, StoreError>((account.address, account.state, names, settings, read::all_grants(rows)?))
     };
     Ok(sides.ancestor.map(outline).transpose()? != Some(outline(&sides.saved.state.rows)?))
 }

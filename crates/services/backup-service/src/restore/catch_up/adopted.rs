@@ -40,35 +40,17 @@ impl Restorer {
         recorded: RecordedForks,
         report: &mut Target,
     ) -> Result<bool, StoreError> {
-        let restorer = Self::for_catch_up(
-            self.service.clone(),
-            self.repository.clone(),
-            false,
-            self.progress.clone(),
-        );
+        let restorer =
+            Self::for_catch_up(self.service.clone(), self.repository.clone(), false, self.progress.clone());
         let pass = Pass::new(None, true);
         let mut is_complete = true;
         for (takeover, forks) in recorded.open.into_iter().rev() {
-            tracing::info!(
-                takeover = takeover.0,
-                "merging a history that the lost cluster had abandoned"
-            );
+            tracing::info!(takeover = takeover.0, "merging a history that the lost cluster had abandoned");
             let forks = forks
                 .into_iter()
-                .map(|(group, at)| {
-                    (
-                        group,
-                        Fork::Behind(ForkPoint {
-                            term: at.term,
-                            index: at.index,
-                        }),
-                    )
-                })
+                .map(|(group, at)| (group, Fork::Behind(ForkPoint { term: at.term, index: at.index })))
                 .collect();
-            is_complete &= restorer
-                .merge_histories(&pass, takeover, &forks, report)
-                .await?
-                .is_some();
+            is_complete &= restorer.merge_histories(&pass, takeover, &forks, report).await?.is_some();
         }
         Ok(is_complete)
     }

@@ -27,11 +27,7 @@ impl SavedDomains {
     pub(super) fn add(&mut self, group: &SavedGroup) -> Result<(), StoreError> {
         for (nth, state) in group.at_fork.iter().enumerate() {
             for domain in state.domains().map_err(store_error)? {
-                let is_here = match group
-                    .last
-                    .slot_state(domain.name.id().slot())
-                    .map_err(store_error)?
-                {
+                let is_here = match group.last.slot_state(domain.name.id().slot()).map_err(store_error)? {
                     Some(SlotState::Owned { .. } | SlotState::Frozen { .. }) => true,
                     Some(SlotState::Released { .. } | SlotState::Arriving { .. }) => false,
                     None => nth == 0 && group.has_own_fork,
@@ -44,13 +40,9 @@ impl SavedDomains {
         let is_fork_known = group.includes_fork && has_fork && group.last.damage().is_empty();
         for domain in group.last.domains().map_err(store_error)? {
             // A domain whose slot has moved can be in two groups.
-            if self
-                .abandoned
-                .get(&domain.name)
-                .is_none_or(|(other, _)| other.configured < domain.configured)
+            if self.abandoned.get(&domain.name).is_none_or(|(other, _)| other.configured < domain.configured)
             {
-                self.abandoned
-                    .insert(domain.name.clone(), (domain, is_fork_known));
+                self.abandoned.insert(domain.name.clone(), (domain, is_fork_known));
             }
         }
         Ok(())
@@ -77,16 +69,11 @@ impl CatchUp<'_> {
                 }
                 Some(present) => {
                     let at_fork = is_fork_known.then(|| at_fork.unwrap_or_default());
-                    self.merge_domain(domain, at_fork.as_ref(), &present.settings, report)
-                        .await?;
+                    self.merge_domain(domain, at_fork.as_ref(), &present.settings, report).await?;
                 }
             }
         }
-        for name in saved
-            .at_fork
-            .into_keys()
-            .filter(|name| saved.expected.contains(name))
-        {
+        for name in saved.at_fork.into_keys().filter(|name| saved.expected.contains(name)) {
             if router.look_up_domain(&name).await?.domain.is_some() {
                 report.conflict(format!(
                     "domain {name}: removed in the backup; it stays until `facteur domain remove`"
@@ -128,12 +115,7 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let changed = async {
-            let progress = self
-                .restorer
-                .service
-                .router
-                .domain_set(change(&saved.settings, fields))
-                .await?;
+            let progress = self.restorer.service.router.domain_set(change(&saved.settings, fields)).await?;
             progress.try_for_each(async |_| Ok(())).await
         };
         report.record(&what, self.perform(changed).await)

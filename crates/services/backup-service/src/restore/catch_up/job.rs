@@ -81,9 +81,7 @@ impl CatchUp {
         if state.job.requested > state.job.ended
             || (may_start && (is_open || state.job.begun > state.job.ended))
         {
-            self.service
-                .run_numbered_pass(&self.agent, state.job.begun + 1)
-                .await?;
+            self.service.run_numbered_pass(&self.agent, state.job.begun + 1).await?;
         } else if self.closed != state.settled && self.service.backups.settle_histories().await? {
             self.closed = state.settled;
         }
@@ -103,11 +101,7 @@ impl BackupService {
         let Ok(agent) = self.backups.agent().cloned() else {
             return;
         };
-        let job = CatchUp {
-            service: self,
-            agent,
-            closed: Takeover::default(),
-        };
+        let job = CatchUp { service: self, agent, closed: Takeover::default() };
         runner.spawn(SCHEDULE, job);
     }
 
@@ -116,12 +110,7 @@ impl BackupService {
         tracing::info!(pass, "catching up with the backup");
         let outcome = self.run_and_report(agent, pass).await;
         let (has_failed, conflicts) = outcome.clone().unwrap_or_else(|_| (true, job(agent).conflicts));
-        self.step(CatchUpStep::End {
-            pass,
-            has_failed,
-            conflicts,
-        })
-        .await?;
+        self.step(CatchUpStep::End { pass, has_failed, conflicts }).await?;
         outcome?;
         if has_failed {
             return Err(StoreError::unavailable(
@@ -141,10 +130,7 @@ impl BackupService {
         let merging = Restorer::for_catch_up(self.clone(), repository.clone(), false, sender.clone())
             .run_pass(Some(&journal));
         // The timers of the journal and of the check for leadership keep running if the merge hangs.
-        let merging = agent
-            .replicas
-            .jobs()
-            .count_steps(JobName::CatchUp, Box::pin(merging));
+        let merging = agent.replicas.jobs().count_steps(JobName::CatchUp, Box::pin(merging));
         let merged = async move {
             match merging.await {
                 Ok(()) => Ok(()),
@@ -178,9 +164,7 @@ impl BackupService {
             if is_dry_run {
                 send_seen_conflicts(&repository, job(agent).seen, &mut progress).await?;
             }
-            Restorer::for_catch_up(self, repository, is_dry_run, progress)
-                .run_pass(None)
-                .await
+            Restorer::for_catch_up(self, repository, is_dry_run, progress).run_pass(None).await
         })
     }
 
@@ -243,11 +227,7 @@ fn job(agent: &BackupAgent) -> CatchUpJob {
 }
 
 fn failure(text: String) -> RestoreProgress {
-    RestoreProgress {
-        is_done: true,
-        failures: vec![text],
-        ..RestoreProgress::default()
-    }
+    RestoreProgress { is_done: true, failures: vec![text], ..RestoreProgress::default() }
 }
 
 /// Repeats, as notes, the conflicts that an operator has already received.
@@ -260,22 +240,13 @@ async fn send_seen_conflicts(
     reports.retain(|name| name.has_conflicts && name.pass <= seen);
     for name in reports {
         for step in read_report(repository, name).await? {
-            let notes: Vec<_> = step
-                .conflicts
-                .iter()
-                .map(|conflict| format!("earlier conflict: {conflict}"))
-                .collect();
+            let notes: Vec<_> =
+                step.conflicts.iter().map(|conflict| format!("earlier conflict: {conflict}")).collect();
             if !notes.is_empty() {
                 let RestoreProgress { address, as_of, .. } = step;
                 send_progress(
                     progress,
-                    RestoreProgress {
-                        address,
-                        as_of,
-                        notes,
-                        is_done: true,
-                        ..RestoreProgress::default()
-                    },
+                    RestoreProgress { address, as_of, notes, is_done: true, ..RestoreProgress::default() },
                 )
                 .await?;
             }
@@ -288,9 +259,7 @@ async fn read_report(repository: &Repository, name: ReportName) -> Result<Vec<Re
     match repository.read_report(name).await {
         Err(error) if error.is_loss() => Ok(vec![RestoreProgress {
             is_done: true,
-            conflicts: vec![format!(
-                "a report is lost, so only the nodes' logs have its conflicts: {error}"
-            )],
+            conflicts: vec![format!("a report is lost, so only the nodes' logs have its conflicts: {error}")],
             ..RestoreProgress::default()
         }]),
         steps => steps.map_err(store_error),
@@ -307,14 +276,8 @@ async fn send_report(
     let mut has_failure = false;
     for mut step in read_report(repository, name).await? {
         if !is_last_pass && !step.failures.is_empty() {
-            step = RestoreProgress {
-                failures: Vec::new(),
-                present: 0,
-                skipped: 0,
-                lost: 0,
-                refused: 0,
-                ..step
-            };
+            step =
+                RestoreProgress { failures: Vec::new(), present: 0, skipped: 0, lost: 0, refused: 0, ..step };
         }
         has_failure |= !step.failures.is_empty();
         send_progress(progress, step).await?;

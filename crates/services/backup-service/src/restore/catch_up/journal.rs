@@ -23,11 +23,7 @@ pub(super) struct Journal {
 
 impl Journal {
     pub(super) fn new(repository: Repository, pass: u64) -> Self {
-        Self {
-            repository,
-            pass,
-            next: AtomicU64::default(),
-        }
+        Self { repository, pass, next: AtomicU64::default() }
     }
 
     /// Writes the results among these steps in batches, until they end. Returns whether any is a failure.
@@ -61,39 +57,20 @@ impl Journal {
             number: self.next.fetch_add(1, Ordering::Relaxed),
             has_conflicts: steps.iter().any(|step| !step.conflicts.is_empty()),
         };
-        self.repository
-            .write_report(name, steps)
-            .await
-            .map_err(store_error)
+        self.repository.write_report(name, steps).await.map_err(store_error)
     }
 }
 
 fn log(step: &RestoreProgress) {
-    let RestoreProgress {
-        address,
-        messages,
-        changes,
-        failures,
-        notes,
-        ..
-    } = step;
+    let RestoreProgress { address, messages, changes, failures, notes, .. } = step;
     let address = address.as_ref().map(Address::as_str);
     if *messages > 0 || !changes.is_empty() {
-        tracing::info!(
-            address,
-            messages,
-            ?changes,
-            "merged changes of the abandoned history"
-        );
+        tracing::info!(address, messages, ?changes, "merged changes of the abandoned history");
     }
     if !notes.is_empty() {
         tracing::info!(address, ?notes, "the catch-up has notes for the operator");
     }
     if !failures.is_empty() {
-        tracing::warn!(
-            address,
-            ?failures,
-            "failed to merge changes of the abandoned history; will retry"
-        );
+        tracing::warn!(address, ?failures, "failed to merge changes of the abandoned history; will retry");
     }
 }

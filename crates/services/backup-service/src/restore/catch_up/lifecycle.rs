@@ -47,12 +47,7 @@ impl CatchUp<'_> {
         // An interrupted creation may have left the account without its address.
         let is_reachable = match &begun {
             Some(begun) => {
-                self.restorer
-                    .service
-                    .router
-                    .address_holder(&begun.address)
-                    .await?
-                    == Some(begun.id)
+                self.restorer.service.router.address_holder(&begun.address).await? == Some(begun.id)
             }
             None => false,
         };
@@ -64,11 +59,7 @@ impl CatchUp<'_> {
         };
         if account == Err(Rejection::AddressTaken.into()) {
             target.fail(ADDRESS_TAKEN.to_owned());
-            target.step.skipped = if stage == Stage::Mail {
-                saved.account.usage.messages
-            } else {
-                0
-            };
+            target.step.skipped = if stage == Stage::Mail { saved.account.usage.messages } else { 0 };
             return Ok(());
         }
         let account = account?;
@@ -78,9 +69,7 @@ impl CatchUp<'_> {
             target.step.messages = saved.account.usage.messages;
         } else {
             let wanted = self.restorer.wanted(&saved.state.rows, target)?;
-            self.restorer
-                .restore(target, saved, account.as_ref(), wanted)
-                .await?;
+            self.restorer.restore(target, saved, account.as_ref(), wanted).await?;
             if !target.is_partial {
                 target.accept_failures();
             }
@@ -123,10 +112,7 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let router = &self.restorer.service.router;
-        match self
-            .perform(router.account_rename(&target.selector(), new.clone(), true))
-            .await
-        {
+        match self.perform(router.account_rename(&target.selector(), new.clone(), true)).await {
             Err(StoreError::Rejected(Rejection::AddressTaken)) if stage == Stage::Addresses => {}
             Err(StoreError::Rejected(Rejection::AddressTaken)) => target.fail(format!(
                 "rename from {old}: {ADDRESS_TAKEN}; if two have swapped addresses, give both their new ones"
@@ -162,9 +148,7 @@ impl CatchUp<'_> {
             }
             return Ok(false);
         }
-        let outcome = self
-            .perform(self.restorer.service.router.account_restore(&target.selector()))
-            .await;
+        let outcome = self.perform(self.restorer.service.router.account_restore(&target.selector())).await;
         let is_back = outcome.is_ok();
         match outcome {
             Err(StoreError::Rejected(rejection)) => {
@@ -215,8 +199,7 @@ impl CatchUp<'_> {
         fate: &str,
     ) -> Result<(), StoreError> {
         target.conflict(format!("{fate} in the backup; {KEPT}"));
-        self.remove(target, present, self.restorer.began.after(UNDECIDED_TIME))
-            .await
+        self.remove(target, present, self.restorer.began.after(UNDECIDED_TIME)).await
     }
 
     /// Removes an account that the abandoned history has purged.
@@ -239,10 +222,8 @@ impl CatchUp<'_> {
         if present.state != AccountState::Active {
             return Ok(());
         }
-        let outcome = self
-            .restorer
-            .change(target, Command::Account(AccountCommand::SetSuspended(true)))
-            .await;
+        let outcome =
+            self.restorer.change(target, Command::Account(AccountCommand::SetSuspended(true))).await;
         target.record("suspension", outcome)
     }
 }

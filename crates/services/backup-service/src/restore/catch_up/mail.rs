@@ -68,11 +68,7 @@ impl CatchUp<'_> {
         }
         plan.newer.append(&mut plan.unmatched);
         plan.newer.extend(deleted_since(sides.at_fork, &target.rows)?);
-        let present = Mutex::new(Present::new(
-            target.id,
-            read::body_keys(&target.rows)?,
-            &plan.newer,
-        ));
+        let present = Mutex::new(Present::new(target.id, read::body_keys(&target.rows)?, &plan.newer));
         for (mailbox, stores) in plan.stores {
             for (operation, flags, uids) in stores {
                 let store = |uids| MessageCommand::Store {
@@ -88,13 +84,8 @@ impl CatchUp<'_> {
         for ((mailbox, to), uids) in plan.moves {
             // A message stays where it is if its new mailbox has been deleted here.
             if let Some(to) = target.counterparts.get(&to).map(|to| to.name.clone()) {
-                let change = |uids| MessageCommand::Move {
-                    mailbox,
-                    uids,
-                    target: to.clone(),
-                };
-                self.change_messages(target, &format!("moves to {to}"), &uids, change)
-                    .await?;
+                let change = |uids| MessageCommand::Move { mailbox, uids, target: to.clone() };
+                self.change_messages(target, &format!("moves to {to}"), &uids, change).await?;
             }
         }
         for (mailbox, is_subscribed) in own_mailboxes(&sides.saved.state.rows)? {
@@ -115,12 +106,9 @@ impl CatchUp<'_> {
             messages.retain(|(record, _)| !present.lock().take_named(record));
             target.step.present += (all - messages.len()) as u64;
             if !messages.is_empty() && !target.counterparts.contains_key(&mailbox.id) {
-                self.create_mailboxes(target, sides, vec![(mailbox.clone(), is_subscribed)])
-                    .await?;
+                self.create_mailboxes(target, sides, vec![(mailbox.clone(), is_subscribed)]).await?;
             }
-            self.restorer
-                .add_absent(target, sides.saved, &mailbox, messages, &present)
-                .await?;
+            self.restorer.add_absent(target, sides.saved, &mailbox, messages, &present).await?;
         }
         Ok(has_own_mail)
     }
@@ -151,9 +139,7 @@ fn report_undeleted(
         return Ok(());
     }
     let uids = read::removed_uids(saved)?;
-    let removed = deleted(saved)?
-        .into_iter()
-        .filter(|(record, _)| uids.contains(record.uid));
+    let removed = deleted(saved)?.into_iter().filter(|(record, _)| uids.contains(record.uid));
     let removed: HashSet<EmailId> = removed.map(|(record, _)| record.email_id).collect();
     let by_staff = undeleted.iter().filter(|id| removed.contains(id)).count();
     let messages = |count: usize| counted(count as u64, "message");
@@ -164,10 +150,8 @@ fn report_undeleted(
         ));
     }
     if by_staff < undeleted.len() {
-        target.note(&format!(
-            "{}: deleted in the backup, but kept here",
-            messages(undeleted.len() - by_staff)
-        ));
+        target
+            .note(&format!("{}: deleted in the backup, but kept here", messages(undeleted.len() - by_staff)));
     }
     Ok(())
 }
@@ -176,23 +160,14 @@ fn report_undeleted(
 pub(super) fn count_missing(sides: Sides<'_>, target: &Target) -> Result<u64, StoreError> {
     let plan = Plan::of(sides, target)?;
     let mut present = Present::new(target.id, Vec::new(), &plan.newer);
-    Ok(plan
-        .arrivals
-        .values()
-        .flatten()
-        .filter(|(record, _)| !present.take_named(record))
-        .count() as u64)
+    Ok(plan.arrivals.values().flatten().filter(|(record, _)| !present.take_named(record)).count() as u64)
 }
 
 impl Plan {
     fn of(sides: Sides<'_>, target: &Target) -> Result<Self, StoreError> {
         let mut plan = Self::default();
         let mut abandoned = emails(&sides.saved.state.rows)?;
-        let save_dates: BTreeSet<_> = abandoned
-            .values()
-            .flatten()
-            .map(|saved| saved.record.saved)
-            .collect();
+        let save_dates: BTreeSet<_> = abandoned.values().flatten().map(|saved| saved.record.saved).collect();
         let mut present = emails(&target.rows)?;
         for (id, at_fork) in sides.at_fork.map(emails).transpose()?.unwrap_or_default() {
             if !present.contains_key(&id)
@@ -210,9 +185,7 @@ impl Plan {
                 }
                 continue;
             };
-            let pairs = successors(&at_fork, &mut theirs)
-                .into_iter()
-                .zip(successors(&at_fork, &mut ours));
+            let pairs = successors(&at_fork, &mut theirs).into_iter().zip(successors(&at_fork, &mut ours));
             for (before, pair) in at_fork.iter().zip(pairs) {
                 match pair {
                     (Some(saved), Some(here)) => plan.follow(before, &saved, &here, &target.counterparts),
@@ -227,29 +200,17 @@ impl Plan {
             present.insert(id, ours);
         }
         for new in abandoned.into_values().flatten() {
-            plan.arrivals
-                .entry(new.mailbox)
-                .or_default()
-                .push((new.record, new.state));
+            plan.arrivals.entry(new.mailbox).or_default().push((new.record, new.state));
         }
-        plan.newer = present
-            .into_values()
-            .flatten()
-            .map(|new| (new.record, new.state))
-            .collect();
+        plan.newer = present.into_values().flatten().map(|new| (new.record, new.state)).collect();
         Ok(plan)
     }
 
     /// Plans the changes of a message that all three states have. If both histories have moved it, it stays where the user has last put it.
     fn follow(&mut self, at_fork: &Instance, saved: &Instance, here: &Instance, counterparts: &Counterparts) {
-        let is_there = counterparts
-            .get(&saved.mailbox)
-            .is_some_and(|to| to.id == here.mailbox);
+        let is_there = counterparts.get(&saved.mailbox).is_some_and(|to| to.id == here.mailbox);
         if here.mailbox == at_fork.mailbox && !is_there {
-            self.moves
-                .entry((here.mailbox, saved.mailbox))
-                .or_default()
-                .insert(here.record.uid);
+            self.moves.entry((here.mailbox, saved.mailbox)).or_default().insert(here.record.uid);
         }
         let mut added = without(&without(&saved.flags, &at_fork.flags), &here.flags);
         // The next EXPUNGE would delete the message.
@@ -257,20 +218,17 @@ impl Plan {
         let removed = without(&at_fork.flags, &saved.flags);
         for (operation, flags) in [(FlagOperation::Add, added), (FlagOperation::Remove, removed)] {
             // One flag at a time, so that the number of commands does not grow with the combinations.
-            let system = flags.system.system_flags().map(|flag| NamedFlags {
-                system: FlagBits::system(flag),
-                keywords: Vec::new(),
-            });
-            let keywords = flags.keywords.into_iter().map(|keyword| NamedFlags {
-                system: FlagBits::EMPTY,
-                keywords: vec![keyword],
-            });
+            let system = flags
+                .system
+                .system_flags()
+                .map(|flag| NamedFlags { system: FlagBits::system(flag), keywords: Vec::new() });
+            let keywords = flags
+                .keywords
+                .into_iter()
+                .map(|keyword| NamedFlags { system: FlagBits::EMPTY, keywords: vec![keyword] });
             for flag in system.chain(keywords) {
                 let stores = self.stores.entry(here.mailbox).or_default();
-                match stores
-                    .iter_mut()
-                    .find(|store| store.0 == operation && store.1 == flag)
-                {
+                match stores.iter_mut().find(|store| store.0 == operation && store.1 == flag) {
                     Some((_, _, uids)) => uids.insert(here.record.uid),
                     None => stores.push((operation, flag, [here.record.uid].into_iter().collect::<UidSet>())),
                 }
@@ -285,15 +243,9 @@ fn successors(at_fork: &[Instance], later: &mut Vec<Instance>) -> Vec<Option<Ins
     for instance in later.drain(..).rev() {
         by_mailbox.entry(instance.mailbox).or_default().push(instance);
     }
-    let unmoved: Vec<_> = at_fork
-        .iter()
-        .map(|before| by_mailbox.get_mut(&before.mailbox)?.pop())
-        .collect();
+    let unmoved: Vec<_> = at_fork.iter().map(|before| by_mailbox.get_mut(&before.mailbox)?.pop()).collect();
     later.extend(by_mailbox.into_values().flatten());
-    unmoved
-        .into_iter()
-        .map(|unmoved| unmoved.or_else(|| later.pop()))
-        .collect()
+    unmoved.into_iter().map(|unmoved| unmoved.or_else(|| later.pop())).collect()
 }
 
 fn without(flags: &NamedFlags, other: &NamedFlags) -> NamedFlags {

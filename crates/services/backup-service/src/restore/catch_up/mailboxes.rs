@@ -39,9 +39,7 @@ impl CatchUp<'_> {
         while !changed.is_empty() {
             // A rename waits for the one that frees its name.
             let is_ready = |name: &MailboxName| {
-                !changed
-                    .iter()
-                    .any(|(old, _)| *name == old.name || name.is_below(&old.name))
+                !changed.iter().any(|(old, _)| *name == old.name || name.is_below(&old.name))
             };
             let next = changed.iter().position(|(_, new)| is_ready(&new.name));
             let (at_fork, mailbox) = changed.remove(next.unwrap_or_default());
@@ -73,10 +71,8 @@ impl CatchUp<'_> {
             } else if !self.is_marked(target, Mark::Mailbox(mailbox.id))? {
                 mailbox.name = separate_name(&mailbox.name)?;
             }
-            let outcome = self
-                .restorer
-                .import_mailbox(&target.selector(), like(&mailbox, is_subscribed))
-                .await;
+            let outcome =
+                self.restorer.import_mailbox(&target.selector(), like(&mailbox, is_subscribed)).await;
             let what = format!("new mailbox {}", mailbox.name);
             created.extend(matches!(outcome, Ok(Some(_))).then_some(mailbox));
             target.record(&what, outcome.map(drop))?;
@@ -88,8 +84,7 @@ impl CatchUp<'_> {
         let mut pairs = Counterparts::new();
         for mailbox in created {
             if let Some(here) = named(&target.rows, &mailbox.name)? {
-                self.replace_inherited_rights(target, sides, mailbox.id, &here)
-                    .await?;
+                self.replace_inherited_rights(target, sides, mailbox.id, &here).await?;
                 pairs.insert(mailbox.id, here);
             }
         }
@@ -110,13 +105,7 @@ impl CatchUp<'_> {
             return Ok(());
         };
         let what = format!("special use of {}", saved.name);
-        if merge::is_due(
-            target,
-            &what,
-            Some(&at_fork.special_use),
-            &saved.special_use,
-            &here.special_use,
-        ) {
+        if merge::is_due(target, &what, Some(&at_fork.special_use), &saved.special_use, &here.special_use) {
             let annotate = Annotate {
                 mailbox: Some(here.name.clone()),
                 user: target.id,
@@ -124,18 +113,13 @@ impl CatchUp<'_> {
                 special_use: Some(saved.special_use),
                 search: None,
             };
-            let outcome = self
-                .restorer
-                .change(target, Command::Mailbox(MailboxCommand::Annotate(annotate)))
-                .await;
+            let outcome =
+                self.restorer.change(target, Command::Mailbox(MailboxCommand::Annotate(annotate))).await;
             target.record(&what, outcome)?;
         }
         let what = format!("rename of {} to {}", at_fork.name, saved.name);
         if merge::is_due(target, &what, Some(&at_fork.name), &saved.name, &here.name) {
-            let rename = MailboxCommand::Rename {
-                from: here.name,
-                to: saved.name.clone(),
-            };
+            let rename = MailboxCommand::Rename { from: here.name, to: saved.name.clone() };
             let outcome = self.restorer.change(target, Command::Mailbox(rename)).await;
             target.record(&what, outcome)?;
             self.read_present(target, sides).await?;
@@ -147,10 +131,7 @@ impl CatchUp<'_> {
 /// Pairs the mailboxes of both saved states with the present ones: by ID, and new ones by name.
 pub(super) fn pair(target: &mut Target, sides: Sides<'_>) -> Result<(), StoreError> {
     // A restore gives mailboxes new creation times, so they are found through the state that it restored.
-    let through = sides
-        .restored
-        .map(|restored| counterparts(restored, &target.rows))
-        .transpose()?;
+    let through = sides.restored.map(|restored| counterparts(restored, &target.rows)).transpose()?;
     target.counterparts.clear();
     target.namesakes.clear();
     for rows in sides.at_fork.into_iter().chain([&sides.saved.state.rows]) {
@@ -184,9 +165,7 @@ fn namesake(rows: &MemoryRows, saved: &Mailbox, present: &MemoryRows) -> Result<
     };
     let granted = read::grants_on(rows, saved.id)?;
     let is_private = read::grants_on(present, here.id)?.iter().all(|grant| {
-        granted
-            .iter()
-            .any(|saved| saved.to.is_same(&grant.to) && saved.rights.contains(grant.rights))
+        granted.iter().any(|saved| saved.to.is_same(&grant.to) && saved.rights.contains(grant.rights))
     });
     Ok((is_private && !here.is_virtual).then_some(here))
 }

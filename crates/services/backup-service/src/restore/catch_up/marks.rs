@@ -25,11 +25,7 @@ pub(super) enum Mark {
 
 impl CatchUp<'_> {
     pub(super) fn is_marked(&self, target: &Target, mark: Mark) -> Result<bool, StoreError> {
-        Ok(read::is_tracked(
-            &target.rows,
-            self.key(mark),
-            self.restorer.began,
-        )?)
+        Ok(read::is_tracked(&target.rows, self.key(mark), self.restorer.began)?)
     }
 
     /// Keeps the account's conflicts first, because no later pass would find them.
@@ -43,13 +39,8 @@ impl CatchUp<'_> {
             until: self.restorer.began.after(MARK_LIFETIME),
             was_known: false,
         };
-        let delivery = NewDelivery {
-            tracking_records: vec![record],
-            ..NewDelivery::default()
-        };
-        self.restorer
-            .change(target, Command::Message(MessageCommand::Deliver(delivery)))
-            .await
+        let delivery = NewDelivery { tracking_records: vec![record], ..NewDelivery::default() };
+        self.restorer.change(target, Command::Message(MessageCommand::Deliver(delivery))).await
     }
 
     fn key(&self, mark: Mark) -> TrackingKey {
@@ -62,10 +53,6 @@ impl CatchUp<'_> {
             Mark::Secured(version) => format!("secured again as {version}"),
             Mark::Mailbox(id) => format!("created mailbox {}", id.0),
         };
-        TrackingKey::of(&[
-            name.as_bytes(),
-            &self.takeover.0.to_be_bytes(),
-            &self.history.0.to_be_bytes(),
-        ])
+        TrackingKey::of(&[name.as_bytes(), &self.takeover.0.to_be_bytes(), &self.history.0.to_be_bytes()])
     }
 }

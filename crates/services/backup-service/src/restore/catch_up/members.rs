@@ -61,14 +61,10 @@ impl CatchUp<'_> {
             } else if !earlier.contains_key(id) {
                 continue;
             }
-            let change = MembersCommand::Change {
-                added: Members::new(),
-                removed: [(*id, address.clone())].into(),
-            };
-            let outcome = self
-                .restorer
-                .change(target, Command::Account(AccountCommand::Members(change)))
-                .await;
+            let change =
+                MembersCommand::Change { added: Members::new(), removed: [(*id, address.clone())].into() };
+            let outcome =
+                self.restorer.change(target, Command::Account(AccountCommand::Members(change))).await;
             target.record(&format!("end of {what}"), outcome)?;
         }
         if stage != Stage::Settings {
@@ -101,10 +97,7 @@ impl CatchUp<'_> {
     async fn as_known_here(&self, saved: Members) -> Result<Members, StoreError> {
         let mut members = Members::new();
         for (id, address) in saved {
-            members.insert(
-                self.restorer.member_here(id, &address).await?.unwrap_or(id),
-                address,
-            );
+            members.insert(self.restorer.member_here(id, &address).await?.unwrap_or(id), address);
         }
         Ok(members)
     }
@@ -115,8 +108,6 @@ fn readers(rows: &MemoryRows) -> Result<Members, StoreError> {
     let Some(targets) = read::team_targets(rows)? else {
         return Ok(read::members(rows)?);
     };
-    let bound = targets
-        .into_iter()
-        .filter_map(|target| Some((target.account()?, target.address)));
+    let bound = targets.into_iter().filter_map(|target| Some((target.account()?, target.address)));
     Ok(bound.collect())
 }

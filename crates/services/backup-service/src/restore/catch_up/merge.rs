@@ -16,9 +16,9 @@ pub(super) fn is_due<T: PartialEq>(
     }
     match at_fork {
         Some(at_fork) if at_fork == present => return true,
-        Some(_) => report.conflict(format!(
-            "{what}: changed both here and in the backup; the present value stays"
-        )),
+        Some(_) => {
+            report.conflict(format!("{what}: changed both here and in the backup; the present value stays"))
+        }
         None => report.conflict(format!(
             "{what}: differs from the backup, which does not show who changed it; the present value stays"
         )),

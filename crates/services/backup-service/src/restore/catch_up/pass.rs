@@ -38,21 +38,13 @@ pub(super) struct Pass<'a> {
 
 impl<'a> Pass<'a> {
     pub(super) fn new(journal: Option<&'a Journal>, is_adopted: bool) -> Self {
-        Self {
-            journal,
-            is_adopted,
-            missing: Mutex::new(Some(BTreeSet::new())),
-            failed: Mutex::default(),
-        }
+        Self { journal, is_adopted, missing: Mutex::new(Some(BTreeSet::new())), failed: Mutex::default() }
     }
 
     /// Records that these addresses, or else any, may still be missing afterwards.
     pub(super) fn lacks(&self, addresses: Option<BTreeSet<Address>>) {
         let mut missing = self.missing.lock();
-        let all = missing
-            .take()
-            .zip(addresses)
-            .map(|(earlier, more)| &earlier | &more);
+        let all = missing.take().zip(addresses).map(|(earlier, more)| &earlier | &more);
         *missing = all.filter(|all| all.len() <= Awaited::ADDRESSES_MAX);
     }
 
@@ -90,10 +82,7 @@ impl Restorer {
             is_dry_run,
         };
         // As in another cluster's backup, the new accounts have never existed here, and keep their IDs.
-        Self {
-            is_own: false,
-            ..Self::new(service, repository, request, progress)
-        }
+        Self { is_own: false, ..Self::new(service, repository, request, progress) }
     }
 
     /// Makes a pass over this cluster's forks.
@@ -121,12 +110,7 @@ impl Restorer {
                 self.note_tokens(takeover, &mut report).await?;
             }
             pass.keep_conflicts(&mut report).await?;
-            for cluster in self
-                .service
-                .backups
-                .agent()?
-                .state(|state| state.restores.clone())
-            {
+            for cluster in self.service.backups.agent()?.state(|state| state.restores.clone()) {
                 report.fail(format!(
                     "a restore is unfinished; repeat `facteur restore --all --from {cluster}`"
                 ));
@@ -151,10 +135,7 @@ impl Restorer {
         } else {
             backups.compare_again().await?;
         }
-        backups
-            .agent()?
-            .await_comparison(COMPARISON_WAIT_MAX, |_| true)
-            .await?;
+        backups.agent()?.await_comparison(COMPARISON_WAIT_MAX, |_| true).await?;
         for (takeover, forks) in backups.agent()?.state(|state| state.forks.clone()) {
             all.entry(takeover).or_default().extend(forks);
         }
@@ -165,10 +146,7 @@ impl Restorer {
     async fn with_added_groups(&self, mut forks: Forks) -> Result<Forks, StoreError> {
         let saved = self.repository.groups().await.map_err(store_error)?.into_iter();
         let added = saved.filter(|group| Some(*group) > self.service.last_group(&self.repository));
-        let empty = ForkPoint {
-            term: 0,
-            index: backup::EMPTY_GROUP_INDEX,
-        };
+        let empty = ForkPoint { term: 0, index: backup::EMPTY_GROUP_INDEX };
         forks.extend(added.map(|group| (group, Fork::Behind(empty))));
         Ok(forks)
     }
@@ -185,10 +163,8 @@ impl Restorer {
         let mut histories = BTreeMap::<Takeover, Vec<GroupId>>::new();
         for (&group, &fork) in forks {
             let files = self.repository.group(group);
-            let found = files
-                .abandoned_histories(takeover, position(fork).term)
-                .await
-                .map_err(store_error)?;
+            let found =
+                files.abandoned_histories(takeover, position(fork).term).await.map_err(store_error)?;
             if found.is_empty() && position(fork).term > 0 {
                 report.fail(format!(
                     "the abandoned history of group {} is missing from the backup destination",
@@ -202,14 +178,8 @@ impl Restorer {
             }
         }
         for (&history, groups) in histories.iter().rev() {
-            let catch_up = CatchUp {
-                restorer: self,
-                pass,
-                takeover,
-                history,
-                forks,
-                findings: Mutex::default(),
-            };
+            let catch_up =
+                CatchUp { restorer: self, pass, takeover, history, forks, findings: Mutex::default() };
             let is_last = is_complete && histories.keys().next() == Some(&history);
             is_complete &= Box::pin(catch_up.run(groups, is_last, report)).await?;
         }
@@ -223,9 +193,7 @@ impl Restorer {
                 .get(&takeover)
                 .is_some_and(|merged| forks.keys().all(|group| merged.contains_key(group)))
             {
-                return Err(StoreError::unavailable(
-                    "more groups have turned out to be behind the backup",
-                ));
+                return Err(StoreError::unavailable("more groups have turned out to be behind the backup"));
             }
         }
         Ok(())
@@ -277,18 +245,12 @@ impl Restorer {
         for (takeover, histories) in merged {
             if is_writer {
                 for history in histories {
-                    self.repository
-                        .record_caught_up(history)
-                        .await
-                        .map_err(store_error)?;
+                    self.repository.record_caught_up(history).await.map_err(store_error)?;
                 }
                 self.repository.close_forks(takeover).await.map_err(store_error)?;
             }
             backups.record(BackupStep::Finish(takeover)).await?;
-            tracing::warn!(
-                takeover = takeover.0,
-                "caught up with the backup of the abandoned history"
-            );
+            tracing::warn!(takeover = takeover.0, "caught up with the backup of the abandoned history");
         }
         backups.settle_histories().await.map(drop)
     }
@@ -296,12 +258,7 @@ impl Restorer {
     /// Lists the API tokens that the abandoned history may have created or revoked.
     async fn note_tokens(&self, takeover: Takeover, report: &mut Target) -> Result<(), StoreError> {
         let files = self.repository.group(crate::source::TOKEN_GROUP);
-        if let Some(history) = files
-            .abandoned_histories(takeover, 0)
-            .await
-            .map_err(store_error)?
-            .first()
-        {
+        if let Some(history) = files.abandoned_histories(takeover, 0).await.map_err(store_error)?.first() {
             match files.last_state_of(*history).await {
                 Ok(state) => {
                     self.note_missing_tokens(state.api_token_names().iter().cloned().collect(), report)?

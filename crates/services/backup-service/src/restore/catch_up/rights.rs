@@ -31,10 +31,7 @@ impl CatchUp<'_> {
         stage: Stage,
     ) -> Result<(), StoreError> {
         let abandoned = saved_grants(&sides.saved.state.rows, target)?;
-        let at_fork = sides
-            .ancestor
-            .map(|rows| saved_grants(rows, target))
-            .transpose()?;
+        let at_fork = sides.ancestor.map(|rows| saved_grants(rows, target)).transpose()?;
         let present = by_key(read::all_grants(&target.rows)?);
         let is_trusted = !is_secured_since(&sides.saved.state.rows, target)?;
         // Whether each saved mailbox is the present one, or only has its name.
@@ -47,9 +44,7 @@ impl CatchUp<'_> {
             abandoned.iter().chain(&present).collect::<BTreeMap<_, _>>()
         {
             let rights_in = |grants: &Grants| {
-                grants
-                    .get(key)
-                    .map_or([Rights::NONE; 2], |grant| [grant.rights, grant.denied])
+                grants.get(key).map_or([Rights::NONE; 2], |grant| [grant.rights, grant.denied])
             };
             let new @ [rights, denied] = rights_in(&abandoned);
             let old @ [old_rights, old_denied] = rights_in(&present);
@@ -68,10 +63,7 @@ impl CatchUp<'_> {
                 // The mailbox is about to hold the mail of both histories.
                 _ => {
                     target.conflict(format!("{what}: \"{old_rights}\" here and \"{rights}\" in the backup; only what both allow stays"));
-                    [
-                        old_rights.without(Rights::ALL.without(rights)),
-                        old_denied.with(denied),
-                    ]
+                    [old_rights.without(Rights::ALL.without(rights)), old_denied.with(denied)]
                 }
             };
             if wanted != old && (present.contains_key(key) || self.exists(to).await?) {
@@ -94,8 +86,7 @@ impl CatchUp<'_> {
     ) -> Result<(), StoreError> {
         let mut grants = read::grants_on(&sides.saved.state.rows, saved)?;
         for inherited in read::grants_on(&target.rows, here.id)? {
-            self.set_rights(target, &here.name, &inherited.to, [Rights::NONE; 2])
-                .await?;
+            self.set_rights(target, &here.name, &inherited.to, [Rights::NONE; 2]).await?;
         }
         if is_secured_since(&sides.saved.state.rows, target)? {
             return Ok(());
@@ -104,13 +95,10 @@ impl CatchUp<'_> {
         grants.sort_by_key(|grant| grant.denied == Rights::NONE);
         for grant in grants {
             if self.exists(&grant.to).await? {
-                let outcome = self
-                    .set_rights(target, &here.name, &grant.to, [grant.rights, grant.denied])
-                    .await;
-                target.record(
-                    &Setting::Rights(here.name.clone(), grant.to.address()).to_string(),
-                    outcome,
-                )?;
+                let outcome =
+                    self.set_rights(target, &here.name, &grant.to, [grant.rights, grant.denied]).await;
+                target
+                    .record(&Setting::Rights(here.name.clone(), grant.to.address()).to_string(), outcome)?;
             }
         }
         Ok(())
@@ -124,16 +112,9 @@ impl CatchUp<'_> {
         [rights, denied]: [Rights; 2],
     ) -> Result<(), StoreError> {
         for (denied, added) in [(true, denied), (false, rights)] {
-            let change = GrantChange {
-                mailbox: mailbox.clone(),
-                to: to.clone(),
-                denied,
-                removed: Rights::ALL,
-                added,
-            };
-            self.restorer
-                .change(target, Command::Mailbox(MailboxCommand::Grant(change)))
-                .await?;
+            let change =
+                GrantChange { mailbox: mailbox.clone(), to: to.clone(), denied, removed: Rights::ALL, added };
+            self.restorer.change(target, Command::Mailbox(MailboxCommand::Grant(change))).await?;
         }
         Ok(())
     }

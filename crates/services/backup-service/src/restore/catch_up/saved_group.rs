@@ -44,12 +44,7 @@ impl CatchUp<'_> {
         report: &mut Target,
     ) -> Result<Option<SavedGroup>, StoreError> {
         report.report_progress().await?;
-        let last = self
-            .restorer
-            .repository
-            .group(id)
-            .last_state_of(self.history)
-            .await;
+        let last = self.restorer.repository.group(id).last_state_of(self.history).await;
         let damage = match &last {
             Ok(last) => last.damage().iter().map(ToString::to_string).collect::<Vec<_>>(),
             Err(error) if error.is_loss() => vec![error.to_string()],
@@ -67,10 +62,7 @@ impl CatchUp<'_> {
         // A group that lacks only discarded mail may be ahead of its backup.
         let is_behind = own.is_some()
             && self.history.0 <= fork.term
-            && last
-                .accounts()
-                .into_iter()
-                .all(|id| last.is_unchanged_since(id, fork.index));
+            && last.accounts().into_iter().all(|id| last.is_unchanged_since(id, fork.index));
         if !was_empty && !is_behind && !own.as_ref().is_some_and(GroupState::reaches_fork) {
             report.note(&format!("group {}: {INEXACT}", id.0));
         }
@@ -84,22 +76,10 @@ impl CatchUp<'_> {
         }
         let common_index = (self.history.0 <= fork.term).then_some(fork.index);
         let includes_fork = common_index.is_some()
-            || self
-                .restorer
-                .repository
-                .takeovers()
-                .await
-                .map_err(store_error)?
-                .is_caught_up(fork.term);
+            || self.restorer.repository.takeovers().await.map_err(store_error)?.is_caught_up(fork.term);
         let mut restored = None;
         if self.pass.is_adopted {
-            restored = self
-                .restorer
-                .repository
-                .group(id)
-                .state_at(None)
-                .await
-                .map_err(store_error)?;
+            restored = self.restorer.repository.group(id).state_at(None).await.map_err(store_error)?;
         }
         Ok(Some(SavedGroup {
             id,
@@ -138,46 +118,23 @@ impl CatchUp<'_> {
 
     async fn state_at_fork(&self, id: GroupId) -> Result<Option<GroupState>, StoreError> {
         // The backup of a group without a fork ends before it.
-        let fork = self.forks.get(&id).copied().map_or(
-            Position {
-                term: self.history.0,
-                index: u64::MAX,
-            },
-            position,
-        );
-        self.restorer
-            .repository
-            .group(id)
-            .state_at_fork(fork)
-            .await
-            .map_err(store_error)
+        let fork =
+            self.forks.get(&id).copied().map_or(Position { term: self.history.0, index: u64::MAX }, position);
+        self.restorer.repository.group(id).state_at_fork(fork).await.map_err(store_error)
     }
 }
 
 impl SavedGroup {
     /// Returns the accounts that the abandoned history may have created, changed or purged.
     pub(super) fn changed_accounts(&self) -> BTreeSet<AccountId> {
-        let all = self
-            .last
-            .accounts()
-            .into_iter()
-            .chain(self.earlier_accounts.iter().copied());
-        all.filter(|id| {
-            !self
-                .common_index
-                .is_some_and(|index| self.last.is_unchanged_since(*id, index))
-        })
-        .collect()
+        let all = self.last.accounts().into_iter().chain(self.earlier_accounts.iter().copied());
+        all.filter(|id| !self.common_index.is_some_and(|index| self.last.is_unchanged_since(*id, index)))
+            .collect()
     }
 
     /// Returns the address and the aliases of an account, unless they cannot be read.
     pub(super) async fn addresses_of(&self, id: AccountId) -> Option<BTreeSet<Address>> {
-        let state = self
-            .last
-            .account(id)
-            .await
-            .ok()?
-            .filter(|state| !state.is_truncated)?;
+        let state = self.last.account(id).await.ok()?.filter(|state| !state.is_truncated)?;
         let info = tables::account_info(&state.rows).ok()?;
         Some(info.aliases.into_iter().chain([info.account.address]).collect())
     }

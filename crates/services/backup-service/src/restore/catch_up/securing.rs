@@ -35,23 +35,16 @@ impl CatchUp<'_> {
             if self.is_dry_run() {
                 apply_locally(&mut target.rows, u64::MAX, self.restorer.began, secure.clone())?;
             } else {
-                self.restorer
-                    .change(target, Command::Account(secure.clone()))
-                    .await?;
+                self.restorer.change(target, Command::Account(secure.clone())).await?;
                 // The saved time may be ahead of this cluster's clock.
-                if let Some(time) = read::safeguards(&saved.state.rows)?
-                    .secured
-                    .filter(|time| *time > self.restorer.began)
+                if let Some(time) =
+                    read::safeguards(&saved.state.rows)?.secured.filter(|time| *time > self.restorer.began)
                 {
                     let restore = AccountCommand::Support(SupportCommand::RestoreSecured(time));
                     self.restorer.change(target, Command::Account(restore)).await?;
                 }
                 self.read_present(target, sides).await?;
-                self.mark(
-                    target,
-                    Mark::Secured(read::safeguards(&target.rows)?.secured_version),
-                )
-                .await?;
+                self.mark(target, Mark::Secured(read::safeguards(&target.rows)?.secured_version)).await?;
             }
             target.is_secured_again = true;
             if stage == Stage::Access || !self.is_dry_run() {

@@ -41,18 +41,12 @@ impl CatchUp<'_> {
         let mut names: Vec<_> = abandoned.iter().map(|(name, _)| name.clone()).collect();
         let mut abandoned: BTreeMap<_, _> = abandoned.into_iter().collect();
         names.extend(
-            present
-                .iter()
-                .rev()
-                .map(|(name, _)| name.clone())
-                .filter(|name| !abandoned.contains_key(name)),
+            present.iter().rev().map(|(name, _)| name.clone()).filter(|name| !abandoned.contains_key(name)),
         );
         let mut present: BTreeMap<_, _> = present.into_iter().collect();
-        if let Some((rows, password)) = sides.ancestor.zip(
-            at_fork
-                .as_ref()
-                .and_then(|settings| settings.get(&Setting::Password)),
-        ) {
+        if let Some((rows, password)) =
+            sides.ancestor.zip(at_fork.as_ref().and_then(|settings| settings.get(&Setting::Password)))
+        {
             if has_same_password(rows, &sides.saved.state.rows)? {
                 abandoned.insert(Setting::Password, password.clone());
             }
@@ -67,9 +61,7 @@ impl CatchUp<'_> {
         let is_secured = is_secured_since(&sides.saved.state.rows, target)?;
         for name in &names {
             let [new, old] = [&abandoned, &present].map(|settings| settings.get(name));
-            let at_fork = at_fork
-                .as_ref()
-                .map(|settings| settings.get(name).map(comparable));
+            let at_fork = at_fork.as_ref().map(|settings| settings.get(name).map(comparable));
             if name.stage(old.is_some()) == Some(stage)
                 && merge::is_due(
                     target,
@@ -106,11 +98,7 @@ impl CatchUp<'_> {
             target.fail(format!("{name}: a suspended or removed account has this address here; rename or purge it, and repeat the command"));
             return Ok(());
         }
-        let what = if new.is_some() {
-            name.to_string()
-        } else {
-            format!("end of {name}")
-        };
+        let what = if new.is_some() { name.to_string() } else { format!("end of {name}") };
         if outcome.is_ok() && new.is_some_and(cuts_over) && old.is_some_and(|old| !cuts_over(old)) {
             target.conflict(format!("{name}: {CUT_OVER_AGAIN}"));
         }
@@ -132,8 +120,7 @@ impl CatchUp<'_> {
         match old {
             Some(Part::Alias(alias)) => {
                 self.findings.lock().freed.insert(alias.clone());
-                self.perform(self.restorer.service.router.alias_remove(alias))
-                    .await?;
+                self.perform(self.restorer.service.router.alias_remove(alias)).await?;
             }
             Some(_) if new.is_none() || is_app_password => {
                 self.restorer.change(target, name.unset(target)?).await?
@@ -158,10 +145,9 @@ pub(super) fn settings_of(
 ) -> Result<Parts, StoreError> {
     let mut parts = parts_of(rows, target, false, counterparts)?;
     parts.retain(|(name, _)| !matches!(name, Setting::LastLogin | Setting::LastUse | Setting::Rights(..)));
-    for (main, addition) in [
-        (Setting::Password, Setting::TemporaryPassword),
-        (Setting::LoginRules, Setting::CustomerProtocols),
-    ] {
+    for (main, addition) in
+        [(Setting::Password, Setting::TemporaryPassword), (Setting::LoginRules, Setting::CustomerProtocols)]
+    {
         let added = parts.extract_if(.., |(name, _)| *name == addition).next();
         if let Some((_, part)) = parts.iter_mut().find(|(name, _)| *name == main)
             && let Part::Initial(first) = part
@@ -179,9 +165,8 @@ pub(super) fn settings_of(
 /// Returns whether a password is known to be the one at the fork, although a login may have rehashed it. Only takeovers have then raised
 /// its version.
 fn has_same_password(at_fork: &MemoryRows, later: &MemoryRows) -> Result<bool, StoreError> {
-    let raised = tables::account(later)?
-        .credentials_version
-        .abs_diff(tables::account(at_fork)?.credentials_version);
+    let raised =
+        tables::account(later)?.credentials_version.abs_diff(tables::account(at_fork)?.credentials_version);
     Ok(raised.is_multiple_of(LOST_NUMBERS.into()))
 }
 
@@ -201,8 +186,5 @@ fn comparable(part: &Part) -> (Part, BTreeSet<AccountId>) {
 }
 
 fn cuts_over(part: &Part) -> bool {
-    part.commands()
-        .contains(&Command::Account(AccountCommand::ChangeBackend(
-            BackendChange::CutOver,
-        )))
+    part.commands().contains(&Command::Account(AccountCommand::ChangeBackend(BackendChange::CutOver)))
 }

@@ -39,10 +39,9 @@ impl Catalog {
                     }
                 }
                 ExportItem::Grant(grant) => {
-                    let grant = added.get(&grant.mailbox).map(|name| ImportedGrant {
-                        mailbox: name.clone(),
-                        ..grant.clone()
-                    });
+                    let grant = added
+                        .get(&grant.mailbox)
+                        .map(|name| ImportedGrant { mailbox: name.clone(), ..grant.clone() });
                     self.extras.rights.extend(grant);
                 }
                 ExportItem::Mailbox(entry) if is_first && entry.mailbox.is_none() => {
@@ -62,8 +61,7 @@ impl Catalog {
         }
         // A name that was only subscribed may have got its mailbox.
         let named: BTreeSet<_> = added.values().collect();
-        self.entries
-            .retain(|entry| entry.mailbox.is_some() || !named.contains(&entry.name));
+        self.entries.retain(|entry| entry.mailbox.is_some() || !named.contains(&entry.name));
         self.entries.sort_by(|one, other| one.name.cmp(&other.name));
     }
 
@@ -123,10 +121,7 @@ impl Catalog {
             }
             self.names.insert(key, name.clone());
             added.insert(entry.name.clone(), name.clone());
-            self.entries.push(TreeEntry {
-                name,
-                ..entry.clone()
-            });
+            self.entries.push(TreeEntry { name, ..entry.clone() });
         }
         added
     }

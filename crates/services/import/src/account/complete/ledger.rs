@@ -56,9 +56,7 @@ impl Ledger {
     pub(super) fn miss(&mut self, place: &str, uid: Option<Uid>, identity: Identity, error: &ImportError) {
         let is_gone = matches!(
             error,
-            ImportError::Store(StoreError::Rejected(
-                Rejection::NoSuchMailbox | Rejection::NoSuchMessage
-            ))
+            ImportError::Store(StoreError::Rejected(Rejection::NoSuchMailbox | Rejection::NoSuchMessage))
         );
         self.missed.push(Miss {
             place: place.to_owned(),
@@ -100,18 +98,16 @@ impl Ledger {
         });
         // The last pass has not missed these. Unless it has written them, they were no longer in its listing.
         let earlier = self.missed_earlier.iter();
-        let earlier = earlier
-            .filter(|miss| named.insert(miss.identity))
-            .map(|miss| (miss, verdict(miss, LEFT)));
+        let earlier =
+            earlier.filter(|miss| named.insert(miss.identity)).map(|miss| (miss, verdict(miss, LEFT)));
 
         let mut groups: BTreeMap<_, Vec<Option<Uid>>> = BTreeMap::new();
         for (miss, (kind, reason)) in last.chain(earlier) {
             let group = groups.entry((kind, miss.place.as_str(), reason));
             group.or_default().push(miss.uid);
         }
-        let findings = groups
-            .into_iter()
-            .map(|((kind, place, reason), members)| finding(kind, place, &members, reason));
+        let findings =
+            groups.into_iter().map(|((kind, place, reason), members)| finding(kind, place, &members, reason));
         findings.chain(self.failures.iter().cloned()).collect()
     }
 }
@@ -119,11 +115,8 @@ impl Ledger {
 /// Returns one finding for messages of one place. Queued ones have no UID.
 fn finding(kind: FindingKind, place: &str, members: &[Option<Uid>], reason: &str) -> Finding {
     let uids: UidSet = members.iter().copied().flatten().collect();
-    let subject = if uids.is_empty() {
-        place.to_owned()
-    } else {
-        format!("{place} UID {}", uids::written(&uids))
-    };
+    let subject =
+        if uids.is_empty() { place.to_owned() } else { format!("{place} UID {}", uids::written(&uids)) };
     let missing = if kind.is_loss() { members.len() } else { 0 };
     Finding::new(kind, subject, reason).with_messages(missing as u64)
 }

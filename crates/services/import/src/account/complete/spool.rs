@@ -97,10 +97,7 @@ mod tests {
         let spool = Spool::new(directory.path());
         let nothing = async |_: u32| Ok(Bytes::new());
         let error = spool.fill(5, "abc".into(), nothing).await.expect_err("too short");
-        assert!(matches!(
-            error,
-            ImportError::Store(StoreError::ContentUnavailable)
-        ));
+        assert!(matches!(error, ImportError::Store(StoreError::ContentUnavailable)));
         let nothing = async |_: u32| Ok(Bytes::new());
         spool.fill(1, "x".into(), nothing).await.expect("filled");
         assert_eq!(fs::read(spool.path()).expect("a file"), b"x");

@@ -37,17 +37,12 @@ impl Fixture {
     }
 
     async fn create(&mut self, mailbox: &str, subjects: &[&str]) {
-        let create = MailboxCommand::Create {
-            name: name(mailbox),
-            special_use: SpecialUse::NONE,
-        };
+        let create = MailboxCommand::Create { name: name(mailbox), special_use: SpecialUse::NONE };
         self.session.mailbox(create).await.expect("created");
         for subject in subjects {
             let mailbox = name(mailbox);
             let text = text(subject);
-            let append = self
-                .session
-                .append(&mailbox, text.as_bytes(), NamedFlags::default());
+            let append = self.session.append(&mailbox, text.as_bytes(), NamedFlags::default());
             append.await.expect("appended");
         }
     }
@@ -87,9 +82,7 @@ async fn arrivals_flags_and_fresh_expunges_need_no_second_pass() {
     let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
     // They fill more than one response, which must not cut off the expunged one.
     for number in 0..300 {
-        fixture
-            .append(&format!("{number}\r\nX: {}", "x".repeat(4000)))
-            .await;
+        fixture.append(&format!("{number}\r\nX: {}", "x".repeat(4000))).await;
     }
     let (report, passes) = fixture
         .export_during(async |fixture, _| {
@@ -120,10 +113,7 @@ async fn mail_that_leaves_with_its_mailbox_is_found_by_the_next_pass() {
         })
         .await;
     assert_eq!((counts(&report), passes), ([4, 0, 0], 2));
-    assert_eq!(
-        listed(&report.findings),
-        ["notice Deleted UID 1", "notice Moved UID 1"]
-    );
+    assert_eq!(listed(&report.findings), ["notice Deleted UID 1", "notice Moved UID 1"]);
     let validity = fixture.mailbox("Deleted").await.expect("a mailbox").uid_validity;
     let namesake = format!("Maildir/.Deleted ({})/cur", validity.get());
     assert_eq!(fixture.exported(&namesake), ["kept", "moved"]);
@@ -145,10 +135,7 @@ async fn mail_that_escapes_five_passes_is_named() {
         })
         .await;
     assert_eq!((passes, report.balance.failed), (5, 1));
-    assert_eq!(
-        listed(&report.findings).last().expect("a finding"),
-        "failed 5 UID 1"
-    );
+    assert_eq!(listed(&report.findings).last().expect("a finding"), "failed 5 UID 1");
     assert_eq!(fixture.description()["complete"], false);
 }
 
@@ -245,9 +232,7 @@ async fn large_mailbox_is_listed_in_parts_and_written_whole() {
     let messages: Vec<_> = (1..=count).map(|uid| (uid, "alike")).collect();
     fixture.import_untracked(count + 1, &messages).await;
     let items = fixture.items().await;
-    let parts = items
-        .iter()
-        .filter(|item| matches!(item, ExportItem::Messages(..)));
+    let parts = items.iter().filter(|item| matches!(item, ExportItem::Messages(..)));
     assert_eq!(parts.count(), 2);
     let (report, passes) = fixture.export_during(async |_, _| {}).await;
     assert_eq!((counts(&report), passes), ([u64::from(count), 0, 0], 1));

@@ -10,13 +10,7 @@ const SCRIPT: &str = "old/.dovecot.sieve";
 
 impl Fixture {
     async fn scripts(&self) -> usize {
-        self.account
-            .storage
-            .script_list(&self.account.selector)
-            .await
-            .expect("a list")
-            .sizes
-            .len()
+        self.account.storage.script_list(&self.account.selector).await.expect("a list").sizes.len()
     }
 
     /// Imports the rights of anyone in INBOX from a source with these findings. Returns the new findings and the rights here.
@@ -32,22 +26,12 @@ impl Fixture {
             ..AccountExtras::default()
         };
         let options = &MoveOptions::default();
-        let coverage = Coverage {
-            options,
-            mailboxes: &[],
-            findings,
-        };
+        let coverage = Coverage { options, mailboxes: &[], findings };
         let target = self.target("old", options, &self.state("old", Mode::Write));
-        let findings = target
-            .sync_extras(extras, &coverage, Mode::Write)
-            .await
-            .expect("findings");
+        let findings = target.sync_extras(extras, &coverage, Mode::Write).await.expect("findings");
         let inbox = self.mailbox("INBOX").await.map(|inbox| inbox.id);
         let rights = self.account.status(inbox).await.expect("a status").rights;
-        (
-            listed(&findings),
-            rights.iter().map(|grant| grant.rights.to_string()).collect(),
-        )
+        (listed(&findings), rights.iter().map(|grant| grant.rights.to_string()).collect())
     }
 }
 
@@ -60,32 +44,17 @@ async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused()
         fixture.import("old").await;
         fs::remove_file(fixture.path(SCRIPT)).expect("removed");
         if local_change == "script" {
-            let (storage, name) = (
-                &fixture.account.storage,
-                ScriptName::parse("dovecot").expect("a name"),
-            );
+            let (storage, name) = (&fixture.account.storage, ScriptName::parse("dovecot").expect("a name"));
             storage
-                .script_put(
-                    &fixture.account.selector,
-                    Script {
-                        name,
-                        content: "keep;".into(),
-                    },
-                )
+                .script_put(&fixture.account.selector, Script { name, content: "keep;".into() })
                 .await
                 .expect("stored");
         } else if local_change == "mail" {
             fixture.append("here").await;
         }
-        let skip = MoveOptions {
-            skipped: vec![Part::Scripts],
-            ..MoveOptions::default()
-        };
+        let skip = MoveOptions { skipped: vec![Part::Scripts], ..MoveOptions::default() };
         assert_eq!(
-            (
-                fixture.import_with("old", skip).await.findings,
-                fixture.scripts().await
-            ),
+            (fixture.import_with("old", skip).await.findings, fixture.scripts().await),
             (Vec::new(), 1)
         );
         let mut found = Vec::new();
@@ -93,10 +62,9 @@ async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused()
             found.extend(listed(&fixture.import_with("old", follow()).await.findings));
         }
         match local_change {
-            "none" => assert_eq!(
-                (found, fixture.scripts().await),
-                (vec!["notice script dovecot".to_owned()], 0)
-            ),
+            "none" => {
+                assert_eq!((found, fixture.scripts().await), (vec!["notice script dovecot".to_owned()], 0))
+            }
             _ => assert_eq!(
                 (found, fixture.scripts().await),
                 (vec!["changed script dovecot".to_owned(); 2], 1)
@@ -135,18 +103,9 @@ async fn revoked_right_is_removed_or_reported_by_every_run() {
         |kind: &str, rights: &str| (vec![format!("{kind} INBOX: rights of anyone")], rights.to_owned());
     let refused = |name: &str| [Finding::skipped(format!("{name}: rights"), "refused").about(Part::Rights)];
     fixture.import_rights("lr", &[]).await;
-    assert_eq!(
-        fixture.import_rights("", &refused("INBOX")).await,
-        result("changed", "lr")
-    );
-    assert_eq!(
-        fixture.import_rights("", &refused("Other")).await,
-        result("notice", "")
-    );
-    assert_eq!(
-        fixture.import_rights("lr", &[]).await,
-        (Vec::new(), "lr".to_owned())
-    );
+    assert_eq!(fixture.import_rights("", &refused("INBOX")).await, result("changed", "lr"));
+    assert_eq!(fixture.import_rights("", &refused("Other")).await, result("notice", ""));
+    assert_eq!(fixture.import_rights("lr", &[]).await, (Vec::new(), "lr".to_owned()));
     fixture.append("here").await;
     let (narrowed, _) = fixture.import_rights("l", &[]).await;
     assert_eq!(narrowed.last(), result("changed", "").0.last());
@@ -185,20 +144,10 @@ async fn scripts_and_rights_replace_nothing_in_an_account_in_use() {
             }],
             ..AccountExtras::default()
         };
-        let target = fixture.target(
-            source,
-            &MoveOptions::default(),
-            &fixture.state(source, Mode::Write),
-        );
+        let target = fixture.target(source, &MoveOptions::default(), &fixture.state(source, Mode::Write));
         target.prepare(&[], Mode::Write).await.expect("prepared");
-        let findings = target
-            .extras(extras, Mode::Write)
-            .await
-            .expect("findings")
-            .into_iter();
-        findings
-            .map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject))
-            .collect::<Vec<_>>()
+        let findings = target.extras(extras, Mode::Write).await.expect("findings").into_iter();
+        findings.map(|finding| format!("{} {}", finding.kind.as_str(), finding.subject)).collect::<Vec<_>>()
     };
     let first = store(&fixture, "one", [("a", "keep;"), ("b", "keep;")]).await;
     assert_eq!(first, ["failed INBOX: rights of nobody@example.org"]);
@@ -206,36 +155,19 @@ async fn scripts_and_rights_replace_nothing_in_an_account_in_use() {
     let second = store(&fixture, "two", [("a", "stop;"), ("c", "keep;")]).await;
     assert_eq!(
         second,
-        [
-            "skipped script a",
-            "skipped INBOX: rights of nobody@example.org",
-            "changed script c"
-        ]
+        ["skipped script a", "skipped INBOX: rights of nobody@example.org", "changed script c"]
     );
     let (router, selector) = (fixture.world.router(), &fixture.account.selector);
     let list = router.script_list(selector).await.expect("a list");
     assert_eq!((list.sizes.len(), list.active), (3, Some(script("b"))));
-    assert_eq!(
-        router.script_get(selector, &script("a")).await,
-        Ok("keep;".into())
-    );
+    assert_eq!(router.script_get(selector, &script("a")).await, Ok("keep;".into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn script_written_here_stays_active_and_unchanged_unless_forced() {
     let cases = [
-        (
-            "mine",
-            Some("discard;"),
-            vec!["changed script dovecot"],
-            vec!["notice script mine"],
-        ),
-        (
-            "dovecot",
-            Some("discard;"),
-            vec!["skipped script dovecot"],
-            vec![],
-        ),
+        ("mine", Some("discard;"), vec!["changed script dovecot"], vec!["notice script mine"]),
+        ("dovecot", Some("discard;"), vec!["skipped script dovecot"], vec![]),
         ("mine", None, vec![], vec!["notice script mine"]),
         (
             "dovecot",
@@ -259,20 +191,11 @@ async fn script_written_here_stays_active_and_unchanged_unless_forced() {
             }
         }
         let name = ScriptName::parse(local).expect("a name");
-        let script = Script {
-            name: name.clone(),
-            content: "keep;".into(),
-        };
+        let script = Script { name: name.clone(), content: "keep;".into() };
         storage.script_put(selector, script).await.expect("stored");
-        storage
-            .script_activate(selector, Some(name.clone()))
-            .await
-            .expect("activated");
+        storage.script_activate(selector, Some(name.clone())).await.expect("activated");
         let import = async |force| {
-            let options = MoveOptions {
-                force,
-                ..MoveOptions::default()
-            };
+            let options = MoveOptions { force, ..MoveOptions::default() };
             let mut findings = fixture.import_with("old", options).await.findings;
             findings.retain(|finding| finding.subject.starts_with("script "));
             findings
@@ -285,11 +208,7 @@ async fn script_written_here_stays_active_and_unchanged_unless_forced() {
         }
         let findings = import(true).await;
         assert_eq!(listed(&findings), forced);
-        assert!(
-            findings
-                .iter()
-                .all(|finding| !finding.reason.contains("in force"))
-        );
+        assert!(findings.iter().all(|finding| !finding.reason.contains("in force")));
     }
 }
 
@@ -301,17 +220,11 @@ async fn scripts_and_rights_of_an_unrecorded_import_are_reported_by_every_run() 
     fixture.import_rights("lr", &[]).await;
     fs::remove_file(fixture.path("old.state")).expect("removed");
     fs::write(fixture.path(SCRIPT), "keep;").expect("written");
-    let script = Script {
-        name: ScriptName::parse("gone").expect("a name"),
-        content: "discard;".into(),
-    };
+    let script = Script { name: ScriptName::parse("gone").expect("a name"), content: "discard;".into() };
     let Account { storage, selector } = &fixture.account;
     storage.script_put(selector, script).await.expect("stored");
     for _ in 0..2 {
         let report = fixture.import_with("old", MoveOptions::default()).await;
-        assert_eq!(
-            listed(&report.findings),
-            ["changed script gone", "changed INBOX: rights of anyone"]
-        );
+        assert_eq!(listed(&report.findings), ["changed script gone", "changed INBOX: rights of anyone"]);
     }
 }

@@ -16,11 +16,7 @@ async fn missing_message_directory_removes_nothing() {
         }
         for options in [MoveOptions::default(), follow()] {
             let report = fixture.import_with("old", options).await;
-            assert_eq!(
-                (report.balance.removed, report.is_complete()),
-                (0, is_complete),
-                "{report:?}"
-            );
+            assert_eq!((report.balance.removed, report.is_complete()), (0, is_complete), "{report:?}");
             let kept = report.findings.last().expect("a notice");
             assert!(kept.reason.contains(&format!(".Work/{}", parts[0])), "{kept:?}");
         }

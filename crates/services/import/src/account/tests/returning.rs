@@ -13,15 +13,7 @@ impl Fixture {
         let mailbox = fixture.mailbox("INBOX").await.expect("a mailbox").id;
         let uids: UidSet = Uid::new(3).into_iter().collect();
         let target = name("Archive");
-        fixture
-            .session
-            .change(MessageCommand::Move {
-                mailbox,
-                uids,
-                target,
-            })
-            .await
-            .expect("moved");
+        fixture.session.change(MessageCommand::Move { mailbox, uids, target }).await.expect("moved");
         fixture
     }
 
@@ -33,11 +25,7 @@ impl Fixture {
     }
 
     async fn subjects(&self, mailbox: &str) -> String {
-        self.describe(mailbox)
-            .await
-            .chars()
-            .filter(char::is_ascii_lowercase)
-            .collect()
+        self.describe(mailbox).await.chars().filter(char::is_ascii_lowercase).collect()
     }
 
     /// Imports and returns the findings that affect the exit code.
@@ -54,14 +42,8 @@ async fn removed_mail_does_not_return_after_a_new_uidvalidity() {
     for (validity, expected) in [(8, [1, 3, 0]), (9, [0, 4, 0])] {
         fixture.maildir("old", &[(1, "c"), (2, "d"), (3, "a"), (4, "b")]);
         fixture.renumber("old", validity);
-        assert_eq!(
-            [fixture.import("old").await, fixture.import("old").await],
-            [expected, [0, 4, 0]]
-        );
-        assert_eq!(
-            [fixture.subjects("INBOX").await, fixture.subjects("Archive").await],
-            ["ad", "c"]
-        );
+        assert_eq!([fixture.import("old").await, fixture.import("old").await], [expected, [0, 4, 0]]);
+        assert_eq!([fixture.subjects("INBOX").await, fixture.subjects("Archive").await], ["ad", "c"]);
     }
 }
 
@@ -77,12 +59,7 @@ async fn removed_mail_does_not_return_when_files_are_renumbered() {
 #[tokio::test(start_paused = true)]
 async fn purged_mail_that_may_have_returned_is_reported_once() {
     let fixture = Fixture::after_tidying().await;
-    fixture
-        .account
-        .storage
-        .deleted_purge(&fixture.account.selector)
-        .await
-        .expect("purged");
+    fixture.account.storage.deleted_purge(&fixture.account.selector).await.expect("purged");
     fixture.renumber("old", 8);
     assert_eq!(fixture.losses().await, ["changed INBOX UID 2"]);
     fixture.maildir("old", &[(1, "a"), (2, "b"), (3, "c"), (4, "d")]);
@@ -98,11 +75,7 @@ async fn copy_of_deleted_local_mail_is_reported() {
     fixture.maildir("old", &[(1, "a")]);
     fixture.import("old").await;
     fixture.append("x").await;
-    let next = fixture
-        .mailbox("INBOX")
-        .await
-        .and_then(|inbox| inbox.uid_next)
-        .expect("a UID");
+    let next = fixture.mailbox("INBOX").await.and_then(|inbox| inbox.uid_next).expect("a UID");
     fixture.flag(next.get() - 1, "\\Deleted").await;
     fixture.maildir("old", &[(1, "a"), (2, "x"), (3, "y")]);
     assert_eq!(fixture.losses().await, ["changed INBOX UID 2"]);
@@ -115,23 +88,12 @@ async fn renamed_mailbox_is_followed_and_deleted_mailbox_is_reported() {
     fixture.maildir("old/.Work", &[(1, "w")]);
     fixture.maildir("old/.Old", &[(1, "o")]);
     fixture.import("old").await;
-    let rename = MailboxCommand::Rename {
-        from: name("Work"),
-        to: name("Done"),
-    };
+    let rename = MailboxCommand::Rename { from: name("Work"), to: name("Done") };
     for command in [rename, MailboxCommand::Delete { name: name("Old") }] {
         fixture.session.mailbox(command).await.expect("accepted");
     }
-    fixture
-        .account
-        .storage
-        .deleted_purge(&fixture.account.selector)
-        .await
-        .expect("purged");
+    fixture.account.storage.deleted_purge(&fixture.account.selector).await.expect("purged");
     fixture.renumber("old/.Work", 8);
     assert_eq!(fixture.losses().await, ["changed Old UID 1"]);
-    assert_eq!(
-        (fixture.mailbox("Work").await, fixture.subjects("Done").await),
-        (None, "w".to_owned())
-    );
+    assert_eq!((fixture.mailbox("Work").await, fixture.subjects("Done").await), (None, "w".to_owned()));
 }

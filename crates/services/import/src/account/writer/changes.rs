@@ -20,16 +20,11 @@ impl AccountWriter {
     async fn change(&self, flags: Vec<(Uid, NamedFlags)>, gone: UidSet) -> Result<bool, StoreError> {
         match (&self.protocol, self.id) {
             (Protocol::Tracked(origin), Some(mailbox)) => {
-                self.context
-                    .change(origin, ImportStep::Changes { mailbox, flags, gone })
-                    .await
+                self.context.change(origin, ImportStep::Changes { mailbox, flags, gone }).await
             }
             (Protocol::Untracked { .. }, Some(mailbox)) => {
                 let Account { storage, selector } = &self.context.account;
-                storage
-                    .import_changes(selector, mailbox, flags, UidSet::new())
-                    .await
-                    .map(|()| true)
+                storage.import_changes(selector, mailbox, flags, UidSet::new()).await.map(|()| true)
             }
             (Protocol::DryRun, _) | (_, None) => Ok(true),
         }
@@ -51,17 +46,10 @@ impl AccountWriter {
             let Some(held) = self.contents().await?.get(&local).map(|held| held.flags.clone()) else {
                 continue;
             };
-            let alterations = self
-                .limit_keywords(&mut flags)
-                .into_iter()
-                .filter(|_| obstacle.is_none());
+            let alterations = self.limit_keywords(&mut flags).into_iter().filter(|_| obstacle.is_none());
             dropped.extend(alterations.map(|alteration| alteration.reason));
             if !are_same(&flags, &held) {
-                expected.push(Expected {
-                    uid: local,
-                    flags: Some(flags.clone()),
-                    size: None,
-                });
+                expected.push(Expected { uid: local, flags: Some(flags.clone()), size: None });
                 changed.push((uid, flags));
             }
         }
@@ -71,11 +59,9 @@ impl AccountWriter {
             }
         }
         let name = &self.mailbox.name;
-        outcome.findings.extend(
-            dropped
-                .iter()
-                .map(|reason| Finding::changed(name, reason).about(Part::Keywords)),
-        );
+        outcome
+            .findings
+            .extend(dropped.iter().map(|reason| Finding::changed(name, reason).about(Part::Keywords)));
         match obstacle.filter(|_| !changed.is_empty()) {
             Some(why) => outcome.defer(
                 name,
@@ -97,14 +83,8 @@ impl AccountWriter {
         outcome: &mut Outcome,
     ) -> Result<(), StoreError> {
         let current: UidSet = self.uids.values().copied().collect();
-        let left = local_uids(&self.superseded)
-            .difference(&current)
-            .difference(&self.foreign);
-        let count = if left.is_empty() {
-            0
-        } else {
-            self.context.existing(id, &left).await?
-        };
+        let left = local_uids(&self.superseded).difference(&current).difference(&self.foreign);
+        let count = if left.is_empty() { 0 } else { self.context.existing(id, &left).await? };
         if count == 0 {
             return Ok(());
         }
@@ -144,10 +124,7 @@ impl AccountWriter {
         gone: &UidSet,
         outcome: &mut Outcome,
     ) -> Result<(), StoreError> {
-        let local: Vec<Uid> = gone
-            .iter()
-            .filter_map(|uid| self.uids.get(&uid).copied())
-            .collect();
+        let local: Vec<Uid> = gone.iter().filter_map(|uid| self.uids.get(&uid).copied()).collect();
         if local.is_empty() {
             return Ok(());
         }
@@ -160,10 +137,7 @@ impl AccountWriter {
         match obstacle.filter(|_| count > 0) {
             Some(why) => outcome.defer(
                 &self.mailbox.name,
-                format!(
-                    "kept {} that the source no longer has: {why}",
-                    counted(count, "message")
-                ),
+                format!("kept {} that the source no longer has: {why}", counted(count, "message")),
             ),
             None => outcome.removed += count,
         }

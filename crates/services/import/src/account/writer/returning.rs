@@ -35,20 +35,15 @@ pub(super) struct Returning {
 
 impl Returning {
     pub(super) fn new(was_deleted: bool) -> Self {
-        Self {
-            was_deleted,
-            ..Self::default()
-        }
+        Self { was_deleted, ..Self::default() }
     }
 }
 
 impl AccountWriter {
     pub(super) async fn find_vacancies(&mut self) -> Result<(), StoreError> {
         let mut earlier = local_uids(&self.superseded);
-        let renumbered = self
-            .uids
-            .iter()
-            .filter(|(_, local)| !earlier.is_empty() && !earlier.contains(**local));
+        let renumbered =
+            self.uids.iter().filter(|(_, local)| !earlier.is_empty() && !earlier.contains(**local));
         self.returning.stored = renumbered.map(|(uid, _)| *uid).collect();
         uids::add(&mut earlier, &self.returning.unlinked);
         let unclaimed = earlier.difference(&self.uids.values().copied().collect());
@@ -72,10 +67,7 @@ impl AccountWriter {
         }
         let returning = &mut self.returning;
         let candidates = context.candidates().await?;
-        let copies = returning
-            .departed
-            .among(&context.account, self.id, candidates, messages)
-            .await?;
+        let copies = returning.departed.among(&context.account, self.id, candidates, messages).await?;
         if context.is_supplement {
             messages.retain(|message| message.uid.is_none_or(|uid| !copies.contains(uid)));
             returning.withheld.extend(copies.iter());
@@ -104,19 +96,11 @@ impl AccountWriter {
     }
 
     pub(super) fn returning_findings(&self) -> Vec<Finding> {
-        let Returning {
-            vacancies,
-            withheld,
-            stored,
-            ..
-        } = &self.returning;
+        let Returning { vacancies, withheld, stored, .. } = &self.returning;
         let subject = |uids| format!("{} UID {}", self.mailbox.name, uids::written(uids));
         let mut findings = Vec::new();
         if !withheld.is_empty() {
-            findings.push(Finding::notice(
-                subject(withheld),
-                "not stored again: deleted or moved here",
-            ));
+            findings.push(Finding::notice(subject(withheld), "not stored again: deleted or moved here"));
         }
         if !vacancies.is_empty() && !stored.is_empty() {
             let reason = format!(
@@ -136,15 +120,10 @@ impl AccountWriter {
         }
         let contents = self.context.account.list(mailbox, Uid::MIN).await?;
         for record in &self.superseded {
-            let vacant = record
-                .uids
-                .iter()
-                .filter(|(_, local)| !contents.contains_key(local));
+            let vacant = record.uids.iter().filter(|(_, local)| !contents.contains_key(local));
             let uids: UidSet = vacant.map(|(uid, _)| *uid).collect();
             if !uids.is_empty() {
-                self.context
-                    .step(&record.origin, ImportStep::Unlink { mailbox, uids })
-                    .await?;
+                self.context.step(&record.origin, ImportStep::Unlink { mailbox, uids }).await?;
             }
         }
         Ok(())

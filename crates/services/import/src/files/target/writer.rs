@@ -45,16 +45,11 @@ impl FileWriter {
     ) -> Result<Self, ImportError> {
         let name = mailbox.name.clone();
         let validity = mailbox.uid_validity.unwrap_or(UidValidity::MIN);
-        let files = target
-            .with(move |export| export.open(&name, validity, mode))
-            .await?;
+        let files = target.with(move |export| export.open(&name, validity, mode)).await?;
         let key = target.0.layout.path(&mailbox.name);
         let unverified = target.0.unverified(&mailbox.name, &*files);
         let manifest = target.0.manifest.lock();
-        let before_restore = manifest
-            .mailboxes
-            .get(&key)
-            .map(|record| uids::read(&record.before_restore));
+        let before_restore = manifest.mailboxes.get(&key).map(|record| uids::read(&record.before_restore));
         Ok(Self {
             target: target.clone(),
             mailbox: mailbox.clone(),
@@ -75,8 +70,7 @@ impl FileWriter {
         message: MessageWithContent,
         file: PathBuf,
     ) -> Result<(), ImportError> {
-        self.change(move |files, _| files.add_file(uid, &message, &file))
-            .await
+        self.change(move |files, _| files.add_file(uid, &message, &file)).await
     }
 
     /// Completes the files, records them in the manifest, and closes them.
@@ -86,11 +80,7 @@ impl FileWriter {
         let finish = move |files: &mut dyn MailboxFiles, export: &Export| {
             files.finish(uid_next)?;
             let mut manifest = export.manifest.lock();
-            let mut record = manifest
-                .mailboxes
-                .get(&key)
-                .cloned()
-                .ok_or(io::ErrorKind::NotFound)?;
+            let mut record = manifest.mailboxes.get(&key).cloned().ok_or(io::ErrorKind::NotFound)?;
             let present = files.present();
             record.uid_next = uid_next.map(Uid::get);
             record.messages = Some(present.len());
@@ -151,9 +141,7 @@ impl Writer for FileWriter {
                     continue;
                 }
                 let refused = files.add(uid, message).err();
-                added
-                    .refused
-                    .extend(refused.map(|error| (uid, ImportError::file(&path)(error))));
+                added.refused.extend(refused.map(|error| (uid, ImportError::file(&path)(error))));
             }
             Ok(added)
         })
@@ -161,8 +149,7 @@ impl Writer for FileWriter {
     }
 
     async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError> {
-        self.change(move |files, _| files.update(&flags, &UidSet::new()))
-            .await?;
+        self.change(move |files, _| files.update(&flags, &UidSet::new())).await?;
         Ok(Outcome::default())
     }
 
@@ -183,9 +170,6 @@ impl Writer for FileWriter {
         let gone = gone.clone();
         writer.change(move |files, _| files.update(&[], &gone)).await?;
         writer.close(self.mailbox.uid_next).await?;
-        Ok(Outcome {
-            removed,
-            ..Outcome::default()
-        })
+        Ok(Outcome { removed, ..Outcome::default() })
     }
 }

@@ -12,11 +12,7 @@ fn legacy(layout: Layout, subjects: &[&str]) -> Tree {
     let tree = Tree::of(&[]);
     let (mut mbox, mut uidlist) = (String::new(), "3 V7 N10\n".to_owned());
     for (subject, uid) in subjects.iter().zip(1..) {
-        let base = if uid == 1 {
-            "X-IMAPbase: 7 0000000009\n"
-        } else {
-            ""
-        };
+        let base = if uid == 1 { "X-IMAPbase: 7 0000000009\n" } else { "" };
         mbox += &format!(
             "From MAILER-DAEMON Thu Jan  1 00:00:05 1970\nSubject: {subject}\n{base}X-UID: {uid}\nStatus: O\nX-Status: \n\
              X-Keywords: \n\nx\n\n"
@@ -44,13 +40,7 @@ fn legacy(layout: Layout, subjects: &[&str]) -> Tree {
 fn subjects(model: &Model) -> Vec<Vec<bytes::Bytes>> {
     let mailboxes = model.mailboxes.values();
     mailboxes
-        .map(|mailbox| {
-            mailbox
-                .messages
-                .iter()
-                .map(|message| message.content.clone())
-                .collect()
-        })
+        .map(|mailbox| mailbox.messages.iter().map(|message| message.content.clone()).collect())
         .collect()
 }
 
@@ -63,17 +53,8 @@ async fn earlier_export_of_the_account_is_updated() {
         let name = ScriptName::parse("new").expect("a name");
         (model.extras.scripts, model.extras.active_script) =
             (vec![(name.clone(), "keep;".into())], Some(name));
-        let (before, dry) = (
-            tree.snapshot(),
-            MoveOptions {
-                mode: Mode::DryRun,
-                ..MoveOptions::default()
-            },
-        );
-        let predicted = tree
-            .export_with(&model, layout, "a@one.example", &dry)
-            .await
-            .expect("a report");
+        let (before, dry) = (tree.snapshot(), MoveOptions { mode: Mode::DryRun, ..MoveOptions::default() });
+        let predicted = tree.export_with(&model, layout, "a@one.example", &dry).await.expect("a report");
         assert_eq!(tree.snapshot(), before);
         let report = tree.export(&model, layout).await;
         assert!(report.is_complete(), "{report:?}");
@@ -81,19 +62,10 @@ async fn earlier_export_of_the_account_is_updated() {
         assert!(report.findings[0].reason.contains("adopted"), "{report:?}");
         model.inbox().messages.remove(1);
         let again = tree.export(&model, layout).await;
-        assert_eq!(
-            (again.balance.present, again.balance.removed, again.findings),
-            (3, 1, Vec::new())
-        );
+        assert_eq!((again.balance.present, again.balance.removed, again.findings), (3, 1, Vec::new()));
         let imported = tree.import(layout, "out").await;
-        assert_eq!(
-            (subjects(&imported.model()), &imported.findings),
-            (subjects(&model), &Vec::new())
-        );
-        assert_eq!(
-            imported.model().inbox().messages[0].flags,
-            model.inbox().messages[0].flags
-        );
+        assert_eq!((subjects(&imported.model()), &imported.findings), (subjects(&model), &Vec::new()));
+        assert_eq!(imported.model().inbox().messages[0].flags, model.inbox().messages[0].flags);
         assert_eq!(imported.model().extras, model.extras);
     }
 }
@@ -114,9 +86,7 @@ async fn earlier_export_that_may_be_of_another_account_is_refused() {
         let tree = legacy(layout, &["one", "two"]);
         let before = tree.snapshot();
         for (model, reason) in &cases {
-            let refused = tree
-                .export_with(model, layout, "a@one.example", &MoveOptions::default())
-                .await;
+            let refused = tree.export_with(model, layout, "a@one.example", &MoveOptions::default()).await;
             let refused = refused.expect_err(reason).to_string();
             assert!(refused.contains(reason), "{refused}");
         }
@@ -134,14 +104,9 @@ async fn directory_with_mail_in_another_mailbox_is_refused() {
         (Layout::Mbox, "out/Private"),
     ] {
         let tree = legacy(layout, &["one"]);
-        tree.write(
-            foreign,
-            "From x Mon Mar  2 11:00:00 2026\nSubject: foreign\n\nx\n\n",
-        );
+        tree.write(foreign, "From x Mon Mar  2 11:00:00 2026\nSubject: foreign\n\nx\n\n");
         let before = tree.snapshot();
-        let refused = tree
-            .export_with(&model, layout, "a@one.example", &MoveOptions::default())
-            .await;
+        let refused = tree.export_with(&model, layout, "a@one.example", &MoveOptions::default()).await;
         let refused = refused.expect_err(foreign).to_string();
         assert!(refused.contains("is no exported mailbox"), "{refused}");
         assert_eq!(tree.snapshot(), before);
@@ -151,9 +116,8 @@ async fn directory_with_mail_in_another_mailbox_is_refused() {
 #[tokio::test]
 async fn earlier_export_without_mail_is_updated() {
     for layout in FORMATS {
-        let report = legacy(layout, &[])
-            .export(&Model::of(&[("INBOX", &["one"]), ("Work", &[])]), layout)
-            .await;
+        let report =
+            legacy(layout, &[]).export(&Model::of(&[("INBOX", &["one"]), ("Work", &[])]), layout).await;
         assert!(report.is_complete() && report.balance.stored == 1, "{report:?}");
     }
 }
@@ -173,10 +137,7 @@ async fn one_common_message_does_not_prove_a_larger_export() {
 
 #[tokio::test]
 async fn unverified_messages_are_listed_and_never_removed_or_overwritten() {
-    let follow = MoveOptions {
-        follow_source: true,
-        ..MoveOptions::default()
-    };
+    let follow = MoveOptions { follow_source: true, ..MoveOptions::default() };
     let runs = [
         (Model::of(&[("INBOX", &["welcome"])]), "kept UID 2"),
         (Model::of(&[("INBOX", &["welcome"])]), "kept UID 2"),
@@ -185,8 +146,7 @@ async fn unverified_messages_are_listed_and_never_removed_or_overwritten() {
     ];
     for layout in FORMATS {
         let tree = legacy(layout, &["welcome", "two"]);
-        tree.export(&Model::of(&[("INBOX", &["welcome", "two"])]), layout)
-            .await;
+        tree.export(&Model::of(&[("INBOX", &["welcome", "two"])]), layout).await;
         // As an earlier version recorded it.
         let manifest = fs::read_to_string(tree.path("out/.facteur-export")).expect("a manifest");
         let adopted = r#""is_adopted":true"#;
@@ -197,13 +157,7 @@ async fn unverified_messages_are_listed_and_never_removed_or_overwritten() {
         for (model, reason) in &runs {
             let report = tree.export_with(model, layout, "a@one.example", &follow).await;
             let report = report.expect("a report");
-            assert!(
-                report
-                    .findings
-                    .iter()
-                    .any(|finding| finding.reason.contains(reason)),
-                "{report:?}"
-            );
+            assert!(report.findings.iter().any(|finding| finding.reason.contains(reason)), "{report:?}");
             assert_eq!(
                 subjects(&tree.import(layout, "out").await.model())[0],
                 subjects(&Model::of(&[("INBOX", &["welcome", "two"])]))[0]
@@ -236,8 +190,6 @@ async fn truncated_file_of_an_earlier_export_is_kept() {
     let (tree, file) = (legacy(Layout::Maildir, &["one"]), "out/cur/5.2.facteur,S=99:2,");
     tree.write(file, "Subject: two");
     let (model, options) = (Model::of(&[("INBOX", &["one"])]), MoveOptions::default());
-    let refused = tree
-        .export_with(&model, Layout::Maildir, "a@one.example", &options)
-        .await;
+    let refused = tree.export_with(&model, Layout::Maildir, "a@one.example", &options).await;
     assert!(refused.is_err() && tree.path(file).exists());
 }

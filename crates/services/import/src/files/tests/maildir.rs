@@ -17,43 +17,14 @@ fn with_messages(directories: &[&str]) -> Tree {
 async fn dotted_and_nested_layouts_are_read() {
     async fn check(directories: &[&str], expected: &[&str]) {
         let imported = with_messages(directories).import(Layout::Maildir, "").await;
-        assert_eq!(
-            imported.names_where(|mailbox| mailbox.messages.len() == 1),
-            expected
-        );
+        assert_eq!(imported.names_where(|mailbox| mailbox.messages.len() == 1), expected);
         assert_eq!(imported.findings, [""; 0]);
     }
-    let dotted = [
-        "cur",
-        "tmp",
-        ".Old.2024/new",
-        ".Entw&APw-rfe/cur",
-        ".a\\2eb/cur",
-        ".A&B/cur",
-    ];
+    let dotted = ["cur", "tmp", ".Old.2024/new", ".Entw&APw-rfe/cur", ".a\\2eb/cur", ".A&B/cur"];
     check(&dotted, &["A&B", "Entwürfe", "INBOX", "Old/2024", "a.b"]).await;
-    let nested = [
-        "INBOX/cur",
-        "A/2024/cur",
-        "A/%new/cur",
-        "%.x/cur",
-        "Maildir/cur",
-        "dovecot-x/y/z/cur",
-        "sieve/cur",
-    ];
-    check(
-        &nested,
-        &[
-            ".x",
-            "A/2024",
-            "A/new",
-            "INBOX",
-            "Maildir",
-            "dovecot-x/y/z",
-            "sieve",
-        ],
-    )
-    .await;
+    let nested =
+        ["INBOX/cur", "A/2024/cur", "A/%new/cur", "%.x/cur", "Maildir/cur", "dovecot-x/y/z/cur", "sieve/cur"];
+    check(&nested, &[".x", "A/2024", "A/new", "INBOX", "Maildir", "dovecot-x/y/z", "sieve"]).await;
     check(&["Maildir/cur", "Maildir/.Sent/cur"], &["INBOX", "Sent"]).await;
 }
 
@@ -61,30 +32,15 @@ async fn dotted_and_nested_layouts_are_read() {
 async fn dbox_is_refused_by_name() {
     let tree = with_messages(&["mailboxes/INBOX/dbox-Mails"]);
     let inventory = MaildirSource::new(tree.path(""), tree.state()).inventory().await;
-    assert!(
-        matches!(inventory, Err(ImportError::DboxFormat { .. })),
-        "{inventory:?}"
-    );
+    assert!(matches!(inventory, Err(ImportError::DboxFormat { .. })), "{inventory:?}");
 }
 
 #[tokio::test]
 async fn subscriptions_of_dovecot_and_courier_are_read() {
     for (file, text, expected) in [
-        (
-            "courierimapsubscribed",
-            "INBOX\nINBOX.Old.2024\n",
-            ["INBOX", "Old/2024"],
-        ),
-        (
-            "subscriptions",
-            "\u{feff}INBOX\r\nOld.2024\r\n",
-            ["INBOX", "Old/2024"],
-        ),
-        (
-            "subscriptions",
-            "V\t2\n\nOld\t2024\nEntw&APw-rfe\n",
-            ["Entwürfe", "Old/2024"],
-        ),
+        ("courierimapsubscribed", "INBOX\nINBOX.Old.2024\n", ["INBOX", "Old/2024"]),
+        ("subscriptions", "\u{feff}INBOX\r\nOld.2024\r\n", ["INBOX", "Old/2024"]),
+        ("subscriptions", "V\t2\n\nOld\t2024\nEntw&APw-rfe\n", ["Entwürfe", "Old/2024"]),
     ] {
         let tree = with_messages(&["cur", ".Old.2024/cur", ".Entw&APw-rfe/cur"]);
         tree.write(file, text);
@@ -108,10 +64,7 @@ async fn flags_of_all_writers_are_read() {
     let imported = tree.import(Layout::Maildir, "").await;
     let expected = "INBOX: 1 (\\Flagged \\Seen $Work) Subject: x, 2 (\\Answered) Subject: x, \
                     3 (\\Deleted $Forwarded) Subject: x, 4 (\\Seen $label2) Subject: x";
-    assert_eq!(
-        (imported.memory.shown(), imported.findings),
-        (vec![expected.to_owned()], Vec::new())
-    );
+    assert_eq!((imported.memory.shown(), imported.findings), (vec![expected.to_owned()], Vec::new()));
 }
 
 #[tokio::test]
@@ -148,22 +101,14 @@ async fn every_file_is_imported_or_listed() {
         "skipped mail",
     ];
     assert_eq!(imported.findings, expected);
-    assert_eq!(
-        (imported.report.balance.stored, imported.report.balance.failed),
-        (4, 1)
-    );
+    assert_eq!((imported.report.balance.stored, imported.report.balance.failed), (4, 1));
 }
 
 #[tokio::test]
 async fn identical_copies_of_a_message_are_imported_once() {
-    let imported = Tree::of(&[("new/1.x", MESSAGE), ("cur/1.x:2,S", MESSAGE)])
-        .import(Layout::Maildir, "")
-        .await;
-    assert!(
-        imported.report.balance.stored == 1 && imported.report.is_complete(),
-        "{:?}",
-        imported.report
-    );
+    let imported =
+        Tree::of(&[("new/1.x", MESSAGE), ("cur/1.x:2,S", MESSAGE)]).import(Layout::Maildir, "").await;
+    assert!(imported.report.balance.stored == 1 && imported.report.is_complete(), "{:?}", imported.report);
 }
 
 /// `files` are scripts, or `link -> target`. The active script is marked by `*`.
@@ -179,18 +124,9 @@ async fn check_scripts(files: &[&str], expected: &str, findings: &[&str]) {
         let imported = tree.import(Layout::Maildir, root).await;
         let extras = imported.model().extras;
         let mark = |name| {
-            if Some(name) == extras.active_script.as_ref() {
-                "*"
-            } else {
-                ""
-            }
+            if Some(name) == extras.active_script.as_ref() { "*" } else { "" }
         };
-        let names = Vec::from_iter(
-            extras
-                .scripts
-                .iter()
-                .map(|(name, _)| format!("{name}{}", mark(name))),
-        );
+        let names = Vec::from_iter(extras.scripts.iter().map(|(name, _)| format!("{name}{}", mark(name))));
         assert_eq!(names.join(" "), expected, "{files:?}");
         assert_eq!(imported.findings, findings, "{files:?}");
     }
@@ -200,34 +136,17 @@ async fn check_scripts(files: &[&str], expected: &str, findings: &[&str]) {
 async fn active_script_is_found_wherever_installations_keep_it() {
     check_scripts(&[".dovecot.sieve", ".dovecot.svbin"], "dovecot*", &[]).await;
     check_scripts(
-        &[
-            "sieve/a.sieve",
-            "sieve/b.sieve",
-            "sieve/b.svbin",
-            ".dovecot.sieve -> sieve/b.sieve",
-        ],
+        &["sieve/a.sieve", "sieve/b.sieve", "sieve/b.svbin", ".dovecot.sieve -> sieve/b.sieve"],
         "a b*",
         &[],
     )
     .await;
-    check_scripts(
-        &["sieve/a.sieve", ".dovecot.sieve -> /old/home/sieve/a.sieve"],
-        "a*",
-        &[],
-    )
-    .await;
+    check_scripts(&["sieve/a.sieve", ".dovecot.sieve -> /old/home/sieve/a.sieve"], "a*", &[]).await;
     check_scripts(&["sieve/a.sieve", "sieve/dovecot.sieve"], "a dovecot*", &[]).await;
     check_scripts(&["sieve/a.sieve", "sieve/dovecot.sieve -> a.sieve"], "a*", &[]).await;
     check_scripts(&["Maildir/sieve/dovecot.sieve"], "dovecot*", &[]).await;
-    check_scripts(
-        &[
-            "Maildir/home/sieve/a.sieve",
-            "Maildir/home/.dovecot.sieve -> sieve/a.sieve",
-        ],
-        "a*",
-        &[],
-    )
-    .await;
+    check_scripts(&["Maildir/home/sieve/a.sieve", "Maildir/home/.dovecot.sieve -> sieve/a.sieve"], "a*", &[])
+        .await;
     check_scripts(&[".sieve/a.sieve", ".dovecot.sieve -> .sieve/a.sieve"], "a*", &[]).await;
     check_scripts(&[".sieve"], "dovecot*", &[]).await;
     check_scripts(
@@ -236,12 +155,7 @@ async fn active_script_is_found_wherever_installations_keep_it() {
         &["changed .dovecot.sieve"],
     )
     .await;
-    check_scripts(
-        &["sieve/a.sieve", "sieve/a.txt"],
-        "a",
-        &["notice sieve", "skipped sieve/a.txt"],
-    )
-    .await;
+    check_scripts(&["sieve/a.sieve", "sieve/a.txt"], "a", &["notice sieve", "skipped sieve/a.txt"]).await;
     check_scripts(
         &["sieve/a.sieve", ".dovecot.sieve -> sieve/gone.sieve"],
         "a",

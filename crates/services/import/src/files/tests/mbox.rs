@@ -24,10 +24,7 @@ async fn takeout_labels_become_mailboxes_and_flags() {
         (4, "=?UTF-8?Q?Archived,Category_Forums?="),
     ];
     let all = String::from_iter(rest.map(|(id, labels)| takeout(id, labels))) + &starred;
-    let tree = Tree::of(&[
-        ("Takeout/Mail/All mail.mbox", &all),
-        ("Takeout/Mail/Starred.mbox", &starred),
-    ]);
+    let tree = Tree::of(&[("Takeout/Mail/All mail.mbox", &all), ("Takeout/Mail/Starred.mbox", &starred)]);
     for root in ["Takeout", "Takeout/Mail/All mail.mbox"] {
         let imported = tree.import(Layout::Mbox, root).await;
         let expected = [
@@ -38,24 +35,15 @@ async fn takeout_labels_become_mailboxes_and_flags() {
             "Trash: 1 (\\Seen) X-GM-THRID: 3",
         ];
         assert_eq!(imported.memory.shown(), expected);
-        assert_eq!(
-            imported.names_where(|mailbox| mailbox.special_use == SpecialUse::JUNK),
-            ["Spam"]
-        );
+        assert_eq!(imported.names_where(|mailbox| mailbox.special_use == SpecialUse::JUNK), ["Spam"]);
         assert_eq!(imported.findings, [""; 0]);
     }
 }
 
 #[tokio::test]
 async fn unreadable_takeout_file_removes_nothing_from_its_labels() {
-    let tree = Tree::of(&[
-        ("in/a.mbox", &takeout(1, "Inbox")),
-        ("in/b.mbox", &takeout(2, "Inbox")),
-    ]);
-    let (source, memory) = (
-        MboxSource::new(tree.path("in"), None, tree.state()),
-        MemoryTarget::default(),
-    );
+    let tree = Tree::of(&[("in/a.mbox", &takeout(1, "Inbox")), ("in/b.mbox", &takeout(2, "Inbox"))]);
+    let (source, memory) = (MboxSource::new(tree.path("in"), None, tree.state()), MemoryTarget::default());
     let options = MoveOptions::default();
     tree.run(&source, &memory, &options).await.expect("a report");
     let before = memory.shown();
@@ -66,9 +54,7 @@ async fn unreadable_takeout_file_removes_nothing_from_its_labels() {
 
 #[tokio::test]
 async fn takeout_in_an_unknown_language_gets_a_warning() {
-    let imported = Tree::of(&[("a.mbox", &takeout(1, "Innboks,Ulest"))])
-        .import(Layout::Mbox, "a.mbox")
-        .await;
+    let imported = Tree::of(&[("a.mbox", &takeout(1, "Innboks,Ulest"))]).import(Layout::Mbox, "a.mbox").await;
     assert_eq!(imported.names_where(|_| true), ["Innboks", "Ulest"]);
     assert_eq!(imported.findings, ["changed a.mbox"]);
 }
@@ -83,16 +69,10 @@ async fn apple_mail_packages_are_mailboxes() {
         ("in/Live.mbox/Messages/1.emlx", "3\nx:y"),
     ]);
     let imported = tree.import(Layout::Mbox, "in").await;
-    assert_eq!(
-        imported.memory.shown(),
-        ["Tax/2024: 1 () Subject: year", "Tax: 1 () Subject: tax"]
-    );
+    assert_eq!(imported.memory.shown(), ["Tax/2024: 1 () Subject: year", "Tax: 1 () Subject: tax"]);
     assert_eq!(imported.findings, ["failed in/Live.mbox/Messages/1.emlx"]);
     let imported = tree.import(Layout::Mbox, "in/Tax.mbox").await;
-    assert_eq!(
-        (imported.names_where(|_| true), imported.findings),
-        (vec!["Tax".to_owned()], Vec::new())
-    );
+    assert_eq!((imported.names_where(|_| true), imported.findings), (vec!["Tax".to_owned()], Vec::new()));
 }
 
 #[tokio::test]
@@ -111,17 +91,10 @@ async fn thunderbird_profile_keeps_tags_and_counts_deleted_mail() {
         ("in/msgFilterRules.dat", "version=\"9\"\nlogging=\"no\"\n"),
     ]);
     let imported = tree.import(Layout::Mbox, "in").await;
-    let expected = [
-        "INBOX: 1 (\\Seen $label1) Subject: x",
-        "Work/Old: 1 (\\Flagged) Subject: x",
-        "Work: ",
-    ];
+    let expected = ["INBOX: 1 (\\Seen $label1) Subject: x", "Work/Old: 1 (\\Flagged) Subject: x", "Work: "];
     assert_eq!(imported.memory.shown(), expected);
     assert_eq!(imported.findings, ["changed Work/Old UID 1", "excluded in/Inbox"]);
-    assert_eq!(
-        (imported.report.balance.found, imported.report.balance.skipped),
-        (3, 1)
-    );
+    assert_eq!((imported.report.balance.found, imported.report.balance.skipped), (3, 1));
 }
 
 #[tokio::test]
@@ -135,10 +108,7 @@ async fn dovecot_home_has_subscriptions_and_scripts() {
         (".procmailrc", ":0\nspam\n"),
     ]);
     let imported = tree.import(Layout::Mbox, "mail").await;
-    assert_eq!(
-        imported.names_where(|mailbox| mailbox.subscribed),
-        ["A/Entwürfe 1.2"]
-    );
+    assert_eq!(imported.names_where(|mailbox| mailbox.subscribed), ["A/Entwürfe 1.2"]);
     assert!(imported.model().extras.active_script.is_some());
     assert_eq!(imported.findings, ["skipped .procmailrc"]);
 }
@@ -168,14 +138,7 @@ async fn every_file_is_imported_or_listed() {
     tree.link("in/loop", ".");
     rustix::fs::mkfifoat(rustix::fs::CWD, tree.path("in/pipe"), rustix::fs::Mode::RUSR).expect("a pipe");
     let imported = tree.import(Layout::Mbox, "in").await;
-    let names = [
-        ".hidden",
-        "Notes.lock",
-        "damaged",
-        "linked",
-        "notes.html",
-        "tab_name",
-    ];
+    let names = [".hidden", "Notes.lock", "damaged", "linked", "notes.html", "tab_name"];
     assert_eq!(imported.names_where(|mailbox| mailbox.messages.len() == 1), names);
     let failed = ["broken", "damaged line 3", "mac", "md", "mmdf", "old.gz", "wide"]
         .map(|name| format!("failed in/{name}"));
@@ -189,11 +152,6 @@ async fn every_file_is_imported_or_listed() {
 #[tokio::test]
 async fn exhausted_uids_lose_no_message() {
     let first = mbox("a\nX-IMAPbase: 5 4294967294");
-    let imported = Tree::of(&[("in", &(first + &mbox("b") + &mbox("c")))])
-        .import(Layout::Mbox, "in")
-        .await;
-    assert_eq!(
-        (imported.report.balance.stored, imported.findings),
-        (3, vec!["changed in".to_owned()])
-    );
+    let imported = Tree::of(&[("in", &(first + &mbox("b") + &mbox("c")))]).import(Layout::Mbox, "in").await;
+    assert_eq!((imported.report.balance.stored, imported.findings), (3, vec!["changed in".to_owned()]));
 }

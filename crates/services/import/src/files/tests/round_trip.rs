@@ -29,9 +29,7 @@ fn level() -> impl Strategy<Value = String> {
 }
 
 fn mailbox_name() -> impl Strategy<Value = MailboxName> {
-    vec(level(), 1..4).prop_filter_map("a valid name", |levels| {
-        MailboxName::parse(&levels.join("/")).ok()
-    })
+    vec(level(), 1..4).prop_filter_map("a valid name", |levels| MailboxName::parse(&levels.join("/")).ok())
 }
 
 fn message() -> impl Strategy<Value = MessageWithContent> {
@@ -50,10 +48,7 @@ fn message() -> impl Strategy<Value = MessageWithContent> {
         "../x",
     ];
     let flags = Vec::from_iter(
-        flags
-            .map(str::to_owned)
-            .into_iter()
-            .chain((0..30).map(|number| format!("k{number}"))),
+        flags.map(str::to_owned).into_iter().chain((0..30).map(|number| format!("k{number}"))),
     );
     let seconds = prop_oneof![0..2_000_000_000_i64, -62_000_000_000..253_402_300_799_i64];
     let uidl = option::of(("[!-~]{1,9}", option::of(1..99_u32)));
@@ -61,10 +56,7 @@ fn message() -> impl Strategy<Value = MessageWithContent> {
         |(text, flags, date, uidl)| MessageWithContent {
             content: text.into(),
             flags: named(flags),
-            internal_date: InternalDate {
-                seconds: date.0,
-                zone_minutes: date.1,
-            },
+            internal_date: InternalDate { seconds: date.0, zone_minutes: date.1 },
             saved: None,
             uid: None,
             uidl: uidl
@@ -76,17 +68,11 @@ fn message() -> impl Strategy<Value = MessageWithContent> {
 fn mailbox() -> impl Strategy<Value = ModelMailbox> {
     let special_use = select(vec![SpecialUse::NONE, SpecialUse::SENT, SpecialUse::JUNK]);
     let numbers = (1..=u32::MAX, 50..=u32::MAX);
-    (
-        btree_map(1..50_u32, message(), 0..4),
-        special_use,
-        any::<bool>(),
-        numbers,
-    )
-        .prop_map(|(messages, special_use, subscribed, numbers)| {
-            let messages = messages.into_iter().map(|(uid, message)| MessageWithContent {
-                uid: Uid::new(uid),
-                ..message
-            });
+    (btree_map(1..50_u32, message(), 0..4), special_use, any::<bool>(), numbers).prop_map(
+        |(messages, special_use, subscribed, numbers)| {
+            let messages = messages
+                .into_iter()
+                .map(|(uid, message)| MessageWithContent { uid: Uid::new(uid), ..message });
             ModelMailbox {
                 special_use,
                 subscribed,
@@ -94,17 +80,15 @@ fn mailbox() -> impl Strategy<Value = ModelMailbox> {
                 uid_next: Uid::new(numbers.1),
                 messages: messages.collect(),
             }
-        })
+        },
+    )
 }
 
 fn account() -> impl Strategy<Value = Model> {
     let script = vec(prop_oneof![level(), Just("..".to_owned())], 1..3);
     let script = script.prop_filter_map("a valid name", |parts| ScriptName::parse(&parts.join("/")));
-    let extras = (
-        btree_map(script, vec(any::<u8>(), 0..9), 0..4),
-        0..4_usize,
-        btree_set(mailbox_name(), 0..3),
-    );
+    let extras =
+        (btree_map(script, vec(any::<u8>(), 0..9), 0..4), 0..4_usize, btree_set(mailbox_name(), 0..3));
     (btree_map(mailbox_name(), mailbox(), 0..7), mailbox(), extras).prop_map(
         |(mut mailboxes, inbox, extras)| {
             let (scripts, active, mut subscriptions) = extras;
@@ -126,10 +110,7 @@ fn account() -> impl Strategy<Value = Model> {
                 active_script: scripts.keys().nth(active).cloned(),
                 rights: rights.collect(),
                 annotations: annotations.collect(),
-                scripts: scripts
-                    .into_iter()
-                    .map(|(name, content)| (name, content.into()))
-                    .collect(),
+                scripts: scripts.into_iter().map(|(name, content)| (name, content.into())).collect(),
             };
             Model { mailboxes, extras }
         },
@@ -138,11 +119,7 @@ fn account() -> impl Strategy<Value = Model> {
 
 /// Keywords are a set.
 fn sorted(mut model: Model) -> Model {
-    for message in model
-        .mailboxes
-        .values_mut()
-        .flat_map(|mailbox| &mut mailbox.messages)
-    {
+    for message in model.mailboxes.values_mut().flat_map(|mailbox| &mut mailbox.messages) {
         message.flags.keywords.sort_by_key(ToString::to_string);
     }
     model
@@ -150,20 +127,11 @@ fn sorted(mut model: Model) -> Model {
 
 /// Returns the account as it was earlier: each mailbox lacked one message, had another, and had other flags.
 fn earlier(mut model: Model) -> Model {
-    for mailbox in model
-        .mailboxes
-        .values_mut()
-        .filter(|mailbox| mailbox.messages.len() > 1)
-    {
+    for mailbox in model.mailboxes.values_mut().filter(|mailbox| mailbox.messages.len() > 1) {
         let gone = mailbox.messages.remove(0);
         mailbox.messages[0].flags = gone.flags.clone();
-        let is_free = |uid: &Uid| {
-            mailbox
-                .messages
-                .iter()
-                .chain([&gone])
-                .all(|message| message.uid != Some(*uid))
-        };
+        let is_free =
+            |uid: &Uid| mailbox.messages.iter().chain([&gone]).all(|message| message.uid != Some(*uid));
         let uid = (1..).filter_map(Uid::new).find(is_free);
         mailbox.messages.push(MessageWithContent { uid, ..gone });
     }
@@ -177,11 +145,7 @@ async fn check(model: &Model, layout: Layout, is_update: bool) {
     }
     let exported = tree.export(model, layout).await;
     assert_eq!(exported.findings, [], "{layout}");
-    assert_eq!(
-        fs::read_dir(tree.path("")).expect("listed").count(),
-        1,
-        "nothing is outside the target"
-    );
+    assert_eq!(fs::read_dir(tree.path("")).expect("listed").count(), 1, "nothing is outside the target");
     let imported = tree.import(layout, "out").await;
     assert_eq!(imported.report.findings, [], "{layout}");
     assert_eq!(sorted(imported.model()), sorted(model.clone()), "{layout}");
@@ -201,17 +165,12 @@ proptest! {
 
 #[tokio::test]
 async fn awkward_names_do_not_collide_with_each_other() {
-    let mut names = Vec::from_iter(
-        AWKWARD
-            .split('|')
-            .flat_map(|name| [name.to_owned(), format!("INBOX/{name}")]),
-    );
+    let mut names =
+        Vec::from_iter(AWKWARD.split('|').flat_map(|name| [name.to_owned(), format!("INBOX/{name}")]));
     names.extend(["a/b", "dovecot/sieve", "Notes/x", "Notes.sbd/x", "Tax.mbox/mbox"].map(str::to_owned));
     names.push(["cur"; 100].join("/"));
     let subjects = Vec::from_iter(names.iter().map(|name| [name.as_str()]));
-    let model = Model::of(&Vec::from_iter(
-        subjects.iter().map(|subject| (subject[0], subject.as_slice())),
-    ));
+    let model = Model::of(&Vec::from_iter(subjects.iter().map(|subject| (subject[0], subject.as_slice()))));
     for layout in LAYOUTS {
         check(&model, layout, false).await;
     }

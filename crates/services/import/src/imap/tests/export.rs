@@ -36,10 +36,7 @@ const STRICT_TARGET: &str = "S: * OK [CAPABILITY IMAP4rev1 LITERAL+ NAMESPACE] r
 #[tokio::test(start_paused = true)]
 async fn export_appends_messages_and_reports_refusals() {
     let (server, script) = Script::server(&[STRICT_TARGET]);
-    let login = Login::Password {
-        name: "anna".to_owned(),
-        password: Secret::new("secret".to_owned()),
-    };
+    let login = Login::Password { name: "anna".to_owned(), password: Secret::new("secret".to_owned()) };
     let folder = tempfile::tempdir().expect("a directory");
     let state = State::open(&folder.path().join("anna")).expect("a state");
     let target = ImapTarget::new(server, login, state);
@@ -55,23 +52,15 @@ async fn export_appends_messages_and_reports_refusals() {
     let message = |uid, text: &'static str, flags: &[&str]| MessageWithContent {
         content: text.into(),
         flags: crate::flags::named(flags),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         saved: None,
         uid: Uid::new(uid),
         uidl: None,
     };
-    let messages = vec![
-        message(3, "a: b\r\n", &["\\Seen", "$Work"]),
-        message(4, "c: d\r\n", &[]),
-    ];
+    let messages = vec![message(3, "a: b\r\n", &["\\Seen", "$Work"]), message(4, "c: d\r\n", &[])];
     let taken = writer.add(messages).await.expect("an answer");
     let refused = taken.refused.iter();
-    let refused: Vec<_> = refused
-        .map(|(uid, error)| format!("{} {error}", uid.get()))
-        .collect();
+    let refused: Vec<_> = refused.map(|(uid, error)| format!("{} {error}", uid.get())).collect();
     assert_eq!(refused, ["4 APPEND was refused: bad header"]);
     assert_eq!(taken.altered.len(), 1, "the first message lost its keyword");
     let sent = || State::open(&folder.path().join("anna"))?.sent(&mailbox.name, None);
@@ -85,19 +74,10 @@ async fn export_appends_messages_and_reports_refusals() {
 const GREETING: &str = "S: * PREAUTH [CAPABILITY IMAP4rev1 LITERAL+] ready\n";
 
 fn target(dialogues: &[&str], state: &std::path::Path) -> (ImapTarget, std::sync::Arc<Script>) {
-    let dialogues: Vec<String> = dialogues
-        .iter()
-        .map(|dialogue| format!("{GREETING}{dialogue}"))
-        .collect();
+    let dialogues: Vec<String> = dialogues.iter().map(|dialogue| format!("{GREETING}{dialogue}")).collect();
     let (server, script) = Script::server(&dialogues.iter().map(String::as_str).collect::<Vec<_>>());
-    let login = Login::Password {
-        name: "anna".to_owned(),
-        password: Secret::new("secret".to_owned()),
-    };
-    (
-        ImapTarget::new(server, login, State::open(state).expect("a state")),
-        script,
-    )
+    let login = Login::Password { name: "anna".to_owned(), password: Secret::new("secret".to_owned()) };
+    (ImapTarget::new(server, login, State::open(state).expect("a state")), script)
 }
 
 fn mailbox(name: &str) -> ImportedMailbox {
@@ -124,31 +104,20 @@ async fn mailboxes_whose_names_collide_at_the_target_stay_apart() {
             .zip(2..)
             .map(|((_, there), tag)| format!("C: f{tag} CREATE \"{there}\"\nS: f{tag} OK\n"));
         let list = "C: f1 LIST \"\" \"\"\nS: * LIST () \".\" \"\"\nS: f1 OK\n".to_owned();
-        let (target, script) = target(
-            &[&creates.fold(list, |text, lines| text + &lines)],
-            &folder.path().join("anna"),
-        );
+        let (target, script) =
+            target(&[&creates.fold(list, |text, lines| text + &lines)], &folder.path().join("anna"));
         let found = names.iter().map(|(name, _)| FoundMailbox {
             name: mailbox(name).name,
             location: Vec::new().into(),
             special_use: SpecialUse::NONE,
             subscribed: false,
         });
-        target
-            .prepare(&found.collect::<Vec<_>>(), Mode::Write)
-            .await
-            .expect("prepared");
+        target.prepare(&found.collect::<Vec<_>>(), Mode::Write).await.expect("prepared");
         for (name, there) in names {
             let mut writer = target.open(&mailbox(name), Mode::Write).await.expect("a mailbox");
-            let findings = writer
-                .finish(crate::SourceCounters::default(), true)
-                .await
-                .expect("finished")
-                .findings;
-            assert_eq!(
-                findings.iter().any(|finding| finding.reason.contains(there)),
-                name != there
-            );
+            let findings =
+                writer.finish(crate::SourceCounters::default(), true).await.expect("finished").findings;
+            assert_eq!(findings.iter().any(|finding| finding.reason.contains(there)), name != there);
         }
         script.check().await;
     }
@@ -163,17 +132,11 @@ async fn unconfirmed_message_is_sent_again_only_if_it_did_not_arrive() {
     let arrived = format!(
         "{search}S: * SEARCH 41\nS: f2 OK\nC: f3 UID FETCH 41 (BODY.PEEK[])\nS: * 2 FETCH (UID 41 BODY[] {{6}}\nS: a: b\nS: )\nS: f3 OK"
     );
-    let (missing, again) = (
-        format!("{search}S: * SEARCH 40\nS: f2 OK"),
-        append(1) + "S: f1 OK",
-    );
+    let (missing, again) = (format!("{search}S: * SEARCH 40\nS: f2 OK"), append(1) + "S: f1 OK");
     let message = |uid| MessageWithContent {
         content: "a: b\r\n".into(),
         flags: crate::flags::named([""; 0]),
-        internal_date: InternalDate {
-            seconds: 0,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
         saved: None,
         uid: Uid::new(uid),
         uidl: None,
@@ -181,31 +144,13 @@ async fn unconfirmed_message_is_sent_again_only_if_it_did_not_arrive() {
     for (dialogues, present) in [([&*arrived, ""], 1), ([&*missing, &*again], 0)] {
         let folder = tempfile::tempdir().expect("a directory");
         let path = folder.path().join("anna");
-        let (first, _script) = target(
-            &[&format!(
-                "{}S: f1 OK [APPENDUID 7 40] done\n{}",
-                append(1),
-                append(2)
-            )],
-            &path,
-        );
-        let mut writer = first
-            .open(&mailbox("INBOX"), Mode::Write)
-            .await
-            .expect("a mailbox");
-        writer
-            .add(vec![message(1), message(2)])
-            .await
-            .expect_err("the connection is lost");
+        let (first, _script) =
+            target(&[&format!("{}S: f1 OK [APPENDUID 7 40] done\n{}", append(1), append(2))], &path);
+        let mut writer = first.open(&mailbox("INBOX"), Mode::Write).await.expect("a mailbox");
+        writer.add(vec![message(1), message(2)]).await.expect_err("the connection is lost");
         let (second, script) = target(&dialogues, &path);
-        let mut writer = second
-            .open(&mailbox("INBOX"), Mode::Write)
-            .await
-            .expect("a mailbox");
-        assert_eq!(
-            writer.add(vec![message(2)]).await.expect("added").present.len(),
-            present
-        );
+        let mut writer = second.open(&mailbox("INBOX"), Mode::Write).await.expect("a mailbox");
+        assert_eq!(writer.add(vec![message(2)]).await.expect("added").present.len(), present);
         script.check().await;
         assert_eq!(
             State::open(&path)
@@ -225,11 +170,9 @@ async fn renamed_mailbox_is_reported_again_after_an_interruption() {
         "C: f1 LIST \"\" \"\"\nS: * LIST () \".\" \"\"\nS: f1 OK\nC: f2 CREATE \"a_b\"\nS: f2 NO exists\n";
     let append = "C: f3 APPEND \"a_b\" () \" 1-Jan-1970 00:00:00 +0000\" {6+}\nC: a: b\nC:\nS: f3 OK";
     let mut found = Vec::new();
-    for (dialogue, is_interrupted) in [
-        (&*format!("{create}{append}"), true),
-        (create, false),
-        (create, false),
-    ] {
+    for (dialogue, is_interrupted) in
+        [(&*format!("{create}{append}"), true), (create, false), (create, false)]
+    {
         let (target, _script) = target(&[dialogue], &path);
         let mover = Mover {
             source: &OneMessage { is_interrupted },
@@ -281,11 +224,7 @@ impl crate::Source for OneMessage {
 #[async_trait::async_trait]
 impl crate::Reader for OneMessage {
     fn numbers(&self) -> crate::SourceCounters {
-        crate::SourceCounters {
-            highest_modseq: ModSeq(5),
-            messages: 1,
-            ..crate::SourceCounters::default()
-        }
+        crate::SourceCounters { highest_modseq: ModSeq(5), messages: 1, ..crate::SourceCounters::default() }
     }
 
     async fn list(&mut self, _: Option<ModSeq>) -> Result<crate::Listing, ImportError> {
@@ -304,10 +243,7 @@ impl crate::Reader for OneMessage {
             let message = MessageWithContent {
                 content: "a: b\r\n".into(),
                 flags: crate::flags::named([""; 0]),
-                internal_date: InternalDate {
-                    seconds: 0,
-                    zone_minutes: 0,
-                },
+                internal_date: InternalDate { seconds: 0, zone_minutes: 0 },
                 saved: None,
                 uid: Some(uid),
                 uidl: None,

@@ -16,12 +16,7 @@ const HEADER: &str = "From: ada@example.net\nSubject: x\n";
 fn read(text: &[u8]) -> (Contents, Vec<bytes::Bytes>) {
     let contents = scan(&mut Cursor::new(text)).expect("readable");
     let at = |offset: u64| usize::try_from(offset).expect("small");
-    let decode = |entry: &Entry| {
-        entry
-            .decode(&text[at(entry.start)..at(entry.end)])
-            .expect("unchanged")
-            .0
-    };
+    let decode = |entry: &Entry| entry.decode(&text[at(entry.start)..at(entry.end)]).expect("unchanged").0;
     let messages = contents.entries.iter().map(decode).collect();
     (contents, messages)
 }
@@ -30,14 +25,8 @@ fn read(text: &[u8]) -> (Contents, Vec<bytes::Bytes>) {
 #[track_caller]
 fn check(text: &str, expected: &[&str], ambiguities: &[(Ambiguity, u64)]) {
     let (contents, messages) = read(text.as_bytes());
-    let messages: Vec<_> = messages
-        .iter()
-        .map(|message| String::from_utf8_lossy(message))
-        .collect();
-    let expected: Vec<_> = expected
-        .iter()
-        .map(|message| message.replace('\n', "\r\n"))
-        .collect();
+    let messages: Vec<_> = messages.iter().map(|message| String::from_utf8_lossy(message)).collect();
+    let expected: Vec<_> = expected.iter().map(|message| message.replace('\n', "\r\n")).collect();
     assert_eq!(messages, expected, "{text}");
     let found = contents
         .ambiguities
@@ -70,12 +59,7 @@ fn separators_of_all_writers_divide_messages() {
         "From - Mo Mär 2 11:00:00 2026\n",
     ] {
         let text = format!("{from}{message}\n").repeat(5);
-        for text in [
-            text.replace('\n', "\r\n"),
-            format!("\u{feff}{text}"),
-            format!("\n\n{text}"),
-            text,
-        ] {
+        for text in [text.replace('\n', "\r\n"), format!("\u{feff}{text}"), format!("\n\n{text}"), text] {
             check(&text, &[message.as_str(); 5], &[]);
         }
     }
@@ -93,11 +77,7 @@ fn body_lines_are_unquoted_and_sentences_are_not_separators() {
 #[test]
 fn envelopes_of_earlier_files_are_dropped() {
     let message = format!("{HEADER}\nx\n");
-    check(
-        &format!("{FROM}>{FROM}{message}\n{FROM}{FROM}{message}\n"),
-        &[&message, &message],
-        &[],
-    );
+    check(&format!("{FROM}>{FROM}{message}\n{FROM}{FROM}{message}\n"), &[&message, &message], &[]);
 }
 
 #[test]
@@ -108,17 +88,9 @@ fn correct_content_length_delimits_an_unquoted_body() {
     };
     let (whole, last) = (format!("\n{body}"), format!("{HEADER}\ny\n"));
     check(&text("Status: O\n", body.len()), &[&whole, &last], &[]);
-    check(
-        &text("", body.len()),
-        &[&whole, &last],
-        &[(Ambiguity::Covered, 6)],
-    );
+    check(&text("", body.len()), &[&whole, &last], &[(Ambiguity::Covered, 6)]);
     for wrong in [3, 100_000] {
-        check(
-            &text("", wrong),
-            &["\nFrom x\n", &format!("{HEADER}\n"), &last],
-            &[],
-        );
+        check(&text("", wrong), &["\nFrom x\n", &format!("{HEADER}\n"), &last], &[]);
     }
     // mutt counts a body without its final newline, and procmail one with the blank line after it.
     check(
@@ -132,43 +104,15 @@ fn correct_content_length_delimits_an_unquoted_body() {
 fn ambiguous_lines_are_reported() {
     let message = format!("{HEADER}\nx\n");
     let two = [message.as_str(); 2];
-    check(
-        &format!("{FROM}{message}{FROM}{message}"),
-        &two,
-        &[(Ambiguity::NoBlankLine, 6)],
-    );
-    check(
-        &format!("{FROM}{message}\nFrom ada\n{message}"),
-        &two,
-        &[(Ambiguity::NoDate, 7)],
-    );
-    check(
-        &format!("lost\n{FROM}{message}"),
-        &[&message],
-        &[(Ambiguity::LeadingText, 2)],
-    );
+    check(&format!("{FROM}{message}{FROM}{message}"), &two, &[(Ambiguity::NoBlankLine, 6)]);
+    check(&format!("{FROM}{message}\nFrom ada\n{message}"), &two, &[(Ambiguity::NoDate, 7)]);
+    check(&format!("lost\n{FROM}{message}"), &[&message], &[(Ambiguity::LeadingText, 2)]);
     let quoting = format!("{message}\n{FROM}and no header\n");
-    check(
-        &format!("{FROM}{quoting}"),
-        &[&quoting],
-        &[(Ambiguity::NoHeader, 7)],
-    );
-    check(
-        &format!("{FROM}{HEADER}\ncut"),
-        &[&format!("{HEADER}\ncut")],
-        &[(Ambiguity::Truncated, 5)],
-    );
-    check(
-        &format!("{FROM}Status: O\nContent-Length: 9\n\nx\n"),
-        &["\nx\n"],
-        &[(Ambiguity::Truncated, 5)],
-    );
+    check(&format!("{FROM}{quoting}"), &[&quoting], &[(Ambiguity::NoHeader, 7)]);
+    check(&format!("{FROM}{HEADER}\ncut"), &[&format!("{HEADER}\ncut")], &[(Ambiguity::Truncated, 5)]);
+    check(&format!("{FROM}Status: O\nContent-Length: 9\n\nx\n"), &["\nx\n"], &[(Ambiguity::Truncated, 5)]);
     // Thunderbird's own fields leave no doubt.
-    check(
-        &format!("{FROM}X-Mozilla-Status: 0000\n{message}").repeat(2),
-        &two,
-        &[],
-    );
+    check(&format!("{FROM}X-Mozilla-Status: 0000\n{message}").repeat(2), &two, &[]);
 }
 
 #[test]
@@ -196,12 +140,7 @@ fn status_fields_become_flags() {
         "\\Deleted \\Draft $Work a,b Old",
     );
     unix("X-Keywords: work, later\n", "work later");
-    check_header(
-        FROM,
-        "X-Label: todo, two words\n",
-        "todo",
-        "X-Label: todo, two words\n",
-    );
+    check_header(FROM, "X-Label: todo, two words\n", "todo", "X-Label: todo, two words\n");
     let thunderbird = "X-Account-Key: account1\nX-Mozilla-Status: 1007\nX-Mozilla-Status2: 10a00000\nX-Mozilla-Keys: $label1 junk   \n";
     let flags = "\\Answered \\Flagged \\Deleted \\Seen $Forwarded $MDNSent $label1 junk";
     check_header(FROM, thunderbird, flags, "X-Account-Key: account1\n");
@@ -211,20 +150,12 @@ fn status_fields_become_flags() {
 fn fields_of_the_sender_are_not_flags() {
     let kept = |from: &str, header: &str| check_header(from, header, "", header);
     kept(FROM, "Received: x\nStatus: APPROVED\nX-Status: DELIVERED\n");
-    kept(
-        FROM,
-        "Received: x\nX-Mozilla-Status: 0009\nX-Facteur-Export: date=5 zone=0 lines=2 raw\n",
-    );
+    kept(FROM, "Received: x\nX-Mozilla-Status: 0009\nX-Facteur-Export: date=5 zone=0 lines=2 raw\n");
     kept(
         "From 7@xxx Thu Apr 16 09:53:04 +0000 2015\n",
         "X-GM-THRID: 7\nStatus: RO\nX-Status: D\nContent-Length: 2\n",
     );
-    check_header(
-        FROM,
-        "X-Mozilla-Status: 0000\nStatus: RO\nX-Status: D\n",
-        "",
-        "Status: RO\nX-Status: D\n",
-    );
+    check_header(FROM, "X-Mozilla-Status: 0000\nStatus: RO\nX-Status: D\n", "", "Status: RO\nX-Status: D\n");
     check_header(FROM, "Received: x\nX-Status: D\n", "", "Received: x\n");
     // Earlier versions exported the sender's fields unchanged, before their own.
     check_header(
@@ -248,27 +179,17 @@ fn uids_count_only_if_the_first_message_covers_them() {
         "X-UID: 5",
         "X-Mozilla-Status: 0009",
     ]);
-    assert_eq!(
-        (contents.uid_validity, contents.uid_next),
-        (UidValidity::new(1_200_000_000), Uid::new(10))
-    );
+    assert_eq!((contents.uid_validity, contents.uid_next), (UidValidity::new(1_200_000_000), Uid::new(10)));
     let uids = Vec::from_iter(contents.entries.iter().map(|entry| entry.uid.map(Uid::get)));
     assert_eq!((uids, contents.expunged), (vec![Some(3), None, Some(7), None], 1));
-    assert_eq!(
-        scan(&["Subject: a", "X-IMAPbase: 5 9\nX-UID: 1"]).uid_validity,
-        None
-    );
+    assert_eq!(scan(&["Subject: a", "X-IMAPbase: 5 9\nX-UID: 1"]).uid_validity, None);
 }
 
 #[test]
 fn lines_beyond_the_scan_buffer_are_kept_whole() {
     let long = "y".repeat(DIGEST_BYTES_MAX + 7);
     let message = format!("Subject: {long}\n\n{long}\n");
-    check(
-        &format!("{FROM}{message}\n").repeat(2),
-        &[&message, &message],
-        &[],
-    );
+    check(&format!("{FROM}{message}\n").repeat(2), &[&message, &message], &[]);
 }
 
 /// Pieces that mean something to the scanner.

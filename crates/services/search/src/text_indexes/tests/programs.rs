@@ -41,10 +41,7 @@ fn program(random: &mut Random, texts: &[String], depth: u32) -> SearchKey {
     match random.index(9) {
         0 | 1 => SearchKey::Text(text),
         2 => SearchKey::Body(text),
-        3 => SearchKey::Header {
-            name: "Subject".to_owned(),
-            value: text,
-        },
+        3 => SearchKey::Header { name: "Subject".to_owned(), value: text },
         4 => SearchKey::Fuzzy(TextScope::Text, text),
         5 => SearchKey::Uids(UidSet::range(Uid::MIN, Uid::new(MESSAGES / 2).expect("a UID"))),
         6 => SearchKey::Flag(SystemFlag::Seen),
@@ -78,11 +75,7 @@ fn programs_agree_with_their_individual_conditions() {
             0 => FlagBits::system(SystemFlag::Seen),
             _ => FlagBits::EMPTY,
         };
-        let state = MessageState {
-            uid: Uid::new(uid).expect("a UID"),
-            flags,
-            modseq: ModSeq(1),
-        };
+        let state = MessageState { uid: Uid::new(uid).expect("a UID"), flags, modseq: ModSeq(1) };
         let record = MessageRecord {
             joined_thread: None,
             uid: state.uid,
@@ -95,11 +88,8 @@ fn programs_agree_with_their_individual_conditions() {
     let (mut random, mut found, mut decided) = (Random(7), 0, 0);
     for _ in 0..PROGRAMS {
         let key = program(&mut random, &texts, 3);
-        let comparator = if random.chance(75) {
-            Comparator::UnicodeCasemap
-        } else {
-            Comparator::AsciiCasemap
-        };
+        let comparator =
+            if random.chance(75) { Comparator::UnicodeCasemap } else { Comparator::AsciiCasemap };
         let mut matcher = Matcher::new(&key, comparator, &[]);
         let lookup = indexes.lookup(GROUP, ACCOUNT, matcher.queries());
         matcher.set_index_response(lookup.expect("the query succeeds"));

@@ -88,9 +88,7 @@ async fn account_follows_each_of_its_login_names() {
         }
         assert_eq!(stored_names(&router).await, [FIRST, SECOND]);
         let name = AppPasswordName::parse("Phone").expect("a name");
-        let added = router
-            .app_password_add(&by_address(JOHN), name, Protocols::ALL)
-            .await;
+        let added = router.app_password_add(&by_address(JOHN), name, Protocols::ALL).await;
         let app_password = added.expect("an app password");
 
         for (locked, other) in [(FIRST, SECOND), (SECOND, FIRST)] {
@@ -118,10 +116,7 @@ async fn local_account_is_linked_only_under_a_login_name_of_its_address() {
     source.name_user(FIRST, JOHN);
     source.name_user(SECOND, RENAMED);
     let world = world(3, &source).await;
-    world
-        .add_account(JOHN, "a local password")
-        .await
-        .expect("an account");
+    world.add_account(JOHN, "a local password").await.expect("an account");
     let router = world.router();
     let link = async |name: &str| {
         let marker = SecretChange::Hash([sasl::FROM_SOURCE, name].concat());

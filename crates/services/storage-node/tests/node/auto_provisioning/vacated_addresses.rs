@@ -31,20 +31,13 @@ async fn after_rename(machines: usize, name: &'static str) -> (Arc<FakeSource>, 
 
 #[tokio::test(start_paused = true)]
 async fn user_gets_no_second_account_before_the_source_has_the_new_address() {
-    for (machines, name, new_name) in [
-        (1, JOHN, RENAMED),
-        (3, JOHN, RENAMED),
-        (3, LOGIN_NAME, LOGIN_NAME),
-    ] {
+    for (machines, name, new_name) in [(1, JOHN, RENAMED), (3, JOHN, RENAMED), (3, LOGIN_NAME, LOGIN_NAME)] {
         let (source, world) = after_rename(machines, name).await;
         let router = world.router();
         let work = async {
             for _ in 0..30 {
                 // These do not count as failed attempts.
-                assert_eq!(
-                    login(&router, name, PASSWORD).await,
-                    Err(LoginFailure::Unavailable)
-                );
+                assert_eq!(login(&router, name, PASSWORD).await, Err(LoginFailure::Unavailable));
             }
             source.name_user(JOHN, JOHN);
             source.name_user("office@example.org", JOHN);
@@ -74,10 +67,7 @@ async fn no_address_of_a_renamed_account_bounces_before_the_source_has_changed()
             let added = router.alias_add(&by_address(RENAMED), address(alias)).await;
             added.expect("an alias");
         }
-        assert_eq!(
-            login(&router, JOHN, PASSWORD).await,
-            Err(LoginFailure::Unavailable)
-        );
+        assert_eq!(login(&router, JOHN, PASSWORD).await, Err(LoginFailure::Unavailable));
         for expected in [DEFERRED, Ok(())] {
             for recipient in [RENAMED, ALIAS, JOHN] {
                 assert_eq!(mail_for(&router, recipient).await, expected, "{recipient}");
@@ -106,9 +96,7 @@ async fn swap_of_two_addresses_opens_no_account_to_the_other_user() {
         let work = async {
             source.name_user(janes_name, JANE);
             let jane = account(janes_name).await;
-            let early = router
-                .account_rename(&by_address(JANE), address(JOHN), false)
-                .await;
+            let early = router.account_rename(&by_address(JANE), address(JOHN), false).await;
             assert_eq!(early, Err(BorderError::SetBySource.into()), "{johns_name}");
 
             let johns_name = change(johns_name, RENAMED);
@@ -117,10 +105,7 @@ async fn swap_of_two_addresses_opens_no_account_to_the_other_user() {
             let janes_name = change(janes_name, JOHN);
             rename(&router, RENAMED, JANE).await;
             let johns_name = change(johns_name, JANE);
-            assert_eq!(
-                [account(johns_name).await, account(janes_name).await],
-                [john, jane]
-            );
+            assert_eq!([account(johns_name).await, account(janes_name).await], [john, jane]);
             assert_eq!(accounts(&router).await, 3);
         };
         world.with_maintenance(Box::pin(work)).await;
@@ -136,9 +121,7 @@ async fn account_can_take_a_vacated_address_whose_user_has_left() {
         *source.cached.lock() = std::mem::take(&mut *source.users.lock());
         source.name_user(JANE, JANE);
         login(&router, JANE, PASSWORD).await.expect("a login");
-        let renamed = router
-            .account_rename(&by_address(JANE), address(JOHN), false)
-            .await;
+        let renamed = router.account_rename(&by_address(JANE), address(JOHN), false).await;
         assert_eq!(renamed, Ok(()));
     };
     world.with_maintenance(Box::pin(work)).await;
@@ -166,11 +149,7 @@ async fn successor_gets_an_account_after_an_hour_if_the_source_has_both_users() 
             assert_eq!(accounts(&router).await, 3);
 
             rename(&router, JOHN, "third@example.org").await;
-            assert_eq!(
-                mail_for(&router, JOHN).await,
-                DEFERRED,
-                "the successor has vacated it"
-            );
+            assert_eq!(mail_for(&router, JOHN).await, DEFERRED, "the successor has vacated it");
         };
         world.with_maintenance(Box::pin(work)).await;
     }
@@ -182,9 +161,7 @@ async fn new_address_that_is_only_an_alias_in_the_source_names_no_second_user() 
     let router = world.router();
     source.name_user(RENAMED, JOHN);
     tokio::time::advance(Duration::from_mins(61)).await;
-    let outcome = world
-        .with_maintenance(Box::pin(login(&router, JOHN, PASSWORD)))
-        .await;
+    let outcome = world.with_maintenance(Box::pin(login(&router, JOHN, PASSWORD))).await;
     assert_eq!(outcome, Err(LoginFailure::Unavailable));
 }
 
@@ -194,10 +171,7 @@ async fn operator_can_give_a_vacated_address_away_at_once() {
         let (_source, world) = after_rename(3, JOHN).await;
         let router = world.router();
         if remedy == "add" {
-            world
-                .add_account(JOHN, "a first password")
-                .await
-                .expect("an account");
+            world.add_account(JOHN, "a first password").await.expect("an account");
         }
         let work = async {
             match remedy {
@@ -212,11 +186,7 @@ async fn operator_can_give_a_vacated_address_away_at_once() {
                     removed.expect("removed");
                 }
             }
-            assert_eq!(
-                login(&router, JOHN, PASSWORD).await,
-                Ok(JOHN.to_owned()),
-                "{remedy}"
-            );
+            assert_eq!(login(&router, JOHN, PASSWORD).await, Ok(JOHN.to_owned()), "{remedy}");
             assert_eq!(mail_for(&router, JOHN).await, Ok(()), "{remedy}");
         };
         world.with_maintenance(Box::pin(work)).await;
@@ -272,10 +242,7 @@ async fn token_for_a_vacated_address_creates_no_account() {
     let work = async {
         assert!(matches!(by_token(JOHN).await, SaslOutcome::Success { .. }));
         rename(&router, JOHN, RENAMED).await;
-        assert_eq!(
-            by_token(JOHN).await,
-            SaslOutcome::Failure(LoginFailure::Unavailable)
-        );
+        assert_eq!(by_token(JOHN).await, SaslOutcome::Failure(LoginFailure::Unavailable));
         assert!(matches!(by_token(RENAMED).await, SaslOutcome::Success { .. }));
         assert_eq!(accounts(&router).await, 2);
     };

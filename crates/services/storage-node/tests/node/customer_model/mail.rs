@@ -93,10 +93,7 @@ impl Model<'_> {
             State::Former => person.aliases.contains(address),
             State::Purged => false,
         };
-        self.people
-            .iter()
-            .find(|(_, person)| has_it(person))
-            .map(|(id, _)| *id)
+        self.people.iter().find(|(_, person)| has_it(person)).map(|(id, _)| *id)
     }
 
     fn catch_all(&self, address: &str) -> Option<AccountId> {
@@ -105,9 +102,7 @@ impl Model<'_> {
 
     fn bound(&self, owner: &str, addresses: &[String]) -> Vec<(String, Option<AccountId>)> {
         let bind = |address: &String| {
-            let catch_all = self
-                .catch_all(address)
-                .filter(|_| domain_of(address) != domain_of(owner));
+            let catch_all = self.catch_all(address).filter(|_| domain_of(address) != domain_of(owner));
             (address.clone(), self.holder(address).or(catch_all))
         };
         addresses.iter().map(bind).collect()
@@ -117,9 +112,7 @@ impl Model<'_> {
     fn live_targets(&self, owner: AccountId, depth: u8) -> Vec<AccountId> {
         let person = &self.people[&owner];
         let reached = person.targets.iter().filter_map(|(address, bound)| {
-            bound.or(self
-                .catch_all(address)
-                .filter(|_| domain_of(address) == domain_of(&person.address)))
+            bound.or(self.catch_all(address).filter(|_| domain_of(address) == domain_of(&person.address)))
         });
         reached.filter(|id| self.is_live(*id, depth + 1)).collect()
     }
@@ -154,8 +147,7 @@ impl Model<'_> {
             (1..24, Some(id)) => self.change(id, kind, other.clone()).await,
             _ => self.send(&own, step).await,
         };
-        self.trace
-            .push(format!("{kind} with {own} and {other}: {outcome:?}"));
+        self.trace.push(format!("{kind} with {own} and {other}: {outcome:?}"));
         self.bind_pending().await;
     }
 
@@ -165,10 +157,7 @@ impl Model<'_> {
         } else {
             Vec::new()
         };
-        let (router, all) = (
-            &self.site.router,
-            targets(&Vec::from_iter(members.iter().map(String::as_str))),
-        );
+        let (router, all) = (&self.site.router, targets(&Vec::from_iter(members.iter().map(String::as_str))));
         let id = if is_team {
             router.team_add(address(&own), all).await?
         } else {
@@ -176,24 +165,13 @@ impl Model<'_> {
         };
         let targets = self.bound(&own, &members);
         self.trace.push(format!("{own} is {id} with {targets:?}"));
-        self.people.insert(
-            id,
-            Person {
-                address: own,
-                is_team,
-                targets,
-                ..Person::default()
-            },
-        );
+        self.people.insert(id, Person { address: own, is_team, targets, ..Person::default() });
         Ok(())
     }
 
     async fn change(&mut self, id: AccountId, kind: u8, other: String) -> Result<(), StoreError> {
-        let (router, account, mut person) = (
-            &self.site.router,
-            &AccountSelector::Id(id),
-            self.people[&id].clone(),
-        );
+        let (router, account, mut person) =
+            (&self.site.router, &AccountSelector::Id(id), self.people[&id].clone());
         let new = self.bound(&person.address, std::slice::from_ref(&other));
         match kind {
             1..=5 => {
@@ -214,27 +192,17 @@ impl Model<'_> {
                 person.address = other;
             }
             13 | 14 => {
-                let alias = if kind == 13 {
-                    other
-                } else {
-                    format!("*@{}", domain_of(&other))
-                };
+                let alias = if kind == 13 { other } else { format!("*@{}", domain_of(&other)) };
                 router.alias_add(account, address(&alias)).await?;
                 person.aliases.insert(alias);
             }
             15 | 16 => {
-                let alias = person
-                    .aliases
-                    .pop_first()
-                    .unwrap_or_else(|| "none@a.example".to_owned());
+                let alias = person.aliases.pop_first().unwrap_or_else(|| "none@a.example".to_owned());
                 router.alias_remove(&address(&alias)).await?;
             }
             _ if person.is_team => {
-                let change = TargetChange {
-                    replaces: true,
-                    added: targets(&[&other]),
-                    ..TargetChange::default()
-                };
+                let change =
+                    TargetChange { replaces: true, added: targets(&[&other]), ..TargetChange::default() };
                 router.team_change(account, change).await?;
                 person.targets = new;
             }
@@ -243,10 +211,7 @@ impl Model<'_> {
                 router
                     .forward_set(
                         account,
-                        Forward {
-                            targets: targets(&[&other]),
-                            keeps_copy: person.keeps_copy,
-                        },
+                        Forward { targets: targets(&[&other]), keeps_copy: person.keeps_copy },
                     )
                     .await?;
             }
@@ -261,10 +226,7 @@ impl Model<'_> {
         for (id, person) in &mut self.people {
             person.aliases.retain(|alias| domain_of(alias) != name);
             if domain_of(&person.address) == name && matches!(person.state, State::Active | State::Removed) {
-                router
-                    .account_remove(&AccountSelector::Id(*id), None)
-                    .await
-                    .expect("removed");
+                router.account_remove(&AccountSelector::Id(*id), None).await.expect("removed");
                 person.state = State::Former;
             }
         }
@@ -280,33 +242,21 @@ impl Model<'_> {
                 // A forward's pending target is orphaned instead.
                 let (own, before) = (domain_of(&person.address), person.targets.len());
                 let is_taken = |address: &str| domain_of(address) == own && self.holder(address).is_some();
-                person
-                    .targets
-                    .retain(|(address, bound)| bound.is_some() || !is_taken(address));
+                person.targets.retain(|(address, bound)| bound.is_some() || !is_taken(address));
                 is_due |= person.targets.len() < before;
             }
             for (address, bound) in person.targets.iter_mut().filter(|(_, bound)| bound.is_none()) {
-                *bound = self
-                    .holder(address)
-                    .filter(|_| domain_of(address) == domain_of(&person.address));
+                *bound = self.holder(address).filter(|_| domain_of(address) == domain_of(&person.address));
                 is_due |= bound.is_some();
             }
         }
         self.people = people;
-        tokio::time::sleep(if is_due {
-            BINDING_TIME
-        } else {
-            Duration::from_secs(1)
-        })
-        .await;
+        tokio::time::sleep(if is_due { BINDING_TIME } else { Duration::from_secs(1) }).await;
     }
 
     async fn send(&mut self, to: &str, step: u8) -> Result<(), StoreError> {
         let mut route = Route::default();
-        let first = self
-            .holder(to)
-            .or(self.catch_all(to))
-            .filter(|id| self.is_live(*id, 0));
+        let first = self.holder(to).or(self.catch_all(to)).filter(|id| self.is_live(*id, 0));
         first.inspect(|id| self.follow(*id, &[], &mut route));
         if resolve(&self.site.router, to).await.is_ok() {
             let message = format!("Received: by lmtp\r\nReceived: by mta id {step}\r\n\r\nText\r\n");
@@ -314,34 +264,23 @@ impl Model<'_> {
             tokio::time::sleep(Duration::from_secs(10)).await;
         }
         self.passed_on += usize::from(route.passed.len() > 1);
-        for (id, person) in self
-            .people
-            .clone()
-            .into_iter()
-            .filter(|(_, person)| person.state != State::Purged)
+        for (id, person) in
+            self.people.clone().into_iter().filter(|(_, person)| person.state != State::Purged)
         {
-            let messages = self
-                .site
-                .router
-                .stored_account(&AccountSelector::Id(id))
-                .await?
-                .account
-                .usage
-                .messages;
+            let messages =
+                self.site.router.stored_account(&AccountSelector::Id(id)).await?.account.usage.messages;
             self.people.entry(id).or_default().messages = messages;
             let got = messages - person.messages;
             // Where a circle is broken depends on the order of the copies.
             let is_right = got == u64::from(route.stored.contains(&id))
                 || (route.has_circle && got == 1 && route.passed.contains(&id));
             if !is_right {
-                self.trace
-                    .push(format!("BROKEN: {} has got {got}", person.address));
+                self.trace.push(format!("BROKEN: {} has got {got}", person.address));
                 self.broken.insert(self.fault_of(&person, &route));
             }
         }
-        if let Some(team) = self
-            .holder(to)
-            .filter(|id| self.people[id].is_team && self.people[id].state == State::Active)
+        if let Some(team) =
+            self.holder(to).filter(|id| self.people[id].is_team && self.people[id].state == State::Active)
         {
             self.check_senders(team, to).await;
         }
@@ -360,19 +299,13 @@ impl Model<'_> {
 
     async fn check_senders(&mut self, team: AccountId, to: &str) {
         let team = &self.people[&team];
-        let members = team
-            .targets
-            .iter()
-            .filter_map(|(_, bound)| self.people.get(&(*bound)?));
+        let members = team.targets.iter().filter_map(|(_, bound)| self.people.get(&(*bound)?));
         let may_send = |member: &&Person| {
             member.state == State::Active
                 && !member.is_team
                 && domain_of(&member.address) == domain_of(&team.address)
         };
-        let expected: BTreeSet<_> = members
-            .filter(may_send)
-            .map(|member| address(&member.address))
-            .collect();
+        let expected: BTreeSet<_> = members.filter(may_send).map(|member| address(&member.address)).collect();
         let users = self
             .people
             .values()
@@ -383,10 +316,7 @@ impl Model<'_> {
             };
             let may_submit = submit_as(self.site, &mut session, to).await;
             if may_submit != Ok(expected.contains(&address(&user.address))) {
-                self.trace.push(format!(
-                    "BROKEN: {} may submit by JMAP: {may_submit:?}",
-                    user.address
-                ));
+                self.trace.push(format!("BROKEN: {} may submit by JMAP: {may_submit:?}", user.address));
                 self.broken.insert(Broken::WrongSenders);
             }
         }
@@ -430,10 +360,7 @@ async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String
     };
     let steps = async {
         for name in DOMAINS {
-            site.router
-                .domain_add(&domain(name), DomainSettings::default())
-                .await
-                .expect("added");
+            site.router.domain_add(&domain(name), DomainSettings::default()).await.expect("added");
         }
         for step in 0..STEPS {
             model.step(step).await;
@@ -457,12 +384,7 @@ async fn mail_reaches_exactly_those_it_is_meant_for() {
 /// Below feature level 12, targets are addresses.
 #[tokio::test(start_paused = true)]
 async fn model_finds_mail_for_former_holders_at_the_previous_level() {
-    let expected = [
-        Broken::ReachedNextCustomer,
-        Broken::ReachedNextHolder,
-        Broken::WrongSenders,
-    ]
-    .into();
+    let expected = [Broken::ReachedNextCustomer, Broken::ReachedNextHolder, Broken::WrongSenders].into();
     let mut found = BTreeSet::new();
     for seed in 0..20 {
         found.append(&mut run(seed, FeatureLevel::CUSTOMER_BORDERS).await.0);

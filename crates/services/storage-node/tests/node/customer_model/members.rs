@@ -57,10 +57,7 @@ impl Model<'_> {
     }
 
     fn holder(&self, wanted: &Person) -> Option<AccountId> {
-        let found = self
-            .people
-            .iter()
-            .find(|(_, person)| person.address() == wanted.address());
+        let found = self.people.iter().find(|(_, person)| person.address() == wanted.address());
         found.map(|(id, _)| *id)
     }
 
@@ -68,16 +65,11 @@ impl Model<'_> {
         let kind = self.random.below(20);
         let own = self.anybody();
         let other = self.anybody();
-        self.trace
-            .push(format!("{kind} with {} and {}", own.address(), other.address()));
+        self.trace.push(format!("{kind} with {} and {}", own.address(), other.address()));
         let outcome = match (kind, self.holder(&own)) {
             (0, _) => self.set_policy(own.domain, self.closed.is_empty()).await,
             (_, None) => {
-                let added = self
-                    .site
-                    .router
-                    .account_add(new_account(&own.address(), PASSWORD))
-                    .await;
+                let added = self.site.router.account_add(new_account(&own.address(), PASSWORD)).await;
                 added.map(|id| self.people.extend([(id, own)]))
             }
             (1..8, Some(id)) => self.change_account(id, kind, other).await,
@@ -88,15 +80,8 @@ impl Model<'_> {
     }
 
     async fn set_policy(&mut self, name: &'static str, is_off: bool) -> Result<(), StoreError> {
-        let policy = if is_off {
-            SharingPolicy::Off
-        } else {
-            SharingPolicy::Anywhere
-        };
-        configure(&self.site.router, name, |settings| {
-            settings.sharing = Some(policy)
-        })
-        .await?;
+        let policy = if is_off { SharingPolicy::Off } else { SharingPolicy::Anywhere };
+        configure(&self.site.router, name, |settings| settings.sharing = Some(policy)).await?;
         self.closed.remove(name);
         self.closed.extend(is_off.then_some(name));
         Ok(())
@@ -120,9 +105,7 @@ impl Model<'_> {
                 person.is_removed = true;
             }
             _ => {
-                router
-                    .account_rename(account, address(&other.address()), true)
-                    .await?;
+                router.account_rename(account, address(&other.address()), true).await?;
                 assert!(person.domain == other.domain || router.member_list(account).await?.is_empty());
                 person.name = other.name;
                 person.domain = other.domain;
@@ -158,13 +141,9 @@ impl Model<'_> {
                 return Ok(());
             };
             let listed = customer.member_list(account).await?.into_iter();
-            let leaving = listed
-                .filter(|entry| entry.address == first.address)
-                .map(|entry| entry.account);
+            let leaving = listed.filter(|entry| entry.address == first.address).map(|entry| entry.account);
             let left = &self.people[&id].members - &leaving.collect::<BTreeSet<_>>();
-            customer
-                .member_change(account, Vec::new(), vec![first.address])
-                .await?;
+            customer.member_change(account, Vec::new(), vec![first.address]).await?;
             left
         };
         self.people.get_mut(&id).expect("a person").members = members;
@@ -174,26 +153,14 @@ impl Model<'_> {
     async fn check(&mut self) {
         let router = &self.site.router;
         let trace = self.trace.join("\n");
-        let present: Vec<_> = self
-            .people
-            .iter()
-            .filter(|(_, person)| !person.is_removed)
-            .collect();
+        let present: Vec<_> = self.people.iter().filter(|(_, person)| !person.is_removed).collect();
         for (id, user) in present {
-            let session = self
-                .site
-                .world
-                .session(&user.address(), PASSWORD)
-                .await
-                .expect("a login");
+            let session = self.site.world.session(&user.address(), PASSWORD).await.expect("a login");
             for (owner, account) in self.people.iter().filter(|(owner, _)| *owner != id) {
                 let is_member = account.members.contains(id) && !account.is_removed;
                 let expected =
                     is_member && account.domain == user.domain && !self.closed.contains(user.domain);
-                let caller = Caller {
-                    owner: *owner,
-                    ..session.caller.clone()
-                };
+                let caller = Caller { owner: *owner, ..session.caller.clone() };
                 let access = Mail::access(&*session.router, &caller, None).await;
                 let reads = access.is_ok_and(|access| !access.mailboxes.is_empty());
                 let logins = router.sender_logins(&address(&account.address()).into()).await;
@@ -226,10 +193,7 @@ async fn exactly_the_members_of_one_customer_read_and_send() {
         };
         let steps = async {
             for name in DOMAINS {
-                site.router
-                    .domain_add(&domain(name), DomainSettings::default())
-                    .await
-                    .expect("added");
+                site.router.domain_add(&domain(name), DomainSettings::default()).await.expect("added");
                 model.set_policy(name, false).await.expect("changed");
             }
             for _ in 0..STEPS {

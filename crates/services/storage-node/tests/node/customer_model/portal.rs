@@ -41,14 +41,8 @@ impl Model {
         }
         let before = self.site.router.account_show(account).await?.account.state;
         let is_on = self.random.chance(50);
-        let forward = Forward {
-            targets: outside.clone(),
-            keeps_copy: true,
-        };
-        let addition = TargetChange {
-            added: outside,
-            ..TargetChange::default()
-        };
+        let forward = Forward { targets: outside.clone(), keeps_copy: true };
+        let addition = TargetChange { added: outside, ..TargetChange::default() };
         match kind {
             26 if is_on => guard.team_change(account, addition).await?,
             26 => guard.team_remove(account).await?,
@@ -74,8 +68,7 @@ impl Model {
             _ => self.switch_sending(call, is_on).await?,
         }
         self.require(
-            call.customer
-                .is_none_or(|caller| caller == self.accounts[&call.account].customer),
+            call.customer.is_none_or(|caller| caller == self.accounts[&call.account].customer),
             Broken::ChangedForeignAccount,
         );
         if kind == 29 || (kind == 26 && !is_on) {
@@ -87,10 +80,7 @@ impl Model {
     async fn give_support(&mut self, call: &Call) -> Result<(), StoreError> {
         let (guard, account) = (&call.guard, &AccountSelector::Id(call.account));
         let scope = &AccountScope::Account(account.clone());
-        let selection = MailSelection {
-            is_duplicate: true,
-            ..MailSelection::default()
-        };
+        let selection = MailSelection { is_duplicate: true, ..MailSelection::default() };
         let removal = RemovalRequest {
             may_evict: false,
             selection: Some(selection),
@@ -100,47 +90,26 @@ impl Model {
         match self.random.below(6) {
             0 => drop(guard.account_inventory(account).await?),
             1 => drop(guard.account_history(account, &HistoryQuery::default()).await?),
-            2 => drop(
-                guard
-                    .mail_remove(scope, removal)
-                    .await?
-                    .try_collect::<Vec<_>>()
-                    .await?,
-            ),
-            3 => drop(
-                guard
-                    .mail_undo(scope, removal.id)
-                    .await?
-                    .try_collect::<Vec<_>>()
-                    .await?,
-            ),
+            2 => drop(guard.mail_remove(scope, removal).await?.try_collect::<Vec<_>>().await?),
+            3 => drop(guard.mail_undo(scope, removal.id).await?.try_collect::<Vec<_>>().await?),
             4 => {
                 guard.account_set_sending_limit(account, Some(0)).await?;
                 self.require(call.customer.is_none(), Broken::EscapedTheSite);
             }
             _ => {
-                guard
-                    .account_secure(account, Some(SecretChange::password(PASSWORD.to_owned())))
-                    .await?;
-                self.accounts
-                    .entry(call.account)
-                    .or_default()
-                    .has_temporary_password = call.is_help_desk;
+                guard.account_secure(account, Some(SecretChange::password(PASSWORD.to_owned()))).await?;
+                self.accounts.entry(call.account).or_default().has_temporary_password = call.is_help_desk;
             }
         }
         self.require(
-            call.customer
-                .is_none_or(|caller| caller == self.accounts[&call.account].customer),
+            call.customer.is_none_or(|caller| caller == self.accounts[&call.account].customer),
             Broken::ChangedForeignAccount,
         );
         Ok(())
     }
 
     async fn switch_sending(&mut self, call: &Call, is_on: bool) -> Result<(), StoreError> {
-        let (sending, none) = (
-            Protocols::named(["submission"]).expect("a protocol"),
-            Protocols::NONE,
-        );
+        let (sending, none) = (Protocols::named(["submission"]).expect("a protocol"), Protocols::NONE);
         let (on, off) = if is_on { (sending, none) } else { (none, sending) };
         call.guard
             .account_switch_protocols(&AccountSelector::Id(call.account), ProtocolSwitch { on, off })
@@ -161,17 +130,12 @@ impl Model {
         while let Some(held) = aliases.try_next().await? {
             let owner = held.holder.map(|holder| self.accounts[&holder.id].customer);
             self.require(
-                call.customer
-                    .zip(owner)
-                    .is_none_or(|(caller, owner)| caller == owner),
+                call.customer.zip(owner).is_none_or(|(caller, owner)| caller == owner),
                 Broken::WrongList,
             );
             listed.insert(Link::Alias(held.address).key());
         }
-        let mut removed = call
-            .guard
-            .domain_removed_accounts(&name, AccountPage::default())
-            .await?;
+        let mut removed = call.guard.domain_removed_accounts(&name, AccountPage::default()).await?;
         while let Some(info) = removed.try_next().await? {
             self.require(
                 self.accounts[&info.account.id].customer == self.domains[call.domain],
@@ -182,11 +146,7 @@ impl Model {
         let mut expected = BTreeSet::new();
         for id in self.accounts.keys() {
             let info = self.site.router.account_show(&AccountSelector::Id(*id)).await?;
-            expected.extend(
-                Link::all_of(&info)
-                    .filter(|(own, _)| *own == name)
-                    .map(|(_, link)| link.key()),
-            );
+            expected.extend(Link::all_of(&info).filter(|(own, _)| *own == name).map(|(_, link)| link.key()));
         }
         self.require(listed == expected, Broken::WrongList);
         Ok(())

@@ -26,33 +26,18 @@ async fn owner_is_told_of_new_access_past_filters_forwards_and_quota() {
     activate(&mut session, "discard;").await;
     let (id, staff) = (session.caller.owner, site.admin(AdminRole::SiteAdmin, &[]));
     let (owner, anna) = (site.guard(Authority::Owner(id)), AccountSelector::Id(id));
-    staff
-        .account_set_limits(&anna, messages_at_most(1).into())
-        .await
-        .expect("a quota");
-    let forward = Forward {
-        targets: targets(&[BEN]),
-        keeps_copy: false,
-    };
+    staff.account_set_limits(&anna, messages_at_most(1).into()).await.expect("a quota");
+    let forward = Forward { targets: targets(&[BEN]), keeps_copy: false };
     for (ports, device) in [(&staff, "tablet"), (&owner, "phone")] {
         ports.forward_set(&anna, forward.clone()).await.expect("set");
-        ports
-            .app_password_add(&anna, name(device), Protocols::ALL)
-            .await
-            .expect("added");
+        ports.app_password_add(&anna, name(device), Protocols::ALL).await.expect("added");
     }
-    owner
-        .forward_set(&anna, Forward::default())
-        .await
-        .expect("removed");
+    owner.forward_set(&anna, Forward::default()).await.expect("removed");
 
     client.ok("SELECT INBOX").await;
     let notices = format!("{:?}", client.ok("FETCH 1:* BODY[]").await);
     assert_eq!(notices.matches("Subject:").count(), 2, "{notices}");
-    assert!(
-        notices.contains(&format!("mail to {BEN}")) && notices.contains("phone"),
-        "{notices}"
-    );
+    assert!(notices.contains(&format!("mail to {BEN}")) && notices.contains("phone"), "{notices}");
     let ben = staff.account_show(&by_address(BEN)).await.expect("an account");
     assert_eq!(ben.account.usage.messages, 0);
 }
@@ -62,34 +47,16 @@ async fn owner_is_told_of_new_access_past_filters_forwards_and_quota() {
 async fn account_without_a_password_is_secured_without_getting_one() {
     let (site, _) = site(2, 1).await;
     let (desk, anna) = (site.admin(AdminRole::HelpDesk, &[]), by_address(ANNA));
-    assert!(
-        desk.account_secure(&anna, None).await.is_err(),
-        "a password must be replaced"
-    );
+    assert!(desk.account_secure(&anna, None).await.is_err(), "a password must be replaced");
     let id = site.router.select(&anna).await.expect("an account");
     let none = AccountCommand::SetCredentials(Credentials::default());
     site.router.propose_account(id, none).await.expect("set");
-    let app = site
-        .router
-        .app_password_add(&anna, name("phone"), Protocols::ALL)
-        .await;
+    let app = site.router.app_password_add(&anna, name("phone"), Protocols::ALL).await;
     let app = app.expect("an app password");
     assert!(log_in(&site.router, ANNA, &app).await.expect("an answer").is_ok());
 
-    assert_eq!(
-        desk.account_secure(&anna, None)
-            .await
-            .expect("secured")
-            .items
-            .len(),
-        1
-    );
-    assert!(
-        log_in(&site.router, ANNA, &app)
-            .await
-            .expect("an answer")
-            .is_err()
-    );
+    assert_eq!(desk.account_secure(&anna, None).await.expect("secured").items.len(), 1);
+    assert!(log_in(&site.router, ANNA, &app).await.expect("an answer").is_err());
     let inventory = desk.account_inventory(&anna).await.expect("an inventory");
     assert!(inventory.has_no_password && inventory.secured.is_some());
 }

@@ -16,11 +16,7 @@ use crate::support::{PASSWORD, by_address, mail, messages_at_most, name};
 use crate::teams::{ANNA, BEN, Office};
 
 fn phishing() -> MailSelection {
-    MailSelection {
-        subject: Some("VERIFY".to_owned()),
-        since: Some(0),
-        ..MailSelection::default()
-    }
+    MailSelection { subject: Some("VERIFY".to_owned()), since: Some(0), ..MailSelection::default() }
 }
 
 /// Returns the number of messages, and the accounts that failed.
@@ -29,50 +25,25 @@ async fn remove(
     selection: MailSelection,
     expected: Option<u64>,
 ) -> Result<(u64, Vec<String>), StoreError> {
-    let request = RemovalRequest {
-        may_evict: false,
-        selection: Some(selection),
-        expected,
-        id: "ticket".to_owned(),
-    };
-    let mut steps: Vec<RemovalStep> = caller
-        .mail_remove(&AccountScope::Site, request)
-        .await?
-        .try_collect()
-        .await?;
+    let request =
+        RemovalRequest { may_evict: false, selection: Some(selection), expected, id: "ticket".to_owned() };
+    let mut steps: Vec<RemovalStep> =
+        caller.mail_remove(&AccountScope::Site, request).await?.try_collect().await?;
     steps.retain(|step| step.is_count == expected.is_none());
     let messages = steps.iter().map(|step| step.messages).sum();
-    Ok((
-        messages,
-        steps
-            .into_iter()
-            .filter_map(|step| step.failure.and(Some(step.address)))
-            .collect(),
-    ))
+    Ok((messages, steps.into_iter().filter_map(|step| step.failure.and(Some(step.address))).collect()))
 }
 
 /// Returns how many messages were restored, and how many are gone.
 async fn undo(site: &Site) -> (u64, u64) {
-    let steps = site
-        .router
-        .mail_undo(&AccountScope::Site, "ticket".to_owned())
-        .await
-        .expect("a walk");
-    let sums = steps.try_fold((0, 0), async |sums, step| {
-        Ok((sums.0 + step.messages, sums.1 + step.gone))
-    });
+    let steps = site.router.mail_undo(&AccountScope::Site, "ticket".to_owned()).await.expect("a walk");
+    let sums = steps.try_fold((0, 0), async |sums, step| Ok((sums.0 + step.messages, sums.1 + step.gone)));
     sums.await.expect("all steps")
 }
 
 async fn stored(site: &Site) -> [u64; 2] {
     let count = async |user| {
-        site.router
-            .account_show(&by_address(user))
-            .await
-            .expect("an account")
-            .account
-            .usage
-            .messages
+        site.router.account_show(&by_address(user)).await.expect("an account").account.usage.messages
     };
     [count(ANNA).await, count(BEN).await]
 }
@@ -86,11 +57,7 @@ async fn deliver(site: &Site, first: u8, subjects: &[&str]) {
 }
 
 async fn undelete(site: &Site, query: DeletedQuery) -> u64 {
-    site.router
-        .deleted_restore(&by_address(ANNA), &query)
-        .await
-        .expect("restored")
-        .messages
+    site.router.deleted_restore(&by_address(ANNA), &query).await.expect("restored").messages
 }
 
 #[tokio::test(start_paused = true)]
@@ -106,20 +73,8 @@ async fn counts_removes_and_undoes() {
     for (selection, expected) in [
         (phishing(), 1),
         (MailSelection::default(), 4),
-        (
-            MailSelection {
-                since: None,
-                ..phishing()
-            },
-            2,
-        ),
-        (
-            MailSelection {
-                subject: Some(" ".to_owned()),
-                ..phishing()
-            },
-            4,
-        ),
+        (MailSelection { since: None, ..phishing() }, 2),
+        (MailSelection { subject: Some(" ".to_owned()), ..phishing() }, 4),
     ] {
         let refused = remove(&site.router, selection, Some(expected)).await;
         assert!(matches!(refused, Err(StoreError::Limit(_))), "{refused:?}");
@@ -127,16 +82,9 @@ async fn counts_removes_and_undoes() {
     assert_eq!(stored(&site).await, [2, 2]);
 
     for removed in [2, 0] {
-        assert_eq!(
-            remove(&site.router, phishing(), Some(2)).await,
-            Ok((removed, vec![]))
-        );
+        assert_eq!(remove(&site.router, phishing(), Some(2)).await, Ok((removed, vec![])));
     }
-    assert_eq!(
-        undelete(&site, DeletedQuery::default()).await,
-        0,
-        "an undelete brings no phishing back"
-    );
+    assert_eq!(undelete(&site, DeletedQuery::default()).await, 0, "an undelete brings no phishing back");
     assert_eq!(stored(&site).await, [1, 1]);
     assert_eq!([undo(&site).await, undo(&site).await], [(2, 0), (0, 0)]);
     anna.ok("SELECT Bank").await;
@@ -145,9 +93,7 @@ async fn counts_removes_and_undoes() {
 
 #[tokio::test(start_paused = true)]
 async fn needs_undelete() {
-    let refused = remove(&Office::new().await.router, phishing(), Some(1))
-        .await
-        .expect_err("refused");
+    let refused = remove(&Office::new().await.router, phishing(), Some(1)).await.expect_err("refused");
     assert!(refused.to_string().contains("undelete.retention"), "{refused}");
 }
 
@@ -155,20 +101,14 @@ async fn needs_undelete() {
 async fn evicts_nothing_and_reports_a_later_eviction() {
     let (site, mut anna) = site(1, 1).await;
     let allow = async |count| {
-        site.router
-            .account_set_limits(&by_address(ANNA), messages_at_most(count).into())
-            .await
-            .expect("set")
+        site.router.account_set_limits(&by_address(ANNA), messages_at_most(count).into()).await.expect("set")
     };
     let delete_all = r"SELECT INBOX; STORE 1:* FLAGS \Deleted; EXPUNGE";
     allow(1).await;
     deliver(&site, 1, &["Lunch"]).await;
     run(&mut anna, delete_all).await;
     deliver(&site, 2, &["Verify"]).await;
-    assert_eq!(
-        remove(&site.router, phishing(), Some(2)).await,
-        Ok((1, vec![ANNA.to_owned()]))
-    );
+    assert_eq!(remove(&site.router, phishing(), Some(2)).await, Ok((1, vec![ANNA.to_owned()])));
     allow(2).await;
     assert_eq!(remove(&site.router, phishing(), Some(2)).await, Ok((1, vec![])));
 
@@ -181,15 +121,8 @@ async fn evicts_nothing_and_reports_a_later_eviction() {
 async fn duplicates_leave_their_flags_to_the_original() {
     let (site, mut anna) = site(1, 1).await;
     deliver(&site, 1, &["Lunch", "Tea"]).await;
-    run(
-        &mut anna,
-        r"CREATE Old; SELECT INBOX; COPY 1 Old; COPY 1 INBOX; NOOP; STORE 3 FLAGS \Flagged",
-    )
-    .await;
-    let duplicates = MailSelection {
-        is_duplicate: true,
-        ..MailSelection::default()
-    };
+    run(&mut anna, r"CREATE Old; SELECT INBOX; COPY 1 Old; COPY 1 INBOX; NOOP; STORE 3 FLAGS \Flagged").await;
+    let duplicates = MailSelection { is_duplicate: true, ..MailSelection::default() };
     assert_eq!(remove(&site.router, duplicates, Some(9)).await, Ok((1, vec![])));
     anna.ok("NOOP").await;
     assert_eq!(anna.flags("1:*").await, [r"\Flagged", ""]);
@@ -198,8 +131,7 @@ async fn duplicates_leave_their_flags_to_the_original() {
 #[tokio::test(start_paused = true)]
 async fn age_in_trash_counts_from_the_move() {
     let (site, mut anna) = site(1, 1).await;
-    anna.ok("APPEND INBOX \"01-Jan-2001 00:00:00 +0000\" {4+}\r\ntext")
-        .await;
+    anna.ok("APPEND INBOX \"01-Jan-2001 00:00:00 +0000\" {4+}\r\ntext").await;
     run(&mut anna, "SELECT INBOX; MOVE 1 Trash").await;
     for (before, found) in [(1_500_000_000_000, 0), (u64::MAX, 1)] {
         let old = MailSelection {
@@ -216,11 +148,7 @@ async fn age_in_trash_counts_from_the_move() {
 async fn undelete_returns_what_was_lost_once() {
     let (site, mut anna) = site(1, 1).await;
     deliver(&site, 1, &["a", "b", "c", "d", "e"]).await;
-    run(
-        &mut anna,
-        "CREATE Clients; CREATE Clients/A; CREATE Clients/B; SELECT INBOX",
-    )
-    .await;
+    run(&mut anna, "CREATE Clients; CREATE Clients/A; CREATE Clients/B; SELECT INBOX").await;
     run(&mut anna, r"COPY 1 Clients; COPY 2 Clients/A; COPY 3 Clients/B; COPY 4:5 Trash; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
     run(&mut anna, r"SELECT Trash; STORE 1:* FLAGS \Deleted; EXPUNGE").await;
     for restored in [2, 0] {
@@ -228,14 +156,7 @@ async fn undelete_returns_what_was_lost_once() {
     }
     run(&mut anna, "DELETE Clients/A; DELETE Clients/B; DELETE Clients").await;
     assert_eq!(
-        undelete(
-            &site,
-            DeletedQuery {
-                mailbox: Some(name("Clients")),
-                ..DeletedQuery::default()
-            }
-        )
-        .await,
+        undelete(&site, DeletedQuery { mailbox: Some(name("Clients")), ..DeletedQuery::default() }).await,
         3
     );
     assert_eq!(anna.ok("LIST \"\" Clients*").await.len(), 3);
@@ -255,16 +176,9 @@ async fn phishing_that_was_deleted_first_stays_away_until_an_undo() {
 }
 
 async fn last_step_for_anna(site: &Site, selection: MailSelection, expected: Option<u64>) -> RemovalStep {
-    let request = RemovalRequest {
-        selection: Some(selection),
-        expected,
-        id: "ticket".to_owned(),
-        may_evict: true,
-    };
-    let steps = site
-        .router
-        .mail_remove(&AccountScope::Account(by_address(ANNA)), request)
-        .await;
+    let request =
+        RemovalRequest { selection: Some(selection), expected, id: "ticket".to_owned(), may_evict: true };
+    let steps = site.router.mail_remove(&AccountScope::Account(by_address(ANNA)), request).await;
     let mut steps: Vec<_> = steps.expect("a walk").try_collect().await.expect("all steps");
     steps.pop().expect("a step")
 }
@@ -272,19 +186,13 @@ async fn last_step_for_anna(site: &Site, selection: MailSelection, expected: Opt
 #[tokio::test(start_paused = true)]
 async fn count_previews_the_matches_and_the_eviction() {
     let (site, mut anna) = site(1, 1).await;
-    site.router
-        .account_set_limits(&by_address(ANNA), messages_at_most(3).into())
-        .await
-        .expect("set");
+    site.router.account_set_limits(&by_address(ANNA), messages_at_most(3).into()).await.expect("set");
     deliver(&site, 1, &["Lunch", "Tea"]).await;
     run(&mut anna, r"SELECT INBOX; STORE 1:2 FLAGS \Deleted; EXPUNGE").await;
     let subjects = ["Verify your account", "Verify nothing: a warning"];
     deliver(&site, 3, &subjects).await;
     let count = last_step_for_anna(&site, phishing(), None).await;
-    assert_eq!(
-        Vec::from_iter(count.matches.iter().map(|found| &found.subject)),
-        subjects
-    );
+    assert_eq!(Vec::from_iter(count.matches.iter().map(|found| &found.subject)), subjects);
     assert_eq!((count.evicted_messages, count.failure), (1, None));
     assert_eq!(last_step_for_anna(&site, phishing(), Some(2)).await.messages, 2);
     assert_eq!(undelete(&site, DeletedQuery::default()).await, 1);
@@ -293,8 +201,7 @@ async fn count_previews_the_matches_and_the_eviction() {
 
 async fn append(anna: &mut ImapClient, mailbox: &str, sender: &str, subject: &str) {
     let text = format!("From: {sender}\r\nSubject: {subject}\r\n\r\ntext");
-    anna.ok(&format!("APPEND {mailbox} {{{}+}}\r\n{text}", text.len()))
-        .await;
+    anna.ok(&format!("APPEND {mailbox} {{{}+}}\r\n{text}", text.len())).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -311,21 +218,12 @@ async fn count_covers_every_sender_and_removal_takes_only_the_named_ones() {
     }
     assert_eq!(last_step_for_anna(&site, phishing(), None).await.messages, 113);
 
-    let mut selection = MailSelection {
-        skips_drafts_and_sent: true,
-        ..phishing()
-    };
+    let mut selection = MailSelection { skips_drafts_and_sent: true, ..phishing() };
     let count = last_step_for_anna(&site, selection.clone(), None).await;
     let rows = count.senders.iter().map(|row| (&*row.address, row.messages));
-    assert_eq!(
-        rows.collect::<Vec<_>>(),
-        [("bank@evil.example", 110), ("my.bank@evil.example", 1)]
-    );
+    assert_eq!(rows.collect::<Vec<_>>(), [("bank@evil.example", 110), ("my.bank@evil.example", 1)]);
     selection.exact_senders = vec!["bank@evil.example".to_owned()];
-    assert_eq!(
-        last_step_for_anna(&site, selection, Some(110)).await.messages,
-        110
-    );
+    assert_eq!(last_step_for_anna(&site, selection, Some(110)).await.messages, 110);
     assert_eq!(stored(&site).await, [3, 0]);
 }
 
@@ -336,15 +234,9 @@ async fn emptying_trash_takes_what_the_quota_counts_and_leaves_newer_mail() {
     for mailbox in ["INBOX", "Trash", r#""Deleted Items""#] {
         append(&mut anna, mailbox, BEN, "Lunch").await;
     }
-    let by_use = MailSelection {
-        mailbox: Some(r"\Trash".to_owned()),
-        ..MailSelection::default()
-    };
+    let by_use = MailSelection { mailbox: Some(r"\Trash".to_owned()), ..MailSelection::default() };
     let one = last_step_for_anna(&site, by_use, None).await;
-    let mut trash = MailSelection {
-        is_in_trash: true,
-        ..MailSelection::default()
-    };
+    let mut trash = MailSelection { is_in_trash: true, ..MailSelection::default() };
     let count = last_step_for_anna(&site, trash.clone(), None).await;
     assert_eq!((one.messages, count.messages), (1, 2));
     assert!(one.size_bytes > 0 && count.size_bytes == 2 * one.size_bytes);
@@ -363,22 +255,15 @@ async fn exact_selection_leaves_a_backdated_message_that_arrived_after_the_count
     for subject in ["Verify this", "Verify that"] {
         append(&mut anna, "INBOX", BEN, subject).await;
     }
-    let mut exact = MailSelection {
-        exact_senders: vec![BEN.to_owned()],
-        ..phishing()
-    };
+    let mut exact = MailSelection { exact_senders: vec![BEN.to_owned()], ..phishing() };
     exact.before = last_step_for_anna(&site, exact.clone(), None).await.before;
 
     tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     run(&mut anna, r"SELECT INBOX; STORE 1 FLAGS \Deleted; EXPUNGE").await;
     let text = format!("From: {BEN}\r\nSubject: Verify later\r\n\r\ntext");
     let date = "\"01-Jan-2001 00:00:00 +0000\"";
-    anna.ok(&format!("APPEND INBOX {date} {{{}+}}\r\n{text}", text.len()))
-        .await;
-    let released = MailSelection {
-        before: exact.before,
-        ..phishing()
-    };
+    anna.ok(&format!("APPEND INBOX {date} {{{}+}}\r\n{text}", text.len())).await;
+    let released = MailSelection { before: exact.before, ..phishing() };
     assert_eq!(last_step_for_anna(&site, released, None).await.messages, 2);
     let removed = last_step_for_anna(&site, exact, Some(2)).await;
     assert_eq!((removed.messages, removed.withheld), (1, 1));
@@ -393,11 +278,8 @@ async fn named_folder_is_selected_only_in_trash() {
         append(&mut anna, mailbox, BEN, "Lunch").await;
     }
     for (folder, messages) in [("INBOX", 0), ("Trash/Gone", 0), ("Trash", 1), ("Trash/Old", 1)] {
-        let selection = MailSelection {
-            is_in_trash: true,
-            mailbox: Some(folder.to_owned()),
-            ..MailSelection::default()
-        };
+        let selection =
+            MailSelection { is_in_trash: true, mailbox: Some(folder.to_owned()), ..MailSelection::default() };
         let removed = last_step_for_anna(&site, selection, Some(1)).await;
         assert_eq!((removed.messages, removed.failure), (messages, None), "{folder}");
     }
@@ -458,24 +340,13 @@ async fn clutter(anna: &mut ImapClient, random: &mut Random) {
         for _ in 0..8 {
             let flags = [r"\Seen", r"\Flagged", r"\Deleted", "Urgent"].into_iter();
             let flags = Vec::from_iter(flags.filter(|_| random.chance(30))).join(" ");
-            let (subject, number) = (
-                random.pick(&["Verify", "Lunch"]).expect("a subject"),
-                random.below(2),
-            );
+            let (subject, number) = (random.pick(&["Verify", "Lunch"]).expect("a subject"), random.below(2));
             let text = format!(
                 "From: {subject}@example.net\r\nMessage-ID: <{subject}{number}@x>\r\nSubject: {subject}\r\n\r\ntext"
             );
-            anna.ok(&format!(
-                "APPEND {folder} ({flags}) {{{}+}}\r\n{text}",
-                text.len()
-            ))
-            .await;
+            anna.ok(&format!("APPEND {folder} ({flags}) {{{}+}}\r\n{text}", text.len())).await;
         }
-        run(
-            anna,
-            &format!(r"SELECT {folder}; STORE 1 +FLAGS \Deleted; UID EXPUNGE 1"),
-        )
-        .await;
+        run(anna, &format!(r"SELECT {folder}; STORE 1 +FLAGS \Deleted; UID EXPUNGE 1")).await;
     }
 }
 
@@ -485,16 +356,11 @@ async fn state(site: &Site, anna: &mut ImapClient) -> (Vec<(&'static str, String
     for folder in FOLDERS {
         anna.ok(&format!("EXAMINE {folder}")).await;
         let fetched = anna.ok("UID FETCH 1:* (FLAGS INTERNALDATE ENVELOPE)").await;
-        let items = fetched
-            .iter()
-            .map(|line| line.split_once("FLAGS").expect("flags").1);
+        let items = fetched.iter().map(|line| line.split_once("FLAGS").expect("flags").1);
         messages.extend(items.map(|items| (folder, items.replace(r" \Recent", "").replace(r"\Recent", ""))));
     }
     messages.sort();
-    let deleted = site
-        .router
-        .deleted_list(&by_address(ANNA), &DeletedQuery::default())
-        .await;
+    let deleted = site.router.deleted_list(&by_address(ANNA), &DeletedQuery::default()).await;
     (messages, deleted.expect("a list").messages)
 }
 
@@ -519,16 +385,8 @@ async fn undo_brings_back_the_state_before_every_kind_of_removal() {
         choose(&mut selection);
         let before = state(&site, &mut anna).await;
         let removed = last_step_for_anna(&site, selection.clone(), Some(99)).await;
-        assert_ne!(
-            state(&site, &mut anna).await,
-            before,
-            "{selection:?}: {removed:?}"
-        );
+        assert_ne!(state(&site, &mut anna).await, before, "{selection:?}: {removed:?}");
         undo(&site).await;
-        assert_eq!(
-            state(&site, &mut anna).await,
-            before,
-            "seed {seed}: {selection:?}"
-        );
+        assert_eq!(state(&site, &mut anna).await, before, "seed {seed}: {selection:?}");
     }
 }

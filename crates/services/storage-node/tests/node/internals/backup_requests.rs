@@ -6,10 +6,7 @@ use mailstore::ports::backup::BackupRequest;
 use mailstore::time::Timestamp;
 
 fn request(since: u64, account: Option<u8>) -> BackupRequest {
-    BackupRequest {
-        since: Timestamp(since),
-        account: account.map(|number| AccountId([number; 16])),
-    }
+    BackupRequest { since: Timestamp(since), account: account.map(|number| AccountId([number; 16])) }
 }
 
 #[test]
@@ -33,19 +30,13 @@ fn request_is_fulfilled_by_run_that_starts_after_it() {
     assert_eq!(requests.next(), Some(one.clone()));
     requests.begin();
     requests.end(Timestamp(4), Some(one.clone()));
-    assert!(
-        !requests.submit(request(5, Some(1))).is_done,
-        "the run started before the request"
-    );
+    assert!(!requests.submit(request(5, Some(1))).is_done, "the run started before the request");
     requests.begin().accounts.store(1, Ordering::Relaxed);
     assert_eq!(requests.submit(request(5, Some(1))).accounts, 1);
     requests.end(Timestamp(5), Some(one));
     assert!(requests.submit(request(5, Some(1))).is_done);
     assert_eq!(requests.next(), None);
-    assert!(
-        !requests.submit(request(5, None)).is_done,
-        "the run did not include all accounts"
-    );
+    assert!(!requests.submit(request(5, None)).is_done, "the run did not include all accounts");
     assert_eq!(requests.next(), Some(RequestedScope::All));
     requests.begin();
     requests.end(Timestamp(6), None);
@@ -54,14 +45,8 @@ fn request_is_fulfilled_by_run_that_starts_after_it() {
     assert_eq!(reported.as_deref(), Some("no bucket"));
     assert!(requests.is_paused(Timestamp(8)) && !requests.is_paused(Timestamp(9)));
     assert_eq!(requests.submit(request(6, None)).failure, None);
-    assert!(
-        !requests.is_paused(Timestamp(8)),
-        "a new request cancels the backoff"
-    );
+    assert!(!requests.is_paused(Timestamp(8)), "a new request cancels the backoff");
     requests.begin();
     requests.end(Timestamp(7), Some(RequestedScope::All));
-    assert!(
-        requests.submit(request(6, Some(9))).is_done,
-        "the run included all accounts"
-    );
+    assert!(requests.submit(request(6, Some(9))).is_done, "the run included all accounts");
 }

@@ -16,9 +16,7 @@ fn located(index: u32, size: Option<u32>, (offset, length): (u32, u32)) -> Locat
 fn check(ranges: &[LocatedRange], expected: &[&[(u32, u32, u32, bool)]]) {
     let portions = Portions(ranges.iter().copied().collect());
     let as_tuple = |part: Part| (part.index, part.offset, part.length, part.last);
-    let portions: Vec<Vec<_>> = portions
-        .map(|portion| portion.into_iter().map(as_tuple).collect())
-        .collect();
+    let portions: Vec<Vec<_>> = portions.map(|portion| portion.into_iter().map(as_tuple).collect()).collect();
     assert_eq!(portions, expected);
 }
 
@@ -35,15 +33,7 @@ fn large_ranges_are_split_and_small_ones_coalesced() {
             located(2, None, all),
             located(3, Some(CHUNK), (1, 9)),
         ],
-        &[
-            &whole_chunks,
-            &[
-                (0, PORTION_BYTES, 5, true),
-                (1, 0, 7, true),
-                (2, 0, 0, true),
-                (3, 1, 9, true),
-            ],
-        ],
+        &[&whole_chunks, &[(0, PORTION_BYTES, 5, true), (1, 0, 7, true), (2, 0, 0, true), (3, 1, 9, true)]],
     );
     check(
         &[located(0, Some(2 * CHUNK), (CHUNK - 3, u32::MAX))],

@@ -14,8 +14,7 @@ async fn remaining_time_counts_the_messages_of_unfinished_accounts_once() {
             is_done,
             ..RestoreProgress::default()
         });
-        step.outlook
-            .map(|seen| (seen.done, seen.total, seen.remaining.map(|time| time.as_secs())))
+        step.outlook.map(|seen| (seen.done, seen.total, seen.remaining.map(|time| time.as_secs())))
     };
     assert_eq!(report(0, false), None, "a restore of one account has no stages");
     outlook.begin(RestoreStage::Mail, 2, 960);

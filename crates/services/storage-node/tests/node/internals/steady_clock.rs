@@ -15,11 +15,7 @@ fn clock(wall: u64) -> SteadyClock {
 }
 
 fn right(time: u64) -> Clocks {
-    Clocks {
-        steady: Timestamp(time),
-        wall: Timestamp(time),
-        standing: ClockStanding::Settled,
-    }
+    Clocks { steady: Timestamp(time), wall: Timestamp(time), standing: ClockStanding::Settled }
 }
 
 /// Returns the clock's offset from true time after `steps` readings a second apart, with a wall clock that is off
@@ -62,11 +58,7 @@ async fn wrong_initial_clock_is_stepped_to_cluster_time() {
     for wall in [START - 5 * HOUR, START + 5 * HOUR] {
         let clock = clock(wall);
         clock.synchronise(Timestamp(wall), &[]);
-        assert_eq!(
-            clock.at(Timestamp(wall)),
-            Timestamp(wall),
-            "no other clock was reported"
-        );
+        assert_eq!(clock.at(Timestamp(wall)), Timestamp(wall), "no other clock was reported");
         clock.synchronise(Timestamp(wall), &[right(START), right(START + 20), right(wall)]);
         assert!(clock.at(Timestamp(wall)).0.abs_diff(START) <= 20);
         // It does not drift back to the local wall clock.
@@ -109,11 +101,7 @@ async fn correction_after_a_boot_is_followed_and_nothing_expires_for_an_hour() {
         assert_eq!(clock.doubt(), Some(Timestamp(START)));
         tokio::time::advance(PROBATION_TIME).await;
         assert_eq!(clock.doubt(), None);
-        assert_eq!(
-            alone_at(&clock, START + 9 * HOUR),
-            START + 3 * HOUR,
-            "a later step is only slewed"
-        );
+        assert_eq!(alone_at(&clock, START + 9 * HOUR), START + 3 * HOUR, "a later step is only slewed");
     }
 }
 
@@ -127,28 +115,11 @@ async fn restart_does_not_hide_a_correction_unless_the_cluster_knew_the_time() {
     for is_alone in [true, false] {
         let clock = rebooted(now.0);
         clock.continue_unproven(earlier);
-        clock.synchronise(
-            now,
-            &[if is_alone {
-                clock.readings(now)
-            } else {
-                right(now.0)
-            }],
-        );
-        let step = ClockStep {
-            since: Timestamp(START),
-            from: Timestamp(START),
-            to: now,
-        };
-        assert_eq!(
-            (clock.at(now), clock.last_step()),
-            (now, is_alone.then_some(step))
-        );
+        clock.synchronise(now, &[if is_alone { clock.readings(now) } else { right(now.0) }]);
+        let step = ClockStep { since: Timestamp(START), from: Timestamp(START), to: now };
+        assert_eq!((clock.at(now), clock.last_step()), (now, is_alone.then_some(step)));
     }
-    slow.synchronise(
-        Timestamp(0),
-        &[slow.readings(Timestamp(0)), right(START), right(START)],
-    );
+    slow.synchronise(Timestamp(0), &[slow.readings(Timestamp(0)), right(START), right(START)]);
     assert!(slow.unproven(Timestamp(0)).is_some_and(|time| !time.is_slow));
 }
 
@@ -169,11 +140,7 @@ async fn two_nodes_agree_on_the_right_clock() {
 #[tokio::test(start_paused = true)]
 async fn restarted_process_follows_running_peers() {
     let set = START + 3 * HOUR;
-    let went_on = Clocks {
-        steady: Timestamp(START),
-        wall: Timestamp(set),
-        standing: ClockStanding::Settled,
-    };
+    let went_on = Clocks { steady: Timestamp(START), wall: Timestamp(set), standing: ClockStanding::Settled };
     let clock = clock(set);
     clock.synchronise(Timestamp(set), &[right(set), went_on, went_on]);
     assert_eq!(clock.at(Timestamp(set)), Timestamp(START));

@@ -45,11 +45,7 @@ async fn racing_clients_end_with_the_same_mail() {
             let listed = imap.list_account().await;
             for cache in &mut caches {
                 assert_eq!(Box::pin(cache.converge()).await, Ok(()), "seed {seed}");
-                assert_eq!(
-                    (Some(cache.copies()), cache.lost_states()),
-                    (listed.clone(), 0),
-                    "seed {seed}"
-                );
+                assert_eq!((Some(cache.copies()), cache.lost_states()), (listed.clone(), 0), "seed {seed}");
             }
         }
         assert!(caches[0].copies().len() > 10, "seed {seed} has done little");
@@ -64,37 +60,20 @@ async fn racing_clients_end_with_the_same_mail() {
 async fn the_event_source_and_states_outlast_every_leader() {
     let mut site = Site::new(3).await;
     let mut state = text(&site.user.ok("Email/get", json!({ "ids": [] })).await["state"]);
-    let stream = site
-        .user
-        .0
-        .open("GET /jmap/events?types=Email&closeafter=no&ping=0", b"")
-        .await;
+    let stream = site.user.0.open("GET /jmap/events?types=Email&closeafter=no&ping=0", b"").await;
     let mut lines = BufReader::new(stream.expect("a connection")).lines();
-    while lines
-        .next_line()
-        .await
-        .expect("read")
-        .is_some_and(|line| !line.starts_with("id:"))
-    {}
+    while lines.next_line().await.expect("read").is_some_and(|line| !line.starts_with("id:")) {}
     for node in site.world.names().to_vec() {
         site.world.kill(&node).await;
-        until("a new leader", async || {
-            site.world.session(DEMO, PASSWORD).await.ok()
-        })
-        .await;
+        until("a new leader", async || site.world.session(DEMO, PASSWORD).await.ok()).await;
         let id = site.append("INBOX", "", "Subject: new\r\n\r\n").await;
         let event = loop {
-            let line = timeout(Duration::from_secs(20), lines.next_line())
-                .await
-                .expect("in time");
+            let line = timeout(Duration::from_secs(20), lines.next_line()).await.expect("in time");
             if let Some(data) = line.expect("read").expect("open").strip_prefix("data: ") {
                 break data.to_owned();
             }
         };
-        let changes = site
-            .user
-            .ok("Email/changes", json!({ "sinceState": state }))
-            .await;
+        let changes = site.user.ok("Email/changes", json!({ "sinceState": state })).await;
         state = text(&changes["newState"]);
         assert!(
             changes["created"] == json!([id]) && event.contains(&format!(r#"{{"Email":"{state}"}}"#)),
@@ -111,12 +90,7 @@ async fn a_change_names_its_old_state_only_if_it_is_the_only_one() {
     let state = site.user.ok("Email/get", json!({ "ids": [] })).await["state"].take();
     let sent = site.user.mailbox("Sent").await;
     let patch = json!({ "mailboxIds": { sent: true }, "keywords/$seen": true });
-    assert_eq!(
-        site.user
-            .ok("Email/set", json!({ "update": { &id: patch } }))
-            .await["oldState"],
-        state
-    );
+    assert_eq!(site.user.ok("Email/set", json!({ "update": { &id: patch } })).await["oldState"], state);
     for change in [
         json!({ "create": { "a": { "name": "New", "sortOrder": 3 } } }),
         json!({ "destroy": [site.user.mailbox("Junk").await] }),
@@ -138,12 +112,7 @@ async fn mail_that_arrives_during_a_listing_is_in_the_list_or_in_the_next_change
             user.ok(&get, json!({ "properties": ["id"] })).await
         };
         let (listed, _) = tokio::join!(listing, site.append("INBOX", "", "Subject: new\r\n\r\n"));
-        let changes = user
-            .ok(
-                &format!("{name}/changes"),
-                json!({ "sinceState": listed["state"] }),
-            )
-            .await;
+        let changes = user.ok(&format!("{name}/changes"), json!({ "sinceState": listed["state"] })).await;
         let count = |list: &serde_json::Value| list.as_array().expect("a list").len();
         let all = user.ok(&get, json!({ "properties": ["id"] })).await;
         assert_eq!(

@@ -14,37 +14,21 @@ use crate::support::DEMO;
 impl User {
     /// Makes every kind of change once.
     async fn work(&mut self, round: usize) {
-        let created = self
-            .ok(
-                "Mailbox/set",
-                json!({ "create": { "m": { "name": format!("new-{round}") } } }),
-            )
-            .await;
+        let created =
+            self.ok("Mailbox/set", json!({ "create": { "m": { "name": format!("new-{round}") } } })).await;
         let mailbox = text(&created["created"]["m"]["id"]);
         let renaming = json!({ "name": format!("renamed-{round}"), "sortOrder": 3 });
-        self.ok("Mailbox/set", json!({ "update": { &mailbox: renaming } }))
-            .await;
+        self.ok("Mailbox/set", json!({ "update": { &mailbox: renaming } })).await;
         let identity = text(&self.ok("Identity/get", json!({})).await["list"][0]["id"]);
-        self.ok(
-            "Identity/set",
-            json!({ "update": { identity: { "name": round.to_string() } } }),
-        )
-        .await;
+        self.ok("Identity/set", json!({ "update": { identity: { "name": round.to_string() } } })).await;
 
-        let draft = self
-            .import(&format!("From: {DEMO}\r\nTo: {round}@example.net\r\n\r\n"))
-            .await;
-        self.ok(
-            "Email/set",
-            json!({ "update": { &draft: { "mailboxIds": { &mailbox: true } } } }),
-        )
-        .await;
+        let draft = self.import(&format!("From: {DEMO}\r\nTo: {round}@example.net\r\n\r\n")).await;
+        self.ok("Email/set", json!({ "update": { &draft: { "mailboxIds": { &mailbox: true } } } })).await;
         assert_eq!(self.submit(&draft, Value::Null).await, Value::Null);
         self.ok("Mailbox/set", json!({ "destroy": [mailbox] })).await;
         self.ok("Thread/get", json!({})).await;
         let state = created["newState"].clone();
-        self.ok("Mailbox/queryChanges", json!({ "sinceQueryState": state }))
-            .await;
+        self.ok("Mailbox/queryChanges", json!({ "sinceQueryState": state })).await;
     }
 }
 
@@ -64,9 +48,7 @@ async fn nothing_fails_beside_an_upload_without_pause() {
     let upload = async {
         let mut count = 0;
         while is_working.get() {
-            site.imap
-                .ok(&format!("APPEND Junk {{{}+}}\r\n{MESSAGE}", MESSAGE.len()))
-                .await;
+            site.imap.ok(&format!("APPEND Junk {{{}+}}\r\n{MESSAGE}", MESSAGE.len())).await;
             count += 1;
         }
         count
@@ -93,19 +75,11 @@ async fn concurrent_patches_of_a_mailbox_keep_each_others_properties() {
         );
         let subscribing = async {
             sleep(Duration::from_millis(5 * round)).await;
-            other
-                .ok(
-                    "Mailbox/set",
-                    json!({ "update": { &id: { "isSubscribed": is_subscribed } } }),
-                )
-                .await
+            other.ok("Mailbox/set", json!({ "update": { &id: { "isSubscribed": is_subscribed } } })).await
         };
         tokio::join!(ordering, subscribing);
         let mailbox = other.ok("Mailbox/get", json!({ "ids": [&id] })).await["list"][0].take();
-        assert_eq!(
-            json!([mailbox["sortOrder"], mailbox["isSubscribed"]]),
-            json!([round, is_subscribed])
-        );
+        assert_eq!(json!([mailbox["sortOrder"], mailbox["isSubscribed"]]), json!([round, is_subscribed]));
     }
 }
 

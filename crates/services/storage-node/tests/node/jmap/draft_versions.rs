@@ -14,8 +14,7 @@ use crate::support::{DEMO, by_address};
 impl User {
     async fn replace(&mut self, old: &str, mut new: Value, mailbox: &str) -> Value {
         new["mailboxIds"] = json!({ self.mailbox(mailbox).await: true });
-        self.call("Email/set", json!({ "create": { "d": new }, "destroy": [old] }))
-            .await
+        self.call("Email/set", json!({ "create": { "d": new }, "destroy": [old] })).await
     }
 }
 
@@ -23,21 +22,11 @@ impl User {
 #[tokio::test(start_paused = true)]
 async fn replacement_is_charged_its_net_size() {
     let mut site = Site::new(1).await;
-    let limits = QuotaLimits {
-        storage_bytes: Some(500_000),
-        ..QuotaLimits::default()
-    };
-    site.world
-        .router()
-        .account_set_limits(&by_address(DEMO), limits.into())
-        .await
-        .expect("a quota");
+    let limits = QuotaLimits { storage_bytes: Some(500_000), ..QuotaLimits::default() };
+    site.world.router().account_set_limits(&by_address(DEMO), limits.into()).await.expect("a quota");
     let file = json!({ "blobId": site.user.upload(vec![0; 250_000]).await });
     let draft = site.user.draft(json!({ "attachments": [file] })).await;
-    let refused = site
-        .user
-        .replace(&draft, json!({ "attachments": [file, file] }), "Drafts")
-        .await;
+    let refused = site.user.replace(&draft, json!({ "attachments": [file, file] }), "Drafts").await;
     assert_eq!(refused["notCreated"]["d"]["type"], "overQuota");
     let large =
         json!({ "attachments": [file, file], "mailboxIds": { site.user.mailbox("Drafts").await: true } });
@@ -48,15 +37,9 @@ async fn replacement_is_charged_its_net_size() {
     let responses = site.user.0.calls(calls).await.expect("responses");
     assert_eq!(responses[0]["notCreated"]["d"]["type"], "overQuota");
     assert_eq!(responses[1]["notDestroyed"][&draft]["type"], "forbidden");
-    let replaced = site
-        .user
-        .replace(&draft, json!({ "attachments": [file] }), "Sent")
-        .await;
+    let replaced = site.user.replace(&draft, json!({ "attachments": [file] }), "Sent").await;
     assert_eq!(replaced["destroyed"], json!([draft]));
-    assert_eq!(
-        site.user.query(json!({})).await,
-        [text(&replaced["created"]["d"]["id"])]
-    );
+    assert_eq!(site.user.query(json!({})).await, [text(&replaced["created"]["d"]["id"])]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -71,17 +54,11 @@ async fn refused_creation_keeps_the_draft_that_a_later_call_destroys() {
     ] {
         let calls = vec![
             creation,
-            (
-                "EmailSubmission/set",
-                json!({ "create": { "s": { "emailId": "#d" } } }),
-            ),
+            ("EmailSubmission/set", json!({ "create": { "s": { "emailId": "#d" } } })),
             ("Email/set", json!({ "destroy": [draft] })),
         ];
         let responses = site.user.0.calls(calls).await.expect("responses");
-        assert_eq!(
-            responses[2]["notDestroyed"][&draft]["type"], "forbidden",
-            "{responses:?}"
-        );
+        assert_eq!(responses[2]["notDestroyed"][&draft]["type"], "forbidden", "{responses:?}");
     }
     let alone = site.user.ok("Email/set", json!({ "destroy": [draft] })).await;
     assert_eq!(alone["destroyed"], json!([draft]));
@@ -93,36 +70,20 @@ async fn old_versions_keep_their_attachments_and_stay_deleted() {
     let mut site = Site::new(1).await;
     let lost = site.user.draft(json!({ "subject": "lost" })).await;
     let upload = site.user.upload("file").await;
-    let mut draft = site
-        .user
-        .draft(json!({ "attachments": [{ "blobId": upload }] }))
-        .await;
+    let mut draft = site.user.draft(json!({ "attachments": [{ "blobId": upload }] })).await;
     let blob = site.user.email(&draft, &["attachments"]).await["attachments"][0]["blobId"].take();
-    for (seconds, mailbox) in [
-        (300, "Drafts"),
-        (1, "Drafts"),
-        (20, "Drafts"),
-        (1200, "Drafts"),
-        (1200, "Sent"),
-    ] {
+    for (seconds, mailbox) in
+        [(300, "Drafts"), (1, "Drafts"), (20, "Drafts"), (1200, "Drafts"), (1200, "Sent")]
+    {
         sleep(Duration::from_secs(seconds)).await;
-        let response = site
-            .user
-            .replace(&draft, json!({ "attachments": [{ "blobId": blob }] }), mailbox)
-            .await;
+        let response =
+            site.user.replace(&draft, json!({ "attachments": [{ "blobId": blob }] }), mailbox).await;
         draft = text(&response["created"]["d"]["id"]);
     }
     site.user.ok("Email/set", json!({ "destroy": [lost] })).await;
     for (includes_old_drafts, expected) in [(false, 1), (true, 5)] {
-        let query = DeletedQuery {
-            includes_old_drafts,
-            ..DeletedQuery::default()
-        };
-        let restored = site
-            .world
-            .router()
-            .deleted_restore(&by_address(DEMO), &query)
-            .await;
+        let query = DeletedQuery { includes_old_drafts, ..DeletedQuery::default() };
+        let restored = site.world.router().deleted_restore(&by_address(DEMO), &query).await;
         assert_eq!(restored.expect("restored").messages, expected);
         assert!(site.user.query(json!({})).await.contains(&lost));
     }

@@ -35,14 +35,9 @@ async fn a_draft_keeps_its_attachment_and_no_text_becomes_a_field() {
         })
     };
     for _ in 0..10 {
-        site.user
-            .ok("Email/set", json!({ "destroy": Vec::from_iter(id) }))
-            .await;
+        site.user.ok("Email/set", json!({ "destroy": Vec::from_iter(id) })).await;
         let created = text(
-            &site
-                .user
-                .ok("Email/set", json!({ "create": { "d": draft(&blob) } }))
-                .await["created"]["d"]["id"],
+            &site.user.ok("Email/set", json!({ "create": { "d": draft(&blob) } })).await["created"]["d"]["id"],
         );
         blob = text(&site.user.email(&created, &["attachments"]).await["attachments"][0]["blobId"]);
         id = Some(created);
@@ -61,13 +56,8 @@ async fn a_draft_keeps_its_attachment_and_no_text_becomes_a_field() {
     let mut oversized = draft(&blob);
     oversized["bodyValues"]["1"]["value"] = "text\n".repeat(300_000).into();
     for (successor, expected) in [(draft("missing"), "blobNotFound"), (oversized, "tooLarge")] {
-        let response = site
-            .user
-            .call(
-                "Email/set",
-                json!({ "create": { "d": successor }, "destroy": [id] }),
-            )
-            .await;
+        let response =
+            site.user.call("Email/set", json!({ "create": { "d": successor }, "destroy": [id] })).await;
         assert_eq!(response["notCreated"]["d"]["type"], expected);
         assert_eq!(site.user.query(json!({})).await, std::slice::from_ref(&id));
     }
@@ -76,17 +66,9 @@ async fn a_draft_keeps_its_attachment_and_no_text_becomes_a_field() {
 #[tokio::test(start_paused = true)]
 async fn an_unfinished_address_stays_and_hides_no_other() {
     let mut site = Site::new(1).await;
-    for typed in [
-        "bob",
-        "bob@",
-        "bob@example.",
-        "Bob Smith",
-        "bob@[",
-        "bob (",
-        "\"bob",
-        "a@b@c",
-        "@example.net",
-    ] {
+    for typed in
+        ["bob", "bob@", "bob@example.", "Bob Smith", "bob@[", "bob (", "\"bob", "a@b@c", "@example.net"]
+    {
         let to = json!([{ "name": null, "email": typed }, { "name": "Ada", "email": "ada@example.net" }]);
         let id = site.user.draft(json!({ "to": to })).await;
         assert_eq!(site.user.email(&id, &["to"]).await["to"], to);
@@ -115,20 +97,10 @@ async fn files_are_attached_with_the_types_that_clients_have() {
     let mut site = Site::new(1).await;
     for (given, content, field, stored) in [
         ("", "a\n", OCTETS, "a\n"),
-        (
-            "Text/Plain; Charset=\"latin1\"",
-            "a",
-            "text/plain; charset=\"latin1\"",
-            "a",
-        ),
+        ("Text/Plain; Charset=\"latin1\"", "a", "text/plain; charset=\"latin1\"", "a"),
         ("text/csv", "a\rb\r", "text/csv", "a\rb\r"),
         ("text/plain", "a\0b\0", "text/plain", "a\0b\0"),
-        (
-            "video/webm;codecs=vp8,opus",
-            "a",
-            "video/webm; codecs=\"vp8,opus\"",
-            "a",
-        ),
+        ("video/webm;codecs=vp8,opus", "a", "video/webm; codecs=\"vp8,opus\"", "a"),
         ("multipart/related", "a", OCTETS, "a"),
         ("pdf", "a", OCTETS, "a"),
         ("text/plain; a=b\r\nBcc: eve@example.net", "a", OCTETS, "a"),
@@ -136,18 +108,8 @@ async fn files_are_attached_with_the_types_that_clients_have() {
         ("message/rfc822", "A\0\r\0\n\0", OCTETS, "A\0\r\0\n\0"),
         ("message/rfc822", "A: b\rc\n", OCTETS, "A: b\rc\n"),
         ("text/csv", "a\nb\n", "text/csv", "a\nb\n"),
-        (
-            "text/calendar;method=REPLY",
-            "a",
-            "text/calendar; method=\"REPLY\"",
-            "a",
-        ),
-        (
-            "message/rfc822",
-            "A: b\n\nc\n",
-            "message/rfc822",
-            "A: b\r\n\r\nc\r\n",
-        ),
+        ("text/calendar;method=REPLY", "a", "text/calendar; method=\"REPLY\"", "a"),
+        ("message/rfc822", "A: b\n\nc\n", "message/rfc822", "A: b\r\n\r\nc\r\n"),
         ("message/rfc822", "A: b\r\n\r\n\0", OCTETS, "A: b\r\n\r\n\0"),
     ] {
         let part = json!({ "blobId": site.user.upload(content).await, "type": given });
@@ -156,11 +118,7 @@ async fn files_are_attached_with_the_types_that_clients_have() {
         let wanted = json!({ "ids": [id], "bodyProperties": ["blobId", "header:Content-Type:asText"] });
         let part = site.user.ok("Email/get", wanted).await["list"][0]["attachments"][0].take();
         assert_eq!(part["header:Content-Type:asText"], field);
-        assert_eq!(
-            site.user.download(&text(&part["blobId"])).await.body,
-            stored.as_bytes(),
-            "{given}"
-        );
+        assert_eq!(site.user.download(&text(&part["blobId"])).await.body, stored.as_bytes(), "{given}");
     }
 }
 
@@ -171,21 +129,14 @@ async fn any_text_reads_back_and_can_be_transported() {
         let record = json!({ "textBody": [{ "partId": "t", "type": given }], "bodyValues": { "t": { "value": value } } });
         let id = site.user.draft(record).await;
         site.user.check_transportable(&id).await;
-        assert_eq!(
-            site.user.email(&id, &["bodyValues"]).await["bodyValues"]["0"]["value"],
-            value
-        );
+        assert_eq!(site.user.email(&id, &["bodyValues"]).await["bodyValues"]["0"]["value"], value);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pasted_address_and_an_invalid_message_id_stop_no_reply() {
     let mut site = Site::new(1).await;
-    for typed in [
-        format!("{DEMO};"),
-        format!("mailto:{DEMO}"),
-        format!("<{DEMO}>, "),
-    ] {
+    for typed in [format!("{DEMO};"), format!("mailto:{DEMO}"), format!("<{DEMO}>, ")] {
         let record = json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }], "inReplyTo": ["a b"], "references": ["a\r\nBcc: b", "c@d"] });
         let id = site.user.draft(record).await;
         let email = site.user.email(&id, &["to", "inReplyTo", "references"]).await;
@@ -206,11 +157,6 @@ async fn a_further_page_follows_every_change() {
     assert_eq!(site.user.query(page(1)).await, [third.as_str()]);
     let first = site.user.draft(json!({ "subject": "a" })).await;
     assert_eq!(site.user.query(page(1)).await, [second]);
-    site.user
-        .ok(
-            "Email/set",
-            json!({ "update": { first: { "keywords/done": true } } }),
-        )
-        .await;
+    site.user.ok("Email/set", json!({ "update": { first: { "keywords/done": true } } })).await;
     assert_eq!(site.user.query(page(1)).await, [third]);
 }

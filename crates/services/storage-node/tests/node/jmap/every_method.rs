@@ -13,13 +13,8 @@ use crate::offload::{claimed, enable, offload_all};
 use crate::support::{DEMO, PASSWORD, by_address};
 
 /// The methods that need no storage.
-const LOCAL: [&str; 5] = [
-    "Core/echo",
-    "Blob/copy",
-    "Email/copy",
-    "PushSubscription/get",
-    "PushSubscription/set",
-];
+const LOCAL: [&str; 5] =
+    ["Core/echo", "Blob/copy", "Email/copy", "PushSubscription/get", "PushSubscription/set"];
 
 /// Returns arguments that name an ID wherever the method takes one, and twice in a list.
 pub(super) fn arguments(method: &str, id: &str) -> Value {
@@ -84,18 +79,9 @@ async fn existing(user: &mut User) -> BTreeMap<&'static str, String> {
 #[tokio::test(start_paused = true)]
 async fn repeated_and_odd_ids_are_answered_at_once_and_once() {
     let mut site = Site::new(1).await;
-    let odd = [
-        "",
-        "#",
-        "#missing",
-        "singleton",
-        "F0",
-        "F4294967295",
-        "Méééééééééééé",
-        "a\0b",
-        &"M".repeat(300),
-    ]
-    .map(str::to_owned);
+    let odd =
+        ["", "#", "#missing", "singleton", "F0", "F4294967295", "Méééééééééééé", "a\0b", &"M".repeat(300)]
+            .map(str::to_owned);
     let ids = Vec::from_iter(existing(&mut site.user).await.into_values().chain(odd));
     let mut methods = Vec::from_iter(simulation::jmap_methods());
     methods.sort_by_key(|method| method.ends_with("/set"));
@@ -130,9 +116,7 @@ async fn search_in_a_slow_bucket_outlasts_the_deadline_of_other_calls() {
     .await;
     claimed(&site.world).await;
     for number in 0..MESSAGES {
-        site.user
-            .import(&format!("Subject: {number}\r\n\r\nneedle\r\n"))
-            .await;
+        site.user.import(&format!("Subject: {number}\r\n\r\nneedle\r\n")).await;
         assert!(offload_all(&site.world).await > 0);
     }
     bucket.set_state(BucketState::Slow);
@@ -148,20 +132,13 @@ async fn revoked_password_runs_no_method() {
     let account = site.user.0.account().await;
     site.world
         .router()
-        .account_set_secret(
-            &by_address(DEMO),
-            SecretChange::password("another password".to_owned()),
-        )
+        .account_set_secret(&by_address(DEMO), SecretChange::password("another password".to_owned()))
         .await
         .expect("changed");
     sleep(Duration::from_secs(1)).await;
     for method in simulation::jmap_methods() {
         let request = json!({ "using": [], "methodCalls": [[method, { "accountId": account }, "0"]] });
-        let status = site
-            .user
-            .request("POST /jmap/api", request.to_string())
-            .await
-            .status;
+        let status = site.user.request("POST /jmap/api", request.to_string()).await.status;
         assert!([401, 429].contains(&status), "{method}: {status}");
     }
 }

@@ -25,10 +25,7 @@ impl User {
     /// Returns the responses of a submission, and of its implicit call.
     async fn send_and_file(&mut self, email: &str, patch: Value) -> Vec<Value> {
         let arguments = self.submission(email, patch).await;
-        self.0
-            .calls(vec![("EmailSubmission/set", arguments)])
-            .await
-            .expect("a response")
+        self.0.calls(vec![("EmailSubmission/set", arguments)]).await.expect("a response")
     }
 
     async fn patch_for_sent(&mut self) -> Value {
@@ -41,11 +38,7 @@ async fn a_message_leaves_although_its_filing_is_refused() {
     let mut site = Site::new(1).await;
     let draft = site.user.import(&message("ada@example.net", "text")).await;
     let limits = messages_at_most(1).into();
-    site.world
-        .router()
-        .account_set_limits(&by_address(DEMO), limits)
-        .await
-        .expect("a quota");
+    site.world.router().account_set_limits(&by_address(DEMO), limits).await.expect("a quota");
     let copy = format!("mailboxIds/{}", site.user.mailbox("Sent").await);
     let before = site.user.email(&draft, &["mailboxIds", "keywords"]).await;
     for (patch, refusal) in [
@@ -98,16 +91,8 @@ async fn an_email_that_one_call_submits_twice_is_destroyed_after_both() {
     let draft = site.user.import(&message("ada@example.net", "text")).await;
     let record = site.user.submission(&draft, json!({})).await["create"]["s"].take();
     let arguments = json!({ "create": { "a": record, "b": record }, "onSuccessDestroyEmail": ["#a"] });
-    let responses = site
-        .user
-        .0
-        .calls(vec![("EmailSubmission/set", arguments)])
-        .await
-        .expect("a response");
-    assert_eq!(
-        (&responses[0]["notCreated"], &responses[1]["destroyed"]),
-        (&Value::Null, &json!([draft]))
-    );
+    let responses = site.user.0.calls(vec![("EmailSubmission/set", arguments)]).await.expect("a response");
+    assert_eq!((&responses[0]["notCreated"], &responses[1]["destroyed"]), (&Value::Null, &json!([draft])));
 }
 
 #[tokio::test(start_paused = true)]
@@ -119,12 +104,8 @@ async fn of_two_calls_that_send_and_destroy_an_email_one_succeeds() {
     let draft = site.user.import(&message("ada@example.net", "text")).await;
     let mut other = User::start(&site.world);
     let records = other.submission(&draft, json!({})).await["create"].take();
-    let call = || {
-        vec![(
-            "EmailSubmission/set",
-            json!({ "create": records, "onSuccessDestroyEmail": ["#s"] }),
-        )]
-    };
+    let call =
+        || vec![("EmailSubmission/set", json!({ "create": records, "onSuccessDestroyEmail": ["#s"] }))];
     let responses = tokio::join!(site.user.0.calls(call()), other.0.calls(call()));
     let mut refusals = <[_; 2]>::from(responses)
         .map(|responses| responses.expect("a response")[0]["notCreated"]["s"]["properties"].to_string());
@@ -137,18 +118,10 @@ async fn of_two_calls_that_send_and_destroy_an_email_one_succeeds() {
 #[tokio::test(start_paused = true)]
 async fn a_full_account_replaces_its_draft_and_sends_it() {
     let mut site = Site::new(1).await;
-    site.append("INBOX", "", &message(DEMO, &"some text\r\n".repeat(40_000)))
-        .await;
+    site.append("INBOX", "", &message(DEMO, &"some text\r\n".repeat(40_000))).await;
     let saved = site.user.import(&message("ada@example.net", "first")).await;
-    let limits = QuotaLimits {
-        storage_bytes: Some(420_000),
-        ..QuotaLimits::default()
-    };
-    site.world
-        .router()
-        .account_set_limits(&by_address(DEMO), limits.into())
-        .await
-        .expect("a quota");
+    let limits = QuotaLimits { storage_bytes: Some(420_000), ..QuotaLimits::default() };
+    site.world.router().account_set_limits(&by_address(DEMO), limits.into()).await.expect("a quota");
     site.user.ok("Email/set", json!({ "destroy": [saved] })).await;
     let drafts = site.user.mailbox("Drafts").await;
     let creation = |body: String| {
@@ -157,42 +130,24 @@ async fn a_full_account_replaces_its_draft_and_sends_it() {
             "textBody": [{ "partId": "1" }], "bodyValues": { "1": { "value": body } },
         } } })
     };
-    let long = site
-        .user
-        .call("Email/set", creation("some text\n".repeat(30_000)))
-        .await;
+    let long = site.user.call("Email/set", creation("some text\n".repeat(30_000))).await;
     assert_eq!(long["notCreated"]["d"]["type"], "overQuota");
     let mut draft =
         text(&site.user.ok("Email/set", creation("second".to_owned())).await["created"]["d"]["id"]);
     // Bulwark replaces a draft in two calls.
     for (lines, fits) in [(30_000, false), (1, true)] {
-        let calls = [
-            json!({ "destroy": [draft] }),
-            creation("some text\n".repeat(lines)),
-        ];
-        let responses = site
-            .user
-            .0
-            .calls(calls.map(|call| ("Email/set", call)).into())
-            .await
-            .expect("responses");
+        let calls = [json!({ "destroy": [draft] }), creation("some text\n".repeat(lines))];
+        let responses =
+            site.user.0.calls(calls.map(|call| ("Email/set", call)).into()).await.expect("responses");
         let outcomes =
             ["destroyed", "created"].map(|name| [0, 1].map(|call| !responses[call][name].is_null()));
         assert_eq!(outcomes, [[fits, false], [false, fits]]);
-        draft = responses[1]["created"]["d"]["id"]
-            .as_str()
-            .map_or(draft, str::to_owned);
+        draft = responses[1]["created"]["d"]["id"].as_str().map_or(draft, str::to_owned);
     }
     let to_sent = site.user.patch_for_sent().await;
     site.user.send_and_file(&draft, to_sent).await;
     sleep(Duration::from_secs(60)).await;
-    assert_eq!(
-        (
-            site.smarthost.taken().len(),
-            site.imap.count("Sent").await.as_str()
-        ),
-        (1, "1")
-    );
+    assert_eq!((site.smarthost.taken().len(), site.imap.count("Sent").await.as_str()), (1, "1"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,10 +156,7 @@ async fn a_message_gets_the_fields_that_it_lacks_and_respects_the_smarthosts_lim
     site.smarthost.announce_size(Some(10_000));
     let own = "Date: Thu, 1 Jan 2026 00:00:00 +0000\r\nMessage-Id: <own@example.org>\r\n";
     for header in ["", own] {
-        let draft = site
-            .user
-            .import(&(header.to_owned() + &message("ada@example.net", "text")))
-            .await;
+        let draft = site.user.import(&(header.to_owned() + &message("ada@example.net", "text"))).await;
         assert_eq!(site.user.submit(&draft, Value::Null).await, Value::Null);
     }
     sleep(Duration::from_secs(60)).await;
@@ -217,10 +169,7 @@ async fn a_message_gets_the_fields_that_it_lacks_and_respects_the_smarthosts_lim
         taken.map(|content| ["\ndate: ", "\nmessage-id: <"].map(|field| content.matches(field).count()));
     assert_eq!(Vec::from_iter(counts), [[1, 1]; 2]);
 
-    let large = site
-        .user
-        .import(&message("ada@example.net", &"some text\r\n".repeat(1_000)))
-        .await;
+    let large = site.user.import(&message("ada@example.net", &"some text\r\n".repeat(1_000))).await;
     let refusal = site.user.send_and_file(&large, json!({})).await[0]["notCreated"]["s"].take();
     assert_eq!(refusal, json!({ "type": "tooLarge", "maxSize": 10_000 }));
 }

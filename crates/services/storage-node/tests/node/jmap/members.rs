@@ -24,9 +24,7 @@ impl User {
     /// Submits a message with an identity, and returns the type of the error.
     async fn answer(&mut self, identity: &Value) -> Value {
         let from = text(&identity["email"]);
-        let email = self
-            .import(&format!("From: {from}\r\nTo: ada@example.net\r\n\r\ntext\r\n"))
-            .await;
+        let email = self.import(&format!("From: {from}\r\nTo: ada@example.net\r\n\r\ntext\r\n")).await;
         let submission = json!({ "create": { "s": { "identityId": identity["id"], "emailId": email } } });
         self.call("EmailSubmission/set", submission).await["notCreated"]["s"]["type"].take()
     }
@@ -40,52 +38,29 @@ async fn member_has_the_folders_and_an_identity_until_they_leave() {
     let own = text(&user.identities().await[0]["id"]);
     let personal =
         json!({ "name": "Demo", "textSignature": "Regards", "replyTo": [{ "email": "demo@example.net" }] });
-    user.ok("Identity/set", json!({ "update": { own: personal } }))
-        .await;
-    let id = router
-        .shared_account_add(shared_account(SUPPORT, &[DEMO]))
-        .await
-        .expect("an account");
+    user.ok("Identity/set", json!({ "update": { own: personal } })).await;
+    let id = router.shared_account_add(shared_account(SUPPORT, &[DEMO])).await.expect("an account");
     sleep(SETTLED).await;
 
     let account = format!("A{id}");
     let session = user.request("GET /jmap/session", "").await.json();
     let mail = &session["accounts"][&account]["accountCapabilities"]["urn:ietf:params:jmap:mail"];
     assert_eq!(mail["mayCreateTopLevelMailbox"], true, "{session}");
-    user.ok(
-        "Mailbox/set",
-        json!({ "accountId": account, "create": { "m": { "name": "Done" } } }),
-    )
-    .await;
+    user.ok("Mailbox/set", json!({ "accountId": account, "create": { "m": { "name": "Done" } } })).await;
     let identity = user.identities().await.remove(1);
     let shown = ["email", "name", "textSignature", "replyTo", "mayDelete"].map(|name| &identity[name]);
     assert_eq!(json!(shown), json!([SUPPORT, "Demo", "Regards", null, false]));
     assert_eq!(user.answer(&identity).await, Value::Null);
-    user.ok(
-        "Identity/set",
-        json!({ "update": { text(&identity["id"]): { "name": "Help desk" } } }),
-    )
-    .await;
-    let names: Vec<_> = user
-        .identities()
-        .await
-        .iter()
-        .map(|one| text(&one["name"]))
-        .collect();
+    user.ok("Identity/set", json!({ "update": { text(&identity["id"]): { "name": "Help desk" } } })).await;
+    let names: Vec<_> = user.identities().await.iter().map(|one| text(&one["name"])).collect();
     assert_eq!(names, ["Demo", "Help desk"]);
 
     let help = "help@example.org";
-    router
-        .account_rename(&by_address(SUPPORT), address(help), false)
-        .await
-        .expect("renamed");
+    router.account_rename(&by_address(SUPPORT), address(help), false).await.expect("renamed");
     sleep(SETTLED).await;
     let identity = user.identities().await.remove(1);
     assert_eq!(identity["email"], help);
-    router
-        .account_suspend(&by_address(help), true)
-        .await
-        .expect("suspended");
+    router.account_suspend(&by_address(help), true).await.expect("suspended");
     assert_eq!(user.answer(&identity).await, "forbiddenFrom");
 
     for (policy, identities) in [(SharingPolicy::Off, 1), (SharingPolicy::Domain, 2)] {

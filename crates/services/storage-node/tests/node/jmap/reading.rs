@@ -41,13 +41,7 @@ async fn an_email_has_the_properties_and_header_forms_of_rfc_8621() {
         "header:X-Tag:asText:all": ["a", "b"],
         "header:Missing:all": [],
     });
-    let properties = Vec::from_iter(
-        expected
-            .as_object()
-            .expect("an object")
-            .keys()
-            .map(String::as_str),
-    );
+    let properties = Vec::from_iter(expected.as_object().expect("an object").keys().map(String::as_str));
     assert_eq!(site.user.email(&id, &properties).await, expected);
 }
 
@@ -55,27 +49,15 @@ async fn an_email_has_the_properties_and_header_forms_of_rfc_8621() {
 async fn bodies_and_downloads_have_the_stored_bytes() {
     let mut site = Site::new(1).await;
     let id = site.append("INBOX", "", MESSAGE).await;
-    let email = site
-        .user
-        .email(
-            &id,
-            &["blobId", "textBody", "htmlBody", "attachments", "bodyValues"],
-        )
-        .await;
+    let email = site.user.email(&id, &["blobId", "textBody", "htmlBody", "attachments", "bodyValues"]).await;
     let value = |list: &str| &email["bodyValues"][text(&email[list][0]["partId"])]["value"];
-    assert_eq!(
-        [value("textBody"), value("htmlBody")],
-        ["Crème\nand tea", "<p>Cream</p>"]
-    );
+    assert_eq!([value("textBody"), value("htmlBody")], ["Crème\nand tea", "<p>Cream</p>"]);
     let attachment = &email["attachments"][0];
     assert_eq!(
         json!([attachment["name"], attachment["type"], attachment["size"]]),
         json!(["€.pdf", "application/pdf", 6])
     );
-    assert_eq!(
-        site.user.download(&text(&attachment["blobId"])).await.body,
-        b"%PDF-1"
-    );
+    assert_eq!(site.user.download(&text(&attachment["blobId"])).await.body, b"%PDF-1");
     let whole = site.user.download(&text(&email["blobId"])).await;
     assert_eq!(whole.body, MESSAGE.as_bytes());
     for field in [
@@ -85,13 +67,8 @@ async fn bodies_and_downloads_have_the_stored_bytes() {
     ] {
         assert!(whole.head.contains(field), "{}", whole.head);
     }
-    let parsed = site
-        .user
-        .ok(
-            "Email/parse",
-            json!({ "blobIds": [email["blobId"], attachment["blobId"]] }),
-        )
-        .await;
+    let parsed =
+        site.user.ok("Email/parse", json!({ "blobIds": [email["blobId"], attachment["blobId"]] })).await;
     assert_eq!(parsed["parsed"][text(&email["blobId"])]["subject"], "Café menu");
     assert_eq!(parsed["notParsable"], json!([attachment["blobId"]]));
 }
@@ -112,13 +89,9 @@ async fn an_email_is_all_its_visible_copies() {
     let mailboxes = json!({ site.user.mailbox("INBOX").await: true, site.user.mailbox("Sent").await: true });
     let expected = json!({ "id": id, "mailboxIds": mailboxes, "keywords": { "$flagged": true } });
     assert_eq!(site.user.email(&id, &["mailboxIds", "keywords"]).await, expected);
-    let hostile = site
-        .append("INBOX", "", &("a:\r\n".repeat(100_000) + "\r\ntext"))
-        .await;
+    let hostile = site.append("INBOX", "", &("a:\r\n".repeat(100_000) + "\r\ntext")).await;
     assert_eq!(
-        site.user.email(&hostile, &["headers"]).await["headers"]
-            .as_array()
-            .map(Vec::len),
+        site.user.email(&hostile, &["headers"]).await["headers"].as_array().map(Vec::len),
         Some(5_000)
     );
 }
@@ -138,10 +111,7 @@ async fn store_some(site: &mut Site) -> Vec<Known> {
     let (mut random, mut all) = (Random::new(1), Vec::new());
     for number in 0..30 {
         let (thread, is_in_inbox, is_flagged) = (random.below(8), random.chance(60), random.chance(25));
-        let message = format!(
-            "References: <{thread}@example.org>\r\n\r\n{}",
-            "x".repeat(number * 7 % 30)
-        );
+        let message = format!("References: <{thread}@example.org>\r\n\r\n{}", "x".repeat(number * 7 % 30));
         let id = site
             .append(
                 if is_in_inbox { "INBOX" } else { "Sent" },
@@ -149,13 +119,7 @@ async fn store_some(site: &mut Site) -> Vec<Known> {
                 &message,
             )
             .await;
-        all.push(Known {
-            id,
-            size: message.len(),
-            thread,
-            is_in_inbox,
-            is_flagged,
-        });
+        all.push(Known { id, size: message.len(), thread, is_in_inbox, is_flagged });
     }
     all.sort_by_key(|email| std::cmp::Reverse(email.size));
     all
@@ -166,39 +130,25 @@ async fn queries_match_a_naive_model() {
     let mut site = Site::new(1).await;
     let all = store_some(&mut site).await;
     let (inbox, size) = (site.user.mailbox("INBOX").await, all[10].size);
-    let in_thread = |email: &Known| {
-        all.iter()
-            .any(|other| other.thread == email.thread && other.is_flagged)
-    };
+    let in_thread = |email: &Known| all.iter().any(|other| other.thread == email.thread && other.is_flagged);
     let filters: [(Value, Predicate<'_>); 6] = [
         (json!(null), &|_| true),
-        (
-            json!({ "inMailbox": inbox, "notKeyword": "$flagged" }),
-            &|email| email.is_in_inbox && !email.is_flagged,
-        ),
-        (json!({ "inMailboxOtherThan": [inbox] }), &|email| {
-            !email.is_in_inbox
+        (json!({ "inMailbox": inbox, "notKeyword": "$flagged" }), &|email| {
+            email.is_in_inbox && !email.is_flagged
         }),
-        (json!({ "noneInThreadHaveKeyword": "$flagged" }), &|email| {
-            !in_thread(email)
-        }),
+        (json!({ "inMailboxOtherThan": [inbox] }), &|email| !email.is_in_inbox),
+        (json!({ "noneInThreadHaveKeyword": "$flagged" }), &|email| !in_thread(email)),
         (
             json!({ "operator": "OR", "conditions": [{ "minSize": size }, { "hasKeyword": "$flagged" }] }),
             &|email| email.size >= size || email.is_flagged,
         ),
-        (
-            json!({ "operator": "NOT", "conditions": [{ "maxSize": size }] }),
-            &|email| email.size >= size,
-        ),
+        (json!({ "operator": "NOT", "conditions": [{ "maxSize": size }] }), &|email| email.size >= size),
     ];
-    for ((filter, matches), collapses) in filters
-        .iter()
-        .flat_map(|filter| [(filter, false), (filter, true)])
+    for ((filter, matches), collapses) in filters.iter().flat_map(|filter| [(filter, false), (filter, true)])
     {
         let mut threads = std::collections::BTreeSet::new();
-        let expected = all
-            .iter()
-            .filter(|email| matches(email) && (threads.insert(email.thread) || !collapses));
+        let expected =
+            all.iter().filter(|email| matches(email) && (threads.insert(email.thread) || !collapses));
         let expected = Vec::from_iter(expected.map(|email| email.id.clone()));
         let mut query = json!({ "filter": filter, "sort": [{ "property": "size", "isAscending": false }], "collapseThreads": collapses });
         assert_eq!(site.user.query(query.clone()).await, expected, "{query}");
@@ -207,33 +157,21 @@ async fn queries_match_a_naive_model() {
             (page["position"], page["limit"], page["calculateTotal"]) = (json!(start), json!(2), json!(true));
             let found = site.user.ok("Email/query", page).await;
             let ids = Vec::from_iter(expected.iter().skip(start).take(2));
-            assert_eq!(
-                (&found["ids"], &found["total"]),
-                (&json!(ids), &json!(expected.len())),
-                "{query}"
-            );
+            assert_eq!((&found["ids"], &found["total"]), (&json!(ids), &json!(expected.len())), "{query}");
         }
         (query["anchor"], query["anchorOffset"], query["limit"]) = (json!(expected[0]), json!(1), json!(2));
-        assert_eq!(
-            site.user.query(query).await,
-            Vec::from_iter(expected.into_iter().skip(1).take(2))
-        );
+        assert_eq!(site.user.query(query).await, Vec::from_iter(expected.into_iter().skip(1).take(2)));
     }
     let counts = site.user.ok("Mailbox/get", json!({ "ids": [inbox] })).await["list"][0].take();
-    assert_eq!(
-        counts["unreadEmails"],
-        all.iter().filter(|email| email.is_in_inbox).count()
-    );
+    assert_eq!(counts["unreadEmails"], all.iter().filter(|email| email.is_in_inbox).count());
 }
 
 #[tokio::test(start_paused = true)]
 async fn searches_and_text_orders_agree_with_imap() {
     let (mut site, mut ids) = (Site::new(1).await, Vec::new());
-    for (from, subject, body) in [
-        ("zoe", "Re: Budget", "tea & <cake>"),
-        ("ada", "agenda", "the budget"),
-        ("max", "Élan", "nothing"),
-    ] {
+    for (from, subject, body) in
+        [("zoe", "Re: Budget", "tea & <cake>"), ("ada", "agenda", "the budget"), ("max", "Élan", "nothing")]
+    {
         let message = format!(
             "From: {from}@example.net\r\nTo: {body:.3}@example.org\r\nSubject: {subject}\r\n\r\n{body}\r\n"
         );
@@ -244,21 +182,11 @@ async fn searches_and_text_orders_agree_with_imap() {
         (json!({ "body": "budget" }), "BODY budget"),
         (json!({ "from": "ZOE" }), "FROM ZOE"),
         (json!({ "subject": "éLAN" }), "SUBJECT {5+}\r\néLAN"),
-        (
-            json!({ "header": ["Subject", "agenda"] }),
-            "HEADER Subject agenda",
-        ),
-        (
-            json!({ "operator": "NOT", "conditions": [{ "subject": "budget" }] }),
-            "NOT SUBJECT budget",
-        ),
+        (json!({ "header": ["Subject", "agenda"] }), "HEADER Subject agenda"),
+        (json!({ "operator": "NOT", "conditions": [{ "subject": "budget" }] }), "NOT SUBJECT budget"),
     ] {
         for order in ["subject", "from", "to", "size"] {
-            let sorted = site
-                .imap
-                .ok(&format!("SORT ({order}) UTF-8 {key}"))
-                .await
-                .concat();
+            let sorted = site.imap.ok(&format!("SORT ({order}) UTF-8 {key}")).await.concat();
             let expected = Vec::from_iter(
                 sorted
                     .split(' ')
@@ -267,42 +195,26 @@ async fn searches_and_text_orders_agree_with_imap() {
             );
             assert!(!expected.is_empty());
             assert_eq!(
-                site.user
-                    .query(json!({ "filter": filter, "sort": [{ "property": order }] }))
-                    .await,
+                site.user.query(json!({ "filter": filter, "sort": [{ "property": order }] })).await,
                 expected,
                 "{key}"
             );
         }
     }
-    let snippets = site
-        .user
-        .ok(
-            "SearchSnippet/get",
-            json!({ "filter": { "text": "tea" }, "emailIds": [ids[0]] }),
-        )
-        .await;
-    assert_eq!(
-        snippets["list"][0]["preview"],
-        "<mark>tea</mark> &amp; &lt;cake&gt;"
-    );
+    let snippets =
+        site.user.ok("SearchSnippet/get", json!({ "filter": { "text": "tea" }, "emailIds": [ids[0]] })).await;
+    assert_eq!(snippets["list"][0]["preview"], "<mark>tea</mark> &amp; &lt;cake&gt;");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_huge_header_is_listed_but_not_scanned_for_hundreds_of_fields() {
     let mut site = Site::new(1).await;
-    let blob = site
-        .user
-        .upload(format!("{}Subject: last\r\n\r\n", "a:b\r\n".repeat(100_000)))
-        .await;
+    let blob = site.user.upload(format!("{}Subject: last\r\n\r\n", "a:b\r\n".repeat(100_000))).await;
     let usual = site.user.ok("Email/parse", json!({ "blobIds": [blob] })).await;
     assert_eq!(usual["parsed"][&blob]["subject"], "last");
     let many = Vec::from_iter((0..200).map(|number| format!("header:X-{number}")));
     for name in ["properties", "bodyProperties"] {
-        let response = site
-            .user
-            .call("Email/parse", json!({ "blobIds": [blob], name: many }))
-            .await;
+        let response = site.user.call("Email/parse", json!({ "blobIds": [blob], name: many })).await;
         assert_eq!(response["type"], "requestTooLarge");
     }
 }
@@ -310,17 +222,9 @@ async fn a_huge_header_is_listed_but_not_scanned_for_hundreds_of_fields() {
 #[tokio::test(start_paused = true)]
 async fn a_byte_order_mark_hides_no_field_of_a_parsed_file() {
     let mut site = Site::new(1).await;
-    let blob = site
-        .user
-        .upload("\u{feff}Content-Transfer-Encoding: base64\nSubject: one\n\ndGV4dA==\n")
-        .await;
+    let blob =
+        site.user.upload("\u{feff}Content-Transfer-Encoding: base64\nSubject: one\n\ndGV4dA==\n").await;
     let parsed = site.user.ok("Email/parse", json!({ "blobIds": [blob] })).await["parsed"][&blob].take();
     assert_eq!(parsed["preview"], "text");
-    assert_eq!(
-        site.user
-            .download(&text(&parsed["textBody"][0]["blobId"]))
-            .await
-            .body,
-        b"text"
-    );
+    assert_eq!(site.user.download(&text(&parsed["textBody"][0]["blobId"])).await.body, b"text");
 }

@@ -26,16 +26,10 @@ async fn a_script_is_checked_activated_renamed_and_deleted() {
     let created = user.ok(SET, create.clone()).await["created"]["s"].take();
     let id = &text(&created["id"]);
     assert_eq!(created["isActive"], true);
-    assert_eq!(
-        user.call(SET, create.clone()).await["notCreated"]["s"]["existingId"],
-        **id
-    );
+    assert_eq!(user.call(SET, create.clone()).await["notCreated"]["s"]["existingId"], **id);
     let refused = user.call(SET, json!({ "update": { id: { "blobId": bad } }, "destroy": [id], "onSuccessDeactivateScript": true })).await;
     assert_eq!(
-        [
-            &refused["notUpdated"][id]["type"],
-            &refused["notDestroyed"][id]["type"]
-        ],
+        [&refused["notUpdated"][id]["type"], &refused["notDestroyed"][id]["type"]],
         ["invalidSieve", "sieveIsActive"]
     );
     assert_eq!(refused["oldState"], refused["newState"]);
@@ -45,13 +39,11 @@ async fn a_script_is_checked_activated_renamed_and_deleted() {
     let second = user.ok(SET, create).await;
     assert_eq!(second["updated"], json!({ id: { "isActive": false } }));
     assert_eq!(
-        user.ok("SieveScript/query", json!({ "filter": { "name": "OLD" } }))
-            .await["ids"],
+        user.ok("SieveScript/query", json!({ "filter": { "name": "OLD" } })).await["ids"],
         json!([id])
     );
     user.ok(SET, json!({ "onSuccessActivateScript": null })).await;
-    user.ok(SET, json!({ "destroy": [id, second["created"]["s"]["id"]] }))
-        .await;
+    user.ok(SET, json!({ "destroy": [id, second["created"]["s"]["id"]] })).await;
     assert_eq!(user.ok(GET, json!({})).await["list"], json!([]));
 }
 
@@ -61,12 +53,8 @@ async fn a_password_without_managesieve_reaches_no_script() {
     let create = json!({ "create": { "s": { "blobId": site.user.upload("keep;").await } } });
     let blob = text(&site.user.ok(SET, create.clone()).await["created"]["s"]["blobId"]);
     let name = AppPasswordName::parse("reader").expect("a name");
-    let password = site
-        .world
-        .router()
-        .app_password_add(&by_address(DEMO), name, only("imap"))
-        .await
-        .expect("added");
+    let password =
+        site.world.router().app_password_add(&by_address(DEMO), name, only("imap")).await.expect("added");
     let mut reader = User::named(&site.world, DEMO, &password);
     assert_eq!(reader.call(GET, json!({})).await["type"], "forbidden");
     assert_eq!(reader.call(SET, create).await["type"], "forbidden");
@@ -80,21 +68,10 @@ async fn saving_an_unchanged_script_releases_it_after_the_account_was_secured() 
     let script = site.user.ok(SET, create).await["created"]["s"].take();
     let router = site.world.router();
     let password = || Some(SecretChange::password("a new password".to_owned()));
-    until("the router knows the cluster", async || {
-        router.account_secure(&demo, password()).await.ok()
-    })
-    .await;
+    until("the router knows the cluster", async || router.account_secure(&demo, password()).await.ok()).await;
     let mut owner = User::named(&site.world, DEMO, "a new password");
-    for (patch, withheld) in [
-        (json!({ "name": "own" }), 1),
-        (json!({ "blobId": script["blobId"] }), 0),
-    ] {
-        owner
-            .ok(SET, json!({ "update": { text(&script["id"]): patch } }))
-            .await;
-        assert_eq!(
-            router.script_list(&demo).await.expect("listed").withheld.len(),
-            withheld
-        );
+    for (patch, withheld) in [(json!({ "name": "own" }), 1), (json!({ "blobId": script["blobId"] }), 0)] {
+        owner.ok(SET, json!({ "update": { text(&script["id"]): patch } })).await;
+        assert_eq!(router.script_list(&demo).await.expect("listed").withheld.len(), withheld);
     }
 }

@@ -31,23 +31,12 @@ impl Office {
     async fn new(seed: u64) -> Self {
         let users = TwoUsers::new(seed).await;
         let client = |user: &str| {
-            User(simulation::JmapClient::new(
-                (&users.world.proxies, &[PROXY.to_owned()]),
-                user,
-                PASSWORD,
-            ))
+            User(simulation::JmapClient::new((&users.world.proxies, &[PROXY.to_owned()]), user, PASSWORD))
         };
         let (mut ada, mut bob) = (client(ADA), client(&users.user));
-        let (adas, bobs) = (
-            ada.0.account().await.expect("a session"),
-            bob.0.account().await.expect("a session"),
-        );
-        Self {
-            users,
-            bob,
-            adas,
-            bobs,
-        }
+        let (adas, bobs) =
+            (ada.0.account().await.expect("a session"), bob.0.account().await.expect("a session"));
+        Self { users, bob, adas, bobs }
     }
 
     /// Bob calls a method in Ada's account.
@@ -63,10 +52,7 @@ impl Office {
     async fn mailbox(&mut self, name: &str) -> Value {
         let all = self.call("Mailbox/get", json!({})).await;
         let list = all["list"].as_array().expect("mailboxes");
-        list.iter()
-            .find(|mailbox| mailbox["name"] == name)
-            .cloned()
-            .unwrap_or_default()
+        list.iter().find(|mailbox| mailbox["name"] == name).cloned().unwrap_or_default()
     }
 
     fn mailbox_id(&self, number: u64) -> String {
@@ -74,9 +60,7 @@ impl Office {
     }
 
     async fn emails(&mut self) -> Vec<String> {
-        let found = self
-            .call("Email/query", json!({ "sort": [{ "property": "subject" }] }))
-            .await;
+        let found = self.call("Email/query", json!({ "sort": [{ "property": "subject" }] })).await;
         serde_json::from_value(found["ids"].clone()).expect("IDs")
     }
 
@@ -91,13 +75,7 @@ impl Events {
     async fn of(user: &mut User) -> Self {
         let stream = user.0.open("GET /jmap/events?types=*", b"").await;
         let mut lines = BufReader::new(stream.expect("a connection")).lines();
-        while !lines
-            .next_line()
-            .await
-            .expect("read")
-            .expect("open")
-            .starts_with("id:")
-        {}
+        while !lines.next_line().await.expect("read").expect("open").starts_with("id:") {}
         Self(lines)
     }
 
@@ -168,38 +146,20 @@ async fn assistant_files_copies_and_subscribes() {
     for mailbox in ["Work", "Done"] {
         office.users.grant(mailbox, "lrswite").await;
     }
-    let (id, done) = (
-        office.emails().await.remove(0),
-        text(&office.mailbox("Done").await["id"]),
-    );
+    let (id, done) = (office.emails().await.remove(0), text(&office.mailbox("Done").await["id"]));
     let filing = json!({ "update": { &id: { "mailboxIds": { &done: true }, "keywords/$seen": true } } });
     assert!(office.call("Email/set", filing).await["updated"].is_object());
     for (mailbox, count) in [("Work", 0), ("Done", 1), ("Private", 1)] {
         let status = office.users.ada.ok(&format!("STATUS {mailbox} (MESSAGES)")).await;
-        assert!(
-            status.concat().contains(&format!("(MESSAGES {count})")),
-            "{status:?}"
-        );
+        assert!(status.concat().contains(&format!("(MESSAGES {count})")), "{status:?}");
     }
 
     let state = office.call("Mailbox/get", json!({})).await["state"].take();
-    let subscribed = office
-        .call(
-            "Mailbox/set",
-            json!({ "update": { &done: { "isSubscribed": true } } }),
-        )
-        .await;
+    let subscribed =
+        office.call("Mailbox/set", json!({ "update": { &done: { "isSubscribed": true } } })).await;
     assert_ne!(subscribed["newState"], state);
     assert_eq!(office.mailbox("Done").await["isSubscribed"], true);
-    assert!(
-        office
-            .users
-            .bob
-            .ok("LSUB \"\" *")
-            .await
-            .concat()
-            .contains(&adas("Done"))
-    );
+    assert!(office.users.bob.ok("LSUB \"\" *").await.concat().contains(&adas("Done")));
 
     copy_out_and_back(&mut office, id, done).await;
 }
@@ -212,20 +172,9 @@ async fn ids_in_the_wrong_account_neither_misfile_nor_lose_mail() {
         office.users.grant(mailbox, "lrswite").await;
     }
     office.users.listed(true).await;
-    let (id, work) = (
-        office.emails().await.remove(0),
-        text(&office.mailbox("Work").await["id"]),
-    );
+    let (id, work) = (office.emails().await.remove(0), text(&office.mailbox("Work").await["id"]));
     let status = format!("STATUS {} (MAILBOXID)", adas("Work"));
-    assert!(
-        office
-            .users
-            .bob
-            .ok(&status)
-            .await
-            .concat()
-            .contains(&format!("({work})"))
-    );
+    assert!(office.users.bob.ok(&status).await.concat().contains(&format!("({work})")));
 
     let own = office.bob.mailbox("INBOX").await;
     assert!(text(&office.mailbox("INBOX").await["id"]).starts_with(&format!("{own}-")));
@@ -251,34 +200,12 @@ async fn copy_out_and_back(office: &mut Office, id: String, done: String) {
     let moving = json!({
         "fromAccountId": office.adas, "create": { "c": { "id": id, "mailboxIds": { inbox: true } } }, "onSuccessDestroyOriginal": true,
     });
-    let responses = office
-        .bob
-        .0
-        .calls(vec![("Email/copy", moving)])
-        .await
-        .expect("responses");
-    assert_eq!(
-        (&responses[1]["accountId"], &responses[1]["destroyed"]),
-        (&json!(office.adas), &json!([id]))
-    );
-    let copy = office
-        .bob
-        .email(
-            &text(&responses[0]["created"]["c"]["id"]),
-            &["keywords", "blobId"],
-        )
-        .await;
+    let responses = office.bob.0.calls(vec![("Email/copy", moving)]).await.expect("responses");
+    assert_eq!((&responses[1]["accountId"], &responses[1]["destroyed"]), (&json!(office.adas), &json!([id])));
+    let copy = office.bob.email(&text(&responses[0]["created"]["c"]["id"]), &["keywords", "blobId"]).await;
     assert_eq!(copy["keywords"], json!({ "$flagged": true, "$seen": true }));
     assert!(office.emails().await.is_empty());
-    assert!(
-        office
-            .users
-            .ada
-            .ok("STATUS Private (MESSAGES)")
-            .await
-            .concat()
-            .contains("(MESSAGES 1)")
-    );
+    assert!(office.users.ada.ok("STATUS Private (MESSAGES)").await.concat().contains("(MESSAGES 1)"));
     let blob = id.replacen('M', "B", 1);
     let hidden = format!("GET /jmap/download/{}/{blob}/x", office.adas);
     assert_eq!(office.bob.request(&hidden, "").await.status, 404);
@@ -310,11 +237,7 @@ async fn own_account_comes_first_in_the_bytes_of_a_session() {
     public.ok("SETACL News anyone lr").await;
     users.ada.ok(&format!("SETACL Work {reader} lr")).await;
     let proxies = [PROXY.to_owned()];
-    let mut reader = User(simulation::JmapClient::new(
-        (&world.proxies, &proxies),
-        &reader,
-        PASSWORD,
-    ));
+    let mut reader = User(simulation::JmapClient::new((&world.proxies, &proxies), &reader, PASSWORD));
     let response = until("both accounts are shared", async || {
         let response = reader.request("GET /jmap/session", "").await;
         (response.json()["accounts"].as_object()?.len() == 3).then_some(response)
@@ -324,11 +247,7 @@ async fn own_account_comes_first_in_the_bytes_of_a_session() {
     let session = response.json();
     let own = text(&session["primaryAccounts"]["urn:ietf:params:jmap:mail"]);
     let sorted = session["accounts"].as_object().expect("accounts");
-    assert_eq!(
-        sorted.keys().next_back(),
-        Some(&own),
-        "the other IDs sort before it"
-    );
+    assert_eq!(sorted.keys().next_back(), Some(&own), "the other IDs sort before it");
     let bytes = String::from_utf8(response.body).expect("UTF-8");
     assert!(bytes.contains(&format!(r#""accounts":{{"{own}":"#)), "{bytes}");
     assert_eq!(bytes.matches(&format!(r#""{own}":"#)).count(), 1, "{bytes}");
@@ -337,12 +256,7 @@ async fn own_account_comes_first_in_the_bytes_of_a_session() {
 #[tokio::test(start_paused = true)]
 async fn session_lists_owners_and_outlives_what_happens_to_them() {
     let mut office = Office::new(3).await;
-    office
-        .users
-        .world
-        .add_account(PUBLIC, PASSWORD)
-        .await
-        .expect("an account");
+    office.users.world.add_account(PUBLIC, PASSWORD).await.expect("an account");
     let mut public = ImapClient::log_in(&office.users.world, PUBLIC).await;
     public.ok("CREATE News").await;
     public.ok("SETACL News anyone lr").await;
@@ -363,45 +277,23 @@ async fn session_lists_owners_and_outlives_what_happens_to_them() {
         "{accounts}"
     );
 
-    let (mut events, state) = (
-        office.events().await,
-        office.call("Mailbox/get", json!({})).await["state"].take(),
-    );
+    let (mut events, state) =
+        (office.events().await, office.call("Mailbox/get", json!({})).await["state"].take());
     office.users.ada.ok("RENAME Work Job").await;
     assert!(events.arrived().await[0][&office.adas]["Mailbox"].is_string());
     let renamed = office.mailbox("Job").await["id"].take();
     assert_eq!(
-        office
-            .call("Mailbox/changes", json!({ "sinceState": state }))
-            .await["updated"],
+        office.call("Mailbox/changes", json!({ "sinceState": state })).await["updated"],
         json!([renamed])
     );
 
-    office
-        .users
-        .ada
-        .ok(&format!("DELETEACL Job {}", office.users.user))
-        .await;
-    assert!(
-        events.arrived().await[0][&office.adas]["Mailbox"].is_string(),
-        "a revocation is pushed"
-    );
-    assert_eq!(
-        office.call("Mailbox/get", json!({})).await["type"],
-        "accountNotFound"
-    );
+    office.users.ada.ok(&format!("DELETEACL Job {}", office.users.user)).await;
+    assert!(events.arrived().await[0][&office.adas]["Mailbox"].is_string(), "a revocation is pushed");
+    assert_eq!(office.call("Mailbox/get", json!({})).await["type"], "accountNotFound");
     assert!(office.accounts().await[&office.adas].is_null());
-    office
-        .users
-        .world
-        .router()
-        .account_suspend(&by_address(ADA), true)
-        .await
-        .expect("suspended");
+    office.users.world.router().account_suspend(&by_address(ADA), true).await.expect("suspended");
     office.bob.import("Subject: own\r\n\r\n").await;
-    let own = timeout(Duration::from_secs(5), events.arrived())
-        .await
-        .expect("in time");
+    let own = timeout(Duration::from_secs(5), events.arrived()).await.expect("in time");
     assert!(own[0][&office.bobs]["Email"].is_string(), "the login goes on");
 }
 
@@ -411,42 +303,25 @@ async fn reader_keeps_its_states_and_events_through_a_move_and_new_leaders() {
     site.world.add_account(ADA, PASSWORD).await.expect("an account");
     site.imap.ok(&format!("SETACL Junk {ADA} lr")).await;
     site.append("Junk", "", "Subject: old\r\n\r\n").await;
-    let (owner, mut reader) = (
-        site.user.0.account().await.expect("a session"),
-        User::named(&site.world, ADA, PASSWORD),
-    );
-    let state = reader
-        .ok("Email/get", json!({ "accountId": owner, "ids": [] }))
-        .await["state"]
-        .take();
+    let (owner, mut reader) =
+        (site.user.0.account().await.expect("a session"), User::named(&site.world, ADA, PASSWORD));
+    let state = reader.ok("Email/get", json!({ "accountId": owner, "ids": [] })).await["state"].take();
     until("the notice", async || {
-        reader.request("GET /jmap/session", "").await.json()["accounts"]
-            .get(&owner)
-            .map(drop)
+        reader.request("GET /jmap/session", "").await.json()["accounts"].get(&owner).map(drop)
     })
     .await;
     let mut events = Events::of(&mut reader).await;
     site.move_to(GroupId(3 - site.group().await.0)).await;
     for node in site.world.names().to_vec() {
         site.world.kill(&node).await;
-        let changes = reader
-            .ok(
-                "Email/changes",
-                json!({ "accountId": owner, "sinceState": state }),
-            )
-            .await;
+        let changes = reader.ok("Email/changes", json!({ "accountId": owner, "sinceState": state })).await;
         assert_eq!(changes["newState"], state);
         site.world.boot(&node).await.expect("it boots");
         assert!(events.arrived().await.iter().all(|event| event[&owner].is_null()));
     }
     site.append("Junk", "", "Subject: new\r\n\r\n").await;
     until("an event", async || {
-        events
-            .arrived()
-            .await
-            .iter()
-            .find(|event| event[&owner]["Email"].is_string())
-            .map(drop)
+        events.arrived().await.iter().find(|event| event[&owner]["Email"].is_string()).map(drop)
     })
     .await;
 }

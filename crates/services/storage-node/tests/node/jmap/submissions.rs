@@ -28,11 +28,7 @@ impl User {
 
     async fn offer_email(&mut self, email: &str, users: &[&str], parameters: &Value) -> Value {
         let identity = self.ok("Identity/get", json!({})).await["list"][0]["id"].take();
-        let to = Vec::from_iter(
-            users
-                .iter()
-                .map(|user| json!({ "email": format!("{user}@example.net") })),
-        );
+        let to = Vec::from_iter(users.iter().map(|user| json!({ "email": format!("{user}@example.net") })));
         let envelope = json!({ "mailFrom": { "email": DEMO, "parameters": parameters }, "rcptTo": to });
         self.call(
             "EmailSubmission/set",
@@ -52,11 +48,7 @@ impl User {
     }
 
     async fn cancel(&mut self, id: &str) -> Value {
-        self.call(
-            "EmailSubmission/set",
-            json!({ "update": { id: { "undoStatus": "canceled" } } }),
-        )
-        .await
+        self.call("EmailSubmission/set", json!({ "update": { id: { "undoStatus": "canceled" } } })).await
     }
 }
 
@@ -78,15 +70,9 @@ async fn record_follows_each_recipient_and_lasts_a_day() {
     let queued = site.user.submission_record(&id).await;
     assert_eq!(queued["deliveryStatus"]["ada@example.net"]["delivered"], "queued");
     let filter = json!({ "filter": { "emailIds": [queued["emailId"]] } });
-    assert_eq!(
-        site.user.ok("EmailSubmission/query", filter).await["ids"],
-        json!([id])
-    );
+    assert_eq!(site.user.ok("EmailSubmission/query", filter).await["ids"], json!([id]));
     let since = |state: &str| json!({ "sinceState": response[state] });
-    assert_eq!(
-        site.user.ok("EmailSubmission/changes", since("oldState")).await["created"],
-        json!([id])
-    );
+    assert_eq!(site.user.ok("EmailSubmission/changes", since("oldState")).await["created"], json!([id]));
 
     site.smarthost.set_down(false);
     sleep(2 * MINUTE).await;
@@ -101,10 +87,7 @@ async fn record_follows_each_recipient_and_lasts_a_day() {
         // The proxy ends the session whose token has expired.
         sleep(15 * MINUTE).await;
         site.user.schedule(&["ada"], 0).await;
-        assert_eq!(
-            site.user.ok("EmailSubmission/changes", since("newState")).await[change],
-            json!([id])
-        );
+        assert_eq!(site.user.ok("EmailSubmission/changes", since("newState")).await[change], json!([id]));
     }
 }
 
@@ -119,40 +102,25 @@ async fn lifetime_begins_when_mail_is_due_and_no_retry_sends_it_early() {
     let router = site.world.router();
     let queue = site.queue().await;
     assert!(queue[0].is_scheduled);
-    router
-        .queue_retry(&by_address(DEMO), queue[0].number)
-        .await
-        .expect("accepted");
+    router.queue_retry(&by_address(DEMO), queue[0].number).await.expect("accepted");
     site.user.schedule(&["bob"], 0).await;
     sleep(239 * MINUTE).await;
     assert_eq!(site.smarthost.recipients(), ["bob@example.net"]);
     assert_eq!(site.user.submission_record(&id).await["undoStatus"], "pending");
     sleep(2 * MINUTE).await;
-    assert_eq!(
-        site.smarthost.recipients(),
-        ["bob@example.net", "ada@example.net"]
-    );
+    assert_eq!(site.smarthost.recipients(), ["bob@example.net", "ada@example.net"]);
     assert_eq!(
         site.user.submission_record(&id).await["deliveryStatus"]["busy@example.net"]["delivered"],
         "queued"
     );
-    assert_eq!(
-        site.user.cancel(&id).await["notUpdated"][&id]["type"],
-        "cannotUnsend"
-    );
+    assert_eq!(site.user.cancel(&id).await["notUpdated"][&id]["type"], "cannotUnsend");
 }
 
 #[tokio::test(start_paused = true)]
 async fn budget_is_charged_when_mail_is_due() {
     let mut site = Site::new(1).await;
     let router = site.world.router();
-    until("a limit", async || {
-        router
-            .account_set_sending_limit(&by_address(DEMO), Some(2))
-            .await
-            .ok()
-    })
-    .await;
+    until("a limit", async || router.account_set_sending_limit(&by_address(DEMO), Some(2)).await.ok()).await;
     let late = site.user.schedule(&["late"], 60).await;
     site.user.schedule(&["ada", "bob"], 0).await;
     sleep(5 * MINUTE).await;
@@ -166,10 +134,7 @@ async fn budget_is_charged_when_mail_is_due() {
 async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other() {
     let mut site = Site::new(1).await;
     let (router, demo) = (site.world.router(), by_address(DEMO));
-    until("a limit", async || {
-        router.account_set_sending_limit(&demo, Some(2)).await.ok()
-    })
-    .await;
+    until("a limit", async || router.account_set_sending_limit(&demo, Some(2)).await.ok()).await;
     site.user.schedule(&["ada", "bob"], 60).await;
     site.user.schedule(&["ada", "bob"], 60).await;
     site.user.schedule(&["busy"], 0).await;
@@ -177,10 +142,7 @@ async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other()
     let before = site.queue().await;
     sleep(20 * MINUTE).await;
     let after = site.queue().await;
-    assert_eq!(
-        after[0].last_result.as_deref(),
-        Some("held: the account has reached its sending limit")
-    );
+    assert_eq!(after[0].last_result.as_deref(), Some("held: the account has reached its sending limit"));
     assert_eq!(after[..2], before[..2]);
     assert!(after[2].attempts > before[2].attempts, "{after:?}");
 
@@ -189,10 +151,7 @@ async fn mail_waits_for_the_sending_limit_without_writes_and_holds_up_no_other()
     sleep(MINUTE).await;
     let (waiting, age) = site.world.first_running().node.outgoing_waiting();
     assert!(waiting == 2 && age <= MINUTE, "{waiting} {age:?}");
-    router
-        .account_set_sending_limit(&demo, Some(0))
-        .await
-        .expect("no limit");
+    router.account_set_sending_limit(&demo, Some(0)).await.expect("no limit");
     sleep(MINUTE).await;
     assert_eq!(site.queue().await, []);
 }
@@ -210,9 +169,7 @@ async fn scheduled_mail_is_exported_with_its_time() {
     let mut content = Vec::new();
     while content.len() < entry.size as usize {
         let offset = content.len().try_into().expect("an offset");
-        let part = router
-            .export_queued(&by_address(DEMO), entry.number, offset)
-            .await;
+        let part = router.export_queued(&by_address(DEMO), entry.number, offset).await;
         content.extend(part.ok().filter(|part| !part.is_empty()).expect("a part"));
     }
     assert!(content.ends_with(b"\r\n\r\ntext\r\n"));
@@ -229,10 +186,7 @@ async fn sender_learns_of_a_removal_and_gets_one_summary_of_securing() {
     let cancelled = site.user.schedule(&["tom"], 3600).await;
     site.user.cancel(&cancelled).await;
     let first = site.queue().await[0].number;
-    router
-        .queue_remove(&demo, first, Default::default())
-        .await
-        .expect("removed");
+    router.queue_remove(&demo, first, Default::default()).await.expect("removed");
     sleep(MINUTE).await;
     assert_eq!(site.world.first_running().node.outgoing_waiting().0, 2);
     for password in ["a new password", "a newer password"] {
@@ -276,28 +230,15 @@ async fn clock_that_is_far_ahead_after_a_boot_sends_nothing_early() {
 async fn scheduled_mail_has_the_recipients_of_four_hours_at_most() {
     let mut site = Site::new(1).await;
     let (router, demo) = (site.world.router(), by_address(DEMO));
-    until("a limit", async || {
-        router.account_set_sending_limit(&demo, Some(2)).await.ok()
-    })
-    .await;
+    until("a limit", async || router.account_set_sending_limit(&demo, Some(2)).await.ok()).await;
     let mut ids = Vec::new();
     for _ in 0..4 {
         ids.push(site.user.schedule(&["ada", "bob"], 7200).await);
     }
     let later = json!({ "HOLDFOR": "7200" });
     let refused = site.user.offer(&["eve"], later.clone()).await["notCreated"]["s"].take();
-    assert!(
-        text(&refused["description"]).contains("too many recipients"),
-        "{refused}"
-    );
-    assert_eq!(
-        router
-            .account_inventory(&demo)
-            .await
-            .expect("an inventory")
-            .scheduled_messages,
-        4
-    );
+    assert!(text(&refused["description"]).contains("too many recipients"), "{refused}");
+    assert_eq!(router.account_inventory(&demo).await.expect("an inventory").scheduled_messages, 4);
     assert!(site.user.offer(&["eve"], Value::Null).await["created"].is_object());
     site.user.cancel(&ids[0]).await;
     assert!(site.user.offer(&["eve"], later).await["created"].is_object());
@@ -306,15 +247,9 @@ async fn scheduled_mail_has_the_recipients_of_four_hours_at_most() {
 #[tokio::test(start_paused = true)]
 async fn scheduled_mail_takes_no_more_space_than_the_quota() {
     let mut site = Site::new(1).await;
-    let limits = QuotaLimits {
-        storage_bytes: Some(250_000),
-        ..QuotaLimits::default()
-    };
+    let limits = QuotaLimits { storage_bytes: Some(250_000), ..QuotaLimits::default() };
     let router = site.world.router();
-    router
-        .account_set_limits(&by_address(DEMO), limits.into())
-        .await
-        .expect("a quota");
+    router.account_set_limits(&by_address(DEMO), limits.into()).await.expect("a quota");
     let message = format!("From: {DEMO}\r\n\r\n{}", "12345678\r\n".repeat(10_000));
     let email = site.user.import(&message).await;
     let later = json!({ "HOLDFOR": "3600" });
@@ -335,46 +270,20 @@ async fn scheduled_mail_ends_with_the_right_to_send() {
     let router = site.world.router();
     let stolen = site.user.schedule(&["ada"], 60).await;
     router
-        .account_secure(
-            &by_address(DEMO),
-            Some(SecretChange::password("a new password".to_owned())),
-        )
+        .account_secure(&by_address(DEMO), Some(SecretChange::password("a new password".to_owned())))
         .await
         .expect("secured");
-    let history = router
-        .account_history(&by_address(DEMO), &Default::default())
-        .await;
-    assert!(
-        history
-            .expect("a history")
-            .items
-            .iter()
-            .any(|item| item.detail.starts_with("scheduled"))
-    );
+    let history = router.account_history(&by_address(DEMO), &Default::default()).await;
+    assert!(history.expect("a history").items.iter().any(|item| item.detail.starts_with("scheduled")));
     let mut owner = User::named(&site.world, DEMO, "a new password");
     assert_eq!(owner.submission_record(&stolen).await["undoStatus"], "canceled");
     let id = owner.schedule(&["ada"], 60).await;
-    let off = ProtocolSwitch {
-        on: Protocols::NONE,
-        off: only("submission"),
-    };
-    router
-        .account_switch_protocols(&by_address(DEMO), off)
-        .await
-        .expect("switched");
+    let off = ProtocolSwitch { on: Protocols::NONE, off: only("submission") };
+    router.account_switch_protocols(&by_address(DEMO), off).await.expect("switched");
     sleep(2 * MINUTE).await;
-    assert_eq!(
-        owner.submission_record(&id).await["deliveryStatus"]["ada@example.net"]["delivered"],
-        "no"
-    );
+    assert_eq!(owner.submission_record(&id).await["deliveryStatus"]["ada@example.net"]["delivered"], "no");
     assert!(site.smarthost.taken().is_empty());
-    assert_eq!(
-        owner
-            .query(json!({ "filter": { "body": "\"may no longer send\"" } }))
-            .await
-            .len(),
-        1
-    );
+    assert_eq!(owner.query(json!({ "filter": { "body": "\"may no longer send\"" } })).await.len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -408,9 +317,9 @@ async fn mail_is_either_cancelled_or_sent_across_restarts() {
             site.world.boot(&name).await.expect("it boots");
         }
         let lead = [2000, 200, 50, 20, 10, 5, 2, 1, 0].get(round).copied();
-        tokio::time::sleep_until(lead.map_or(due + Duration::from_secs(2), |lead| {
-            due - Duration::from_millis(lead)
-        }))
+        tokio::time::sleep_until(
+            lead.map_or(due + Duration::from_secs(2), |lead| due - Duration::from_millis(lead)),
+        )
         .await;
         if site.user.cancel(&id).await["updated"].is_null() {
             sent.insert(format!("{user}@example.net"));
@@ -439,9 +348,6 @@ async fn rescheduling_sends_once() {
     }
     assert_eq!(site.smarthost.recipients(), ["ada@example.net"]);
     let sent = String::from_utf8_lossy(&site.smarthost.taken()[0].1).into_owned();
-    let date = sent
-        .lines()
-        .find_map(|line| line.strip_prefix("Date: "))
-        .expect("a date");
+    let date = sent.lines().find_map(|line| line.strip_prefix("Date: ")).expect("a date");
     assert_eq!(sent.matches(date).count(), 1, "it is not the time in Received");
 }

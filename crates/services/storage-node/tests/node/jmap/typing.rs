@@ -11,29 +11,12 @@ use crate::support::DEMO;
 #[tokio::test(start_paused = true)]
 async fn any_typed_password_logs_in() {
     let site = Site::new(1).await;
-    for (number, password) in [
-        "100₽-abcdef",
-        "chat🐈noir",
-        "שלום-abc-123",
-        "मेरा₹पासवर्ड",
-        "l’été\u{a0}2027",
-    ]
-    .into_iter()
-    .enumerate()
+    for (number, password) in
+        ["100₽-abcdef", "chat🐈noir", "שלום-abc-123", "मेरा₹पासवर्ड", "l’été\u{a0}2027"].into_iter().enumerate()
     {
-        site.world
-            .add_account(&format!("{number}@example.org"), password)
-            .await
-            .expect(password);
+        site.world.add_account(&format!("{number}@example.org"), password).await.expect(password);
         let pasted = format!("\u{202a}{number}@example.org\u{202c}");
-        assert!(
-            User::named(&site.world, &pasted, password)
-                .0
-                .account()
-                .await
-                .is_some(),
-            "{password}"
-        );
+        assert!(User::named(&site.world, &pasted, password).0.account().await.is_some(), "{password}");
     }
 }
 
@@ -41,11 +24,7 @@ async fn any_typed_password_logs_in() {
 #[tokio::test(start_paused = true)]
 async fn search_ignores_strokes_ligatures_and_pasted_punctuation() {
     let mut site = Site::new(1).await;
-    for text in [
-        "Łódź, Søren: a zebra œuvre",
-        "Lodz Soren a zebra oeuvre",
-        "a horse in C",
-    ] {
+    for text in ["Łódź, Søren: a zebra œuvre", "Lodz Soren a zebra oeuvre", "a horse in C"] {
         let message = format!("Content-Type: text/plain; charset=utf-8\r\n\r\n{text}\r\n");
         site.user.import(&message).await;
     }
@@ -76,11 +55,7 @@ async fn search_ignores_strokes_ligatures_and_pasted_punctuation() {
 async fn search_ignores_the_keyboard() {
     let mut site = Site::new(1).await;
     for name in ["O’Brien Jean–Luc", "O'Brien Jean-Luc"] {
-        site.user
-            .import(&format!(
-                "Content-Type: text/plain; charset=utf-8\r\n\r\n{name}\r\n"
-            ))
-            .await;
+        site.user.import(&format!("Content-Type: text/plain; charset=utf-8\r\n\r\n{name}\r\n")).await;
     }
     for typed in [
         "O'Brien",
@@ -90,14 +65,7 @@ async fn search_ignores_the_keyboard() {
         "«\u{a0}Brien Jean\u{a0}»",
         "\u{202a}Brien\u{202c}",
     ] {
-        assert_eq!(
-            site.user
-                .query(json!({ "filter": { "text": typed } }))
-                .await
-                .len(),
-            2,
-            "{typed}"
-        );
+        assert_eq!(site.user.query(json!({ "filter": { "text": typed } })).await.len(), 2, "{typed}");
     }
 }
 
@@ -110,10 +78,7 @@ async fn pasted_recipient_gets_the_mail() {
         "ａｄａ@example.net，",
         "ada@example.net\u{200b}\u{a0}",
     ] {
-        let draft = site
-            .user
-            .draft(json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }] }))
-            .await;
+        let draft = site.user.draft(json!({ "from": [{ "email": DEMO }], "to": [{ "email": typed }] })).await;
         assert_eq!(site.user.submit(&draft, Value::Null).await, Value::Null);
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
@@ -144,23 +109,10 @@ async fn recipient_with_punctuation_is_corrected_or_refused() {
 #[tokio::test(start_paused = true)]
 async fn sloppy_name_hides_no_address() {
     let mut site = Site::new(1).await;
-    for name in [
-        "Shop [News]",
-        ".Shop",
-        "Shop :-)",
-        "Shop (News",
-        "Shop 5\" tablets",
-    ] {
-        let id = site
-            .user
-            .import(&format!("To: {name} <news@example.net>, ada@example.net\r\n\r\n"))
-            .await;
+    for name in ["Shop [News]", ".Shop", "Shop :-)", "Shop (News", "Shop 5\" tablets"] {
+        let id = site.user.import(&format!("To: {name} <news@example.net>, ada@example.net\r\n\r\n")).await;
         let to = site.user.email(&id, &["to"]).await["to"].take();
-        assert_eq!(
-            [&to[0]["email"], &to[1]["email"]],
-            ["news@example.net", "ada@example.net"],
-            "{name}"
-        );
+        assert_eq!([&to[0]["email"], &to[1]["email"]], ["news@example.net", "ada@example.net"], "{name}");
     }
 }
 
@@ -182,17 +134,9 @@ async fn another_subject_begins_another_thread() {
         ("h", "a", "***SPAM*** Re: Dinner", 0),
         ("i", "a", "Automatic reply: Dinner", 0),
     ] {
-        let reply = if parent.is_empty() {
-            String::new()
-        } else {
-            format!("In-Reply-To: <{parent}@x>\r\n")
-        };
-        let email = site
-            .user
-            .import(&format!(
-                "Message-ID: <{id}@x>\r\n{reply}Subject: {subject}\r\n\r\n"
-            ))
-            .await;
+        let reply = if parent.is_empty() { String::new() } else { format!("In-Reply-To: <{parent}@x>\r\n") };
+        let email =
+            site.user.import(&format!("Message-ID: <{id}@x>\r\n{reply}Subject: {subject}\r\n\r\n")).await;
         threads.push(text(&site.user.email(&email, &["threadId"]).await["threadId"]));
         assert_eq!(
             threads.iter().position(|thread| Some(thread) == threads.last()),

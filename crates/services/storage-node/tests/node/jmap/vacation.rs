@@ -22,22 +22,10 @@ async fn the_vacation_reply_is_that_of_the_administration() {
     let (router, demo) = (site.world.router(), by_address(DEMO));
     let html = "<p>I am\n <b>away</b>.</p><p>See <A HREF='https://example.org/A?b&amp;c'>this</A><br>\
         <a href=mailto:ada@example.org>ada@example.org</a></p>";
-    let shown = async || {
-        router
-            .account_show(&demo)
-            .await
-            .expect("shown")
-            .forwarding
-            .vacation
-    };
-    site.user
-        .ok(SET, change(&json!({ "isEnabled": true, "htmlBody": html })))
-        .await;
+    let shown = async || router.account_show(&demo).await.expect("shown").forwarding.vacation;
+    site.user.ok(SET, change(&json!({ "isEnabled": true, "htmlBody": html }))).await;
     let mut vacation = shown().await.expect("a reply");
-    assert_eq!(
-        vacation.text,
-        "I am away.\n\nSee this <https://example.org/A?b&c>\nada@example.org"
-    );
+    assert_eq!(vacation.text, "I am away.\n\nSee this <https://example.org/A?b&c>\nada@example.org");
     vacation.text = "Back soon".to_owned();
     router.vacation_set(&demo, Some(vacation)).await.expect("set");
     site.user.ok(SET, change(&json!({ "isEnabled": false }))).await;

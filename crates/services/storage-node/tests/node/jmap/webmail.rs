@@ -19,9 +19,7 @@ fn reply(own: &str, parent: &str) -> String {
 async fn replies_with_short_references_join_the_thread_in_both_protocols() {
     let mut site = Site::new(3).await;
     let inbox = site.user.mailbox("INBOX").await;
-    let first = site
-        .append("INBOX", "\\Seen", "Message-ID: <a@example.net>\r\n\r\ntext\r\n")
-        .await;
+    let first = site.append("INBOX", "\\Seen", "Message-ID: <a@example.net>\r\n\r\ntext\r\n").await;
     site.append("INBOX", "\\Seen", &reply("b", "a")).await;
     let third = site.user.import(&reply("c", "b")).await;
     let last = site.append("INBOX", "", &reply("d", "c")).await;
@@ -37,20 +35,8 @@ async fn replies_with_short_references_join_the_thread_in_both_protocols() {
         );
     }
     site.imap.ok("SELECT Trash").await;
-    assert!(
-        site.imap
-            .ok("FETCH 1 (THREADID)")
-            .await
-            .concat()
-            .contains(&thread)
-    );
-    assert!(
-        site.imap
-            .ok(&format!("SEARCH THREADID {thread}"))
-            .await
-            .concat()
-            .contains("SEARCH 1")
-    );
+    assert!(site.imap.ok("FETCH 1 (THREADID)").await.concat().contains(&thread));
+    assert!(site.imap.ok(&format!("SEARCH THREADID {thread}")).await.concat().contains("SEARCH 1"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,18 +52,10 @@ async fn a_draft_is_always_saved_and_sent_only_to_clear_recipients() {
         ("A Friend <fri", false),
     ] {
         let draft = json!({ "mailboxIds": { drafts: true }, "from": [{ "email": DEMO }], "to": [{ "email": typed }, { "email": "friend@example.net" }] });
-        let id = text(
-            &site
-                .user
-                .ok("Email/set", json!({ "create": { "d": draft } }))
-                .await["created"]["d"]["id"],
-        );
+        let id =
+            text(&site.user.ok("Email/set", json!({ "create": { "d": draft } })).await["created"]["d"]["id"]);
         assert_eq!(site.user.email(&id, &["bcc"]).await["bcc"], Value::Null);
-        assert_eq!(
-            site.user.submit(&id, Value::Null).await.is_null(),
-            is_sent,
-            "{typed}"
-        );
+        assert_eq!(site.user.submit(&id, Value::Null).await.is_null(), is_sent, "{typed}");
     }
     sleep(Duration::from_secs(60)).await;
     assert_eq!(site.smarthost.recipients(), ["friend@example.net"; 2]);
@@ -89,15 +67,9 @@ async fn odd_requests_and_messages_are_answered() {
     let id = site.append("INBOX", "", "List-Unsubscribe: <mailto:a@example.net>\r\nContent-Type: multipart/mixed; boundary=x\r\n\r\nhello\r\n").await;
     let field = "header:List-Unsubscribe:asText";
     let email = site.user.email(&id, &[field, "textBody", "bodyValues"]).await;
-    assert_eq!(
-        [&email[field], &email["bodyValues"]["0"]["value"]],
-        ["<mailto:a@example.net>", "hello\n"]
-    );
+    assert_eq!([&email[field], &email["bodyValues"]["0"]["value"]], ["<mailto:a@example.net>", "hello\n"]);
     let account = site.user.0.account().await.expect("a session");
-    let target = format!(
-        "GET /jmap/download/{account}/{}/?type=",
-        text(&email["textBody"][0]["blobId"])
-    );
+    let target = format!("GET /jmap/download/{account}/{}/?type=", text(&email["textBody"][0]["blobId"]));
     assert_eq!(site.user.request(&target, "").await.body, b"hello\r\n");
     let create = json!({ "create": { "a": { "name": "", "sortOrder": -1 }, "b": { "name": "Junk" } } });
     let refused = site.user.call("Mailbox/set", create).await["notCreated"].take();
@@ -128,48 +100,24 @@ async fn an_upload_may_outlast_its_token() {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_tab_loads_no_view() {
-    let mut site = Site::adjusted(1, false, |world| {
-        world.machine_mut("node-1").options.node.email_views_bytes_max = 0
-    })
-    .await;
+    let mut site =
+        Site::adjusted(1, false, |world| world.machine_mut("node-1").options.node.email_views_bytes_max = 0)
+            .await;
     site.append("INBOX", "", "Subject: one\r\n\r\n").await;
     for _ in 0..10 {
         site.imap.ok("COPY 1:* INBOX").await;
     }
     let before = site.user.ok("Mailbox/get", json!({})).await;
-    site.world
-        .add_account("other@example.org", PASSWORD)
-        .await
-        .expect("an account");
-    User::named(&site.world, "other@example.org", PASSWORD)
-        .mailbox("INBOX")
-        .await;
+    site.world.add_account("other@example.org", PASSWORD).await.expect("an account");
+    User::named(&site.world, "other@example.org", PASSWORD).mailbox("INBOX").await;
 
     assert_eq!(site.user.ok("Mailbox/get", json!({})).await, before);
-    let mut events = BufReader::new(
-        site.user
-            .0
-            .open("GET /jmap/events", b"")
-            .await
-            .expect("a connection"),
-    )
-    .lines();
+    let mut events =
+        BufReader::new(site.user.0.open("GET /jmap/events", b"").await.expect("a connection")).lines();
     while events.next_line().await.expect("read").expect("open") != ":" {}
     site.append("INBOX", "", "Subject: two\r\n\r\n").await;
-    while !events
-        .next_line()
-        .await
-        .expect("read")
-        .expect("open")
-        .contains("EmailDelivery")
-    {}
-    assert_eq!(
-        site.world.running("node-1").expect("running").node.view_loads(),
-        2
-    );
-    let changes = site
-        .user
-        .ok("Mailbox/changes", json!({ "sinceState": before["state"] }))
-        .await;
+    while !events.next_line().await.expect("read").expect("open").contains("EmailDelivery") {}
+    assert_eq!(site.world.running("node-1").expect("running").node.view_loads(), 2);
+    let changes = site.user.ok("Mailbox/changes", json!({ "sinceState": before["state"] })).await;
     assert_eq!(changes["updated"], json!([site.user.mailbox("INBOX").await]));
 }

@@ -60,9 +60,7 @@ impl Site {
 async fn a_deleted_message_leaves_an_idle_account_within_33_days() {
     for (gone, days) in [(&[4][..], 31), (&[2, 3, 4], 2), (&[1, 2, 3, 4], 2)] {
         let site = Site::after_expunge(1, gone).await;
-        let [first] = site.objects()[..] else {
-            panic!("one pack")
-        };
+        let [first] = site.objects()[..] else { panic!("one pack") };
         for day in 1..=days {
             assert!(site.objects().contains(&first), "day {day}");
             site.pass(DAY).await;
@@ -73,10 +71,7 @@ async fn a_deleted_message_leaves_an_idle_account_within_33_days() {
             PackState::Live(contents) => contents.bodies.len(),
             other => panic!("{other:?}"),
         });
-        assert_eq!(
-            (bodies.sum::<usize>(), site.objects().len()),
-            (4 - gone.len(), site.packs().len())
-        );
+        assert_eq!((bodies.sum::<usize>(), site.objects().len()), (4 - gone.len(), site.packs().len()));
         empty_caches(&site.world);
         site.assert_inbox_of(DEMO).await;
     }
@@ -87,11 +82,7 @@ async fn mail_that_can_be_undeleted_stays() {
     let site = Site::after_expunge_with(1, &[2, 3, 4], Some(60 * DAY)).await;
     site.pass(40 * DAY).await;
     assert_eq!(site.run().await.expect("a run").retired, 0);
-    let restored = site
-        .world
-        .router()
-        .deleted_restore(&by_address(DEMO), &DeletedQuery::default())
-        .await;
+    let restored = site.world.router().deleted_restore(&by_address(DEMO), &DeletedQuery::default()).await;
     assert_eq!(restored.expect("restored").messages, 3);
     let session = site.world.session(DEMO, PASSWORD).await.expect("a login");
     let read = session.content(mailbox_id(&session, "INBOX").await, uid(7)).await;
@@ -101,36 +92,15 @@ async fn mail_that_can_be_undeleted_stays() {
 #[tokio::test(start_paused = true)]
 async fn a_purged_account_leaves_the_bucket_and_then_the_nodes() {
     let site = Site::new(1).await.offloaded().await;
-    let (router, account) = (
-        site.world.router(),
-        mailstore::ports::AccountSelector::Id(site.account),
-    );
-    router
-        .account_remove(&by_address(DEMO), Some(Duration::ZERO))
-        .await
-        .expect("purged");
-    site.world
-        .add_account(DEMO, PASSWORD)
-        .await
-        .expect("the address is free");
-    assert_eq!(
-        (site.run().await.expect("a run").deleted, site.objects().len()),
-        (0, 1)
-    );
+    let (router, account) = (site.world.router(), mailstore::ports::AccountSelector::Id(site.account));
+    router.account_remove(&by_address(DEMO), Some(Duration::ZERO)).await.expect("purged");
+    site.world.add_account(DEMO, PASSWORD).await.expect("the address is free");
+    assert_eq!((site.run().await.expect("a run").deleted, site.objects().len()), (0, 1));
     site.pass(DAY).await;
-    assert_eq!(
-        (site.run().await.expect("a run").deleted, site.objects().len()),
-        (1, 0)
-    );
-    assert_eq!(
-        site.leader().node.purge_due_accounts(&router, &[GROUP]).await,
-        Ok(1)
-    );
+    assert_eq!((site.run().await.expect("a run").deleted, site.objects().len()), (1, 0));
+    assert_eq!(site.leader().node.purge_due_accounts(&router, &[GROUP]).await, Ok(1));
     router.account_show(&account).await.expect_err("it is gone");
-    router
-        .account_show(&by_address(DEMO))
-        .await
-        .expect("its successor stays");
+    router.account_show(&by_address(DEMO)).await.expect("its successor stays");
 }
 
 #[tokio::test(start_paused = true)]
@@ -138,11 +108,7 @@ async fn nothing_is_deleted_while_a_replica_has_not_logged_the_retirement() {
     let mut site = Site::after_expunge(3, &[2, 3, 4]).await;
     site.pass(DAY).await;
     let leaders = [leader_of(&site.world, GROUP)];
-    let follower = site
-        .world
-        .names()
-        .iter()
-        .find(|name| !leaders.contains(&Some((*name).clone())));
+    let follower = site.world.names().iter().find(|name| !leaders.contains(&Some((*name).clone())));
     let follower = follower.expect("a follower").clone();
     site.world.cut_power(&follower).await;
     site.pass(Duration::ZERO).await;
@@ -152,10 +118,7 @@ async fn nothing_is_deleted_while_a_replica_has_not_logged_the_retirement() {
     assert_eq!(site.objects().len(), 2);
     site.world.boot(&follower).await.expect("started");
     site.pass(Duration::ZERO).await;
-    assert_eq!(
-        (site.run().await.expect("a run").deleted, site.objects().len()),
-        (1, 1)
-    );
+    assert_eq!((site.run().await.expect("a run").deleted, site.objects().len()), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -176,11 +139,7 @@ async fn a_damaged_pack_is_reported_and_not_replaced() {
 #[tokio::test(start_paused = true)]
 async fn two_copies_of_a_cluster_both_stop_deleting() {
     let mut site = Site::after_expunge(1, &[2, 3, 4]).await;
-    let mut copy = World::new(&WorldOptions {
-        groups: 1,
-        has_topology: true,
-        ..WorldOptions::single(2)
-    });
+    let mut copy = World::new(&WorldOptions { groups: 1, has_topology: true, ..WorldOptions::single(2) });
     enable(&mut copy.machine_mut("node-1").options, &site.bucket);
     site.world.stop("node-1").await.expect("stopped");
     copy.machine_mut("node-1").disk = site.world.first().disk.snapshot();
@@ -192,10 +151,7 @@ async fn two_copies_of_a_cluster_both_stop_deleting() {
     copy.boot_all().await.expect("started");
     site.pass(DAY).await;
     assert_eq!(site.run().await, Err(OffloadError::Conflict));
-    assert_eq!(
-        offloader(copy.first_running()).run(OffloadTask::Run).await,
-        Err(OffloadError::Conflict)
-    );
+    assert_eq!(offloader(copy.first_running()).run(OffloadTask::Run).await, Err(OffloadError::Conflict));
     assert!(site.bucket.object(ObjectName::Conflict).is_some() && site.objects().len() == 2);
     site.assert_inbox_of(DEMO).await;
     let session = copy.session(DEMO, PASSWORD).await.expect("a login");

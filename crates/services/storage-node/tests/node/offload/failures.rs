@@ -54,27 +54,13 @@ async fn only_reads_of_old_mail_fail_and_they_fail_promptly() {
             ("FETCH 1:* BODY[]", 2),
         ] {
             let responses = within(seconds, client.run(command)).await;
-            let failure = if command.starts_with("FETCH") {
-                "* BYE"
-            } else {
-                "tag NO"
-            };
+            let failure = if command.starts_with("FETCH") { "* BYE" } else { "tag NO" };
             let last = responses.lines().last().unwrap_or_default();
-            assert!(
-                last.starts_with(&format!("{failure} [UNAVAILABLE]")),
-                "{command}: {responses}"
-            );
-            assert_eq!(
-                responses.contains("* 7 FETCH"),
-                command.contains("1:*"),
-                "{responses}"
-            );
+            assert!(last.starts_with(&format!("{failure} [UNAVAILABLE]")), "{command}: {responses}");
+            assert_eq!(responses.contains("* 7 FETCH"), command.contains("1:*"), "{responses}");
             client = site.imap().await;
         }
-        assert!(
-            site.bucket.reads() <= reads + 3 * 3,
-            "each node gives up after three"
-        );
+        assert!(site.bucket.reads() <= reads + 3 * 3, "each node gives up after three");
         for running in nodes(&site.world) {
             assert_eq!(running.node.reconcile_content().await.missing, 0);
         }
@@ -91,18 +77,10 @@ async fn a_missing_or_damaged_object_is_never_served() {
     let object = site.bucket.object(name).expect("an object");
     let mut altered = object.to_vec();
     altered[40] ^= 1;
-    for damaged in [
-        None,
-        Some(object.slice(..0)),
-        Some(object.slice(..40)),
-        Some(altered.into()),
-    ] {
+    for damaged in [None, Some(object.slice(..0)), Some(object.slice(..40)), Some(altered.into())] {
         site.bucket.replace(name, damaged);
         // There is no backup.
-        assert_eq!(
-            site.range(1, 0, 10).await,
-            Err(mailstore::Rejection::ContentLost.into())
-        );
+        assert_eq!(site.range(1, 0, 10).await, Err(mailstore::Rejection::ContentLost.into()));
     }
     assert!(site.range(2, 0, u32::MAX).await == Ok(site.messages[1].clone()));
     site.bucket.replace(name, Some(object));
@@ -122,13 +100,7 @@ async fn nothing_is_offloaded_to_a_bucket_that_is_down_or_is_another() {
     for running in nodes(&site.world) {
         assert_eq!(running.node.reconcile_content().await.removed, 0);
     }
-    assert_eq!(
-        (
-            site.bucket.objects().len(),
-            site.copies(BlobId::of(&site.messages[0]))
-        ),
-        (0, 3)
-    );
+    assert_eq!((site.bucket.objects().len(), site.copies(BlobId::of(&site.messages[0]))), (0, 3));
     site.bucket.replace(ObjectName::Claim, claim);
     assert_eq!(offload_all(&site.world).await, 5);
 }
@@ -144,11 +116,7 @@ async fn lost_summaries_come_from_a_replica_or_else_from_the_bodies() {
             site.world.stop(&name).await.expect("stopped");
             site.world.boot(&name).await.expect("started");
         }
-        site.session = site
-            .world
-            .session(DEMO, crate::support::PASSWORD)
-            .await
-            .expect("a login");
+        site.session = site.world.session(DEMO, crate::support::PASSWORD).await.expect("a login");
         let leader = crate::support::leader_of(&site.world, GROUP).expect("a leader");
         let content = &site.world.running(&leader).expect("running").content;
         let everything = content.reconcile(GROUP, &Default::default(), mailstore::time::Timestamp(u64::MAX));
@@ -166,10 +134,7 @@ async fn only_one_read_waits_for_a_bucket_that_keeps_stalling() {
     let mut site = Site::new(1).await.offloaded().await;
     let second = mail("second", "in another pack");
     let (inbox, flags) = (crate::support::inbox(), crate::support::no_flags());
-    site.session
-        .append(&inbox, &second, flags)
-        .await
-        .expect("appended");
+    site.session.append(&inbox, &second, flags).await.expect("appended");
     assert_eq!(offload_all(&site.world).await, 1);
     site.bucket.set_state(BucketState::Stalled);
     for _ in 0..3 {

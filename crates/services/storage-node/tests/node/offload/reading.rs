@@ -36,10 +36,7 @@ async fn any_order_takes_about_its_bytes_from_the_bucket() {
         let (bytes, requests) = (site.bucket.bytes_read(), site.bucket.reads());
         for number in &order {
             let read = site.range(*number, 0, u32::MAX).await;
-            assert!(
-                read.as_ref() == Ok(&site.messages[*number as usize - 1]),
-                "{number}"
-            );
+            assert!(read.as_ref() == Ok(&site.messages[*number as usize - 1]), "{number}");
         }
         let (bytes, requests) = (site.bucket.bytes_read() - bytes, site.bucket.reads() - requests);
         let wanted = (stored * order.len() / 300) as u64;
@@ -55,10 +52,7 @@ async fn an_object_that_always_fails_leaves_the_others_readable() {
     let site = site(150).await;
     site.bucket.fail_reads_of(site.objects()[0]);
     for number in 1..10 {
-        assert_eq!(
-            site.range(number, 0, 9).await,
-            Err(StoreError::OffloadUnavailable)
-        );
+        assert_eq!(site.range(number, 0, 9).await, Err(StoreError::OffloadUnavailable));
     }
     assert!(site.range(150, 0, 9).await.is_ok());
 }
@@ -68,20 +62,14 @@ async fn followers_serve_what_the_leader_cannot_reach() {
     let site = Site::new(3).await.offloaded().await;
     site.bucket.deny(leader_of(&site.world, GROUP).as_deref());
     for (message, number) in site.messages.iter().zip(1..) {
-        assert!(
-            site.range(number, 0, u32::MAX).await.as_ref() == Ok(message),
-            "{number}"
-        );
+        assert!(site.range(number, 0, u32::MAX).await.as_ref() == Ok(message), "{number}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_transfer_of_unreadable_mail_fails_and_lets_the_next_one_pass() {
     let mut site = Site::new(1).await.offloaded().await;
-    site.session
-        .append(&inbox(), &mail("new", "text"), no_flags())
-        .await
-        .expect("appended");
+    site.session.append(&inbox(), &mail("new", "text"), no_flags()).await.expect("appended");
     let mut other = Imap::connect(&site.world, OTHER).await;
     other.run(&format!("SETACL INBOX {DEMO} lri")).await;
     site.bucket.lose_everything();
@@ -95,25 +83,13 @@ async fn a_transfer_of_unreadable_mail_fails_and_lets_the_next_one_pass() {
 /// A COPY that waits for the bucket does not hold up what Sieve files into the same shared mailbox.
 #[tokio::test(start_paused = true)]
 async fn filed_mail_does_not_wait_behind_a_copy_of_unreadable_mail() {
-    let mut world = World::new(&WorldOptions {
-        groups: 1,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 1, has_topology: true, ..WorldOptions::single(1) });
     world.filter_deliveries(&(filter(&[]) as _));
-    let mut site = Site::in_world(world, vec![noise(1, 10_000)], |_| {})
-        .await
-        .offloaded()
-        .await;
+    let mut site = Site::in_world(world, vec![noise(1, 10_000)], |_| {}).await.offloaded().await;
     let mut other = Imap::connect(&site.world, OTHER).await;
     other.run(&format!("SETACL INBOX {DEMO} lrip")).await;
     let target = format!("\"Other Users/{OTHER}/INBOX\"");
-    activate_as(
-        &mut site.session,
-        "rules",
-        &format!("require \"fileinto\"; fileinto {target};"),
-    )
-    .await;
+    activate_as(&mut site.session, "rules", &format!("require \"fileinto\"; fileinto {target};")).await;
     site.bucket.set_state(BucketState::Down);
     let mut imap = site.imap().await;
     let copy = format!("UID COPY 1 {target}");

@@ -22,20 +22,14 @@ async fn import(site: &Site, content: &[u8]) -> Result<u32, StoreError> {
     let message = MessageWithContent {
         content: content.to_vec().into(),
         flags: no_flags(),
-        internal_date: InternalDate {
-            seconds: 1,
-            zone_minutes: 0,
-        },
+        internal_date: InternalDate { seconds: 1, zone_minutes: 0 },
         uid: None,
         saved: None,
         uidl: None,
     };
     let (router, mut waits) = (&site.session.router, 0);
     loop {
-        match router
-            .import_messages(&account, mailbox, vec![message.clone()])
-            .await
-        {
+        match router.import_messages(&account, mailbox, vec![message.clone()]).await {
             Err(StoreError::Limit(ReachedLimit::Offloading)) => waits += 1,
             reply => return reply.map(|_| waits),
         }
@@ -45,23 +39,13 @@ async fn import(site: &Site, content: &[u8]) -> Result<u32, StoreError> {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_at_its_reserve_frees_its_disk() {
-    let mut site = site(
-        (0..40).map(|number| noise(number, 100_000)).collect(),
-        Duration::ZERO,
-    )
-    .await;
+    let mut site = site((0..40).map(|number| noise(number, 100_000)).collect(), Duration::ZERO).await;
     leave_free(&site.world, 5 * MIB / 2);
     let new = mail("new", "text");
-    assert_eq!(
-        site.session.append(&inbox(), &new, no_flags()).await.err(),
-        Some(StoreError::NoSpace)
-    );
+    assert_eq!(site.session.append(&inbox(), &new, no_flags()).await.err(), Some(StoreError::NoSpace));
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(offloader(site.leader()).stalled_by(), None);
-    site.session
-        .append(&inbox(), &new, no_flags())
-        .await
-        .expect("there is room");
+    site.session.append(&inbox(), &new, no_flags()).await.expect("there is room");
     assert_eq!(site.bucket.writes().len(), site.objects().len());
     site.assert_inbox_of(DEMO).await;
 }
@@ -71,16 +55,10 @@ async fn a_body_stays_for_another_account_that_has_not_offloaded_it() {
     let site = site(vec![noise(1, 100_000)], Duration::ZERO).await;
     let mut other = site.world.session(OTHER, PASSWORD).await.expect("a login");
     let trash = crate::support::name("Trash");
-    other
-        .append(&trash, &site.messages[0], no_flags())
-        .await
-        .expect("appended");
+    other.append(&trash, &site.messages[0], no_flags()).await.expect("appended");
     leave_free(&site.world, 4 * MIB);
     tokio::time::sleep(Duration::from_secs(200)).await;
-    assert_eq!(
-        (site.objects().len(), site.copies(BlobId::of(&site.messages[0]))),
-        (1, 1)
-    );
+    assert_eq!((site.objects().len(), site.copies(BlobId::of(&site.messages[0]))), (1, 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,9 +67,7 @@ async fn an_import_of_three_disks_waits_above_the_reserve() {
     leave_free(&site.world, 7 * MIB);
     for number in 0..140 {
         site.messages.push(noise(number, 200_000));
-        waits += import(&site, &site.messages[site.messages.len() - 1])
-            .await
-            .expect("imported");
+        waits += import(&site, &site.messages[site.messages.len() - 1]).await.expect("imported");
         assert!(!site.leader().content.is_full(), "deliveries are refused");
     }
     assert!(waits > 0);
@@ -103,10 +79,7 @@ async fn an_import_ends_with_the_cause_if_nothing_can_be_offloaded() {
     let site = site(Vec::new(), Duration::from_hours(100 * 365 * 24)).await;
     leave_free(&site.world, 4 * MIB);
     let error = import(&site, &noise(1, 100)).await.expect_err("no room");
-    assert!(
-        error.to_string().contains("no more mail can be offloaded"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("no more mail can be offloaded"), "{error}");
     let problem = offloader(site.leader()).stats().problem;
     assert!(matches!(problem, Some(OffloadError::Stalled(_))), "{problem:?}");
     leave_free(&site.world, 9 * MIB);

@@ -11,14 +11,8 @@ use crate::sites::six_machines;
 #[tokio::test(start_paused = true)]
 async fn no_pack_is_deleted_until_the_standby_has_the_recalled_bodies() {
     let messages = (0..3).map(|number| noise(number, 70_000)).collect();
-    let mut site = Site::in_world(World::new(&six_machines(1)), messages, |_| {})
-        .await
-        .offloaded()
-        .await;
-    let mut fixture = ClusterFixture {
-        world: site.world,
-        written: Vec::new(),
-    };
+    let mut site = Site::in_world(World::new(&six_machines(1)), messages, |_| {}).await.offloaded().await;
+    let mut fixture = ClusterFixture { world: site.world, written: Vec::new() };
     fixture.add_second_site().await;
     site.world = fixture.world;
     for node in ["node-4", "node-5", "node-6"] {

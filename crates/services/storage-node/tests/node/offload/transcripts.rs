@@ -23,24 +23,17 @@ struct Server {
 #[async_trait]
 impl Connect for Server {
     async fn connect(&self) -> std::io::Result<Box<dyn Stream>> {
-        Ok(Box::new(
-            self.world.proxies.connect("proxy").expect("the proxy runs").0,
-        ))
+        Ok(Box::new(self.world.proxies.connect("proxy").expect("the proxy runs").0))
     }
 
     async fn prepare(&self) {
-        self.packed
-            .fetch_add(offload_all(&self.world).await, Ordering::Relaxed);
+        self.packed.fetch_add(offload_all(&self.world).await, Ordering::Relaxed);
     }
 }
 
 /// Returns the mismatch, if any, and the number of bodies that were offloaded.
 async fn outcome(transcript: &Transcript) -> (Result<ReplayOutcome, String>, u64) {
-    let mut world = World::new(&WorldOptions {
-        groups: 2,
-        has_topology: true,
-        ..WorldOptions::single(1)
-    });
+    let mut world = World::new(&WorldOptions { groups: 2, has_topology: true, ..WorldOptions::single(1) });
     enable(&mut world.machine_mut("node-1").options, &SimBucket::new(1));
     world.filter_deliveries(&(filter(&[]) as _));
     world.boot_all().await.expect("the node boots");
@@ -49,44 +42,24 @@ async fn outcome(transcript: &Transcript) -> (Result<ReplayOutcome, String>, u64
         // The default mailboxes of a real server.
         let mut session = world.session(user, PASSWORD).await.expect("a login");
         for (text, special_use) in [("Junk", SpecialUse::JUNK), ("Archive", SpecialUse::ARCHIVE)] {
-            let create = MailboxCommand::Create {
-                name: name(text),
-                special_use,
-            };
-            for command in [
-                create,
-                MailboxCommand::Subscribe {
-                    name: name(text),
-                    subscribed: true,
-                },
-            ] {
+            let create = MailboxCommand::Create { name: name(text), special_use };
+            for command in [create, MailboxCommand::Subscribe { name: name(text), subscribed: true }] {
                 session.mailbox(command).await.expect("changed");
             }
         }
     }
     claimed(&world).await;
     world.start_proxy("proxy");
-    let server = Server {
-        world,
-        packed: AtomicU64::new(0),
-    };
-    let credentials = Credentials {
-        user: DEMO.to_owned(),
-        password: PASSWORD.to_owned(),
-    };
+    let server = Server { world, packed: AtomicU64::new(0) };
+    let credentials = Credentials { user: DEMO.to_owned(), password: PASSWORD.to_owned() };
     let played = play(transcript, &server, &credentials, false).await;
-    (
-        played.map_err(|failure| failure.to_string()),
-        server.packed.into_inner(),
-    )
+    (played.map_err(|failure| failure.to_string()), server.packed.into_inner())
 }
 
 #[tokio::test(start_paused = true)]
 async fn offloading_changes_no_response() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/transcripts");
-    let paths = std::fs::read_dir(folder)
-        .expect("a folder")
-        .map(|entry| entry.expect("an entry").path());
+    let paths = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
     let (mut with_mail, mut failures) = (0, Vec::new());
     for path in paths.filter(|path| path.extension().is_some_and(|end| end == "imap")) {
         let transcript = Transcript::load(&path).expect("a transcript");

@@ -8,10 +8,7 @@ async fn with_empty_learner(sizes: &[usize]) -> Fixture {
     for (number, size) in (1..).zip(sizes) {
         let line = format!("{}\r\n", "x".repeat(98));
         let data = mail(&format!("m{number}"), &line.repeat(size / line.len()));
-        session
-            .append(&inbox(), &data, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &data, no_flags()).await.expect("appended");
         fixture.written.insert(number, data);
     }
     fixture.step(0).await;

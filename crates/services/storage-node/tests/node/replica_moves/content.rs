@@ -10,17 +10,9 @@ async fn content_is_replicated_only_while_its_holders_are_voters() {
     let others: Vec<u64> = (1..=3).filter(|node| *node != leader).collect();
     let (late, replaced) = (others[0], others[1]);
     fixture.world.cut_power(&name(late)).await;
-    let content = fixture
-        .world
-        .running(&name(leader))
-        .expect("the node is running")
-        .content
-        .clone();
+    let content = fixture.world.running(&name(leader)).expect("the node is running").content.clone();
     let data = Bytes::from(mail("large", &"text ".repeat(20_000)));
-    let mut upload = content
-        .begin(fixture.group, data.len() as u64)
-        .await
-        .expect("started");
+    let mut upload = content.begin(fixture.group, data.len() as u64).await.expect("started");
     upload.push(data).await.expect("taken");
     let blob = upload.finish().await.expect("two have it").blob;
     assert!(content.is_replicated(fixture.group, blob));
@@ -41,9 +33,7 @@ async fn without_content() -> (Fixture, Session) {
     fixture.write(&mut session, 3).await;
     for node in [1, 2, 3] {
         let running = fixture.world.running(&name(node)).expect("the node is running");
-        let lost = running
-            .content
-            .reconcile(fixture.group, &ReferencedBlobs::default(), Timestamp(u64::MAX));
+        let lost = running.content.reconcile(fixture.group, &ReferencedBlobs::default(), Timestamp(u64::MAX));
         assert_eq!(lost.expect("the disk works").removed, 3);
     }
     (fixture, session)
@@ -57,11 +47,7 @@ async fn content_lost_everywhere_does_not_block_promotion() {
         fixture.step(step).await;
     }
     let view = fixture.replicas(4).group_status(fixture.group).await;
-    assert_eq!(
-        view.expect("a replica").missing_blobs,
-        Some(3),
-        "the missing content is reported"
-    );
+    assert_eq!(view.expect("a replica").missing_blobs, Some(3), "the missing content is reported");
 }
 
 #[tokio::test(start_paused = true)]
@@ -72,15 +58,8 @@ async fn a_learner_that_lacks_content_may_not_vote() {
     fixture.step(0).await;
     fixture.step(1).await;
     let leader = fixture.leader().await;
-    let committed = leader
-        .group_status(fixture.group)
-        .await
-        .expect("a leader")
-        .committed_index;
-    let progress = fixture
-        .replicas(4)
-        .replica_progress(fixture.group, committed.unwrap_or(0))
-        .await;
+    let committed = leader.group_status(fixture.group).await.expect("a leader").committed_index;
+    let progress = fixture.replicas(4).replica_progress(fixture.group, committed.unwrap_or(0)).await;
     assert_eq!(progress.expect("a replica").missing_blobs, 3);
     let voters: Vec<u64> = leader
         .group_status(fixture.group)
@@ -109,10 +88,7 @@ async fn replica_reports_progress_while_fetching_content() {
     fixture.step(1).await;
     let learner = fixture.replicas(4);
     until("the rows have arrived", async || {
-        let named = learner
-            .referenced_blobs(fixture.group, None, usize::MAX)
-            .await
-            .ok()?;
+        let named = learner.referenced_blobs(fixture.group, None, usize::MAX).await.ok()?;
         (named.iter().count() == 3).then_some(())
     })
     .await;
@@ -149,11 +125,7 @@ async fn upload_needs_majority_of_current_voters() {
     let running = fixture.world.running("node-2").expect("the node is running");
     let begin = async || {
         let size = data.len() as u64;
-        let mut upload = running
-            .content
-            .begin(fixture.group, size)
-            .await
-            .expect("it leads");
+        let mut upload = running.content.begin(fixture.group, size).await.expect("it leads");
         let pushed = upload.push(data.clone().into()).await;
         pushed.expect("taken");
         upload

@@ -45,33 +45,17 @@ async fn domains_return_with_their_settings_unless_configured_since() {
         denied: None,
     };
     router.acl_set(&by_address(DEMO), grant).await.expect("granted");
-    let alias = DomainSettings {
-        alias_of: Some(domain("example.org")),
-        ..DomainSettings::default()
-    };
+    let alias = DomainSettings { alias_of: Some(domain("example.org")), ..DomainSettings::default() };
     for name in ["example.net", "example.com"] {
-        router
-            .domain_add(&domain(name), alias.clone())
-            .await
-            .expect("added");
+        router.domain_add(&domain(name), alias.clone()).await.expect("added");
     }
-    configure(&router, "example.org", |settings| settings.accounts_max = Some(0))
-        .await
-        .expect("changed");
+    configure(&router, "example.org", |settings| settings.accounts_max = Some(0)).await.expect("changed");
     let new = old.replace().await;
     mark_indexed(&new);
     // These changes are only in the log.
-    configure(&router, "example.org", |settings| settings.is_suspended = true)
-        .await
-        .expect("changed");
-    router
-        .domain_remove(&domain("example.com"))
-        .await
-        .expect("removed");
-    router
-        .domain_add(&domain("example.edu"), alias)
-        .await
-        .expect("added");
+    configure(&router, "example.org", |settings| settings.is_suspended = true).await.expect("changed");
+    router.domain_remove(&domain("example.com")).await.expect("removed");
+    router.domain_add(&domain("example.edu"), alias).await.expect("added");
     old.back_up().await;
 
     assert_eq!(new.stored_by(all_accounts()).await, 1);
@@ -79,14 +63,8 @@ async fn domains_return_with_their_settings_unless_configured_since() {
         let router = site.world.router();
         let domains = router.domain_list().await.expect("a list").into_iter();
         let info = router.account_show(&by_address(DEMO)).await.expect("an account");
-        let domains: Vec<_> = domains
-            .map(|domain| (domain.name, domain.settings, domain.accounts))
-            .collect();
-        (
-            domains,
-            info.is_suspended_by_domain,
-            router.acl_list(&by_address(DEMO)).await,
-        )
+        let domains: Vec<_> = domains.map(|domain| (domain.name, domain.settings, domain.accounts)).collect();
+        (domains, info.is_suspended_by_domain, router.acl_list(&by_address(DEMO)).await)
     };
     assert_eq!(summary(&new).await, summary(&old).await);
     let reset = DomainChange::of_all(domain("example.org"), DomainSettings::default());
@@ -105,10 +83,7 @@ async fn restore_brings_nothing_into_the_domain_of_the_next_customer() {
     site.add(DEMO, &["INBOX"]).await;
     site.add(INFO, &["INBOX"]).await;
     for alias in ["*@acme.example", "office@example.org"] {
-        router
-            .alias_add(&by_address(DEMO), address(alias))
-            .await
-            .expect("added");
+        router.alias_add(&by_address(DEMO), address(alias)).await.expect("added");
     }
     site.back_up().await;
     let at = Some(PointInTime::At(replicas::Environment::now(&*site.world.clock())));
@@ -117,23 +92,13 @@ async fn restore_brings_nothing_into_the_domain_of_the_next_customer() {
     site.purge(INFO).await;
     let acme = domain("acme.example");
     router.domain_remove(&acme).await.expect("removed");
-    router
-        .domain_add(&acme, DomainSettings::default())
-        .await
-        .expect("added");
+    router.domain_add(&acme, DomainSettings::default()).await.expect("added");
 
     let refused = site.restore(RestoreRequest { at, ..account(INFO) }).await;
     assert!(format!("{refused:?}").contains("another customer"), "{refused:?}");
     let steps = site.restore(RestoreRequest { at, ..account(DEMO) }).await;
-    assert!(
-        format!("{steps:?}").contains("alias *@acme.example: left out"),
-        "{steps:?}"
-    );
-    let aliases = router
-        .account_show(&by_address(DEMO))
-        .await
-        .expect("restored")
-        .aliases;
+    assert!(format!("{steps:?}").contains("alias *@acme.example: left out"), "{steps:?}");
+    let aliases = router.account_show(&by_address(DEMO)).await.expect("restored").aliases;
     assert_eq!(aliases, [address("office@example.org")].into());
 }
 
@@ -143,35 +108,21 @@ async fn team_addresses_return_with_their_targets() {
     mark_indexed(&old);
     old.add(DEMO, &["INBOX"]).await;
     let (router, info) = (old.world.router(), "info@example.org");
-    router
-        .team_add(address(info), targets(&[DEMO]))
-        .await
-        .expect("a team");
+    router.team_add(address(info), targets(&[DEMO])).await.expect("a team");
     let new = old.replace().await;
     mark_indexed(&new);
     // This change is only in the log.
     router
         .team_change(
             &by_address(info),
-            TargetChange {
-                added: targets(&[OUTSIDE]),
-                ..TargetChange::default()
-            },
+            TargetChange { added: targets(&[OUTSIDE]), ..TargetChange::default() },
         )
         .await
         .expect("changed");
     old.back_up().await;
 
     assert_eq!(new.stored_by(all_accounts()).await, 1);
-    let team = new
-        .world
-        .router()
-        .account_show(&by_address(info))
-        .await
-        .expect("a team");
-    assert_eq!(
-        TargetList::from(&team.forwarding.forward.targets).targets,
-        [OUTSIDE, DEMO]
-    );
+    let team = new.world.router().account_show(&by_address(info)).await.expect("a team");
+    assert_eq!(TargetList::from(&team.forwarding.forward.targets).targets, [OUTSIDE, DEMO]);
     assert!(new.world.session(info, PASSWORD).await.is_err());
 }

@@ -29,10 +29,7 @@ const NAMES: [&str; 6] = ["INBOX", "Sent", "Work", "Work/2026", "Lists/rust", "L
 pub(super) fn grant(mailbox: MailboxName, account: AccountId, to: &str) -> MailboxCommand {
     MailboxCommand::Grant(GrantChange {
         mailbox,
-        to: Grantee::Account {
-            account,
-            address: address(to),
-        },
+        to: Grantee::Account { account, address: address(to) },
         denied: false,
         removed: Rights::NONE,
         added: Rights::READ,
@@ -51,10 +48,7 @@ impl History {
     pub(super) async fn extend(&mut self, steps: usize) {
         for _ in 0..steps {
             let outcome = self.step().await;
-            assert!(
-                matches!(outcome, Ok(()) | Err(StoreError::Rejected(_))),
-                "{outcome:?}"
-            );
+            assert!(matches!(outcome, Ok(()) | Err(StoreError::Rejected(_))), "{outcome:?}");
         }
     }
 
@@ -62,28 +56,15 @@ impl History {
     pub(super) async fn create_parents(&self) {
         let account = AccountSelector::Id(self.owner);
         for parent in ["Work", "Lists"] {
-            let outcome = self
-                .router
-                .mailbox_create(&account, name(parent), SpecialUse::NONE)
-                .await;
-            assert!(
-                matches!(outcome, Ok(_) | Err(StoreError::Rejected(_))),
-                "{outcome:?}"
-            );
+            let outcome = self.router.mailbox_create(&account, name(parent), SpecialUse::NONE).await;
+            assert!(matches!(outcome, Ok(_) | Err(StoreError::Rejected(_))), "{outcome:?}");
         }
     }
 
     async fn step(&mut self) -> Result<(), StoreError> {
-        let (account, label) = (
-            AccountSelector::Id(self.owner),
-            format!("label{}", self.random.below(3)),
-        );
+        let (account, label) = (AccountSelector::Id(self.owner), format!("label{}", self.random.below(3)));
         let tree = self.router.mailbox_list(&account).await?;
-        let mailboxes: Vec<_> = tree
-            .entries
-            .into_iter()
-            .filter_map(|entry| entry.mailbox)
-            .collect();
+        let mailboxes: Vec<_> = tree.entries.into_iter().filter_map(|entry| entry.mailbox).collect();
         let mailbox = self.choose(&mailboxes);
         let command = match self.random.below(16) {
             0 => {
@@ -95,11 +76,7 @@ impl History {
             }
             1 => {
                 let name = AppPasswordName::parse(&label).expect("a name");
-                return self
-                    .router
-                    .app_password_add(&account, name, Protocols::ALL)
-                    .await
-                    .map(drop);
+                return self.router.app_password_add(&account, name, Protocols::ALL).await.map(drop);
             }
             2..=4 => return self.import(&account).await,
             5..=8 => Command::Message(self.message_command(&mailbox)),
@@ -134,31 +111,19 @@ impl History {
             uid_next: None,
             highest_modseq: ModSeq::ZERO,
         });
-        let mailbox = self
-            .router
-            .import_step(account, TrackedImport::new(origin.clone(), open))
-            .await?
-            .mailbox;
+        let mailbox =
+            self.router.import_step(account, TrackedImport::new(origin.clone(), open)).await?.mailbox;
         let first = self.choose(&[1_u32, 3, 63, 1023]);
         let messages = (first..first + 3).map(|number| MessageWithContent {
             content: mail("Imported", &number.to_string()).into(),
             flags: self.flags(),
-            internal_date: InternalDate {
-                seconds: number.into(),
-                zone_minutes: 60,
-            },
+            internal_date: InternalDate { seconds: number.into(), zone_minutes: 60 },
             saved: None,
             uid: Some(uid(number)),
             uidl: self.choose(&[None, Uidl::parse(&format!("uidl{number}"))]),
         });
-        let add = ImportStep::Messages {
-            mailbox,
-            messages: messages.collect(),
-        };
-        self.router
-            .import_step(account, TrackedImport::new(origin, add))
-            .await
-            .map(drop)
+        let add = ImportStep::Messages { mailbox, messages: messages.collect() };
+        self.router.import_step(account, TrackedImport::new(origin, add)).await.map(drop)
     }
 
     fn message_command(&mut self, mailbox: &Mailbox) -> MessageCommand {
@@ -166,11 +131,7 @@ impl History {
         let (mailbox, target) = (mailbox.id, name(self.choose(&NAMES)));
         match self.random.below(4) {
             0 => MessageCommand::Expunge { mailbox, uids: None },
-            1 => MessageCommand::Move {
-                mailbox,
-                uids,
-                target,
-            },
+            1 => MessageCommand::Move { mailbox, uids, target },
             2 => MessageCommand::Copy {
                 mailbox,
                 uids,
@@ -198,25 +159,14 @@ impl History {
             search: None,
         };
         match self.random.below(8) {
-            0 => MailboxCommand::Create {
-                name,
-                special_use: SpecialUse::NONE,
-            },
+            0 => MailboxCommand::Create { name, special_use: SpecialUse::NONE },
             1 => MailboxCommand::Delete { name },
-            2 => MailboxCommand::Rename {
-                from: existing,
-                to: name,
-            },
-            3 => MailboxCommand::Subscribe {
-                name,
-                subscribed: self.random.chance(50),
-            },
+            2 => MailboxCommand::Rename { from: existing, to: name },
+            3 => MailboxCommand::Subscribe { name, subscribed: self.random.chance(50) },
             4 => grant(existing, self.friend, FRIEND),
             5 => {
-                annotate.search = Some(SearchChange::Show(SavedSearch {
-                    key: subject("Imported"),
-                    mailboxes: Vec::new(),
-                }));
+                annotate.search =
+                    Some(SearchChange::Show(SavedSearch { key: subject("Imported"), mailboxes: Vec::new() }));
                 MailboxCommand::Annotate(annotate)
             }
             _ => {
@@ -248,29 +198,25 @@ impl History {
                 },
                 is_by_customer: self.random.chance(70),
             })),
-            8 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetForward(
-                Forward {
-                    targets: [address(&format!("{label}@example.net")).into()].into(),
-                    keeps_copy: true,
-                },
-            ))),
-            9 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetVacation(Some(
-                Vacation {
+            8 => Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetForward(Forward {
+                targets: [address(&format!("{label}@example.net")).into()].into(),
+                keeps_copy: true,
+            }))),
+            9 => {
+                Command::Account(AccountCommand::Forwarding(ForwardingCommand::SetVacation(Some(Vacation {
                     subject: None,
                     text: label.to_owned(),
                     start: None,
                     end: None,
-                },
-            )))),
+                }))))
+            }
             0 => Command::Script(ScriptCommand::Put {
                 name,
                 content: format!("# {}", self.random.draw()).into(),
                 replace: true,
             }),
             1 => Command::Script(ScriptCommand::Activate(Some(name))),
-            2 => Command::Account(AccountCommand::SetLimits(messages_at_most(
-                self.random.below(100),
-            ))),
+            2 => Command::Account(AccountCommand::SetLimits(messages_at_most(self.random.below(100)))),
             3 => Command::Account(AccountCommand::SetSuspended(self.random.chance(20))),
             4 => Command::Account(AccountCommand::ChangeLogin(LoginChange::SetRules(LoginRules {
                 protocols: Protocols::ALL,
@@ -298,9 +244,7 @@ async fn restore_that_finds_nothing_at_its_time_says_why() {
         // The machine's clock was slow at the first boot, and is corrected.
         clock.set_clock_forward(std::time::Duration::from_mins(minutes));
         let mut request = super::account("ada@example.org");
-        request.at = Some(mailstore::undelete::PointInTime::At(replicas::Environment::now(
-            &**clock,
-        )));
+        request.at = Some(mailstore::undelete::PointInTime::At(replicas::Environment::now(&**clock)));
         let steps = site.restore(request).await.expect("a report");
         assert!(steps[0].failures.concat().contains(cause), "{steps:?}");
     }

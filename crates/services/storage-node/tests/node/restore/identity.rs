@@ -23,18 +23,11 @@ const OTHER: &str = "other@example.org";
 async fn assert_refused(site: &Site, request: RestoreRequest, candidates: [AccountId; 2]) {
     let error = site.restore(request).await.expect_err("refused").to_string();
     assert!(error.contains("ambiguous address: "), "{error}");
-    assert!(
-        candidates.iter().all(|id| error.contains(&id.to_string())),
-        "{error}"
-    );
+    assert!(candidates.iter().all(|id| error.contains(&id.to_string())), "{error}");
 }
 
 pub(super) async fn rename(site: &Site, from: &str, to: &str) {
-    site.world
-        .router()
-        .account_rename(&by_address(from), address(to), false)
-        .await
-        .expect("renamed");
+    site.world.router().account_rename(&by_address(from), address(to), false).await.expect("renamed");
 }
 
 #[tokio::test(start_paused = true)]
@@ -52,17 +45,8 @@ async fn new_owner_of_an_address_gets_only_their_own_mail() {
     let steps = site.restore(account(BOSS)).await.expect("restored");
     assert!(steps[0].notes.concat().contains(&former.to_string()), "{steps:?}");
     assert_refused(&site, RestoreRequest { at, ..account(BOSS) }, [former, current]).await;
-    assert_refused(
-        &site,
-        account_to(AccountSelector::Id(former), None),
-        [former, current],
-    )
-    .await;
-    let undeleted = site
-        .world
-        .router()
-        .deleted_restore(&by_address(BOSS), &DeletedQuery::default())
-        .await;
+    assert_refused(&site, account_to(AccountSelector::Id(former), None), [former, current]).await;
+    let undeleted = site.world.router().deleted_restore(&by_address(BOSS), &DeletedQuery::default()).await;
     assert_eq!(undeleted.map(|restored| restored.messages), Ok(0));
     assert_eq!(site.places(BOSS).await, ["INBOX", "Restored/INBOX"]);
 
@@ -71,12 +55,8 @@ async fn new_owner_of_an_address_gets_only_their_own_mail() {
     new.stored_by(account(BOSS)).await;
     assert_eq!(new.places(BOSS).await, ["INBOX"]);
 
-    site.stored_by(account_to(AccountSelector::Id(former), Some(BOSS)))
-        .await;
-    assert_eq!(
-        site.places(BOSS).await,
-        ["INBOX", "Restored/INBOX", "Restored/Sent"]
-    );
+    site.stored_by(account_to(AccountSelector::Id(former), Some(BOSS))).await;
+    assert_eq!(site.places(BOSS).await, ["INBOX", "Restored/INBOX", "Restored/Sent"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -89,11 +69,7 @@ async fn address_with_several_former_owners_is_refused() {
     }
     site.back_up().await;
     assert_refused(&site, account(BOSS), owners).await;
-    assert_eq!(
-        site.stored_by(account_to(AccountSelector::Id(owners[0]), None))
-            .await,
-        1
-    );
+    assert_eq!(site.stored_by(account_to(AccountSelector::Id(owners[0]), None)).await, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,21 +90,12 @@ async fn account_created_for_one_mailbox_accepts_only_its_own_mail() {
     old.add(DEMO, &["INBOX", "Sent"]).await;
     let boss = old.add(BOSS, &["INBOX"]).await;
     let site = old.replace().await;
-    let only = |mailbox, request| RestoreRequest {
-        mailbox: Some(name(mailbox)),
-        ..request
-    };
+    let only = |mailbox, request| RestoreRequest { mailbox: Some(name(mailbox)), ..request };
     for (mailbox, stored) in [("INBOX", 1), ("INBOX", 0)] {
         assert_eq!(site.stored_by(only(mailbox, account(DEMO))).await, stored);
     }
-    site.stored_by(only("Sent", account_to(by_address(DEMO), Some(BOSS))))
-        .await;
-    assert_refused(
-        &site,
-        account(BOSS),
-        [boss, site.session(BOSS).await.caller.actor],
-    )
-    .await;
+    site.stored_by(only("Sent", account_to(by_address(DEMO), Some(BOSS)))).await;
+    assert_refused(&site, account(BOSS), [boss, site.session(BOSS).await.caller.actor]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,35 +103,19 @@ async fn rights_follow_the_grantee_and_not_its_address() {
     let old = Site::new().await;
     old.add(DEMO, &[]).await;
     let grantee = old.add(BOSS, &[]).await;
-    old.session(DEMO)
-        .await
-        .mailbox(grant(inbox(), grantee, BOSS))
-        .await
-        .expect("granted");
+    old.session(DEMO).await.mailbox(grant(inbox(), grantee, BOSS)).await.expect("granted");
     rename(&old, BOSS, OTHER).await;
     old.add(BOSS, &[]).await;
     let site = old.replace().await;
     let grantees = async || {
         let session = site.session(DEMO).await;
-        let access = session
-            .router
-            .access(&session.caller, Some(&inbox()))
-            .await
-            .expect("an ACL");
-        Vec::from_iter(
-            access.mailboxes[0]
-                .grants
-                .iter()
-                .filter_map(|grant| grant.to.account()),
-        )
+        let access = session.router.access(&session.caller, Some(&inbox())).await.expect("an ACL");
+        Vec::from_iter(access.mailboxes[0].grants.iter().filter_map(|grant| grant.to.account()))
     };
 
     site.stored_by(account(BOSS)).await;
     let steps = site.restore(account(DEMO)).await.expect("restored");
-    assert!(
-        steps[0].failures.concat().contains("access rights of"),
-        "{steps:?}"
-    );
+    assert!(steps[0].failures.concat().contains("access rights of"), "{steps:?}");
     assert_eq!(grantees().await, []);
 
     site.purge(DEMO).await;
@@ -183,25 +134,12 @@ async fn address_that_is_not_saved_names_its_former_owner_or_its_account() {
     assert_refused(&site, account(BOSS), [former, current]).await;
 
     let router = site.world.router();
-    router
-        .alias_add(&by_address(BOSS), address(OTHER))
-        .await
-        .expect("an alias");
-    let error = site
-        .restore(account(OTHER))
-        .await
-        .expect_err("refused")
-        .to_string();
-    assert!(
-        error.contains(&format!("{OTHER} is an alias of {BOSS}")),
-        "{error}"
-    );
+    router.alias_add(&by_address(BOSS), address(OTHER)).await.expect("an alias");
+    let error = site.restore(account(OTHER)).await.expect_err("refused").to_string();
+    assert!(error.contains(&format!("{OTHER} is an alias of {BOSS}")), "{error}");
 
     site.add(DEMO, &[]).await;
-    assert_eq!(
-        site.restore(account(DEMO)).await,
-        Err(Rejection::NoSuchAccount.into())
-    );
+    assert_eq!(site.restore(account(DEMO)).await, Err(Rejection::NoSuchAccount.into()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,28 +150,16 @@ async fn repeated_restore_does_not_recreate_a_renamed_account() {
     site.stored_by(all_accounts()).await;
     rename(&site, BOSS, OTHER).await;
     let steps = site.restore(all_accounts()).await.expect("restored");
-    assert!(
-        steps[0].failures.is_empty() && steps[0].notes.concat().contains(OTHER),
-        "{steps:?}"
-    );
+    assert!(steps[0].failures.is_empty() && steps[0].notes.concat().contains(OTHER), "{steps:?}");
     for selector in [by_address(BOSS), AccountSelector::Id(saved)] {
         let steps = site.restore(account_to(selector, None)).await.expect("restored");
         assert_eq!((&steps[0].address, steps[0].present), (&Some(address(OTHER)), 1));
     }
-    let steps = site
-        .restore(RestoreRequest {
-            is_dry_run: true,
-            ..account(OTHER)
-        })
-        .await;
+    let steps = site.restore(RestoreRequest { is_dry_run: true, ..account(OTHER) }).await;
     assert_eq!(steps.expect("found")[0].address, Some(address(OTHER)));
     assert_eq!(site.world.router().address_holder(&address(BOSS)).await, Ok(None));
     assert_eq!(site.places(OTHER).await, ["INBOX"]);
-    assert_eq!(
-        site.stored_by(account_to(AccountSelector::Id(saved), Some(BOSS)))
-            .await,
-        1
-    );
+    assert_eq!(site.stored_by(account_to(AccountSelector::Id(saved), Some(BOSS))).await, 1);
     assert_eq!(site.holder(OTHER).await, Some(saved));
     assert_ne!(site.holder(BOSS).await, Some(saved));
 }
@@ -243,17 +169,12 @@ async fn repeated_restore_does_not_recreate_a_renamed_account() {
 async fn a_restore_keeps_mailbox_ids_and_reuses_none() {
     use crate::support::{mailbox_id, name};
     use mailstore::command::MailboxCommand;
-    let create = |text| MailboxCommand::Create {
-        name: name(text),
-        special_use: mailstore::mailbox::SpecialUse::NONE,
-    };
+    let create =
+        |text| MailboxCommand::Create { name: name(text), special_use: mailstore::mailbox::SpecialUse::NONE };
     let site = Site::new().await;
     site.add("ada@example.org", &[]).await;
     let mut session = site.session("ada@example.org").await;
-    let rename = MailboxCommand::Rename {
-        from: name("Zebra"),
-        to: name("Parent/Child"),
-    };
+    let rename = MailboxCommand::Rename { from: name("Zebra"), to: name("Parent/Child") };
     for command in [create("Zebra"), create("Ant"), create("Parent"), rename] {
         session.mailbox(command).await.expect("changed");
     }
@@ -262,11 +183,7 @@ async fn a_restore_keeps_mailbox_ids_and_reuses_none() {
     new.stored_by(all_accounts()).await;
     let mut restored = new.session("ada@example.org").await;
     for mailbox in ["INBOX", "Trash", "Ant", "Parent", "Parent/Child"] {
-        assert_eq!(
-            mailbox_id(&restored, mailbox).await,
-            mailbox_id(&session, mailbox).await,
-            "{mailbox}"
-        );
+        assert_eq!(mailbox_id(&restored, mailbox).await, mailbox_id(&session, mailbox).await, "{mailbox}");
     }
     restored.mailbox(create("New")).await.expect("created");
     assert!(mailbox_id(&restored, "New").await > mailbox_id(&session, "Unsaved").await);
@@ -294,10 +211,7 @@ async fn set_address_unchecked(site: &Site, account: AccountId, to: &str) {
     for (subject, command) in [
         of_address(AddressCommand::Reserve { account }),
         of_address(AddressCommand::Activate { account }),
-        (
-            Subject::Account(account),
-            Command::Account(AccountCommand::SetAddress(address(to))),
-        ),
+        (Subject::Account(account), Command::Account(AccountCommand::SetAddress(address(to)))),
     ] {
         let node = &site.world.first_running().node;
         node.propose(subject, None, command).await.expect("applied");
@@ -321,10 +235,7 @@ async fn unusable_address_is_refused_for_new_accounts_only() {
             login_rules: LoginRules::default(),
             idempotency_key: None,
         };
-        assert_eq!(
-            router.account_add(new).await,
-            Err(Rejection::UnusableAddress.into())
-        );
+        assert_eq!(router.account_add(new).await, Err(Rejection::UnusableAddress.into()));
 
         assert_eq!(site.stored_by(account(login)).await, 1);
         let existing = by_address(login);
@@ -341,25 +252,15 @@ async fn copy_of_a_served_account_has_no_password() {
     let id = AccountSelector::Id(site.add(DEMO, &["INBOX"]).await);
     let router = site.world.router();
     let phone = AppPasswordName::parse("phone").expect("a name");
-    let app_password = router
-        .app_password_add(&id, phone, Protocols::ALL)
-        .await
-        .expect("added");
+    let app_password = router.app_password_add(&id, phone, Protocols::ALL).await.expect("added");
     site.back_up().await;
     let check = async |site: &Site, copy: &str, mailbox, is_open: bool| {
-        let request = RestoreRequest {
-            mailbox,
-            ..account_to(id.clone(), Some(copy))
-        };
+        let request = RestoreRequest { mailbox, ..account_to(id.clone(), Some(copy)) };
         let step = site.restore(request).await.expect("restored").remove(0);
         let remedy = format!("`facteur account passwd {copy}`");
         assert_eq!(step.notes.concat().contains(&remedy), !is_open, "{step:?}");
         for password in [PASSWORD, &app_password] {
-            assert_eq!(
-                site.world.session(copy, password).await.is_ok(),
-                is_open,
-                "{copy}"
-            );
+            assert_eq!(site.world.session(copy, password).await.is_ok(), is_open, "{copy}");
         }
     };
     check(&site, "active@example.org", None, false).await;
@@ -372,10 +273,7 @@ async fn copy_of_a_served_account_has_no_password() {
     check(&site, OTHER, None, false).await;
 
     let password = SecretChange::password(PASSWORD);
-    router
-        .account_set_secret(&by_address(OTHER), password)
-        .await
-        .expect("set");
+    router.account_set_secret(&by_address(OTHER), password).await.expect("set");
     site.session(OTHER).await;
 }
 
@@ -383,21 +281,12 @@ async fn copy_of_a_served_account_has_no_password() {
 async fn copy_from_before_an_account_was_secured_stays_closed_to_the_thief() {
     let (site, demo) = (Site::new().await, by_address(DEMO));
     site.add(DEMO, &["INBOX"]).await;
-    let (router, phone) = (
-        site.world.router(),
-        AppPasswordName::parse("phone").expect("a name"),
-    );
-    let stolen = router
-        .app_password_add(&demo, phone, Protocols::ALL)
-        .await
-        .expect("added");
+    let (router, phone) = (site.world.router(), AppPasswordName::parse("phone").expect("a name"));
+    let stolen = router.app_password_add(&demo, phone, Protocols::ALL).await.expect("added");
     site.back_up().await;
     for (copy, is_open) in [(BOSS, true), (OTHER, false)] {
         // The copy of an account that is served has no password anyway.
-        router
-            .account_remove(&demo, Some(super::DAY))
-            .await
-            .expect("removed");
+        router.account_remove(&demo, Some(super::DAY)).await.expect("removed");
         assert_eq!(site.stored_by(account_to(demo.clone(), Some(copy))).await, 1);
         for password in [PASSWORD, &stolen] {
             assert_eq!(site.world.session(copy, password).await.is_ok(), is_open);
@@ -420,16 +309,9 @@ async fn site_from_before_an_account_was_secured_stays_closed_to_the_thief() {
     let before = old.world.clock().now();
     old.add(BOSS, &[]).await;
     let password = SecretChange::password("a new password".to_owned());
-    old.world
-        .router()
-        .account_secure(&by_address(DEMO), Some(password))
-        .await
-        .expect("secured");
+    old.world.router().account_secure(&by_address(DEMO), Some(password)).await.expect("secured");
     let new = old.replace().await;
-    let request = RestoreRequest {
-        at: Some(PointInTime::At(before)),
-        ..all_accounts()
-    };
+    let request = RestoreRequest { at: Some(PointInTime::At(before)), ..all_accounts() };
     assert_eq!(new.stored_by(request).await, 2);
     for (user, is_open) in [(DEMO, false), (OTHER, true)] {
         assert_eq!(new.world.session(user, PASSWORD).await.is_ok(), is_open);
@@ -443,10 +325,7 @@ async fn restore_keeps_the_time_of_securing_and_withholds_the_scripts_of_others(
         let router = old.world.router();
         for user in [DEMO, OTHER] {
             old.add(user, &["INBOX"]).await;
-            let script = Script {
-                name: ScriptName::parse("own").expect("a name"),
-                content: "keep;".into(),
-            };
+            let script = Script { name: ScriptName::parse("own").expect("a name"), content: "keep;".into() };
             assert_eq!(router.script_put(&by_address(user), script).await, Ok(Vec::new()));
         }
         old.back_up().await;
@@ -456,32 +335,15 @@ async fn restore_keeps_the_time_of_securing_and_withholds_the_scripts_of_others(
             .account_secure(&demo, Some(SecretChange::password("a new password".to_owned())))
             .await
             .expect("secured");
-        let secured = router
-            .account_inventory(&demo)
-            .await
-            .expect("read")
-            .secured
-            .expect("a time");
+        let secured = router.account_inventory(&demo).await.expect("read").secured.expect("a time");
         let new = old.replace().await;
         assert_eq!(new.stored_by(RestoreRequest { at, ..all_accounts() }).await, 2);
-        assert_eq!(
-            new.stored_by(account_to(by_address(OTHER), Some("copy@example.org")))
-                .await,
-            1
-        );
+        assert_eq!(new.stored_by(account_to(by_address(OTHER), Some("copy@example.org"))).await, 1);
         let router = new.world.router();
-        assert_eq!(
-            router.account_inventory(&demo).await.expect("read").secured,
-            Some(secured)
-        );
+        assert_eq!(router.account_inventory(&demo).await.expect("read").secured, Some(secured));
         for (user, withheld) in [(DEMO, 1), (OTHER, 0), ("copy@example.org", 1)] {
             assert_eq!(
-                router
-                    .script_list(&by_address(user))
-                    .await
-                    .expect("listed")
-                    .withheld
-                    .len(),
+                router.script_list(&by_address(user)).await.expect("listed").withheld.len(),
                 withheld,
                 "{user}"
             );

@@ -23,10 +23,7 @@ impl Site {
         let members = info.expect("an account").members;
         assert_eq!(members.len(), expected.len(), "{members:?}");
         for user in expected {
-            assert!(
-                members.contains_key(&self.holder(user).await.expect("a holder")),
-                "{user}"
-            );
+            assert!(members.contains_key(&self.holder(user).await.expect("a holder")), "{user}");
         }
     }
 }
@@ -46,10 +43,7 @@ async fn restore_in_place_brings_back_no_removed_member() {
     let new = Site::with_members().await.replace().await;
     new.stored_by(all_accounts()).await;
     change_members(&new.world.router(), SUPPORT, &[], &[BEN]).await;
-    let in_place = RestoreRequest {
-        destination: RestoreDestination::Original,
-        ..account(SUPPORT)
-    };
+    let in_place = RestoreRequest { destination: RestoreDestination::Original, ..account(SUPPORT) };
     for request in [in_place, all_accounts()] {
         new.stored_by(request).await;
         new.assert_members(SUPPORT, &[ANNA]).await;
@@ -62,9 +56,6 @@ async fn membership_does_not_pass_to_another_holder_of_the_address() {
     new.add(BEN, &[]).await;
     new.stored_by(account(ANNA)).await;
     let steps = new.restore(account(SUPPORT)).await.expect("restored");
-    assert!(
-        steps[0].failures.concat().contains(&format!("member {BEN}")),
-        "{steps:?}"
-    );
+    assert!(steps[0].failures.concat().contains(&format!("member {BEN}")), "{steps:?}");
     new.assert_members(SUPPORT, &[ANNA]).await;
 }

@@ -29,15 +29,9 @@ async fn keep_moving(world: &World, accounts: &[AccountId], seed: u32) {
                 slots: [slot].into_iter().collect(),
                 to: GroupId(1 + (from.0 + round.count_ones() % 2) % 3),
             };
-            until("the move begins", async || {
-                world.administrator().submit(&begin).await.ok()?.ok()
-            })
-            .await;
+            until("the move begins", async || world.administrator().submit(&begin).await.ok()?.ok()).await;
         }
-        until("the moves end", async || {
-            world.topology()?.moves.is_empty().then_some(())
-        })
-        .await;
+        until("the moves end", async || world.topology()?.moves.is_empty().then_some(())).await;
     }
 }
 
@@ -57,10 +51,7 @@ async fn check_first_backup(seed: u32) {
         let mut session = world.session(&address, PASSWORD).await.expect("a login");
         for message in 0..messages {
             let content = mail(&format!("{number} {message}"), &"text ".repeat(200));
-            session
-                .append(&name("INBOX"), &content, NamedFlags::default())
-                .await
-                .expect("appended");
+            session.append(&name("INBOX"), &content, NamedFlags::default()).await.expect("appended");
         }
     }
     let options = BackupOptions {
@@ -72,30 +63,14 @@ async fn check_first_backup(seed: u32) {
     running.node.enable_backups(options, running.replicas.clone());
     let backups = BackupService::new(&running.node, world.router());
     let back_up_and_restore = async {
-        let steps: Vec<_> = backups
-            .back_up(None)
-            .await
-            .expect("begun")
-            .try_collect()
-            .await
-            .expect("saved");
+        let steps: Vec<_> = backups.back_up(None).await.expect("begun").try_collect().await.expect("saved");
         assert!(
-            steps
-                .last()
-                .is_some_and(|last| last.is_done && last.failure.is_none()),
+            steps.last().is_some_and(|last| last.is_done && last.failure.is_none()),
             "seed {seed}: {steps:?}"
         );
-        let steps: Vec<_> = backups
-            .backup_verify(None, None)
-            .await
-            .expect("begun")
-            .try_collect()
-            .await
-            .expect("read");
-        assert!(
-            steps.iter().all(|step| matches!(step, VerifyStep::Read(_))),
-            "seed {seed}: {steps:?}"
-        );
+        let steps: Vec<_> =
+            backups.backup_verify(None, None).await.expect("begun").try_collect().await.expect("read");
+        assert!(steps.iter().all(|step| matches!(step, VerifyStep::Read(_))), "seed {seed}: {steps:?}");
         for (id, messages) in accounts.iter().zip(MESSAGES) {
             let request = RestoreRequest {
                 from: None,

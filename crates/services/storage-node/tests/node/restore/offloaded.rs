@@ -19,10 +19,7 @@ use crate::support::{DEMO, mail, mailbox_id, uid, uids};
 
 #[tokio::test(start_paused = true)]
 async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
-    let (bucket, directory) = (
-        SimBucket::new(1),
-        Arc::new(tempfile::tempdir().expect("a directory")),
-    );
+    let (bucket, directory) = (SimBucket::new(1), Arc::new(tempfile::tempdir().expect("a directory")));
     let old = Site::start_with(1, directory, Some(&bucket)).await;
     let id = old.add(DEMO, &["INBOX"]).await;
     let (router, message) = (old.world.router(), mail("Private", &id.to_string()));
@@ -31,13 +28,7 @@ async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
         uids: uids(&[1]),
         content_offset: Some(0),
     };
-    let export = async || {
-        old.world
-            .first_running()
-            .node
-            .exported_messages(id, query.clone())
-            .await
-    };
+    let export = async || old.world.first_running().node.exported_messages(id, query.clone()).await;
     let exported = export().await.expect("exported");
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(offload_all(&old.world).await, 1);
@@ -46,14 +37,8 @@ async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
     bucket.set_state(BucketState::Down);
     assert_eq!(export().await, Err(StoreError::OffloadUnavailable));
     old.back_up().await;
-    let request = BackupRequest {
-        since: Timestamp(0),
-        account: None,
-    };
-    let progress = router
-        .save_group(router.group_at(id), request)
-        .await
-        .expect("a leader");
+    let request = BackupRequest { since: Timestamp(0), account: None };
+    let progress = router.save_group(router.group_at(id), request).await.expect("a leader");
     assert!(!progress.is_done, "{progress:?}");
 
     bucket.set_state(BucketState::Instant);
@@ -63,18 +48,12 @@ async fn a_backup_reads_the_bucket_and_is_restored_without_it() {
     assert_eq!(export().await, Ok(exported));
     assert_eq!(new.stored_by(all_accounts()).await, 1);
     let session = new.session(DEMO).await;
-    assert_eq!(
-        session.content(mailbox_id(&session, "INBOX").await, uid(1)).await,
-        Ok(Some(message))
-    );
+    assert_eq!(session.content(mailbox_id(&session, "INBOX").await, uid(1)).await, Ok(Some(message)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_damaged_or_missing_object_is_repaired_from_the_backup() {
-    let (bucket, directory) = (
-        SimBucket::new(1),
-        Arc::new(tempfile::tempdir().expect("a directory")),
-    );
+    let (bucket, directory) = (SimBucket::new(1), Arc::new(tempfile::tempdir().expect("a directory")));
     let site = Site::start_with(1, directory, Some(&bucket)).await;
     let id = site.add(DEMO, &["INBOX"]).await;
     site.back_up().await;
@@ -86,10 +65,7 @@ async fn a_damaged_or_missing_object_is_repaired_from_the_backup() {
         }
         session.content(mailbox_id(&session, "INBOX").await, uid(1)).await
     };
-    let (offloader, message) = (
-        running.node.offloader().expect("enabled"),
-        mail("Private", &id.to_string()),
-    );
+    let (offloader, message) = (running.node.offloader().expect("enabled"), mail("Private", &id.to_string()));
     let newest = || -> ObjectName { bucket.writes().pop().expect("a pack") };
     bucket.replace(newest(), bucket.object(newest()).map(|object| object.slice(..40)));
     for repaired in [1, 0] {
@@ -107,10 +83,7 @@ async fn a_damaged_or_missing_object_is_repaired_from_the_backup() {
 
 #[tokio::test(start_paused = true)]
 async fn a_purged_account_that_had_packs_is_restored_with_its_mail() {
-    let (bucket, directory) = (
-        SimBucket::new(1),
-        Arc::new(tempfile::tempdir().expect("a directory")),
-    );
+    let (bucket, directory) = (SimBucket::new(1), Arc::new(tempfile::tempdir().expect("a directory")));
     let old = Site::start_with(1, directory, Some(&bucket)).await;
     let id = old.add(DEMO, &["INBOX"]).await;
     old.back_up().await;
@@ -126,37 +99,16 @@ async fn a_purged_account_that_had_packs_is_restored_with_its_mail() {
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_has_yielded_leaves_the_bucket_alone() {
     let bucket = SimBucket::new(1);
-    let site = Site::start_with(
-        1,
-        Arc::new(tempfile::tempdir().expect("a directory")),
-        Some(&bucket),
-    )
-    .await;
+    let site = Site::start_with(1, Arc::new(tempfile::tempdir().expect("a directory")), Some(&bucket)).await;
     let running = site.world.first_running();
-    let step = async |step| {
-        running
-            .replicas
-            .propose_topology(&Command::Backup(step))
-            .await
-            .expect("committed")
-    };
+    let step =
+        async |step| running.replicas.propose_topology(&Command::Backup(step)).await.expect("committed");
     step(BackupStep::Yield(Timestamp(0))).await;
     site.add(DEMO, &["INBOX"]).await;
     let token = bucket.object(ObjectName::Claim);
     tokio::time::sleep(Duration::from_mins(61)).await;
-    assert!(
-        running
-            .node
-            .offloader()
-            .expect("enabled")
-            .run(OffloadTask::Run)
-            .await
-            .is_err()
-    );
-    assert_eq!(
-        (bucket.writes().len(), bucket.object(ObjectName::Claim)),
-        (0, token.clone())
-    );
+    assert!(running.node.offloader().expect("enabled").run(OffloadTask::Run).await.is_err());
+    assert_eq!((bucket.writes().len(), bucket.object(ObjectName::Claim)), (0, token.clone()));
     step(BackupStep::Claim(Timestamp(1))).await;
     tokio::time::sleep(Duration::from_mins(1)).await;
     offload_all(&site.world).await;
@@ -167,13 +119,7 @@ async fn a_cluster_that_has_yielded_leaves_the_bucket_alone() {
 #[tokio::test(start_paused = true)]
 async fn offloading_resumes_soon_after_the_backup_that_it_has_waited_for() {
     let bucket = SimBucket::new(1);
-    let site = Site::boot(
-        1,
-        Arc::new(tempfile::tempdir().expect("a directory")),
-        Some(&bucket),
-        true,
-    )
-    .await;
+    let site = Site::boot(1, Arc::new(tempfile::tempdir().expect("a directory")), Some(&bucket), true).await;
     site.add(DEMO, &["INBOX"]).await;
     tokio::time::sleep(Duration::from_mins(6)).await;
     let problem = || {

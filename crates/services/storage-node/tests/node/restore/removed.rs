@@ -22,9 +22,7 @@ const CUSTOMER: &str = "boss@acme.example";
 async fn remove(site: &Site, address: &str, retention: Duration) -> AccountState {
     let router = site.world.router();
     let removed = router.account_remove(&by_address(address), Some(retention)).await;
-    AccountState::Removed {
-        purge_after: removed.expect("removed"),
-    }
+    AccountState::Removed { purge_after: removed.expect("removed") }
 }
 
 async fn state(site: &Site, id: AccountId) -> Option<(AccountState, bool)> {
@@ -53,10 +51,7 @@ async fn removed_account_returns_as_removed_and_can_be_brought_back() {
     let site = old.replace().await;
     mark_indexed(&site);
 
-    let dry_run = RestoreRequest {
-        is_dry_run: true,
-        ..all_accounts()
-    };
+    let dry_run = RestoreRequest { is_dry_run: true, ..all_accounts() };
     assert_eq!((site.stored_by(dry_run).await, site.account(id).await), (2, None));
     let stored = tokio::join!(site.stored_by(all_accounts()), site.stored_by(all_accounts()));
     assert_eq!(stored.0 + stored.1, 2);
@@ -72,10 +67,7 @@ async fn removed_account_returns_as_removed_and_can_be_brought_back() {
     assert_eq!(site.places(GONE).await, ["INBOX", "Sent"]);
     assert_eq!(site.holder(ALIAS).await, Some(id));
     let shared = by_address(DEMO);
-    assert_eq!(
-        new_router.acl_list(&shared).await.map(|entries| entries.len()),
-        Ok(1)
-    );
+    assert_eq!(new_router.acl_list(&shared).await.map(|entries| entries.len()), Ok(1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -99,16 +91,10 @@ async fn interrupted_restore_never_serves_a_removed_account() {
     let site = Site::start(2, old.directory.clone()).await;
     site.stored_by(all_accounts()).await;
     for partial_at in [None, Some(1)] {
-        let unfinished = AccountCommand::SetRestoration(Restoration {
-            of: Some(id),
-            is_complete: false,
-            partial_at,
-        });
+        let unfinished =
+            AccountCommand::SetRestoration(Restoration { of: Some(id), is_complete: false, partial_at });
         let router = site.world.router();
-        router
-            .restore_part(id, Command::Account(unfinished))
-            .await
-            .expect("set");
+        router.restore_part(id, Command::Account(unfinished)).await.expect("set");
         let steps = site.restore(all_accounts()).await.expect("restored");
         assert_eq!(steps[0].failures.is_empty(), partial_at.is_none(), "{steps:?}");
         assert_eq!(state(&site, id).await, Some((removed, false)));
@@ -126,35 +112,19 @@ async fn removed_account_brings_back_no_domain_and_joins_no_later_customer() {
         let (router, name) = (old.world.router(), domain("acme.example"));
         if is_reused {
             router.domain_remove(&name).await.expect("removed");
-            router
-                .domain_add(&name, DomainSettings::default())
-                .await
-                .expect("added");
+            router.domain_add(&name, DomainSettings::default()).await.expect("added");
         }
         let site = old.replace().await;
         mark_indexed(&site);
 
         let steps = site.restore(all_accounts()).await.expect("restored");
-        let named = steps
-            .iter()
-            .find(|step| step.failures.concat().contains(&format!("{id} --to")));
+        let named = steps.iter().find(|step| step.failures.concat().contains(&format!("{id} --to")));
         assert_eq!(named.map(|step| step.skipped), Some(1), "{steps:?}");
-        assert_eq!(
-            (site.account(id).await, site.holder(CUSTOMER).await),
-            (None, None)
-        );
+        assert_eq!((site.account(id).await, site.holder(CUSTOMER).await), (None, None));
         assert_eq!(domain_sizes(&site).await.len(), 1 + usize::from(is_reused));
-        assert_eq!(
-            old.restore(all_accounts()).await,
-            Ok(Vec::new()),
-            "nothing is missing"
-        );
+        assert_eq!(old.restore(all_accounts()).await, Ok(Vec::new()), "nothing is missing");
 
-        assert_eq!(
-            site.stored_by(account_to(AccountSelector::Id(id), Some(GONE)))
-                .await,
-            1
-        );
+        assert_eq!(site.stored_by(account_to(AccountSelector::Id(id), Some(GONE))).await, 1);
         assert_eq!(site.stored_by(all_accounts()).await, 0);
     }
 }
@@ -169,16 +139,9 @@ async fn removed_account_past_its_retention_is_only_noted() {
     tokio::time::sleep(Duration::from_secs(60)).await;
     let steps = site.restore(all_accounts()).await.expect("restored");
     assert!(
-        steps
-            .iter()
-            .all(|step| step.failures.is_empty() && step.skipped + step.refused == 0),
+        steps.iter().all(|step| step.failures.is_empty() && step.skipped + step.refused == 0),
         "{steps:?}"
     );
-    assert!(
-        steps
-            .iter()
-            .any(|step| step.notes.concat().contains(&id.to_string())),
-        "{steps:?}"
-    );
+    assert!(steps.iter().any(|step| step.notes.concat().contains(&id.to_string())), "{steps:?}");
     assert_eq!(site.account(id).await, None);
 }

@@ -23,10 +23,7 @@ async fn concurrent_restores_store_each_message_once() {
         stored.sort_unstable();
         assert_eq!(stored, [0, 0, 2]);
     }
-    assert_eq!(
-        old.places(DEMO).await,
-        ["INBOX", "Restored/INBOX", "Restored/Sent", "Sent"]
-    );
+    assert_eq!(old.places(DEMO).await, ["INBOX", "Restored/INBOX", "Restored/Sent", "Sent"]);
     assert_eq!(new.places(DEMO).await, ["INBOX", "Sent"]);
 }
 
@@ -68,11 +65,7 @@ async fn deleted_copy_returns_below_its_own_mailbox() {
         target: name("Drafts"),
     };
     session.change(file).await.expect("moved");
-    assert_eq!(
-        site.stored_by(account(DEMO)).await,
-        0,
-        "a moved message is present"
-    );
+    assert_eq!(site.stored_by(account(DEMO)).await, 0, "a moved message is present");
 }
 
 #[tokio::test(start_paused = true)]
@@ -80,11 +73,7 @@ async fn repeated_restore_adds_an_alias_once_it_is_free() {
     const SALES: &str = "sales@example.org";
     let old = Site::new().await;
     old.add(DEMO, &["INBOX"]).await;
-    old.world
-        .router()
-        .alias_add(&by_address(DEMO), address(SALES))
-        .await
-        .expect("an alias");
+    old.world.router().alias_add(&by_address(DEMO), address(SALES)).await.expect("an alias");
     let site = old.replace().await;
     site.add(SALES, &[]).await;
     for _ in 0..2 {
@@ -107,10 +96,7 @@ async fn interrupted_restore_is_a_problem_until_it_is_repeated() {
     let is_reported = async || {
         // The paused clock advances only once the node is idle.
         tokio::time::sleep(Duration::from_secs(2)).await;
-        let status = running
-            .replicas
-            .group_status(site.world.router().groups()[0])
-            .await;
+        let status = running.replicas.group_status(site.world.router().groups()[0]).await;
         let problem = status.expect("a status").backup.and_then(|backup| backup.problem);
         problem.is_some_and(|problem| problem.contains(&format!("the restore of {DEMO} is unfinished")))
     };

@@ -51,14 +51,7 @@ fn rule(kind: &str) -> Rule {
             "SURVEY",
         ],
         // Serve the sessions and retries of the old cluster.
-        &[
-            "EXPUNGE_LOG",
-            "EXPUNGED",
-            "EXPIRY",
-            "REQUEST",
-            "OUTCOME",
-            "RECEIPT",
-        ],
+        &["EXPUNGE_LOG", "EXPUNGED", "EXPIRY", "REQUEST", "OUTCOME", "RECEIPT"],
         // Rebuilt from the ACLs and the saved searches.
         &["SHARING", "SHARER", "SOURCE_REFS", "BACK_REFS"],
         // A restore leaves out the removed members that it remembers. The tests in `members` compare the others.
@@ -84,13 +77,7 @@ fn rule(kind: &str) -> Rule {
         // Offloaded mail is restored to the nodes.
         &["PACK_COUNTERS", "PACK"],
         // Built again when JMAP is next used.
-        &[
-            "EMAIL_INDEX",
-            "INDEXED_EMAILS",
-            "INDEXED_MAILBOXES",
-            "THREAD_LINKS",
-            "EMAIL_CHANGES",
-        ],
+        &["EMAIL_INDEX", "INDEXED_EMAILS", "INDEXED_MAILBOXES", "THREAD_LINKS", "EMAIL_CHANGES"],
         // Also records the progress of the restore.
         &["IMPORTED"],
     ];
@@ -103,10 +90,7 @@ fn rule(kind: &str) -> Rule {
         "HOT" | "FIXED" | "UIDLS" => Rule::Decoded(messages),
         "APP_PASSWORDS" => Rule::Decoded(app_passwords),
         _ => {
-            assert!(
-                EXCEPTIONS.concat().contains(&kind),
-                "no rule says how {kind} rows are restored"
-            );
+            assert!(EXCEPTIONS.concat().contains(&kind), "no rule says how {kind} rows are restored");
             Rule::Exception
         }
     }
@@ -134,10 +118,8 @@ async fn restored_account_equals_the_original() {
         for request in [all_accounts(), account(DEMO)] {
             tokio::join!(new.stored_by(request.clone()), new.stored_by(request));
             let (expected, found) = (original.lines(), AccountRows::of(&new).await.lines());
-            let (lost, added) = (
-                Vec::from_iter(expected.difference(&found)),
-                Vec::from_iter(found.difference(&expected)),
-            );
+            let (lost, added) =
+                (Vec::from_iter(expected.difference(&found)), Vec::from_iter(found.difference(&expected)));
             assert!(expected == found, "seed {seed}: lost {lost:#?}, added {added:#?}");
         }
     }
@@ -159,34 +141,17 @@ impl AccountRows {
     async fn of(site: &Site) -> Self {
         let (router, mut ids) = (site.world.router(), Vec::new());
         for address in [DEMO, FRIEND] {
-            ids.push(
-                router
-                    .account_show(&by_address(address))
-                    .await
-                    .expect("an account")
-                    .account
-                    .id,
-            );
+            ids.push(router.account_show(&by_address(address)).await.expect("an account").account.id);
         }
-        let rows = site
-            .world
-            .first_running()
-            .replicas
-            .rows_at_leader(router.group_at(ids[0]), ids[0])
-            .await;
-        Self {
-            rows: rows.expect("rows"),
-            ids,
-        }
+        let rows = site.world.first_running().replicas.rows_at_leader(router.group_at(ids[0]), ids[0]).await;
+        Self { rows: rows.expect("rows"), ids }
     }
 
     fn lines(&self) -> BTreeSet<String> {
         let mut lines = BTreeSet::new();
         for (kind, number) in ROW_KINDS {
-            let rows = self
-                .rows
-                .iter()
-                .filter(|(key, _)| key[0] == *number && !key.ends_with(b"lease of restore"));
+            let rows =
+                self.rows.iter().filter(|(key, _)| key[0] == *number && !key.ends_with(b"lease of restore"));
             let line = |key: &[u8], value: &[u8]| format!("{kind} {} = {}", self.text(key), self.text(value));
             match rule(kind) {
                 Rule::Equal => lines.extend(rows.map(|(key, value)| line(key, value))),
@@ -224,21 +189,13 @@ fn profile(rows: &MemoryRows) -> Result<Vec<String>, ReadError> {
         restoration: None,
         ..read::account(rows)?.expect("an account")
     };
-    Ok(vec![format!(
-        "{account:?} {:?} {:?}",
-        account.credentials.0,
-        read::quota(rows)?
-    )])
+    Ok(vec![format!("{account:?} {:?} {:?}", account.credentials.0, read::quota(rows)?)])
 }
 
 fn app_passwords(rows: &MemoryRows) -> Result<Vec<String>, ReadError> {
     let line = |password| {
-        let password = AppPassword {
-            number: AppPasswordNumber(0),
-            created: Timestamp(0),
-            used: None,
-            ..password
-        };
+        let password =
+            AppPassword { number: AppPasswordNumber(0), created: Timestamp(0), used: None, ..password };
         format!("{password:?} {:?}", password.credentials.0)
     };
     Ok(read::app_passwords(rows)?.into_iter().map(line).collect())
@@ -275,21 +232,14 @@ fn mailboxes(rows: &MemoryRows) -> Result<Vec<String>, ReadError> {
 
 fn messages(rows: &MemoryRows) -> Result<Vec<String>, ReadError> {
     let mut lines = Vec::new();
-    let mailboxes = read::mailbox_tree(rows)?
-        .entries
-        .into_iter()
-        .filter_map(|entry| entry.mailbox);
+    let mailboxes = read::mailbox_tree(rows)?.entries.into_iter().filter_map(|entry| entry.mailbox);
     for mailbox in mailboxes.filter(|mailbox| !mailbox.is_virtual) {
-        let states = read::changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?
-            .expect("a mailbox")
-            .changed;
+        let states =
+            read::changes(rows, &MailboxRef::Id(mailbox.id), ModSeq::ZERO)?.expect("a mailbox").changed;
         let uids: UidSet = states.iter().map(|state| state.uid).collect();
         let uidls = read::uidls(rows, mailbox.id, &uids)?;
         read::with_records(rows, mailbox.id, &states, &mut |state, record| {
-            let record = MessageRecord {
-                email_id: EmailId(Default::default()),
-                ..record
-            };
+            let record = MessageRecord { email_id: EmailId(Default::default()), ..record };
             let (flags, uidl) = (mailbox.named_flags(state.flags), uidls.get(&record.uid));
             lines.push(format!("{} {record:?} {flags:?} {uidl:?}", mailbox.name));
         })?;

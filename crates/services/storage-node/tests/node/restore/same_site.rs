@@ -19,10 +19,7 @@ use crate::support::{DEMO, by_address, inbox};
 const OTHER: &str = "other@example.org";
 
 fn own_backup(request: RestoreRequest) -> RestoreRequest {
-    RestoreRequest {
-        from: None,
-        ..request
-    }
+    RestoreRequest { from: None, ..request }
 }
 
 /// Stands in for the leader of the topology, which these sites do not run.
@@ -55,10 +52,7 @@ async fn accounts_keep_their_ids_through_successive_sites() {
     assert_eq!([second.holder(DEMO).await, second.holder(OTHER).await], ids);
     second.back_up().await;
 
-    let from_second = RestoreRequest {
-        from: Some(ClusterId([2; 16])),
-        ..all_accounts()
-    };
+    let from_second = RestoreRequest { from: Some(ClusterId([2; 16])), ..all_accounts() };
     let third = Site::start(3, Arc::clone(&old.directory)).await;
     assert_eq!(third.stored_by(from_second.clone()).await, 1);
     assert_eq!([third.holder(DEMO).await, third.holder(OTHER).await], ids);
@@ -106,11 +100,7 @@ async fn own_backup_does_not_finish_the_restore_from_another_cluster() {
     site.stored_by(all_accounts()).await;
     site.back_up().await;
     for (is_complete, partial_at) in [(false, None), (true, Some(1))] {
-        let restoration = Restoration {
-            of: Some(id),
-            is_complete,
-            partial_at,
-        };
+        let restoration = Restoration { of: Some(id), is_complete, partial_at };
         let set = Command::Account(AccountCommand::SetRestoration(restoration));
         site.world.router().restore_part(id, set).await.expect("set");
         assert_eq!(site.restore(own_backup(all_accounts())).await, Ok(Vec::new()));
@@ -131,10 +121,7 @@ async fn unfinished_restore_of_a_renamed_account_is_reported() {
     drop(interrupted);
     rename(&site, DEMO, OTHER).await;
     let steps = site.restore(all_accounts()).await.expect("restored");
-    assert!(
-        steps[0].failures.concat().contains(&format!("{id} --to {OTHER}")),
-        "{steps:?}"
-    );
+    assert!(steps[0].failures.concat().contains(&format!("{id} --to {OTHER}")), "{steps:?}");
     assert_eq!(site.holder(DEMO).await, None);
 }
 
@@ -145,10 +132,9 @@ async fn api_tokens_are_named_until_they_are_created_again() {
     let (portal, desk) = (("portal", u64::MAX), ("desk", u64::MAX));
     set_tokens(&old, &[portal, desk, ("expired", 1)]);
     let site = old.replace().await;
-    for (tokens, count, names) in [
-        (&[][..], "2 API tokens", ": desk, portal;"),
-        (&[portal], "1 API token ", ": desk;"),
-    ] {
+    for (tokens, count, names) in
+        [(&[][..], "2 API tokens", ": desk, portal;"), (&[portal], "1 API token ", ": desk;")]
+    {
         set_tokens(&site, tokens);
         let steps = site.restore(all_accounts()).await.expect("restored");
         let last = steps.last().expect("a step");
@@ -170,9 +156,7 @@ async fn a_jmap_state_of_the_lost_site_is_not_taken_for_one_of_the_restored() {
     let new = old.replace().await;
     assert_eq!(new.stored_by(all_accounts()).await, 1);
     let mut user = crate::jmap::User::start(&new.world);
-    let changes = user
-        .call("Email/changes", serde_json::json!({ "sinceState": state }))
-        .await;
+    let changes = user.call("Email/changes", serde_json::json!({ "sinceState": state })).await;
     assert_eq!(changes["type"], "cannotCalculateChanges");
     let found = user.ok("Email/query", serde_json::json!({})).await;
     assert_eq!(found["ids"].as_array().map(Vec::len), Some(1), "{id}: {found}");

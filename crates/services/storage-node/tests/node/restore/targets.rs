@@ -18,23 +18,14 @@ impl Site {
         let site = Self::new().await;
         mark_indexed(&site);
         site.add(DEMO, &["INBOX"]).await;
-        site.world
-            .router()
-            .team_add(address(INFO), targets(&[DEMO]))
-            .await
-            .expect("a team");
+        site.world.router().team_add(address(INFO), targets(&[DEMO])).await.expect("a team");
         site
     }
 
     /// Lets the queues run for a moment. The clock is advanced by hand, because the scheduler's thread stops it.
     async fn pass_on<T>(&self, first: impl Future<Output = T>) -> T {
         let stop = CancellationToken::new();
-        let maintenance = self
-            .world
-            .first_running()
-            .node
-            .clone()
-            .maintain(self.world.router(), stop.clone());
+        let maintenance = self.world.first_running().node.clone().maintain(self.world.router(), stop.clone());
         let work = async {
             let outcome = first.await;
             tokio::time::sleep(Duration::from_secs(5)).await;
@@ -64,9 +55,7 @@ async fn waiting_copy_is_delivered_once_after_a_restore() {
             .expect("a quota");
     };
     limit(&old, 1).await;
-    let outcome = old
-        .pass_on(deliver_to(&old.world, INFO, 1, &mail("News", "text")))
-        .await;
+    let outcome = old.pass_on(deliver_to(&old.world, INFO, 1, &mail("News", "text"))).await;
     assert_eq!(outcome, DeliveryOutcome::Done);
     let new = old.replace().await;
     mark_indexed(&new);
@@ -90,16 +79,14 @@ async fn purged_member_returns_with_a_restore() {
     };
     site.back_up().await;
     limit(1).await;
-    site.pass_on(deliver_to(&site.world, INFO, 2, &mail("Waiting", "text")))
-        .await;
+    site.pass_on(deliver_to(&site.world, INFO, 2, &mail("Waiting", "text"))).await;
     let before = site.holder(DEMO).await;
     site.purge(DEMO).await;
     assert_eq!(site.stored_by(account(DEMO)).await, 1);
     assert_ne!(site.holder(DEMO).await, before);
     limit(9).await;
     tokio::time::advance(Duration::from_mins(30)).await;
-    site.pass_on(deliver_to(&site.world, INFO, 1, &mail("News", "text")))
-        .await;
+    site.pass_on(deliver_to(&site.world, INFO, 1, &mail("News", "text"))).await;
     assert_eq!(site.places(DEMO).await, ["INBOX"; 3]);
 }
 
@@ -112,11 +99,7 @@ async fn restore_makes_no_domain_hosted() {
         quota_bytes: None,
         aliases: Vec::new(),
     };
-    old.world
-        .router()
-        .find_or_provision(&user)
-        .await
-        .expect("an account");
+    old.world.router().find_or_provision(&user).await.expect("an account");
     let new = old.replace().await;
     mark_indexed(&new);
     new.stored_by(all_accounts()).await;

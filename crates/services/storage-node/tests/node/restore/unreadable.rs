@@ -37,30 +37,19 @@ impl Archive {
     }
 
     async fn with(needs_backup: bool) -> Self {
-        let (bucket, directory) = (
-            SimBucket::new(1),
-            Arc::new(tempfile::tempdir().expect("a directory")),
-        );
+        let (bucket, directory) = (SimBucket::new(1), Arc::new(tempfile::tempdir().expect("a directory")));
         let backups = directory.path().join("backups");
         let site = Site::boot(1, directory, Some(&bucket), needs_backup).await;
         bucket.set_state(BucketState::Instant);
         site.add(DEMO, &[]).await;
-        Self {
-            site,
-            bucket,
-            backups,
-            messages: Vec::new(),
-        }
+        Self { site, bucket, backups, messages: Vec::new() }
     }
 
     async fn append(&mut self, count: usize) {
         let mut session = self.site.session(DEMO).await;
         for _ in 0..count {
             let message = noise(self.messages.len() as u64, 3000);
-            session
-                .append(&inbox(), &message, no_flags())
-                .await
-                .expect("appended");
+            session.append(&inbox(), &message, no_flags()).await.expect("appended");
             self.messages.push(message);
         }
     }
@@ -104,12 +93,7 @@ impl Archive {
 
     async fn run(&self, task: OffloadTask) -> OffloadProgress {
         let steps = self.site.world.router().offload(task).await.expect("started");
-        steps
-            .try_collect::<Vec<_>>()
-            .await
-            .expect("finished")
-            .pop()
-            .expect("a step")
+        steps.try_collect::<Vec<_>>().await.expect("finished").pop().expect("a step")
     }
 
     /// Returns the UIDs that cannot be read, and why.
@@ -139,14 +123,7 @@ impl Archive {
     }
 
     fn problem(&self) -> Option<OffloadError> {
-        self.site
-            .world
-            .first_running()
-            .node
-            .offloader()
-            .expect("enabled")
-            .stats()
-            .problem
+        self.site.world.first_running().node.offloader().expect("enabled").stats().problem
     }
 }
 
@@ -166,20 +143,13 @@ async fn one_lost_body_is_named_and_the_others_return() {
 
     archive.run(OffloadTask::TakeOver).await;
     let failures = archive.run(OffloadTask::Verify).await.failures;
-    assert!(
-        failures[0].starts_with(&format!("{DEMO}: UID 3 of INBOX ")),
-        "{failures:?}"
-    );
+    assert!(failures[0].starts_with(&format!("{DEMO}: UID 3 of INBOX ")), "{failures:?}");
     tokio::time::sleep(Duration::from_secs(11)).await;
     assert_eq!(archive.unreadable().await, [(3, LOST)]);
     assert_eq!(archive.searches().await[1], "* SORT 1 2 3 4 5");
     let written = archive.bucket.writes().len();
     archive.run(OffloadTask::Verify).await;
-    assert_eq!(
-        archive.bucket.writes().len(),
-        written,
-        "nothing is repaired twice"
-    );
+    assert_eq!(archive.bucket.writes().len(), written, "nothing is repaired twice");
 
     let recall = archive.run(OffloadTask::Recall).await;
     assert_eq!((recall.recalled, recall.failures.is_empty()), (4, false));
@@ -190,11 +160,7 @@ async fn one_lost_body_is_named_and_the_others_return() {
     archive.bucket.set_state(BucketState::Instant);
     archive.site.world.boot("node-1").await.expect("restarted");
     tokio::time::sleep(Duration::from_secs(3)).await;
-    assert!(
-        matches!(archive.problem(), Some(OffloadError::Damaged(..))),
-        "{:?}",
-        archive.problem()
-    );
+    assert!(matches!(archive.problem(), Some(OffloadError::Damaged(..))), "{:?}", archive.problem());
 }
 
 #[tokio::test(start_paused = true)]
@@ -210,10 +176,7 @@ async fn a_repaired_pack_is_read_with_as_few_requests_as_before() {
         archive.bucket.replace(object, None);
         archive.run(OffloadTask::Verify).await;
     }
-    assert!(
-        requests.iter().all(|count| (1..50).contains(count)),
-        "{requests:?}"
-    );
+    assert!(requests.iter().all(|count| (1..50).contains(count)), "{requests:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,17 +187,8 @@ async fn a_restore_of_three_disks_waits_for_the_offloader() {
     let mut session = archive.site.session(DEMO).await;
     for (mailbox, number) in mailboxes.iter().zip(0..) {
         let (name, special_use) = (name(mailbox), SpecialUse::NONE);
-        session
-            .mailbox(MailboxCommand::Create {
-                name: name.clone(),
-                special_use,
-            })
-            .await
-            .expect("created");
-        session
-            .append(&name, &noise(number, 200_000), no_flags())
-            .await
-            .expect("appended");
+        session.mailbox(MailboxCommand::Create { name: name.clone(), special_use }).await.expect("created");
+        session.append(&name, &noise(number, 200_000), no_flags()).await.expect("appended");
     }
     archive.site.back_up().await;
 
@@ -263,10 +217,7 @@ async fn mail_that_is_uploaded_again_stays() {
     assert_eq!(archive.unreadable().await, [(1, LOST)]);
 
     let (mut session, message) = (archive.site.session(DEMO).await, archive.messages[0].clone());
-    session
-        .append(&inbox(), &message, no_flags())
-        .await
-        .expect("appended");
+    session.append(&inbox(), &message, no_flags()).await.expect("appended");
     archive.messages.push(message);
     tokio::time::sleep(Duration::from_secs(10)).await;
     archive.site.world.first_running().node.reconcile_content().await;
@@ -303,18 +254,9 @@ async fn a_backup_saves_all_but_the_mail_of_a_missing_object() {
         objects.push(archive.offload().await);
     }
     archive.bucket.fail_reads_of(objects[0]);
-    let restored = archive
-        .site
-        .replace()
-        .await
-        .restore(super::all_accounts())
-        .await
-        .expect("a report");
-    let counts: Vec<_> = restored
-        .iter()
-        .filter(|step| step.is_done)
-        .map(|step| (step.messages, step.lost))
-        .collect();
+    let restored = archive.site.replace().await.restore(super::all_accounts()).await.expect("a report");
+    let counts: Vec<_> =
+        restored.iter().filter(|step| step.is_done).map(|step| (step.messages, step.lost)).collect();
     assert_eq!(counts, [(2, 1)]);
 }
 
@@ -335,10 +277,9 @@ async fn after_random_faults_all_that_has_a_copy_is_readable() {
             match fault {
                 0 => archive.bucket.fail_reads_of(object),
                 1 => archive.bucket.replace(object, None),
-                2 => archive.bucket.replace(
-                    object,
-                    archive.bucket.object(object).map(|bytes| bytes.slice(..100)),
-                ),
+                2 => archive
+                    .bucket
+                    .replace(object, archive.bucket.object(object).map(|bytes| bytes.slice(..100))),
                 _ => {}
             }
             if random.chance(40) {
@@ -367,10 +308,7 @@ async fn refilling_a_bucket_reads_the_backup_in_proportion_to_its_size() {
     // The runner gives each test a process, and only the backup is in real files.
     let read_calls = || -> u64 {
         let counters = std::fs::read_to_string("/proc/self/io").expect("counters");
-        counters
-            .lines()
-            .find_map(|line| line.strip_prefix("syscr: ")?.parse().ok())
-            .expect("a count")
+        counters.lines().find_map(|line| line.strip_prefix("syscr: ")?.parse().ok()).expect("a count")
     };
     let mut calls = Vec::new();
     for objects in [6, 24] {
@@ -404,14 +342,8 @@ async fn a_script_on_unreadable_mail_lets_later_events_and_transfers_pass() {
     other.run(&format!("SETACL INBOX {DEMO} lrip")).await;
     let mut client = Imap::connect(world, DEMO).await;
     let entry = mailstore::imapsieve_event::IMAPSIEVE_SCRIPT_ENTRY;
-    client
-        .run(&format!("SETMETADATA INBOX ({entry} \"copies\")"))
-        .await;
-    for command in [
-        "SELECT INBOX",
-        "STORE 1 +FLAGS (\\Flagged)",
-        "STORE 2 +FLAGS (\\Flagged)",
-    ] {
+    client.run(&format!("SETMETADATA INBOX ({entry} \"copies\")")).await;
+    for command in ["SELECT INBOX", "STORE 1 +FLAGS (\\Flagged)", "STORE 2 +FLAGS (\\Flagged)"] {
         client.run(command).await;
     }
     tokio::time::sleep(Duration::from_secs(40)).await;

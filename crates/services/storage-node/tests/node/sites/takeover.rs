@@ -46,10 +46,7 @@ impl ClusterFixture {
 
     async fn order_takeover(&self) -> Result<(), String> {
         let ordered = Reporter::new(self.replicas(5))
-            .take_over(TakeoverRequest {
-                site: SECOND_SITE.to_owned(),
-                ..TakeoverRequest::default()
-            })
+            .take_over(TakeoverRequest { site: SECOND_SITE.to_owned(), ..TakeoverRequest::default() })
             .await;
         ordered.map_err(|error| error.to_string())
     }
@@ -58,10 +55,7 @@ impl ClusterFixture {
     async fn execute_takeover(&mut self, mut crash_after: impl FnMut() -> u64) {
         let survivors = Vec::from_iter((1..=6).filter(|node| self.world.running(&name(*node)).is_some()));
         for &node in &survivors {
-            assert_eq!(
-                self.replicas(node).await_contradiction().await,
-                Contradiction::TakingOver
-            );
+            assert_eq!(self.replicas(node).await_contradiction().await, Contradiction::TakingOver);
             self.world.cut_power(&name(node)).await;
         }
         for name in survivors.into_iter().map(name) {
@@ -118,11 +112,7 @@ impl Disaster {
     }
 
     async fn with_machines(seed: u64, standbys: u32, adjust: impl Fn(&mut Machine)) -> Self {
-        let mut world = World::new(&WorldOptions {
-            seed,
-            has_slot_blocks: true,
-            ..six_machines(GROUPS)
-        });
+        let mut world = World::new(&WorldOptions { seed, has_slot_blocks: true, ..six_machines(GROUPS) });
         let bucket = SimBucket::new(seed);
         for name in world.names().to_vec() {
             adjust(world.machine_mut(&name));
@@ -140,15 +130,8 @@ impl Disaster {
             accounts.push((address, id));
         }
         let members = accounts[..2].iter().map(|(member, _)| address(member));
-        world
-            .router()
-            .team_add(address(TEAM), members.collect())
-            .await
-            .expect("a team");
-        let mut cluster = ClusterFixture {
-            world,
-            written: Vec::new(),
-        };
+        world.router().team_add(address(TEAM), members.collect()).await.expect("a team");
+        let mut cluster = ClusterFixture { world, written: Vec::new() };
         cluster.add_second_site_with(standbys).await;
         Self {
             cluster,
@@ -169,11 +152,7 @@ impl Disaster {
             0 => {
                 let to = GroupId(1 + u32::try_from(self.random.below(GROUPS.into())).expect("small"));
                 let slots = [id.slot()].into_iter().collect();
-                drop(
-                    self.cluster
-                        .submit(&Command::BeginSlotMove { slots, to }, false)
-                        .await,
-                );
+                drop(self.cluster.submit(&Command::BeginSlotMove { slots, to }, false).await);
             }
             1 if own != other => {
                 let to = by_address(&self.accounts[other].0);
@@ -185,11 +164,7 @@ impl Disaster {
                     to,
                     target: inbox(),
                 };
-                world
-                    .router()
-                    .transfer_begin(&by_address(&address), request)
-                    .await
-                    .ok()?;
+                world.router().transfer_begin(&by_address(&address), request).await.ok()?;
             }
             2 => {
                 let found = everything(&session, "INBOX").await;
@@ -215,11 +190,7 @@ impl Disaster {
             let found = everything(&session, mailbox).await.mailbox;
             self.seen.insert(
                 (own, mailbox),
-                Seen {
-                    validity: found.uid_validity,
-                    next: found.uid_next,
-                    modseq: found.highest_modseq,
-                },
+                Seen { validity: found.uid_validity, next: found.uid_next, modseq: found.highest_modseq },
             );
         }
         Some(())
@@ -231,18 +202,12 @@ impl Disaster {
         let (router, message) = (world.router(), noise(number as u64, 100));
         self.messages.insert(message.clone(), None);
         let team = [router.resolve(&support::address(TEAM).into(), 0).await.ok()?];
-        let mut upload = Delivery::upload(&router, &team, message.len() as u64)
-            .await
-            .ok()?;
+        let mut upload = Delivery::upload(&router, &team, message.len() as u64).await.ok()?;
         upload.push(message.clone().into()).await.ok()?;
-        let mut outcomes = upload
-            .deliver(envelope(world, u8::try_from(number).ok()?))
-            .await
-            .ok()?;
+        let mut outcomes = upload.deliver(envelope(world, u8::try_from(number).ok()?)).await.ok()?;
         // Copies whose barrier has timed out leave the queue anyway, so only what is older than that is safe.
         let is_done = outcomes.next().await?.1 == DeliveryOutcome::Done;
-        self.messages
-            .insert(message, is_done.then(|| self.cluster.now().after(3 * SECOND)));
+        self.messages.insert(message, is_done.then(|| self.cluster.now().after(3 * SECOND)));
         Some(())
     }
 
@@ -301,12 +266,8 @@ impl Disaster {
 
 /// Returns how many acknowledged messages were lost, all of them after the recovery point.
 async fn check_disaster(seed: u64, mutation: Option<Mutation>) -> usize {
-    let mut disaster = Disaster::new(
-        seed,
-        if seed % 2 == 1 && mutation.is_none() { 3 } else { 1 },
-        mutation,
-    )
-    .await;
+    let mut disaster =
+        Disaster::new(seed, if seed % 2 == 1 && mutation.is_none() { 3 } else { 1 }, mutation).await;
     disaster.run_into_it().await;
     let Disaster { cluster, random, .. } = &mut disaster;
     assert_eq!(cluster.order_takeover().await, Ok(()));
@@ -322,26 +283,17 @@ async fn count_losses(disaster: &mut Disaster, point: Timestamp) -> usize {
     // A move whose barrier has timed out keeps its originals as deleted mail.
     for (address, _) in &disaster.accounts {
         let router = disaster.cluster.world.router();
-        router
-            .deleted_restore(&by_address(address), &Default::default())
-            .await
-            .expect("restored");
+        router.deleted_restore(&by_address(address), &Default::default()).await.expect("restored");
     }
     disaster.seen.clear();
     found.extend(disaster.read_everything().await);
-    let acknowledged = disaster
-        .messages
-        .iter()
-        .filter_map(|(message, at)| Some((message, (*at)?)));
+    let acknowledged = disaster.messages.iter().filter_map(|(message, at)| Some((message, (*at)?)));
     let lost = Vec::from_iter(
         acknowledged
             .filter(|(message, _)| !found.iter().any(|body| body.ends_with(message)))
             .map(|(_, at)| at),
     );
-    assert!(
-        lost.iter().all(|at| *at >= point),
-        "messages: lost {lost:?}, before {point:?}"
-    );
+    assert!(lost.iter().all(|at| *at >= point), "messages: lost {lost:?}, before {point:?}");
     lost.len()
 }
 
@@ -354,24 +306,16 @@ fn run_seed<T: Send + 'static, F: Future<Output = T>>(
     seed: u64,
     check: impl FnOnce() -> F + Send + 'static,
 ) -> Result<T, String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let run = move || runtime.expect("a runtime").block_on(Box::pin(check()));
-    let thread = std::thread::Builder::new()
-        .name(format!("seed {seed}"))
-        .spawn(run);
+    let thread = std::thread::Builder::new().name(format!("seed {seed}")).spawn(run);
     let ended = thread.expect("a thread").join();
     ended.map_err(|panic| panic.downcast::<String>().map(|text| *text).unwrap_or_default())
 }
 
 #[test]
 fn the_checks_of_a_takeover_notice_a_missing_skip_or_barrier() {
-    for (mutation, sign) in [
-        (Mutation::NoSkipAhead, " after Seen "),
-        (Mutation::NoBarrier, ": lost ["),
-    ] {
+    for (mutation, sign) in [(Mutation::NoSkipAhead, " after Seen "), (Mutation::NoBarrier, ": lost [")] {
         let is_noticed = |seed| run_disaster(seed, Some(mutation)).is_err_and(|text| text.contains(sign));
         assert!((0..60).any(is_noticed), "{mutation:?}");
     }
@@ -383,21 +327,14 @@ async fn an_account_that_has_survived_without_its_address_gets_it_back_before_ma
     let (router, topology) = (fixture.world.router(), fixture.topology());
     let account = fixture.account().await;
     let mut aliases = (0..).map(|number| address(&format!("alias-{number}@example.org")));
-    let alias = aliases
-        .find(|alias| router.group_at(alias.slot()) != fixture.group_of(account))
-        .expect("an alias");
-    let standby = topology.groups[&router.group_at(alias.slot())]
-        .standbys
-        .values()
-        .next()
-        .expect("a standby");
+    let alias =
+        aliases.find(|alias| router.group_at(alias.slot()) != fixture.group_of(account)).expect("an alias");
+    let standby =
+        topology.groups[&router.group_at(alias.slot())].standbys.values().next().expect("a standby");
     for primary in (1..=3).map(name) {
         fixture.world.network.cut(&primary, &topology.nodes[standby].name);
     }
-    router
-        .alias_add(&by_address(DEMO), alias.clone())
-        .await
-        .expect("added");
+    router.alias_add(&by_address(DEMO), alias.clone()).await.expect("added");
     sleep(2 * SECOND).await;
     fixture.lose_primary_site().await;
     assert_eq!(fixture.order_takeover().await, Ok(()));
@@ -412,11 +349,7 @@ async fn an_account_that_has_survived_without_its_address_gets_it_back_before_ma
     .await;
     assert_eq!((found.account, deferred > 0), (account, true));
     fixture.at_rest().await;
-    let unknown = fixture
-        .world
-        .router()
-        .resolve(&address("nobody@example.org").into(), 0)
-        .await;
+    let unknown = fixture.world.router().resolve(&address("nobody@example.org").into(), 0).await;
     assert_eq!(unknown.err(), Some(RecipientRefusal::Unknown));
 }
 
@@ -452,21 +385,13 @@ fn offloading_meets_the_disaster() {
 async fn the_address_of_an_account_that_was_lost_is_free() {
     let mut fixture = ClusterFixture::with_two_sites().await;
     let (router, topology) = (fixture.world.router(), fixture.topology());
-    let standby = topology.groups[&GroupId(1)]
-        .standbys
-        .values()
-        .next()
-        .expect("a standby");
+    let standby = topology.groups[&GroupId(1)].standbys.values().next().expect("a standby");
     for primary in (1..=3).map(name) {
         fixture.world.network.cut(&primary, &topology.nodes[standby].name);
     }
     let mut lost = None;
     for user in (0..40).map(|number| format!("new-{number}@example.org")) {
-        let account = fixture
-            .world
-            .add_account(&user, PASSWORD)
-            .await
-            .expect("an account");
+        let account = fixture.world.add_account(&user, PASSWORD).await.expect("an account");
         if fixture.group_of(account) == GroupId(1) && router.group_at(address(&user).slot()) != GroupId(1) {
             lost = Some(user);
         }
@@ -476,11 +401,7 @@ async fn the_address_of_an_account_that_was_lost_is_free() {
     assert_eq!(fixture.order_takeover().await, Ok(()));
     fixture.execute_takeover(|| u64::MAX).await;
     fixture.at_rest().await;
-    fixture
-        .world
-        .add_account(&lost.expect("one in another group"), PASSWORD)
-        .await
-        .expect("added again");
+    fixture.world.add_account(&lost.expect("one in another group"), PASSWORD).await.expect("added again");
 }
 
 /// `TAKEOVER_SEEDS=FIRST..END` runs a campaign.
@@ -493,17 +414,9 @@ fn seeds(usual: &str) -> std::ops::Range<u64> {
 #[test]
 fn a_takeover_keeps_everything_before_the_recovery_point_and_reuses_no_number() {
     let outcomes = Vec::from_iter(seeds("0..6").map(|seed| (seed, run_disaster(seed, None).ok())));
-    let failed = Vec::from_iter(
-        outcomes
-            .iter()
-            .filter(|(_, lost)| lost.is_none())
-            .map(|(seed, _)| seed),
-    );
+    let failed = Vec::from_iter(outcomes.iter().filter(|(_, lost)| lost.is_none()).map(|(seed, _)| seed));
     assert!(failed.is_empty(), "seeds {failed:?}");
-    assert!(
-        outcomes.iter().any(|(_, lost)| *lost > Some(0)),
-        "no disaster has lost anything"
-    );
+    assert!(outcomes.iter().any(|(_, lost)| *lost > Some(0)), "no disaster has lost anything");
 }
 
 #[tokio::test(start_paused = true)]
@@ -547,10 +460,7 @@ async fn a_node_that_missed_the_commit_takes_over_when_it_meets_the_number() {
         let stale = replicas.prepare_takeover(order.clone(), known.epoch.0 - 1).await;
         assert_eq!(stale.map(codec::decode_topology), Ok(Ok((*known).clone())));
         assert!(replicas.commit_takeover(number.0).await.is_err());
-        assert_eq!(
-            replicas.prepare_takeover(order.clone(), known.epoch.0).await,
-            Ok(Default::default())
-        );
+        assert_eq!(replicas.prepare_takeover(order.clone(), known.epoch.0).await, Ok(Default::default()));
     }
     // A prepared takeover changes nothing, and outlasts a restart.
     fixture.world.cut_power("node-6").await;
@@ -577,38 +487,21 @@ async fn an_address_that_two_accounts_have_is_recorded_until_one_gives_it_up() {
     })
     .await;
     let alias = address("alias@example.org");
-    router
-        .alias_add(&by_address(DEMO), alias.clone())
-        .await
-        .expect("added");
+    router.alias_add(&by_address(DEMO), alias.clone()).await.expect("added");
     sleep(2 * SECOND).await;
     let standby = name(fixture.standby_node(fixture.group_of(first)));
     (1..=3).for_each(|primary| fixture.world.network.cut(&name(primary), &standby));
     router.alias_remove(&alias).await.expect("removed");
-    router
-        .alias_add(&by_address(&other), alias.clone())
-        .await
-        .expect("added");
+    router.alias_add(&by_address(&other), alias.clone()).await.expect("added");
     sleep(2 * SECOND).await;
     fixture.lose_primary_site().await;
     assert_eq!(fixture.order_takeover().await, Ok(()));
     fixture.execute_takeover(|| u64::MAX).await;
-    let recorded = || {
-        fixture
-            .topology()
-            .sites
-            .reconciliation
-            .duplicates
-            .clone()
-            .pop_first()
-    };
+    let recorded = || fixture.topology().sites.reconciliation.duplicates.clone().pop_first();
     let (account, duplicate) = until("the conflict", async || recorded()).await;
     assert_eq!(duplicate.address, alias.as_str());
     let router = fixture.world.router();
     router.alias_remove(&alias).await.expect("removed");
     until("its end", async || recorded().is_none().then_some(())).await;
-    assert_eq!(
-        router.resolve(&alias.into(), 0).await.expect("known").account,
-        account
-    );
+    assert_eq!(router.resolve(&alias.into(), 0).await.expect("known").account, account);
 }

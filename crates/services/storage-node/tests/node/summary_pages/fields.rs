@@ -76,11 +76,7 @@ const LISTINGS: &[(&str, &str, &str)] = &[
          Authentication-Results X-DKIM-Authentication-Results List-Unsubscribe Autocrypt X-Spamd-Result X-Spam-Status \
          X-Spam-Flag X-Spam-Info X-Bogosity X-Virus X-Virus-Scanned X-Virus-Status",
     ),
-    (
-        "SOGo",
-        "UID FLAGS ENVELOPE RFC822.SIZE BODYSTRUCTURE",
-        "X-PRIORITY",
-    ),
+    ("SOGo", "UID FLAGS ENVELOPE RFC822.SIZE BODYSTRUCTURE", "X-PRIORITY"),
     (
         "Thunderbird",
         "UID RFC822.SIZE FLAGS",
@@ -91,10 +87,7 @@ const LISTINGS: &[(&str, &str, &str)] = &[
 
 fn tagged(header_bytes: usize) -> impl Iterator<Item = Vec<u8>> {
     (1..=MESSAGES).map(move |number| {
-        let fields = format!(
-            "X-Padding: {}\r\nX-Tag: tag-{number}.\r\n",
-            "x".repeat(header_bytes)
-        );
+        let fields = format!("X-Padding: {}\r\nX-Tag: tag-{number}.\r\n", "x".repeat(header_bytes));
         [fields.into_bytes(), mail(&format!("number-{number}."), "text")].concat()
     })
 }
@@ -107,16 +100,10 @@ async fn listing_fields_come_from_a_page_whatever_the_size_of_the_header() {
         for (command, expected) in [
             ("SEARCH SUBJECT number-7.", "* SEARCH 7"),
             ("SEARCH FUZZY FROM ada", " 20"),
-            (
-                "FETCH 1:* (BODY.PEEK[HEADER.FIELDS (subject X-Priority)])",
-                "Subject: number-7.",
-            ),
+            ("FETCH 1:* (BODY.PEEK[HEADER.FIELDS (subject X-Priority)])", "Subject: number-7."),
         ] {
             let answer = restart(&mut world).await.ok(command).await.concat();
-            assert!(
-                answer.contains(expected) && !answer.contains("From:"),
-                "{command}: {answer}"
-            );
+            assert!(answer.contains(expected) && !answer.contains("From:"), "{command}: {answer}");
             let counts = [ReadKind::Body, ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind));
             assert_eq!(counts, [0, 0, 1], "{command} with {header_bytes} bytes");
         }
@@ -153,14 +140,8 @@ async fn other_fields_are_found_although_pages_and_the_cache_lack_them() {
             ("SEARCH OR SUBJECT number-3. HEADER X-Tag tag-7.", "* SEARCH 3 7"),
             ("SEARCH TEXT tag-7.", "* SEARCH 7"),
             ("FETCH 7 (BODY.PEEK[HEADER])", "X-Tag: tag-7."),
-            (
-                "FETCH 1:* (BODY.PEEK[HEADER.FIELDS (Subject X-Tag)])",
-                "X-Tag: tag-7.",
-            ),
-            (
-                "FETCH 1:* (BODY.PEEK[HEADER.FIELDS.NOT (Subject X-Padding)])",
-                "X-Tag: tag-7.",
-            ),
+            ("FETCH 1:* (BODY.PEEK[HEADER.FIELDS (Subject X-Tag)])", "X-Tag: tag-7."),
+            ("FETCH 1:* (BODY.PEEK[HEADER.FIELDS.NOT (Subject X-Padding)])", "X-Tag: tag-7."),
         ] {
             let mut client = restart(&mut world).await;
             client.ok("FETCH 1:* (ENVELOPE)").await;
@@ -171,16 +152,11 @@ async fn other_fields_are_found_although_pages_and_the_cache_lack_them() {
             }
         }
         let mut user = User::start(&world);
-        for (property, expected) in [
-            ("subject", "number-7."),
-            ("header:X-Tag:asText", "tag-7."),
-            ("headers", "tag-7."),
-        ] {
+        for (property, expected) in
+            [("subject", "number-7."), ("header:X-Tag:asText", "tag-7."), ("headers", "tag-7.")]
+        {
             let emails = user.ok("Email/get", json!({ "properties": [property] })).await;
-            assert!(
-                emails.to_string().contains(expected),
-                "{property} with {header_bytes} bytes"
-            );
+            assert!(emails.to_string().contains(expected), "{property} with {header_bytes} bytes");
         }
     }
 }

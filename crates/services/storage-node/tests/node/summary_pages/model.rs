@@ -40,10 +40,7 @@ async fn change(world: &World, client: &mut ImapClient, model: &mut Model, rando
             // Some recur, and then share their body.
             let number = random.below(2_000);
             let message = mail(&subject(number), "text");
-            session
-                .append(&name(mailbox), &message, no_flags())
-                .await
-                .expect("appended");
+            session.append(&name(mailbox), &message, no_flags()).await.expect("appended");
             messages.push(number);
         }
         return;
@@ -67,9 +64,7 @@ async fn change(world: &World, client: &mut ImapClient, model: &mut Model, rando
         }
         3 if random.chance(50) => {
             let gone = Vec::from_iter(
-                range
-                    .clone()
-                    .filter(|position| position == &range.start || position % 11 > 0),
+                range.clone().filter(|position| position == &range.start || position % 11 > 0),
             );
             let set = Vec::from_iter(gone.iter().map(|position| (position + 1).to_string())).join(",");
             client.ok(&format!("MOVE {set} {other}")).await;
@@ -136,26 +131,17 @@ async fn check(client: &mut ImapClient, messages: &[u64], random: &mut Random) {
             assert_eq!(lines.len(), numbered.len());
             for (line, (message, number)) in lines.iter().zip(numbered) {
                 let has_subject = line.contains(&format!(" \"{}\" ", subject(message)));
-                assert!(
-                    line.starts_with(&format!("* {number} FETCH")) && has_subject,
-                    "{line}"
-                );
+                assert!(line.starts_with(&format!("* {number} FETCH")) && has_subject, "{line}");
             }
         }
         1 => {
             numbered.sort_unstable();
-            assert_eq!(
-                client.ok(&format!("SORT (SUBJECT) UTF-8 {set}")).await,
-                listed("SORT", &numbered)
-            );
+            assert_eq!(client.ok(&format!("SORT (SUBJECT) UTF-8 {set}")).await, listed("SORT", &numbered));
         }
         _ => {
             let part = random.below(10).to_string();
             numbered.retain(|(message, _)| subject(*message).contains(&part));
-            assert_eq!(
-                client.ok(&format!("SEARCH {set} SUBJECT {part}")).await,
-                listed("SEARCH", &numbered)
-            );
+            assert_eq!(client.ok(&format!("SEARCH {set} SUBJECT {part}")).await, listed("SEARCH", &numbered));
         }
     }
 }

@@ -30,9 +30,7 @@ async fn fill(world: &World) -> (usize, u64) {
 /// Sweeps as if only these were referenced.
 fn sweep(world: &World, kept: &ReferencedBlobs) {
     let content = &world.first_running().content;
-    content
-        .reconcile(GROUP, kept, Timestamp(u64::MAX))
-        .expect("swept");
+    content.reconcile(GROUP, kept, Timestamp(u64::MAX)).expect("swept");
 }
 
 /// Leaves this many quarters of the reserve free.
@@ -67,11 +65,7 @@ async fn short_disk_stops_new_pages_and_drops_only_those_that_cannot_be_rewritte
     for (quarters, removed, entries) in [(5, 0, 64), (5, 1, 63), (2, 1, 63), (2, 2, 0)] {
         shorten_disk(&world, quarters);
         sweep(&world, &page.blobs.iter().copied().skip(removed).collect());
-        assert_eq!(
-            page.entries(),
-            entries,
-            "{removed} removed with {quarters} quarters"
-        );
+        assert_eq!(page.entries(), entries, "{removed} removed with {quarters} quarters");
     }
 }
 
@@ -80,20 +74,14 @@ async fn mailbox_is_filled_once_it_lacks_eight_entries() {
     let mut world = world_with(1, numbered(MESSAGES)).await;
     assert_eq!(fill(&world).await, (320, 0));
     let bytes = world.first_running().content.page_bytes();
-    assert!(
-        (32 * MESSAGES..1_000 * MESSAGES).contains(&bytes),
-        "{bytes} bytes"
-    );
+    assert!((32 * MESSAGES..1_000 * MESSAGES).contains(&bytes), "{bytes} bytes");
     let mut arrivals = numbered(400).skip(320);
     for (arrived, added) in [(7, 0), (1, 8), (0, 0)] {
         append(&world, arrivals.by_ref().take(arrived)).await;
         assert_eq!(fill(&world).await, (added, 0), "after {arrived} more");
     }
     restart(&mut world).await.ok("SEARCH FROM ada").await;
-    assert_eq!(
-        [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)),
-        [0, 2]
-    );
+    assert_eq!([ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)), [0, 2]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -150,9 +138,7 @@ async fn thinned_pages_are_joined_without_single_reads() {
     let mut client = in_inbox(&world).await;
     let kept = Vec::from_iter((1..=600).step_by(8).map(|uid| uid.to_string())).join(",");
     client.ok("STORE 1:* +FLAGS.SILENT (\\Deleted)").await;
-    client
-        .ok(&format!("STORE {kept} -FLAGS.SILENT (\\Deleted)"))
-        .await;
+    client.ok(&format!("STORE {kept} -FLAGS.SILENT (\\Deleted)")).await;
     client.ok("EXPUNGE").await;
     world.skip(DAY);
     restart(&mut world).await;
@@ -160,10 +146,7 @@ async fn thinned_pages_are_joined_without_single_reads() {
     assert_eq!(reads(&world, ReadKind::Summary), 0);
 
     restart(&mut world).await.ok(SORT).await;
-    assert_eq!(
-        [ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)),
-        [0, 1]
-    );
+    assert_eq!([ReadKind::Summary, ReadKind::Page].map(|kind| reads(&world, kind)), [0, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -185,12 +168,8 @@ async fn pages_stay_while_their_account_is_used() {
 
 #[tokio::test(start_paused = true)]
 async fn every_leader_has_pages_a_day_after_the_mail_has_arrived() {
-    let mut world = World::new(&WorldOptions {
-        machines: 3,
-        groups: 1,
-        has_topology: true,
-        ..WorldOptions::single(3)
-    });
+    let mut world =
+        World::new(&WorldOptions { machines: 3, groups: 1, has_topology: true, ..WorldOptions::single(3) });
     world.boot_all().await.expect("the nodes boot");
     world.add_account(DEMO, PASSWORD).await.expect("an account");
     world.start_proxy(PROXY);
@@ -204,10 +183,7 @@ async fn every_leader_has_pages_a_day_after_the_mail_has_arrived() {
     let names = world.names().to_vec();
     for name in &names {
         let content = &world.running(name).expect("running").content;
-        until("the bodies", async || {
-            blobs.iter().all(|blob| content.has(GROUP, *blob)).then_some(())
-        })
-        .await;
+        until("the bodies", async || blobs.iter().all(|blob| content.has(GROUP, *blob)).then_some(())).await;
     }
     world.skip(DAY);
     world.with_maintenance(rounds()).await;

@@ -52,10 +52,7 @@ pub struct CountingDisk {
 impl CountingDisk {
     pub fn new(disk: &SimDisk) -> (Arc<Self>, Arc<Reads>) {
         let (disk, reads) = (disk.mount(), Arc::<Reads>::default());
-        let counting = Self {
-            disk,
-            reads: Arc::clone(&reads),
-        };
+        let counting = Self { disk, reads: Arc::clone(&reads) };
         (Arc::new(counting), reads)
     }
 
@@ -118,11 +115,7 @@ struct CountingFile {
 
 impl DiskFile for CountingFile {
     fn read_exact_at(&self, buf: &mut [u8], offset: u64) -> Result<()> {
-        let counted = if self.is_segment {
-            &self.reads.segments
-        } else {
-            &self.reads.indexes
-        };
+        let counted = if self.is_segment { &self.reads.segments } else { &self.reads.indexes };
         counted.fetch_add(buf.len() as u64, Ordering::Relaxed);
         self.reads.positions.lock().push((self.path.clone(), offset));
         self.file.read_exact_at(buf, offset)

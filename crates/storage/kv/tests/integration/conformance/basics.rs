@@ -53,20 +53,9 @@ fn tables_are_isolated(fixture: &Fixture) {
     }
     for number in [1, 4, 255, 256, 258, u64::MAX] {
         let table = fixture.table(number);
-        assert_eq!(
-            table.get(b"name").expect("get"),
-            Some(Bytes::from(number.to_string()))
-        );
-        assert_eq!(
-            keys(&*table, &KeyRange::all(), Direction::Forward),
-            ["name"],
-            "table {number}"
-        );
-        assert_eq!(
-            keys(&*table, &KeyRange::all(), Direction::Reverse),
-            ["name"],
-            "table {number}"
-        );
+        assert_eq!(table.get(b"name").expect("get"), Some(Bytes::from(number.to_string())));
+        assert_eq!(keys(&*table, &KeyRange::all(), Direction::Forward), ["name"], "table {number}");
+        assert_eq!(keys(&*table, &KeyRange::all(), Direction::Reverse), ["name"], "table {number}");
     }
 }
 
@@ -106,10 +95,7 @@ fn wiping_a_shard_spares_the_others(fixture: &Fixture) {
 fn large_values_round_trip(fixture: &Fixture) {
     let table = fixture.table(1);
     for bytes in [100_000, 1 << 20, 4 << 20] {
-        let value: Bytes = (0..bytes)
-            .map(|at: u32| at.to_le_bytes()[1])
-            .collect::<Vec<_>>()
-            .into();
+        let value: Bytes = (0..bytes).map(|at: u32| at.to_le_bytes()[1]).collect::<Vec<_>>().into();
         let mut batch = Batch::new();
         batch.put("large", value.clone());
         batch.put(vec![7; KEY_BYTES_MAX], "long key");
@@ -125,10 +111,7 @@ fn refused_batches_change_nothing(fixture: &Fixture) {
         batch.put("a", "1");
         batch.put(key, vec![0; value_bytes]);
         let refused = table.apply_batch(&batch);
-        assert!(matches!(
-            refused,
-            Err(KvError::KeyTooLong { .. } | KvError::ValueTooLong { .. })
-        ));
+        assert!(matches!(refused, Err(KvError::KeyTooLong { .. } | KvError::ValueTooLong { .. })));
     }
     assert_eq!(table.get(b"a").expect("get"), None);
 }

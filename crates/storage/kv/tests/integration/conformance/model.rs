@@ -30,11 +30,7 @@ enum Step {
 pub fn run(make: impl Fn() -> Fixture) {
     // One engine for all cases, because sled takes long to open: each case begins by wiping it.
     let fixture = make();
-    let mut runner = TestRunner::new(Config {
-        cases: 48,
-        failure_persistence: None,
-        ..Config::default()
-    });
+    let mut runner = TestRunner::new(Config { cases: 48, failure_persistence: None, ..Config::default() });
     let outcome = runner.run(&proptest::collection::vec(step(), 1..25), |steps| {
         let mut models = BTreeMap::<u64, Model>::new();
         (0..4).for_each(|table| fixture.table(table).wipe().expect("wipe"));
@@ -43,12 +39,7 @@ pub fn run(make: impl Fn() -> Fixture) {
         }
         (0..4).try_for_each(|table| {
             let model = models.entry(table).or_default();
-            compare(
-                &*fixture.table(table),
-                model,
-                &KeyRange::all(),
-                Direction::Forward,
-            )
+            compare(&*fixture.table(table), model, &KeyRange::all(), Direction::Forward)
         })
     });
     assert!(outcome.is_ok(), "{outcome:?}");
@@ -69,11 +60,7 @@ fn change() -> impl Strategy<Value = Change> {
 }
 
 fn bound() -> impl Strategy<Value = Bound<Vec<u8>>> {
-    prop_oneof![
-        Just(Bound::Unbounded),
-        key().prop_map(Bound::Included),
-        key().prop_map(Bound::Excluded)
-    ]
+    prop_oneof![Just(Bound::Unbounded), key().prop_map(Bound::Included), key().prop_map(Bound::Excluded)]
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -94,29 +81,15 @@ fn take(fixture: &Fixture, models: &mut BTreeMap<u64, Model>, step: &Step) -> Re
         Step::Apply(table, changes) => {
             let model = models.entry(*table).or_default();
             let mut batch = Batch::new();
-            changes
-                .iter()
-                .for_each(|change| record(change, &mut batch, model));
-            fixture
-                .table(*table)
-                .apply_batch(&batch)
-                .expect("the batch is applied");
+            changes.iter().for_each(|change| record(change, &mut batch, model));
+            fixture.table(*table).apply_batch(&batch).expect("the batch is applied");
         }
         Step::Read(table, from, to, reverse) => {
             let slice = |bound: &Bound<Vec<u8>>| bound.clone();
             let (from, to) = (slice(from), slice(to));
             let range = KeyRange::between(from.as_ref().map(Vec::as_slice), to.as_ref().map(Vec::as_slice));
-            let direction = if *reverse {
-                Direction::Reverse
-            } else {
-                Direction::Forward
-            };
-            compare(
-                &*fixture.table(*table),
-                models.entry(*table).or_default(),
-                &range,
-                direction,
-            )?;
+            let direction = if *reverse { Direction::Reverse } else { Direction::Forward };
+            compare(&*fixture.table(*table), models.entry(*table).or_default(), &range, direction)?;
         }
         Step::Wipe(table) => {
             fixture.table(*table).wipe().expect("wipe");
@@ -168,17 +141,13 @@ fn compare(
         above && below
     };
     let rows = model.iter().filter(|(key, _)| inside(key));
-    let mut expected: Vec<_> = rows
-        .map(|(key, value)| (Bytes::from(key.clone()), Bytes::from(value.clone())))
-        .collect();
+    let mut expected: Vec<_> =
+        rows.map(|(key, value)| (Bytes::from(key.clone()), Bytes::from(value.clone()))).collect();
     if direction == Direction::Reverse {
         expected.reverse();
     }
     let read = table.range(range, direction).expect("the range opens");
-    let read: Vec<_> = read
-        .map(|row| row.expect("readable"))
-        .map(|row| (row.key, row.value))
-        .collect();
+    let read: Vec<_> = read.map(|row| row.expect("readable")).map(|row| (row.key, row.value)).collect();
     prop_assert_eq!(read, expected);
     Ok(())
 }

@@ -44,10 +44,7 @@ fn prefixes_stop_at_their_end(fixture: &Fixture) {
     rows.iter().for_each(|key| batch.put(key.to_vec(), ""));
     table.apply_batch(&batch).expect("the batch is applied");
     let count = |prefix: &[u8], direction| {
-        table
-            .range(&KeyRange::prefix(prefix), direction)
-            .expect("the range opens")
-            .count()
+        table.range(&KeyRange::prefix(prefix), direction).expect("the range opens").count()
     };
     for direction in [Direction::Forward, Direction::Reverse] {
         assert_eq!(count(&[1], direction), 4);
@@ -79,18 +76,8 @@ fn big_ranges_are_read_in_order(fixture: &Fixture) {
         table.apply_batch(&batch).expect("the batch is applied");
     }
     let read = keys(&*table, &KeyRange::all(), Direction::Forward);
-    assert!(
-        read.iter()
-            .eq((0..ROWS).map(|at| format!("{at:06}")).collect::<Vec<_>>().iter())
-    );
-    let newest: Vec<_> = table
-        .range(&KeyRange::all(), Direction::Reverse)
-        .expect("opens")
-        .take(2)
-        .collect();
+    assert!(read.iter().eq((0..ROWS).map(|at| format!("{at:06}")).collect::<Vec<_>>().iter()));
+    let newest: Vec<_> = table.range(&KeyRange::all(), Direction::Reverse).expect("opens").take(2).collect();
     assert_eq!(newest.len(), 2);
-    assert_eq!(
-        newest.into_iter().next().expect("a row").expect("readable").key,
-        "019999"
-    );
+    assert_eq!(newest.into_iter().next().expect("a row").expect("readable").key, "019999");
 }

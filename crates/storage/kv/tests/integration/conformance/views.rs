@@ -20,10 +20,7 @@ fn a_view_reads_what_is_there(fixture: &Fixture) {
     assert_eq!(view.get(b"a").expect("get").as_deref(), Some(&b"1"[..]));
     assert_eq!(view.get(b"c").expect("get"), None);
     assert_eq!(view_keys(&*view), ["a", "b"]);
-    let last = view
-        .range(&KeyRange::prefix(b"b"), Direction::Reverse)
-        .expect("range")
-        .count();
+    let last = view.range(&KeyRange::prefix(b"b"), Direction::Reverse).expect("range").count();
     assert_eq!(last, 1);
 }
 

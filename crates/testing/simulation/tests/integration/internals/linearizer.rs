@@ -7,18 +7,11 @@ use simulation::internals::apply;
 use testkit::model::AccountModel;
 
 fn subscribe(subscribed: bool) -> Operation {
-    Operation::Mailbox(MailboxCommand::Subscribe {
-        name: MailboxName::inbox(),
-        subscribed,
-    })
+    Operation::Mailbox(MailboxCommand::Subscribe { name: MailboxName::inbox(), subscribed })
 }
 
 fn tree(subscribed: bool) -> Observed {
-    let entry = mailstore::query::TreeEntry {
-        name: MailboxName::inbox(),
-        mailbox: None,
-        subscribed: true,
-    };
+    let entry = mailstore::query::TreeEntry { name: MailboxName::inbox(), mailbox: None, subscribed: true };
     Observed::Tree(MailboxTree {
         entries: if subscribed { vec![entry] } else { Vec::new() },
         sharers: Vec::new(),
@@ -44,11 +37,8 @@ fn delivery_may_miss_only_a_mailbox_that_is_created_meanwhile() {
     let name = MailboxName::parse("lists").expect("a name");
     for (is_concurrent, states) in [(true, 2), (false, 1)] {
         let mut linearizer = Linearizer::new(AccountModel::default());
-        let deliver = Operation::Deliver {
-            blob: mailstore::BlobId([1; 32]),
-            size: 1,
-            detail: Some(name.clone()),
-        };
+        let deliver =
+            Operation::Deliver { blob: mailstore::BlobId([1; 32]), size: 1, detail: Some(name.clone()) };
         let early = is_concurrent.then(|| linearizer.call(deliver.clone()));
         let create = Operation::Mailbox(MailboxCommand::Create {
             name: name.clone(),
@@ -88,10 +78,7 @@ fn concurrent_query_may_see_state_before_command() {
 #[test]
 fn concurrent_commands_apply_in_any_order() {
     let mut linearizer = Linearizer::new(AccountModel::default());
-    let (on, off) = (
-        linearizer.call(subscribe(true)),
-        linearizer.call(subscribe(false)),
-    );
+    let (on, off) = (linearizer.call(subscribe(true)), linearizer.call(subscribe(false)));
     for id in [on, off] {
         assert_eq!(linearizer.answer(id, &Observed::Reply(Reply::Done)), Ok(()));
     }

@@ -3,11 +3,7 @@ use std::collections::BTreeMap;
 use simulation::internals::{MailFacts, MessageLocation, Token};
 
 fn location(uid: u32) -> MessageLocation {
-    MessageLocation {
-        mailbox: "INBOX",
-        uid_validity: 1,
-        uid,
-    }
+    MessageLocation { mailbox: "INBOX", uid_validity: 1, uid }
 }
 
 fn found(token: &str, copies: usize) -> BTreeMap<Token, usize> {

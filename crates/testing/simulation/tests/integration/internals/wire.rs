@@ -14,10 +14,7 @@ fn responses_are_framed_with_their_literals() {
 
 #[test]
 fn only_whole_words_match() {
-    let response = Response {
-        text: "* OK [UIDVALIDITY 17] UIDs valid".to_owned(),
-        ..Response::default()
-    };
+    let response = Response { text: "* OK [UIDVALIDITY 17] UIDs valid".to_owned(), ..Response::default() };
     assert_eq!(response.number_after("UIDVALIDITY"), Some(17));
     assert_eq!(response.word_after("VALIDITY"), None);
 }

@@ -24,10 +24,7 @@ impl MemoryStore {
             mailbox: *mailbox,
             uids: UidSet::range(Uid::MIN, Uid::MAX),
             operation: FlagOperation::Add,
-            flags: NamedFlags {
-                system: FlagBits::system(flag),
-                keywords: Vec::new(),
-            },
+            flags: NamedFlags { system: FlagBits::system(flag), keywords: Vec::new() },
             unchanged_since: None,
         };
         self.apply(caller.owner, None, Command::Message(racing)).map(drop)
@@ -36,8 +33,6 @@ impl MemoryStore {
     /// Applies any racing change that is scheduled before the next search.
     pub(super) fn apply_racing_search(&self, caller: &Caller) -> Result<(), StoreError> {
         let racing = self.state.lock().racing_search.take();
-        racing.map_or(Ok(()), |command| {
-            self.apply(caller.owner, None, command).map(drop)
-        })
+        racing.map_or(Ok(()), |command| self.apply(caller.owner, None, command).map(drop))
     }
 }

@@ -19,9 +19,7 @@ impl BlobUpload for Upload {
     async fn push(&mut self, bytes: Bytes) -> Result<(), StoreError> {
         self.content.extend_from_slice(&bytes);
         if self.content.len() as u64 > self.size {
-            return Err(StoreError::Internal(
-                "content is larger than announced".to_owned(),
-            ));
+            return Err(StoreError::Internal("content is larger than announced".to_owned()));
         }
         Ok(())
     }

@@ -32,21 +32,13 @@ impl Fixture {
         let mailbox = self.step(origin, open).expect("opened").mailbox;
         let messages = numbers.iter().map(|number| numbered(*number)).collect();
         let added = self.step(origin, ImportStep::Messages { mailbox, messages });
-        let finish = ImportStep::Finish {
-            mailbox,
-            uid_next: Uid::new(next),
-            highest_modseq: ModSeq::ZERO,
-        };
+        let finish = ImportStep::Finish { mailbox, uid_next: Uid::new(next), highest_modseq: ModSeq::ZERO };
         self.step(origin, finish).expect("finished");
         added.expect("added")
     }
 
     fn removal(&self, origin: &ImportOrigin, gone: &[u32]) -> ImportStep<ImportedMessage> {
-        ImportStep::Changes {
-            mailbox: self.id(origin.mailbox.as_str()),
-            flags: Vec::new(),
-            gone: uids(gone),
-        }
+        ImportStep::Changes { mailbox: self.id(origin.mailbox.as_str()), flags: Vec::new(), gone: uids(gone) }
     }
 
     fn import_status(&self, mailbox: Option<MailboxId>) -> ImportStatus {
@@ -56,9 +48,7 @@ impl Fixture {
 
     fn undeletable(&self) -> u32 {
         let deleted = read::mailbox(&self.rows, &MailboxRef::Id(MailboxId::DELETED));
-        deleted
-            .expect("intact rows")
-            .map_or(0, |mailbox| mailbox.messages)
+        deleted.expect("intact rows").map_or(0, |mailbox| mailbox.messages)
     }
 }
 
@@ -94,10 +84,7 @@ fn late_message_gets_uid_above_delivered_mail() {
     assert!(fixture.run_import(&old, &[1, 2, 3]).preserves_uids);
     fixture.fill("INBOX", 1);
     let reply = fixture.run_import(&old, &[1, 2, 3, 4]);
-    assert_eq!(
-        (reply.preserves_uids, reply.uid_validity.get()),
-        (false, VALIDITY)
-    );
+    assert_eq!((reply.preserves_uids, reply.uid_validity.get()), (false, VALIDITY));
     assert_eq!(fixture.uids_in("INBOX"), [1, 2, 3, 1029, 1030]);
     // The source now uses a UID that identifies another message here.
     assert!(fixture.run_import(&old, &[1029]).uid_validity.get() > VALIDITY);
@@ -111,10 +98,7 @@ fn removal_affects_only_its_origin_and_goes_to_undelete() {
     let others = fixture.run_import(&second, &[1, 2]).imported;
     let removed = fixture.step(&second, fixture.removal(&second, &[1, 2, 3]));
     assert_eq!(removed.expect("removed").imported, others);
-    assert_eq!(
-        (fixture.uids_in("INBOX"), fixture.undeletable()),
-        (vec![1, 2, 3], 2)
-    );
+    assert_eq!((fixture.uids_in("INBOX"), fixture.undeletable()), (vec![1, 2, 3], 2));
     // The source had only hidden it.
     fixture.run_import(&second, &[2]);
     assert_eq!(fixture.mailbox("INBOX").messages, 4);
@@ -126,19 +110,10 @@ fn removal_from_an_account_in_use_or_without_undelete_needs_force() {
     let uses: [fn(&mut Fixture); 4] = [
         |_| {},
         |fixture| drop(fixture.fill("Sent", 1)),
-        |fixture| {
-            drop(fixture.store(
-                "INBOX",
-                &[2],
-                FlagOperation::Add,
-                flags(&[SystemFlag::Draft], &["x"]),
-            ))
-        },
+        |fixture| drop(fixture.store("INBOX", &[2], FlagOperation::Add, flags(&[SystemFlag::Draft], &["x"]))),
         |fixture| {
             let (from, to) = (name("Work"), name("Play"));
-            fixture
-                .run(Command::Mailbox(MailboxCommand::Rename { from, to }))
-                .expect("renamed");
+            fixture.run(Command::Mailbox(MailboxCommand::Rename { from, to })).expect("renamed");
         },
     ];
     for (index, use_account) in uses.into_iter().enumerate() {
@@ -154,10 +129,7 @@ fn removal_from_an_account_in_use_or_without_undelete_needs_force() {
         };
         let refused = fixture.import(ImportCommand::Tracked(removal.clone()));
         assert_eq!(refused, Err(Rejection::AccountState), "{index}");
-        let forced = fixture.import(ImportCommand::Tracked(TrackedImport {
-            force: true,
-            ..removal
-        }));
+        let forced = fixture.import(ImportCommand::Tracked(TrackedImport { force: true, ..removal }));
         assert_eq!(forced.expect("forced").imported, uids(&[1]));
         assert_eq!(fixture.import_status(None).is_in_use, Some(is_in_use), "{index}");
     }
@@ -169,13 +141,9 @@ fn retired_mailbox_is_deleted_with_its_last_origin() {
     let (first, second) = (origin(1, "Work"), origin(2, "Work"));
     let mailbox = fixture.run_import(&first, &[1, 2]).mailbox;
     fixture.run_import(&second, &[1]);
-    fixture
-        .step(&first, ImportStep::Retire { mailbox })
-        .expect("retired");
+    fixture.step(&first, ImportStep::Retire { mailbox }).expect("retired");
     assert_eq!((fixture.mailbox("Work").messages, fixture.undeletable()), (1, 2));
-    fixture
-        .step(&second, ImportStep::Retire { mailbox })
-        .expect("retired");
+    fixture.step(&second, ImportStep::Retire { mailbox }).expect("retired");
     assert_eq!((fixture.find("Work"), fixture.undeletable()), (None, 3));
     assert_eq!(fixture.import_status(None).origins, []);
 }
@@ -187,12 +155,8 @@ fn untracked_import_continues_with_its_uids_once_linked() {
     fixture.import_messages("INBOX", &[1, 3]);
     let (uid_validity, uids) = fixture.import_status(Some(mailbox)).untracked.remove(0);
     assert_eq!(uid_validity, old.uid_validity);
-    fixture
-        .step(&old, ImportStep::Open(source_mailbox("INBOX", 5)))
-        .expect("opened");
-    fixture
-        .step(&old, ImportStep::Link { mailbox, uids })
-        .expect("linked");
+    fixture.step(&old, ImportStep::Open(source_mailbox("INBOX", 5))).expect("opened");
+    fixture.step(&old, ImportStep::Link { mailbox, uids }).expect("linked");
     assert!(fixture.run_import(&old, &[1, 3, 4]).preserves_uids);
     assert_eq!(fixture.uids_in("INBOX"), [1, 3, 4]);
 }

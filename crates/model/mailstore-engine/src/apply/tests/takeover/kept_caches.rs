@@ -95,10 +95,8 @@ fn modseqs_rise_once_in_bounded_entries_without_events() {
     let mut fixture = Fixture::new();
     fixture.fill("INBOX", 3);
     fixture.fill("Sent", 2);
-    fixture.policy = Some(EntryPolicy {
-        events: EventKind::ALL.into_iter().collect(),
-        ..EntryPolicy::default()
-    });
+    fixture.policy =
+        Some(EntryPolicy { events: EventKind::ALL.into_iter().collect(), ..EntryPolicy::default() });
     fixture.number(NumberingCommand::KeepCaches);
     let since = inbox(&fixture).highest_modseq;
     for (raised, is_due) in [([2, 0], true), ([3, 1], true), ([3, 2], false)] {

@@ -76,10 +76,7 @@ fn flags_of(changes: &MailboxChanges) -> BTreeMap<Uid, FlagBits> {
 }
 
 fn with_blob(blob: BlobId) -> NewMessage {
-    NewMessage {
-        blob,
-        ..message(10, flags(&[], &[]))
-    }
+    NewMessage { blob, ..message(10, flags(&[], &[])) }
 }
 
 impl History {
@@ -97,9 +94,8 @@ impl History {
                 }
             }
             Step::Move(from, to) => {
-                if let Some(uid) = self
-                    .first_uid(from)
-                    .filter(|_| from != to && self.fixture.find(to).is_some())
+                if let Some(uid) =
+                    self.first_uid(from).filter(|_| from != to && self.fixture.find(to).is_some())
                 {
                     self.fixture.r#move(from, &[uid], to);
                 }
@@ -128,15 +124,13 @@ impl History {
 
     fn store(&mut self, mailbox: &str, operation: FlagOperation, flag: SystemFlag) {
         if let Some(uid) = self.first_uid(mailbox) {
-            self.fixture
-                .store(mailbox, &[uid], operation, flags(&[flag], &[]));
+            self.fixture.store(mailbox, &[uid], operation, flags(&[flag], &[]));
         }
     }
 
     fn log_in(&mut self) {
         self.fixture.number(NumberingCommand::Renumber);
-        self.fixture
-            .number(NumberingCommand::RaiseModSeqs { messages_max: 3 });
+        self.fixture.number(NumberingCommand::RaiseModSeqs { messages_max: 3 });
     }
 
     /// Asks only for the changes. Once all messages have their new MODSEQ, the result must be the server's state.
@@ -149,13 +143,11 @@ impl History {
             };
             let uid_validity = all.mailbox.uid_validity;
             let known = self.caches.remove(&(client, mailbox));
-            let mut cache = known
-                .filter(|known| known.uid_validity == uid_validity)
-                .unwrap_or(Cache {
-                    uid_validity,
-                    modseq: ModSeq::ZERO,
-                    flags: BTreeMap::new(),
-                });
+            let mut cache = known.filter(|known| known.uid_validity == uid_validity).unwrap_or(Cache {
+                uid_validity,
+                modseq: ModSeq::ZERO,
+                flags: BTreeMap::new(),
+            });
             let news = changes(rows, mailbox, cache.modseq).expect("a mailbox");
             cache.flags.retain(|uid, _| match &news.vanished {
                 Vanished::Exactly(gone) => !gone.contains(*uid),
@@ -273,11 +265,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 fn round() -> impl Strategy<Value = Round> {
-    let takeover = select(vec![
-        NumberingCommand::KeepCaches,
-        NumberingCommand::KeepCaches,
-        NumberingCommand::TakeOver,
-    ]);
+    let takeover =
+        select(vec![NumberingCommand::KeepCaches, NumberingCommand::KeepCaches, NumberingCommand::TakeOver]);
     (steps(), steps(), takeover).prop_map(|(kept, lost, takeover)| Round { kept, lost, takeover })
 }
 
@@ -297,21 +286,9 @@ fn the_model_notices_a_takeover_that_does_too_little() {
     };
     // Renumbering does nothing in an account that is not marked for it.
     for (lost, takeover, sign) in [
-        (
-            Step::Deliver("INBOX"),
-            NumberingCommand::Renumber,
-            "names two messages",
-        ),
-        (
-            Step::Deliver("INBOX"),
-            NumberingCommand::SkipAhead,
-            "client 0 has",
-        ),
-        (
-            Step::Expunge("INBOX"),
-            NumberingCommand::SkipAhead,
-            "client 0 has",
-        ),
+        (Step::Deliver("INBOX"), NumberingCommand::Renumber, "names two messages"),
+        (Step::Deliver("INBOX"), NumberingCommand::SkipAhead, "client 0 has"),
+        (Step::Expunge("INBOX"), NumberingCommand::SkipAhead, "client 0 has"),
     ] {
         let last = [Step::Deliver("INBOX")];
         let failure = play(&[round(lost, takeover)], &last).expect_err(sign);

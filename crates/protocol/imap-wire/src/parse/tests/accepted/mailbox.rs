@@ -4,16 +4,9 @@ use super::*;
 
 #[test]
 fn select() {
-    let select = |condstore, qresync| Select {
-        mailbox: mailbox("INBOX"),
-        condstore,
-        qresync,
-    };
+    let select = |condstore, qresync| Select { mailbox: mailbox("INBOX"), condstore, qresync };
     check("SELECT inbox", CommandBody::Select(select(false, None)));
-    check(
-        "EXAMINE INBOX (CONDSTORE)",
-        CommandBody::Examine(select(true, None)),
-    );
+    check("EXAMINE INBOX (CONDSTORE)", CommandBody::Examine(select(true, None)));
     let mut qresync = QResync {
         uid_validity: UidValidity(nz(67_890_007)),
         mod_seq: mod_seq(90_060_115_194_045_000),
@@ -43,42 +36,20 @@ fn mailboxes() {
         special_uses: special_uses.to_vec(),
     };
     check("CREATE owatagusiam/", create("owatagusiam", &[])); // RFC 3501 §6.3.3
-    check(
-        r"CREATE x (USE (\Sent \drafts))",
-        create("x", &[SpecialUse::Sent, SpecialUse::Drafts]),
-    );
+    check(r"CREATE x (USE (\Sent \drafts))", create("x", &[SpecialUse::Sent, SpecialUse::Drafts]));
     check("DELETE Entw&APw-rfe", CommandBody::Delete(mailbox("Entwürfe")));
-    check(
-        "RENAME \"a b\" c",
-        CommandBody::Rename {
-            from: mailbox("a b"),
-            to: mailbox("c"),
-        },
-    );
+    check("RENAME \"a b\" c", CommandBody::Rename { from: mailbox("a b"), to: mailbox("c") });
     check("SUBSCRIBE a/b", CommandBody::Subscribe(mailbox("a/b")));
-    check(
-        "UNSUBSCRIBE iNbOx/x",
-        CommandBody::Unsubscribe(mailbox("INBOX/x")),
-    );
+    check("UNSUBSCRIBE iNbOx/x", CommandBody::Unsubscribe(mailbox("INBOX/x")));
     check("SUBSCRIBE {3}\r\na]b", CommandBody::Subscribe(mailbox("a]b")));
 }
 
 #[test]
 fn mailbox_names_after_utf8_accept() {
-    let options = ParseOptions {
-        names: NameEncoding::Utf8,
-        rev2: false,
-        strict: true,
-    };
+    let options = ParseOptions { names: NameEncoding::Utf8, rev2: false, strict: true };
     let delete = |line: &[u8]| command(line, options).map(|command| command.body);
-    assert_eq!(
-        delete("a DELETE \"Entwürfe\"\r\n".as_bytes()),
-        Ok(CommandBody::Delete(mailbox("Entwürfe")))
-    );
-    assert_eq!(
-        delete(b"a DELETE Entw&APw-rfe\r\n"),
-        Ok(CommandBody::Delete(mailbox("Entw&APw-rfe")))
-    );
+    assert_eq!(delete("a DELETE \"Entwürfe\"\r\n".as_bytes()), Ok(CommandBody::Delete(mailbox("Entwürfe"))));
+    assert_eq!(delete(b"a DELETE Entw&APw-rfe\r\n"), Ok(CommandBody::Delete(mailbox("Entw&APw-rfe"))));
     assert!(delete(b"a DELETE \"\xff\"\r\n").is_err());
 }
 
@@ -93,29 +64,15 @@ fn list() {
     check(r#"LIST "" *"#, CommandBody::List(list("", &["*"])));
     check(r#"LIST "" """#, CommandBody::List(list("", &[""])));
     check("LIST foo/ b%&-", CommandBody::List(list("foo/", &["b%&"])));
-    let subscribed = ListSelection {
-        subscribed: true,
-        recursive_match: true,
-        ..ListSelection::default()
-    };
-    let returns = ListReturn {
-        special_use: true,
-        ..ListReturn::default()
-    };
+    let subscribed = ListSelection { subscribed: true, recursive_match: true, ..ListSelection::default() };
+    let returns = ListReturn { special_use: true, ..ListReturn::default() };
     check(
         r#"LIST (SUBSCRIBED RECURSIVEMATCH) "" "*" RETURN (SPECIAL-USE)"#,
-        CommandBody::List(List {
-            selection: subscribed,
-            returns: Some(returns),
-            ..list("", &["*"])
-        }),
+        CommandBody::List(List { selection: subscribed, returns: Some(returns), ..list("", &["*"]) }),
     );
     check(
         r#"LIST () "" (INBOX "Sent/%") RETURN ()"#,
-        CommandBody::List(List {
-            returns: Some(ListReturn::default()),
-            ..list("", &["INBOX", "Sent/%"])
-        }),
+        CommandBody::List(List { returns: Some(ListReturn::default()), ..list("", &["INBOX", "Sent/%"]) }),
     );
     // RFC 9051 §6.3.9: empty names are ignored in the extended syntax.
     check(r#"LIST "" ("" INBOX)"#, CommandBody::List(list("", &["INBOX"])));
@@ -131,19 +88,10 @@ fn list() {
     };
     check(
         r#"LIST "" % RETURN (METADATA ("/shared/comment") MYRIGHTS SUBSCRIBED STATUS (MESSAGES SIZE) CHILDREN)"#,
-        CommandBody::List(List {
-            returns: Some(returns),
-            ..list("", &["%"])
-        }),
+        CommandBody::List(List { returns: Some(returns), ..list("", &["%"]) }),
     );
-    let basic = BasicList {
-        reference: "#news.".into(),
-        pattern: "comp.mail.*".into(),
-    };
-    check(
-        "LSUB \"#news.\" \"comp.mail.*\"",
-        CommandBody::Lsub(basic.clone()),
-    ); // RFC 3501 §6.3.9
+    let basic = BasicList { reference: "#news.".into(), pattern: "comp.mail.*".into() };
+    check("LSUB \"#news.\" \"comp.mail.*\"", CommandBody::Lsub(basic.clone())); // RFC 3501 §6.3.9
     check("XLIST #news. comp.mail.*", CommandBody::Xlist(basic));
 }
 
@@ -179,13 +127,8 @@ fn status() {
 #[test]
 fn notify() {
     let set = |status, groups: Vec<(MailboxFilter, Vec<NotifyEvent>)>| {
-        let groups = groups
-            .into_iter()
-            .map(|(mailboxes, events)| EventGroup { mailboxes, events });
-        CommandBody::Notify(Notify::Set {
-            status,
-            groups: groups.collect(),
-        })
+        let groups = groups.into_iter().map(|(mailboxes, events)| EventGroup { mailboxes, events });
+        CommandBody::Notify(Notify::Set { status, groups: groups.collect() })
     };
     let new = || NotifyEvent::MessageNew(Vec::new());
     check("NOTIFY NONE", CommandBody::Notify(Notify::None));
@@ -194,10 +137,7 @@ fn notify() {
         set(
             false,
             vec![
-                (
-                    MailboxFilter::Mailboxes(vec![mailbox("INBOX")]),
-                    vec![new(), NotifyEvent::MessageExpunge],
-                ),
+                (MailboxFilter::Mailboxes(vec![mailbox("INBOX")]), vec![new(), NotifyEvent::MessageExpunge]),
                 (MailboxFilter::Personal, vec![NotifyEvent::SubscriptionChange]),
             ],
         ),
@@ -215,12 +155,7 @@ fn notify() {
             ],
         ),
     );
-    let items = vec![
-        FetchItem::Uid,
-        FetchItem::Rfc822Size,
-        FetchItem::Rfc822Header,
-        FetchItem::Flags,
-    ];
+    let items = vec![FetchItem::Uid, FetchItem::Rfc822Size, FetchItem::Rfc822Header, FetchItem::Flags];
     check(
         "NOTIFY SET (selected (MessageNew (UID RFC822.SIZE RFC822.HEADER FLAGS) MessageExpunge FlagChange)) (personal (MessageNew MessageExpunge MailboxName SubscriptionChange))",
         set(
@@ -268,26 +203,15 @@ fn get_metadata() {
     ] {
         check(line, CommandBody::GetMetadata(get.clone()));
     }
-    let limited = GetMetadata {
-        max_size: Some(1024),
-        depth: EntryDepth::Infinity,
-        ..get.clone()
-    };
+    let limited = GetMetadata { max_size: Some(1024), depth: EntryDepth::Infinity, ..get.clone() };
     for line in [
         "GETMETADATA (MAXSIZE 1024 DEPTH infinity) INBOX (/shared/comment /private/comment)",
         "GETMETADATA INBOX (DEPTH INFINITY MAXSIZE 1024) (/shared/comment /private/comment)",
     ] {
         check(line, CommandBody::GetMetadata(limited.clone()));
     }
-    let server = GetMetadata {
-        mailbox: None,
-        entries: vec![entry("/shared/comment")],
-        ..get
-    };
-    check(
-        "GETMETADATA \"\" /shared/comment",
-        CommandBody::GetMetadata(server),
-    );
+    let server = GetMetadata { mailbox: None, entries: vec![entry("/shared/comment")], ..get };
+    check("GETMETADATA \"\" /shared/comment", CommandBody::GetMetadata(server));
     for refused in [
         "GETMETADATA INBOX",
         "GETMETADATA INBOX ()",
@@ -312,22 +236,10 @@ fn set_acl() {
         action,
         rights: rights.to_owned(),
     };
-    check(
-        "SetAcl INBOX/Drafts Chris +cda",
-        body("Chris", StoreAction::Add, "cda"),
-    );
-    check(
-        "SETACL INBOX/Drafts John lrQswicda",
-        body("John", StoreAction::Replace, "lrQswicda"),
-    );
-    check(
-        "SETACL INBOX/Drafts -John \"\"",
-        body("-John", StoreAction::Replace, ""),
-    );
-    check(
-        "SETACL INBOX/Drafts anyone -r",
-        body("anyone", StoreAction::Remove, "r"),
-    );
+    check("SetAcl INBOX/Drafts Chris +cda", body("Chris", StoreAction::Add, "cda"));
+    check("SETACL INBOX/Drafts John lrQswicda", body("John", StoreAction::Replace, "lrQswicda"));
+    check("SETACL INBOX/Drafts -John \"\"", body("-John", StoreAction::Replace, ""));
+    check("SETACL INBOX/Drafts anyone -r", body("anyone", StoreAction::Remove, "r"));
 }
 
 /// RFC 5464 §4.3.
@@ -342,10 +254,7 @@ fn set_metadata() {
     };
     check(
         "SETMETADATA INBOX (/private/comment \"My new comment\" /shared/comment NIL)",
-        values(&[
-            ("/private/comment", Some(b"My new comment")),
-            ("/shared/comment", None),
-        ]),
+        values(&[("/private/comment", Some(b"My new comment")), ("/shared/comment", None)]),
     );
     check(
         "SETMETADATA INBOX (/private/comment {8}\r\ntwo\r\nnes)",
@@ -363,9 +272,6 @@ fn quota() {
     check("GETQUOTAROOT INBOX", CommandBody::GetQuotaRoot(mailbox("INBOX")));
     check(
         r#"SETQUOTA "" (STORAGE 512)"#,
-        CommandBody::SetQuota {
-            root: vec![],
-            limits: vec![(atom("STORAGE"), 512)],
-        },
+        CommandBody::SetQuota { root: vec![], limits: vec![(atom("STORAGE"), 512)] },
     );
 }

@@ -51,15 +51,9 @@ fn search_keys() {
     for (arguments, key) in cases {
         check(&format!("SEARCH {arguments}"), search_of(key));
     }
-    let header = SearchHeader {
-        name: b"Message-ID".to_vec(),
-        text: text(""),
-    };
+    let header = SearchHeader { name: b"Message-ID".to_vec(), text: text("") };
     check("SEARCH HEADER Message-ID \"\"", search_of(Header(header)));
-    let entry = ModSeqEntry {
-        flag: super::Flag::Draft,
-        kind: EntryKind::All,
-    };
+    let entry = ModSeqEntry { flag: super::Flag::Draft, kind: EntryKind::All };
     check(
         r#"SEARCH MODSEQ "/flags/\\draft" all 620162338"#, // RFC 7162 §3.1.5
         search_of(ModSeq(Some(entry), mod_seq(620_162_338))),
@@ -92,22 +86,12 @@ fn search_trees() {
 fn fuzzy_searches() {
     use SearchKey::*;
     let fuzzy = |key| Fuzzy(Box::new(key));
-    check(
-        "SEARCH FUZZY (SUBJECT \"IMAP break\")",
-        search_of(fuzzy(Subject(text("IMAP break")))),
-    );
+    check("SEARCH FUZZY (SUBJECT \"IMAP break\")", search_of(fuzzy(Subject(text("IMAP break")))));
     check(
         "SEARCH FUZZY SUBJECT work FROM user@example.com",
-        search_of(And(vec![
-            fuzzy(Subject(text("work"))),
-            From(text("user@example.com")),
-        ])),
+        search_of(And(vec![fuzzy(Subject(text("work"))), From(text("user@example.com"))])),
     );
-    let returns = SearchReturn {
-        relevancy: true,
-        all: true,
-        ..SearchReturn::default()
-    };
+    let returns = SearchReturn { relevancy: true, all: true, ..SearchReturn::default() };
     let search = Search {
         addressing: Addressing::Sequence,
         returns: Some(returns),
@@ -115,10 +99,7 @@ fn fuzzy_searches() {
         charset: Charset::Utf8,
         key: fuzzy(Text(text("Helo"))),
     };
-    let criteria = vec![SortCriterion {
-        key: SortKey::Relevancy,
-        reverse: false,
-    }];
+    let criteria = vec![SortCriterion { key: SortKey::Relevancy, reverse: false }];
     check(
         "SORT RETURN (RELEVANCY ALL) (RELEVANCY) UTF-8 FUZZY TEXT \"Helo\"",
         CommandBody::Sort(Sort { criteria, search }),
@@ -138,10 +119,7 @@ fn filters() {
     let stored = search_criteria(b"OR SMALLER 5000 FROM \"boss@example.com\"");
     assert_eq!(stored, Ok(expected));
     let stored = search_criteria("SUBJECT \"gr\u{fc}n\" UNSEEN".as_bytes());
-    assert_eq!(
-        stored,
-        Ok(And(vec![Subject(text("gr\u{fc}n")), NoFlag(super::Flag::Seen)]))
-    );
+    assert_eq!(stored, Ok(And(vec![Subject(text("gr\u{fc}n")), NoFlag(super::Flag::Seen)])));
     for wrong in [
         b"".as_slice(),
         b"SUBJECT",
@@ -151,11 +129,7 @@ fn filters() {
         b"SUBJECT \"\xfc\"",
         b"UNSEEN\r\na SEEN",
     ] {
-        assert!(
-            search_criteria(wrong).is_err(),
-            "{}",
-            String::from_utf8_lossy(wrong)
-        );
+        assert!(search_criteria(wrong).is_err(), "{}", String::from_utf8_lossy(wrong));
     }
 }
 
@@ -171,13 +145,9 @@ fn saved_searches() {
     ];
     let saved = saved_search("in (subtree \"Gr\u{fc}n\" mailboxes (INBOX \"a b\")) UNSEEN".as_bytes());
     assert_eq!(saved, Ok((filters, unseen())));
-    for wrong in [
-        b"".as_slice(),
-        b"IN (personal)",
-        b"IN () UNSEEN",
-        b"IN (personal)UNSEEN",
-        b"RETURN (ALL) UNSEEN",
-    ] {
+    for wrong in
+        [b"".as_slice(), b"IN (personal)", b"IN () UNSEEN", b"IN (personal)UNSEEN", b"RETURN (ALL) UNSEEN"]
+    {
         assert!(saved_search(wrong).is_err(), "{}", String::from_utf8_lossy(wrong));
     }
 }
@@ -194,54 +164,21 @@ fn search_options() {
         })
     };
     let returns = |min, count, all, save| {
-        Some(SearchReturn {
-            min,
-            max: false,
-            all,
-            count,
-            save,
-            ..SearchReturn::default()
-        })
+        Some(SearchReturn { min, max: false, all, count, save, ..SearchReturn::default() })
     };
-    check(
-        "UID SEARCH RETURN (MIN COUNT) ALL",
-        search(returns(true, true, false, false), Charset::Utf8),
-    );
-    check(
-        "UID SEARCH RETURN () ALL",
-        search(returns(false, false, true, false), Charset::Utf8),
-    );
-    check(
-        "UID SEARCH RETURN (SAVE) ALL",
-        search(returns(false, false, false, true), Charset::Utf8),
-    );
+    check("UID SEARCH RETURN (MIN COUNT) ALL", search(returns(true, true, false, false), Charset::Utf8));
+    check("UID SEARCH RETURN () ALL", search(returns(false, false, true, false), Charset::Utf8));
+    check("UID SEARCH RETURN (SAVE) ALL", search(returns(false, false, false, true), Charset::Utf8));
     check("UID SEARCH CHARSET us-ascii ALL", search(None, Charset::UsAscii));
     check("UID SEARCH CHARSET \"UTF-8\" ALL", search(None, Charset::Utf8));
-    check(
-        "UID SEARCH CHARSET koi8-r ALL",
-        search(None, Charset::Other("KOI8-R".into())),
-    );
+    check("UID SEARCH CHARSET koi8-r ALL", search(None, Charset::Other("KOI8-R".into())));
     let partial = Some(PartialRange::new(ResultEnd::First, nz(23_500), nz(24_000)));
     check(
         "UID SEARCH RETURN (PARTIAL 23500:24000) ALL", // RFC 5267 §4.4
-        search(
-            Some(SearchReturn {
-                partial,
-                ..SearchReturn::default()
-            }),
-            Charset::Utf8,
-        ),
+        search(Some(SearchReturn { partial, ..SearchReturn::default() }), Charset::Utf8),
     );
-    let updating = SearchReturn {
-        count: true,
-        update: true,
-        context: true,
-        ..SearchReturn::default()
-    };
-    check(
-        "UID SEARCH RETURN (UPDATE COUNT CONTEXT) ALL",
-        search(Some(updating), Charset::Utf8),
-    );
+    let updating = SearchReturn { count: true, update: true, context: true, ..SearchReturn::default() };
+    check("UID SEARCH RETURN (UPDATE COUNT CONTEXT) ALL", search(Some(updating), Charset::Utf8));
 }
 
 /// RFC 7377 §3, and the options that may follow the mailboxes.
@@ -255,20 +192,14 @@ fn multi_mailbox_search() {
             charset: Charset::Utf8,
             key,
         };
-        CommandBody::ESearch(MultiSearch {
-            sources: sources.to_vec(),
-            search,
-        })
+        CommandBody::ESearch(MultiSearch { sources: sources.to_vec(), search })
     };
     let folders = |name| vec![mailbox(name)];
     let unseen = || SearchKey::NoFlag(Flag::Seen);
     check(
         "ESEARCH IN (mailboxes \"folder1\" subtree \"folder2\") unseen",
         search(
-            &[
-                MailboxFilter::Mailboxes(folders("folder1")),
-                MailboxFilter::Subtree(folders("folder2")),
-            ],
+            &[MailboxFilter::Mailboxes(folders("folder1")), MailboxFilter::Subtree(folders("folder2"))],
             None,
             unseen(),
         ),
@@ -276,25 +207,15 @@ fn multi_mailbox_search() {
     check(
         "ESEARCH IN (mailboxes \"folder1\" subtree-one \"folder2\") subject \"chad\"",
         search(
-            &[
-                MailboxFilter::Mailboxes(folders("folder1")),
-                MailboxFilter::SubtreeOne(folders("folder2")),
-            ],
+            &[MailboxFilter::Mailboxes(folders("folder1")), MailboxFilter::SubtreeOne(folders("folder2"))],
             None,
             SearchKey::Subject(text("chad")),
         ),
     );
-    let count = SearchReturn {
-        count: true,
-        ..SearchReturn::default()
-    };
+    let count = SearchReturn { count: true, ..SearchReturn::default() };
     check(
         "ESEARCH in (Selected personal) RETURN (COUNT) CHARSET UTF-8 UNSEEN",
-        search(
-            &[MailboxFilter::Selected, MailboxFilter::Personal],
-            Some(count),
-            unseen(),
-        ),
+        search(&[MailboxFilter::Selected, MailboxFilter::Personal], Some(count), unseen()),
     );
     check("ESEARCH UNSEEN", search(&[], None, unseen()));
 }
@@ -302,11 +223,7 @@ fn multi_mailbox_search() {
 /// RFC 5465 §7 has a space before the items, and §8 has none.
 #[test]
 fn search_update_with_fetch_items() {
-    let returns = SearchReturn {
-        count: true,
-        update: true,
-        ..SearchReturn::default()
-    };
+    let returns = SearchReturn { count: true, update: true, ..SearchReturn::default() };
     let search = Search {
         addressing: Addressing::Sequence,
         returns: Some(returns),
@@ -315,15 +232,9 @@ fn search_update_with_fetch_items() {
         key: SearchKey::All,
     };
     for options in ["COUNT UPDATE (UID FLAGS)", "UPDATE(UID FLAGS) COUNT"] {
-        check(
-            &format!("SEARCH RETURN ({options}) ALL"),
-            CommandBody::Search(search.clone()),
-        );
+        check(&format!("SEARCH RETURN ({options}) ALL"), CommandBody::Search(search.clone()));
     }
-    let criteria = vec![SortCriterion {
-        key: SortKey::Date,
-        reverse: false,
-    }];
+    let criteria = vec![SortCriterion { key: SortKey::Date, reverse: false }];
     check(
         "SORT RETURN (COUNT UPDATE (UID FLAGS)) (DATE) UTF-8 ALL",
         CommandBody::Sort(Sort { criteria, search }),
@@ -348,10 +259,7 @@ fn sort_and_thread() {
             search: search(Charset::Utf8, SearchKey::All),
         }),
     );
-    let returns = SearchReturn {
-        all: true,
-        ..SearchReturn::default()
-    };
+    let returns = SearchReturn { all: true, ..SearchReturn::default() };
     check(
         "UID SORT RETURN () (reverse displayfrom) UTF-8 UNDELETED UNKEYWORD $Junk",
         CommandBody::Sort(Sort {
@@ -377,55 +285,31 @@ fn sort_and_thread() {
         }),
     );
     let tag = |text: &[u8]| Tag::new(text).expect("a tag");
-    check(
-        "CANCELUPDATE \"B01\" \"B02\"",
-        CommandBody::CancelUpdate(vec![tag(b"B01"), tag(b"B02")]),
-    );
+    check("CANCELUPDATE \"B01\" \"B02\"", CommandBody::CancelUpdate(vec![tag(b"B01"), tag(b"B02")]));
 }
 
 /// draft-bosch-imap-filter-sieve §3.2.
 #[test]
 fn filter() {
     let filter = |addressing, scripts, key| {
-        let search = Search {
-            addressing,
-            returns: None,
-            update_items: Vec::new(),
-            charset: Charset::Utf8,
-            key,
-        };
+        let search =
+            Search { addressing, returns: None, update_items: Vec::new(), charset: Charset::Utf8, key };
         CommandBody::Filter(Filter { scripts, search })
     };
     check(
         "FILTER SIEVE DELIVERY UNSEEN",
-        filter(
-            Addressing::Sequence,
-            FilterScripts::Delivery,
-            SearchKey::NoFlag(Flag::Seen),
-        ),
+        filter(Addressing::Sequence, FilterScripts::Delivery, SearchKey::NoFlag(Flag::Seen)),
     );
     check(
         "uid filter sieve personal \"new\" all",
-        filter(
-            Addressing::Uid,
-            FilterScripts::Personal("new".into()),
-            SearchKey::All,
-        ),
+        filter(Addressing::Uid, FilterScripts::Personal("new".into()), SearchKey::All),
     );
     check(
         "FILTER SIEVE GLOBAL lists CHARSET UTF-8 ALL",
-        filter(
-            Addressing::Sequence,
-            FilterScripts::Global("lists".into()),
-            SearchKey::All,
-        ),
+        filter(Addressing::Sequence, FilterScripts::Global("lists".into()), SearchKey::All),
     );
     check(
         "UID FILTER SIEVE SCRIPT {12+}\r\n# a\r\nkeep;\r\n ALL",
-        filter(
-            Addressing::Uid,
-            FilterScripts::Script(b"# a\r\nkeep;\r\n".to_vec()),
-            SearchKey::All,
-        ),
+        filter(Addressing::Uid, FilterScripts::Script(b"# a\r\nkeep;\r\n".to_vec()), SearchKey::All),
     );
 }

@@ -23,10 +23,7 @@ fn id() {
     check("ID ()", CommandBody::Id(vec![]));
     check(
         r#"ID ("name" "sodr" "version" NIL)"#,
-        CommandBody::Id(vec![
-            ("name".into(), Some("sodr".into())),
-            ("version".into(), None),
-        ]),
+        CommandBody::Id(vec![("name".into(), Some("sodr".into())), ("version".into(), None)]),
     ); // RFC 2971 §3.1
 }
 
@@ -38,10 +35,7 @@ fn login() {
     };
     check("LOGIN SMITH SESAME", login(b"SMITH", b"SESAME"));
     check(r#"LOGIN "a b" "p\"\\w""#, login(b"a b", br#"p"\w"#));
-    check(
-        "LOGIN {11}\r\nFRED FOOBAR {7}\r\nfat man",
-        login(b"FRED FOOBAR", b"fat man"),
-    ); // RFC 3501 §7.5
+    check("LOGIN {11}\r\nFRED FOOBAR {7}\r\nfat man", login(b"FRED FOOBAR", b"fat man")); // RFC 3501 §7.5
     check("LOGIN {2+}\r\n\r\n {0+}\r\n", login(b"\r\n", b""));
     check("LOGIN u@h.example p]", login(b"u@h.example", b"p]"));
     check("LOGIN u {3}\r\n\u{e9}x", login(b"u", "\u{e9}x".as_bytes()));
@@ -54,10 +48,7 @@ fn authenticate() {
         initial_response: response.map(|bytes| Secret::new(bytes.to_vec())),
     };
     check("AUTHENTICATE PLAIN", authenticate(None));
-    check(
-        "AUTHENTICATE PLAIN dGVzdAB0ZXN0AHRlc3Q=",
-        authenticate(Some(b"test\0test\0test")),
-    ); // RFC 4959 §5
+    check("AUTHENTICATE PLAIN dGVzdAB0ZXN0AHRlc3Q=", authenticate(Some(b"test\0test\0test"))); // RFC 4959 §5
     check("AUTHENTICATE PLAIN =", authenticate(Some(b"")));
 }
 
@@ -98,9 +89,6 @@ fn comparator() {
 
 #[test]
 fn enable_and_compress() {
-    check(
-        "ENABLE CONDSTORE UTF8=ACCEPT",
-        CommandBody::Enable(vec![atom("CONDSTORE"), atom("UTF8=ACCEPT")]),
-    );
+    check("ENABLE CONDSTORE UTF8=ACCEPT", CommandBody::Enable(vec![atom("CONDSTORE"), atom("UTF8=ACCEPT")]));
     check("COMPRESS DEFLATE", CommandBody::Compress(atom("DEFLATE")));
 }

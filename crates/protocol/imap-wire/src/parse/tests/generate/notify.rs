@@ -20,11 +20,7 @@ fn message_events(items: impl Strategy<Value = Vec<FetchItem>>) -> impl Strategy
 pub(super) fn a_mailbox_filter() -> impl Strategy<Value = MailboxFilter> {
     let names = || vec(a_mailbox(), 1..4);
     prop_oneof![
-        select(vec![
-            MailboxFilter::Inboxes,
-            MailboxFilter::Personal,
-            MailboxFilter::Subscribed
-        ]),
+        select(vec![MailboxFilter::Inboxes, MailboxFilter::Personal, MailboxFilter::Subscribed]),
         names().prop_map(MailboxFilter::Subtree),
         names().prop_map(MailboxFilter::SubtreeOne),
         names().prop_map(MailboxFilter::Mailboxes),

@@ -24,10 +24,7 @@ fn a_leaf() -> impl Strategy<Value = SearchKey> {
         SearchKey::SavedOn,
         SearchKey::SavedSince,
     ];
-    let entry = (
-        a_flag(),
-        select(vec![EntryKind::Private, EntryKind::Shared, EntryKind::All]),
-    )
+    let entry = (a_flag(), select(vec![EntryKind::Private, EntryKind::Shared, EntryKind::All]))
         .prop_map(|(flag, kind)| ModSeqEntry { flag, kind });
     prop_oneof![
         select(vec![
@@ -53,8 +50,8 @@ fn a_leaf() -> impl Strategy<Value = SearchKey> {
         (of(entry), a_mod_seq()).prop_map(|(entry, value)| SearchKey::ModSeq(entry, value)),
         an_object_id().prop_map(SearchKey::EmailId),
         an_object_id().prop_map(SearchKey::ThreadId),
-        an_object_id().prop_filter_map("a name", |name| FilterName::new(name.as_bytes())
-            .map(SearchKey::Filter)),
+        an_object_id()
+            .prop_filter_map("a name", |name| FilterName::new(name.as_bytes()).map(SearchKey::Filter)),
     ]
 }
 
@@ -93,11 +90,7 @@ fn returns() -> impl Strategy<Value = SearchReturn> {
 }
 
 pub(super) fn a_search() -> impl Strategy<Value = Search> {
-    let charset = select(vec![
-        Charset::Utf8,
-        Charset::UsAscii,
-        Charset::Other("KOI8-R".into()),
-    ]);
+    let charset = select(vec![Charset::Utf8, Charset::UsAscii, Charset::Other("KOI8-R".into())]);
     let items = of(fetch_items());
     (an_addressing(), of(returns()), items, charset, a_search_key()).prop_map(
         |(addressing, returns, items, charset, key)| {
@@ -119,10 +112,7 @@ pub(super) fn a_multi_search() -> impl Strategy<Value = CommandBody> {
         5 => a_mailbox_filter(),
     ];
     (vec(filters, 0..4), a_search()).prop_map(|(sources, search)| {
-        let search = Search {
-            addressing: Addressing::Uid,
-            ..search
-        };
+        let search = Search { addressing: Addressing::Uid, ..search };
         CommandBody::ESearch(MultiSearch { sources, search })
     })
 }
@@ -136,11 +126,7 @@ pub(super) fn a_sort() -> impl Strategy<Value = CommandBody> {
 
 pub(super) fn a_thread() -> impl Strategy<Value = CommandBody> {
     (select(ThreadAlgorithm::ALL.to_vec()), a_search()).prop_map(|(algorithm, search)| {
-        let search = Search {
-            returns: None,
-            update_items: Vec::new(),
-            ..search
-        };
+        let search = Search { returns: None, update_items: Vec::new(), ..search };
         CommandBody::Thread(Thread { algorithm, search })
     })
 }
@@ -153,11 +139,7 @@ pub(super) fn a_filter() -> impl Strategy<Value = CommandBody> {
         bytes().prop_map(FilterScripts::Script),
     ];
     (scripts, a_search()).prop_map(|(scripts, search)| {
-        let search = Search {
-            returns: None,
-            update_items: Vec::new(),
-            ..search
-        };
+        let search = Search { returns: None, update_items: Vec::new(), ..search };
         CommandBody::Filter(Filter { scripts, search })
     })
 }

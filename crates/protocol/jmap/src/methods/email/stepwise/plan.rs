@@ -14,11 +14,7 @@ use crate::methods::mailbox::Tree;
 fn inverse_of<T: Ord + Clone>(patch: &SetPatch<T>, before: &BTreeSet<T>) -> SetPatch<T> {
     SetPatch {
         replaces: false,
-        added: before
-            .iter()
-            .filter(|member| patch.drops(member))
-            .cloned()
-            .collect(),
+        added: before.iter().filter(|member| patch.drops(member)).cloned().collect(),
         removed: patch.added.difference(before).cloned().collect(),
     }
 }
@@ -26,10 +22,7 @@ fn inverse_of<T: Ord + Clone>(patch: &SetPatch<T>, before: &BTreeSet<T>) -> SetP
 /// What is to become of an Email.
 #[derive(Clone)]
 pub(super) enum Edit {
-    Update {
-        mailboxes: SetPatch<MailboxId>,
-        keywords: SetPatch<String>,
-    },
+    Update { mailboxes: SetPatch<MailboxId>, keywords: SetPatch<String> },
     Destroy,
 }
 
@@ -76,11 +69,7 @@ impl Progress {
     }
 
     fn own<'a>(&self, email: &'a Email) -> Vec<&'a EmailCopy> {
-        email
-            .copies
-            .iter()
-            .filter(|copy| self.known.contains(&(copy.mailbox, copy.uid)))
-            .collect()
+        email.copies.iter().filter(|copy| self.known.contains(&(copy.mailbox, copy.uid))).collect()
     }
 }
 
@@ -91,10 +80,7 @@ impl Edit {
         };
         Some(Self::Update {
             mailboxes: inverse_of(mailboxes, &before.mailboxes()),
-            keywords: inverse_of(
-                keywords,
-                &before.keywords().into_iter().map(str::to_owned).collect(),
-            ),
+            keywords: inverse_of(keywords, &before.keywords().into_iter().map(str::to_owned).collect()),
         })
     }
 
@@ -110,17 +96,11 @@ impl Edit {
         };
         let own = progress.own(email);
         let done = progress.entered();
-        let (leaving, kept): (Vec<&EmailCopy>, Vec<_>) = own
-            .iter()
-            .copied()
-            .partition(|copy| mailboxes.drops(&copy.mailbox));
+        let (leaving, kept): (Vec<&EmailCopy>, Vec<_>) =
+            own.iter().copied().partition(|copy| mailboxes.drops(&copy.mailbox));
         let staying = email.copies.iter().filter(|copy| !leaving.contains(copy));
         let staying: BTreeSet<_> = staying.map(|copy| copy.mailbox).collect();
-        let entering: Vec<_> = mailboxes
-            .added
-            .difference(&staying)
-            .filter(|id| !done.contains(id))
-            .collect();
+        let entering: Vec<_> = mailboxes.added.difference(&staying).filter(|id| !done.contains(id)).collect();
         let count = staying.len() + entering.len();
         if count == 0 && !done.is_empty() {
             return Ok(None);
@@ -135,29 +115,17 @@ impl Edit {
         let inherited = email.keywords().into_iter().map(str::to_owned);
         let inherited = inherited.filter(|keyword| !leaving.is_empty() && !keywords.drops(keyword));
         let wanted: BTreeSet<String> = inherited.chain(keywords.added.iter().cloned()).collect();
-        let changes = if entering.is_empty() { &kept } else { &own }
-            .iter()
-            .flat_map(|copy| {
-                let lacking: Vec<_> = wanted
-                    .iter()
-                    .filter(|keyword| !copy.keywords.contains(keyword))
-                    .cloned()
-                    .collect();
-                let surplus: Vec<_> = copy
-                    .keywords
-                    .iter()
-                    .filter(|keyword| keywords.drops(keyword))
-                    .cloned()
-                    .collect();
-                let actions = [
-                    (!lacking.is_empty()).then_some(Action::AddKeywords(lacking)),
-                    (!surplus.is_empty()).then_some(Action::RemoveKeywords(surplus)),
-                ];
-                actions
-                    .into_iter()
-                    .flatten()
-                    .map(|action| (action, copy.mailbox, vec![copy.uid]))
-            });
+        let changes = if entering.is_empty() { &kept } else { &own }.iter().flat_map(|copy| {
+            let lacking: Vec<_> =
+                wanted.iter().filter(|keyword| !copy.keywords.contains(keyword)).cloned().collect();
+            let surplus: Vec<_> =
+                copy.keywords.iter().filter(|keyword| keywords.drops(keyword)).cloned().collect();
+            let actions = [
+                (!lacking.is_empty()).then_some(Action::AddKeywords(lacking)),
+                (!surplus.is_empty()).then_some(Action::RemoveKeywords(surplus)),
+            ];
+            actions.into_iter().flatten().map(|action| (action, copy.mailbox, vec![copy.uid]))
+        });
         if let Some(change) = changes.into_iter().find(|change| !progress.done.contains(change)) {
             return Ok(Some(change));
         }
@@ -166,10 +134,7 @@ impl Edit {
         };
         let (action, source) = match leaving.first().filter(|_| entering.len() <= leaving.len()) {
             Some(source) => (Action::MoveTo(**target), Some(*source)),
-            None => (
-                Action::CopyTo(**target),
-                own.first().copied().or(email.copies.first()),
-            ),
+            None => (Action::CopyTo(**target), own.first().copied().or(email.copies.first())),
         };
         Ok(source.map(|source| (action, source.mailbox, vec![source.uid])))
     }
@@ -178,9 +143,6 @@ impl Edit {
 /// Expunges those of some copies that are in the mailbox of the first.
 fn expunge(copies: &[&EmailCopy]) -> Option<Next> {
     let mailbox = copies.first()?.mailbox;
-    let uids = copies
-        .iter()
-        .filter(|copy| copy.mailbox == mailbox)
-        .map(|copy| copy.uid);
+    let uids = copies.iter().filter(|copy| copy.mailbox == mailbox).map(|copy| copy.uid);
     Some((Action::Expunge, mailbox, uids.collect()))
 }

@@ -104,10 +104,7 @@ impl Rounds {
                     }
                     // A change of keywords does nothing if its message has moved meanwhile; that has other UIDs then.
                     for (id, uids) in emails {
-                        self.found
-                            .entry(id)
-                            .or_default()
-                            .record((step.action.clone(), step.mailbox, uids));
+                        self.found.entry(id).or_default().record((step.action.clone(), step.mailbox, uids));
                     }
                 }
                 Err(Failure::Conflict) => return Ok(has_advanced),
@@ -139,19 +136,9 @@ impl Rounds {
             match edit.next(email, tree, progress) {
                 Ok(Some((action, mailbox, uids))) => {
                     let alone = self.alone.get(&id).copied();
-                    steps
-                        .entry(Step {
-                            action,
-                            mailbox,
-                            alone,
-                        })
-                        .or_default()
-                        .push((id, uids));
-                    self.inverses.extend(
-                        edit.inverse(email)
-                            .filter(|_| is_first)
-                            .map(|inverse| (id, inverse)),
-                    );
+                    steps.entry(Step { action, mailbox, alone }).or_default().push((id, uids));
+                    self.inverses
+                        .extend(edit.inverse(email).filter(|_| is_first).map(|inverse| (id, inverse)));
                 }
                 outcome => self.finish(id, outcome.map(drop)),
             }
@@ -185,12 +172,8 @@ async fn execute(
     modseq: Option<ModSeq>,
 ) -> Result<ModSeq, Failure> {
     let mailbox = step.mailbox;
-    let name = |id: &MailboxId| {
-        tree.0
-            .get(id)
-            .map(|target| target.name.clone())
-            .ok_or_else(SetError::not_found)
-    };
+    let name =
+        |id: &MailboxId| tree.0.get(id).map(|target| target.name.clone()).ok_or_else(SetError::not_found);
     let flags = |keywords: &[String]| {
         flags_of(keywords.iter().map(String::as_str))
             .ok_or_else(|| SetError::property("keywords", "a keyword is invalid"))
@@ -202,10 +185,7 @@ async fn execute(
         flags,
         unchanged_since: None,
     };
-    let deleted = NamedFlags {
-        system: FlagBits::system(SystemFlag::Deleted),
-        keywords: Vec::new(),
-    };
+    let deleted = NamedFlags { system: FlagBits::system(SystemFlag::Deleted), keywords: Vec::new() };
     let command = match &step.action {
         Action::CopyTo(target) => MessageCommand::Copy {
             mailbox,
@@ -214,27 +194,16 @@ async fn execute(
             trash_allowance: Default::default(),
             requires_all: false,
         },
-        Action::MoveTo(target) => MessageCommand::Move {
-            mailbox,
-            uids: uids.clone(),
-            target: name(target)?,
-        },
+        Action::MoveTo(target) => MessageCommand::Move { mailbox, uids: uids.clone(), target: name(target)? },
         Action::AddKeywords(keywords) => store(FlagOperation::Add, flags(keywords)?),
         Action::RemoveKeywords(keywords) => store(FlagOperation::Remove, flags(keywords)?),
         Action::Expunge => store(FlagOperation::Add, deleted),
     };
-    let mut reply = call
-        .submit(Command::Message(command), Guard::at(modseq), Default::default())
-        .await?;
+    let mut reply = call.submit(Command::Message(command), Guard::at(modseq), Default::default()).await?;
     if step.action == Action::Expunge {
         // The flag has made these copies invisible. Others that have it are not this client's to expunge.
-        let expunge = MessageCommand::Expunge {
-            mailbox,
-            uids: Some(uids),
-        };
-        reply = call
-            .submit(Command::Message(expunge), Guard::default(), Default::default())
-            .await?;
+        let expunge = MessageCommand::Expunge { mailbox, uids: Some(uids) };
+        reply = call.submit(Command::Message(expunge), Guard::default(), Default::default()).await?;
     }
     Ok(own_modseq(&reply).unwrap_or(ModSeq::ZERO))
 }

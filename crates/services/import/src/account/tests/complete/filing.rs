@@ -70,21 +70,15 @@ impl Fixture {
         // A transaction's ID begins with its time, and the subject's first letter tells them apart.
         let mut transaction = [subject.as_bytes()[0]; 16];
         transaction[..6].copy_from_slice(&self.now().0.to_be_bytes()[2..]);
-        let envelope = DeliveryEnvelope {
-            sender: "ben@example.net".into(),
-            transaction,
-            ..DeliveryEnvelope::default()
-        };
+        let envelope =
+            DeliveryEnvelope { sender: "ben@example.net".into(), transaction, ..DeliveryEnvelope::default() };
         let outcomes: Vec<_> = upload.deliver(envelope).await.expect("outcomes").collect().await;
         assert_eq!(outcomes, [(0, DeliveryOutcome::Done)]);
     }
 
     /// Returns the simulated time in whole seconds, as the session dates a new message.
     fn now(&self) -> Timestamp {
-        let stored = StoredBlob {
-            blob: BlobId([0; 32]),
-            size: 0,
-        };
+        let stored = StoredBlob { blob: BlobId([0; 32]), size: 0 };
         let date = self.session.message(stored, NamedFlags::default()).internal_date;
         Timestamp(date.seconds.unsigned_abs() * 1000)
     }
@@ -112,8 +106,7 @@ impl Fixture {
 
     /// Exports while the queue drains between the first listing and its reads.
     async fn export_while_draining(&mut self) -> (Report, usize) {
-        self.export_during(async |fixture, _| fixture.drain_queue().await)
-            .await
+        self.export_during(async |fixture, _| fixture.drain_queue().await).await
     }
 }
 
@@ -142,10 +135,7 @@ async fn filed_message_that_reaches_the_other_account_first_is_named() {
     let number = fixture.queue().await[0];
     let (report, passes) = fixture.export_while_draining().await;
     assert_eq!((passes, report.balance.failed), (2, 1));
-    assert_eq!(
-        listed(&report.findings),
-        [format!("failed queued message {number}")]
-    );
+    assert_eq!(listed(&report.findings), [format!("failed queued message {number}")]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,10 +12,7 @@ use crate::support::{DEMO, PASSWORD};
 
 /// Creates a user who may read `Junk`, and returns them once their session has its owner.
 async fn add_reader(site: &mut Site, address: &str) -> User {
-    site.world
-        .add_account(address, PASSWORD)
-        .await
-        .expect("an account");
+    site.world.add_account(address, PASSWORD).await.expect("an account");
     site.imap.ok(&format!("SETACL Junk {address} lr")).await;
     let owner = site.user.0.account().await.expect("a session");
     let mut reader = User::named(&site.world, address, PASSWORD);
@@ -71,10 +68,9 @@ fn view_loads(world: &simulation::World) -> u64 {
 
 #[tokio::test(start_paused = true)]
 async fn idle_reader_loads_no_view_and_hears_only_of_visible_changes() {
-    let mut site = Site::adjusted(1, false, |world| {
-        world.machine_mut("node-1").options.node.email_views_bytes_max = 0
-    })
-    .await;
+    let mut site =
+        Site::adjusted(1, false, |world| world.machine_mut("node-1").options.node.email_views_bytes_max = 0)
+            .await;
     site.append("Junk", "", "Subject: one\r\n\r\n").await;
     for _ in 0..10 {
         site.imap.ok("COPY 1:* Junk").await;
@@ -89,18 +85,9 @@ async fn idle_reader_loads_no_view_and_hears_only_of_visible_changes() {
         reader.query(json!({})).await;
         site.append("Junk", "", "Subject: shared\r\n\r\n").await;
         let arrived = events.arrived().await;
-        assert!(
-            arrived
-                .iter()
-                .any(|event| event[&owner]["EmailDelivery"].is_string()),
-            "{arrived:?}"
-        );
+        assert!(arrived.iter().any(|event| event[&owner]["EmailDelivery"].is_string()), "{arrived:?}");
     }
-    assert_eq!(
-        view_loads(&site.world) - before,
-        0,
-        "the reader's own view stays loaded"
-    );
+    assert_eq!(view_loads(&site.world) - before, 0, "the reader's own view stays loaded");
 
     site.imap.ok("STORE 1 +FLAGS (\\Flagged)").await;
     let arrived = events.arrived().await;
@@ -127,9 +114,7 @@ async fn with_large_share() -> (Site, User, String) {
             let message = format!("Subject: {number}\r\nReferences: <{batch}@example.org>\r\n\r\n");
             format!(" {{{}+}}\r\n{message}", message.len())
         });
-        site.imap
-            .ok(&format!("APPEND Junk{}", messages.collect::<String>()))
-            .await;
+        site.imap.ok(&format!("APPEND Junk{}", messages.collect::<String>())).await;
     }
     let owner = site.user.0.account().await.expect("a session");
     let reader = add_reader(&mut site, ADA).await;
@@ -191,14 +176,7 @@ impl Watcher {
             *state = changes["newState"].take();
             seen.extend(["created", "updated", "destroyed"].map(|list| changes[list].take()));
         }
-        let properties = [
-            "name",
-            "parentId",
-            "role",
-            "totalEmails",
-            "unreadEmails",
-            "totalThreads",
-        ];
+        let properties = ["name", "parentId", "role", "totalEmails", "unreadEmails", "totalThreads"];
         let get = json!({ "accountId": account, "properties": properties });
         seen.push(self.user.ok("Mailbox/get", get).await["list"].take());
         let ids = self.user.query(json!({ "accountId": account })).await;
@@ -243,10 +221,7 @@ async fn reader_of_everything_is_told_what_the_owner_is_told_and_loads_as_little
         site.imap.ok(command).await;
         let mut expected = owner.observe(&account).await;
         // A reader's state of deliveries counts the UIDs that the visible mailboxes have assigned.
-        if ["COPY", "MOVE", "DELETE"]
-            .iter()
-            .any(|name| command.starts_with(name))
-        {
+        if ["COPY", "MOVE", "DELETE"].iter().any(|name| command.starts_with(name)) {
             expected[0][3] = true.into();
         }
         assert_eq!(reader.observe(&account).await, expected, "{command}");

@@ -31,12 +31,7 @@ impl Twin {
             office.users.grant(mailbox, rights).await;
         }
         office.users.listed(true).await;
-        Self {
-            events: office.events().await,
-            office,
-            numbers: BTreeMap::new(),
-            states: BTreeMap::new(),
-        }
+        Self { events: office.events().await, office, numbers: BTreeMap::new(), states: BTreeMap::new() }
     }
 
     async fn imap(&mut self, commands: &[String]) {
@@ -57,10 +52,9 @@ impl Twin {
                 }
                 items.into()
             }
-            Value::Object(members) => members
-                .iter()
-                .map(|(name, value)| (self.number(name), self.mapped(value, name)))
-                .collect(),
+            Value::Object(members) => {
+                members.iter().map(|(name, value)| (self.number(name), self.mapped(value, name))).collect()
+            }
             other => other.clone(),
         }
     }
@@ -84,16 +78,9 @@ impl Twin {
     async fn observe(&mut self, target: Option<u64>) -> Vec<Value> {
         let events = self.events.arrived().await;
         let ids = self.office.emails().await;
-        let emails = self
-            .office
-            .call("Email/get", json!({ "ids": ids, "fetchAllBodyValues": true }))
-            .await;
+        let emails = self.office.call("Email/get", json!({ "ids": ids, "fetchAllBodyValues": true })).await;
         let threads = Vec::from_iter(
-            emails["list"]
-                .as_array()
-                .expect("Emails")
-                .iter()
-                .map(|email| text(&email["threadId"])),
+            emails["list"].as_array().expect("Emails").iter().map(|email| text(&email["threadId"])),
         );
         let mut seen = vec![json!(ids), emails];
         let query =
@@ -106,14 +93,8 @@ impl Twin {
             ("Email/query", query),
             ("Email/queryChanges", query_changes),
             ("Email/query", json!({ "filter": { "text": "hidden" } })),
-            (
-                "Email/query",
-                json!({ "filter": { "someInThreadHaveKeyword": "hidden" } }),
-            ),
-            (
-                "SearchSnippet/get",
-                json!({ "filter": { "text": "text" }, "emailIds": ids }),
-            ),
+            ("Email/query", json!({ "filter": { "someInThreadHaveKeyword": "hidden" } })),
+            ("SearchSnippet/get", json!({ "filter": { "text": "text" }, "emailIds": ids })),
         ];
         calls.extend((1..13).map(|id| {
             (
@@ -127,21 +108,13 @@ impl Twin {
         for of in ["Email", "Thread", "Mailbox"] {
             let now = self.office.call(&format!("{of}/get"), json!({ "ids": [] })).await["state"].take();
             if let Some(since) = self.states.insert(of, now) {
-                seen.push(
-                    self.office
-                        .call(&format!("{of}/changes"), json!({ "sinceState": since }))
-                        .await,
-                );
+                seen.push(self.office.call(&format!("{of}/changes"), json!({ "sinceState": since })).await);
             }
         }
         seen.push(json!(events.last()));
         if let Some((target, id)) = target.zip(ids.first()) {
             let patch = json!({ "mailboxIds": { self.office.mailbox_id(target): true } });
-            seen.push(
-                self.office
-                    .call("Email/set", json!({ "update": { id: patch } }))
-                    .await,
-            );
+            seen.push(self.office.call("Email/set", json!({ "update": { id: patch } })).await);
         }
         seen.iter().map(|value| self.mapped(value, "")).collect()
     }
@@ -150,11 +123,7 @@ impl Twin {
 /// Returns the commands of one action of the owner, in one of these mailboxes.
 fn action(random: &mut Random, round: u32, is_hidden: bool) -> Vec<String> {
     let mut pick = |names: &[&'static str]| names[random.index(names.len())];
-    let (source, word) = if is_hidden {
-        (pick(&HIDDEN), "hidden")
-    } else {
-        (pick(&VISIBLE), "text")
-    };
+    let (source, word) = if is_hidden { (pick(&HIDDEN), "hidden") } else { (pick(&VISIBLE), "text") };
     let (visible, hidden) = (pick(&VISIBLE), pick(&HIDDEN));
     let message = format!(
         "Subject: Re: plan\r\nMessage-ID: <{word}{round}@example.org>\r\nReferences: <topic{}@example.org>\r\n\r\n{word}\r\n",
@@ -189,12 +158,7 @@ async fn hidden_activity_changes_no_answer_and_causes_no_event() {
         let mut random = Random::new(seed);
         let (mut quiet, mut busy) = (Twin::new(seed).await, Twin::new(seed).await);
         for twin in [&mut quiet, &mut busy] {
-            twin.imap(&[
-                "SELECT Work".into(),
-                "STORE 1 +FLAGS (\\Deleted)".into(),
-                "EXPUNGE".into(),
-            ])
-            .await;
+            twin.imap(&["SELECT Work".into(), "STORE 1 +FLAGS (\\Deleted)".into(), "EXPUNGE".into()]).await;
         }
         for round in 0..ROUNDS {
             let visible = action(&mut random, round, false);

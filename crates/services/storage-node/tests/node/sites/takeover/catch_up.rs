@@ -17,15 +17,12 @@ impl Disaster {
     pub(super) async fn inventory(&self) -> Vec<(EmailId, String, &'static str)> {
         let mut all = Vec::new();
         for (address, _) in &self.accounts {
-            let session = until("a login", async || {
-                self.cluster.world.session(address, PASSWORD).await.ok()
-            })
-            .await;
+            let session =
+                until("a login", async || self.cluster.world.session(address, PASSWORD).await.ok()).await;
             for mailbox in MAILBOXES {
                 let id = everything(&session, mailbox).await.mailbox.id;
-                let messages = session
-                    .messages(id, UidSet::range(Uid::MIN, Uid::MAX), MessageParts::default())
-                    .await;
+                let messages =
+                    session.messages(id, UidSet::range(Uid::MIN, Uid::MAX), MessageParts::default()).await;
                 all.extend(
                     messages
                         .expect("listed")
@@ -42,18 +39,12 @@ impl Disaster {
     async fn work_without_the_second_site(&mut self) {
         let world = &self.cluster.world;
         world.cut_sites(Cut::Silent);
-        self.accounts.push((
-            NEW.to_owned(),
-            world.add_account(NEW, PASSWORD).await.expect("an account"),
-        ));
+        self.accounts.push((NEW.to_owned(), world.add_account(NEW, PASSWORD).await.expect("an account")));
         for (address, _) in &self.accounts {
             let mut session = world.session(address, PASSWORD).await.expect("a login");
             for mailbox in MAILBOXES {
                 let message = support::mail(mailbox, address);
-                session
-                    .append(&support::name(mailbox), &message, no_flags())
-                    .await
-                    .expect("appended");
+                session.append(&support::name(mailbox), &message, no_flags()).await.expect("appended");
             }
         }
         sleep(15 * SECOND).await;
@@ -94,11 +85,7 @@ async fn check(seed: u64) -> usize {
     assert_eq!(disaster.cluster.order_takeover().await, Ok(()));
     disaster.cluster.execute_takeover(|| u64::MAX / 2).await;
     let mut interruptions = 0;
-    while interruptions < 3
-        && timeout(300 * SECOND, disaster.interrupt_a_pass())
-            .await
-            .expect("a pass")
-    {
+    while interruptions < 3 && timeout(300 * SECOND, disaster.interrupt_a_pass()).await.expect("a pass") {
         interruptions += 1;
     }
     let router = disaster.cluster.world.router();
@@ -128,20 +115,14 @@ async fn check_members(seed: u64) -> Vec<String> {
     until("the first members", async || {
         router.account_show(&by_address(&owner)).await.ok()?;
         let added = addresses(&[&leaver, &stayer]);
-        router
-            .member_change(&by_address(&owner), added, Vec::new())
-            .await
-            .ok()
+        router.member_change(&by_address(&owner), added, Vec::new()).await.ok()
     })
     .await;
     disaster.cluster.at_rest().await;
     sleep(15 * SECOND).await;
     let world = &disaster.cluster.world;
     world.cut_sites(Cut::Silent);
-    world
-        .add_account("joiner@example.org", PASSWORD)
-        .await
-        .expect("an account");
+    world.add_account("joiner@example.org", PASSWORD).await.expect("an account");
     change_members(&router, &owner, &["joiner@example.org"], &[&leaver]).await;
     sleep(15 * SECOND).await;
     disaster.cluster.lose_primary_site().await;
@@ -166,9 +147,6 @@ fn catch_up_removes_and_adds_members() {
 fn an_interrupted_job_brings_back_each_message_once_with_its_id() {
     for seed in seeds("1..2") {
         let interruptions = run_seed(seed, move || check(seed));
-        assert!(
-            interruptions.as_ref().is_ok_and(|count| *count > 0),
-            "seed {seed}: {interruptions:?}"
-        );
+        assert!(interruptions.as_ref().is_ok_and(|count| *count > 0), "seed {seed}: {interruptions:?}");
     }
 }

@@ -71,30 +71,19 @@ fn new_world(seed: u64, number: u8, backup: &Arc<Memory>) -> World {
 impl Story {
     async fn begin(seed: u64) -> Self {
         let backup = Arc::default();
-        let mut replacements = Vec::from_iter(
-            (1..)
-                .take(ROUNDS + 1)
-                .map(|number| new_world(seed, number, &backup)),
-        );
+        let mut replacements =
+            Vec::from_iter((1..).take(ROUNDS + 1).map(|number| new_world(seed, number, &backup)));
         let mut world = replacements.pop().expect("a world");
         world.boot_all().await.expect("the nodes boot");
         let present = Disaster {
-            cluster: ClusterFixture {
-                world,
-                written: Vec::new(),
-            },
+            cluster: ClusterFixture { world, written: Vec::new() },
             random: Random::new(seed),
             accounts: Vec::new(),
             messages: BTreeMap::new(),
             seen: BTreeMap::new(),
         };
-        let mut story = Self {
-            present,
-            replacements,
-            backup,
-            expected: BTreeSet::new(),
-            secured: Vec::new(),
-        };
+        let mut story =
+            Self { present, replacements, backup, expected: BTreeSet::new(), secured: Vec::new() };
         story.work().await;
         story
     }
@@ -106,10 +95,7 @@ impl Story {
     /// Returns the name of a running node.
     fn member(&self) -> String {
         let mut names = self.world().names().iter();
-        names
-            .find(|name| self.world().running(name).is_some())
-            .expect("a node runs")
-            .clone()
+        names.find(|name| self.world().running(name).is_some()).expect("a node runs").clone()
     }
 
     /// Returns the router of a proxy that is ready.
@@ -131,25 +117,15 @@ impl Story {
     }
 
     async fn append(&self, address: &str) {
-        let mut session = until("a login", async || {
-            self.world().session(address, PASSWORD).await.ok()
-        })
-        .await;
+        let mut session = until("a login", async || self.world().session(address, PASSWORD).await.ok()).await;
         let message = support::mail(&format!("at {:?}", self.present.cluster.now()), address);
-        session
-            .append(&inbox(), &message, no_flags())
-            .await
-            .expect("appended");
+        session.append(&inbox(), &message, no_flags()).await.expect("appended");
     }
 
     /// Adds an account, gives each a message, and waits until the backup has them.
     async fn work(&mut self) {
         let new = format!("user-{}@example.org", self.present.accounts.len());
-        let id = self
-            .world()
-            .add_account(&new, PASSWORD)
-            .await
-            .expect("an account");
+        let id = self.world().add_account(&new, PASSWORD).await.expect("an account");
         self.present.accounts.push((new, id));
         for (address, _) in &self.present.accounts {
             self.append(address).await;
@@ -161,10 +137,7 @@ impl Story {
     /// Leaves the cluster with a source that lacks a new account, some mail, and the securing of a stolen account.
     async fn lose(&mut self, loss: Loss, aftermath: Aftermath) {
         let stolen = format!("stolen-{}@example.org", self.secured.len());
-        self.world()
-            .add_account(&stolen, PASSWORD)
-            .await
-            .expect("an account");
+        self.world().add_account(&stolen, PASSWORD).await.expect("an account");
         if loss == Loss::Site {
             self.present.cluster.add_second_site().await;
         }
@@ -179,11 +152,7 @@ impl Story {
             self.world().cut_sites(Cut::Silent);
         }
         let password = Some(SecretChange::password("not the thief's".to_owned()));
-        self.router()
-            .await
-            .account_secure(&by_address(&stolen), password)
-            .await
-            .expect("secured");
+        self.router().await.account_secure(&by_address(&stolen), password).await.expect("secured");
         self.secured.push(stolen);
         self.work().await;
         self.backup.set_away(aftermath != Aftermath::Available);
@@ -210,12 +179,7 @@ impl Story {
         self.switch_off().await;
         self.backup.set_away(false);
         self.present.cluster.world = self.replacements.pop().expect("a world for each round");
-        self.present
-            .cluster
-            .world
-            .boot_all()
-            .await
-            .expect("the nodes boot");
+        self.present.cluster.world.boot_all().await.expect("the nodes boot");
         self.router().await;
         self.present.cluster.at_rest().await;
         let request = RestoreRequest {
@@ -237,11 +201,7 @@ impl Story {
     async fn assert_nothing_bounces(&self) {
         let router = self.router().await;
         for (address, _) in &self.present.accounts {
-            assert_ne!(
-                resolve(&router, address).await,
-                Err(RecipientRefusal::Unknown),
-                "{address}"
-            );
+            assert_ne!(resolve(&router, address).await, Err(RecipientRefusal::Unknown), "{address}");
         }
         let foreign = DomainName::parse("example.com").expect("a name");
         assert_eq!(router.hosts_domain(&foreign).await, Ok(false));
@@ -273,9 +233,7 @@ impl Story {
                 sleep(SECOND / 100).await;
             }
         };
-        timeout(300 * SECOND, begins)
-            .await
-            .expect("a pass begins by itself");
+        timeout(300 * SECOND, begins).await.expect("a pass begins by itself");
         sleep(Duration::from_millis(self.present.random.below(250))).await;
         let node = self.member();
         let world = &mut self.present.cluster.world;
@@ -291,10 +249,7 @@ impl Story {
     }
 
     async fn assert_complete(&self) {
-        assert_eq!(
-            self.present.inventory().await,
-            Vec::from_iter(self.expected.iter().cloned())
-        );
+        assert_eq!(self.present.inventory().await, Vec::from_iter(self.expected.iter().cloned()));
         for address in &self.secured {
             let thief = self.world().session(address, PASSWORD).await.map(drop);
             assert_eq!(thief, Err(mailstore::StoreError::Unauthorized), "{address}");
@@ -315,10 +270,7 @@ async fn play(seed: u64) {
         let aftermath = *random.pick(&aftermaths).expect("not empty");
         let is_lost_again = random.chance(25);
         // Only a cluster that has all its machines can add a second site.
-        let loss = losses
-            .next()
-            .filter(|loss| is_new || *loss != Loss::Site)
-            .unwrap_or(Loss::Quorum);
+        let loss = losses.next().filter(|loss| is_new || *loss != Loss::Site).unwrap_or(Loss::Quorum);
         Box::pin(story.lose(loss, aftermath)).await;
         is_new = loss == Loss::Everything;
         if !is_new {

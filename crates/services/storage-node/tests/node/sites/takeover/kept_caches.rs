@@ -21,11 +21,7 @@ const NAMES: [&str; 4] = ["INBOX", "Sent", "A", "B"];
 const USER: &str = "user-3@example.org";
 
 fn keeping_caches(site: &str) -> TakeoverRequest {
-    TakeoverRequest {
-        site: site.to_owned(),
-        keeps_caches: true,
-        ..TakeoverRequest::default()
-    }
+    TakeoverRequest { site: site.to_owned(), keeps_caches: true, ..TakeoverRequest::default() }
 }
 
 /// What a client has stored of a mailbox.
@@ -41,10 +37,7 @@ struct Client {
 }
 
 async fn changes(session: &Session, mailbox: &str, since: ModSeq) -> Option<MailboxChanges> {
-    match session
-        .changes(MailboxRef::Name(support::name(mailbox)), since)
-        .await
-    {
+    match session.changes(MailboxRef::Name(support::name(mailbox)), since).await {
         Err(StoreError::Rejected(Rejection::NoSuchMailbox)) => None,
         found => Some(found.expect("the storage answers")),
     }
@@ -65,13 +58,11 @@ impl Client {
             };
             let uid_validity = all.mailbox.uid_validity;
             let known = self.caches.remove(mailbox);
-            let mut cache = known
-                .filter(|known| known.uid_validity == uid_validity)
-                .unwrap_or(Cache {
-                    uid_validity,
-                    modseq: ModSeq::ZERO,
-                    flags: BTreeMap::new(),
-                });
+            let mut cache = known.filter(|known| known.uid_validity == uid_validity).unwrap_or(Cache {
+                uid_validity,
+                modseq: ModSeq::ZERO,
+                flags: BTreeMap::new(),
+            });
             let news = changes(session, mailbox, cache.modseq).await.expect("a mailbox");
             cache.flags.retain(|uid, _| match &news.vanished {
                 Vanished::Exactly(gone) => !gone.contains(*uid),
@@ -102,20 +93,14 @@ struct Story {
 
 impl Story {
     async fn session(&self) -> Session {
-        until("a login", async || {
-            self.cluster.world.session(USER, PASSWORD).await.ok()
-        })
-        .await
+        until("a login", async || self.cluster.world.session(USER, PASSWORD).await.ok()).await
     }
 
     async fn work(&mut self, steps: usize) {
         let mut session = self.session().await;
         for _ in 0..steps {
             let outcome = Box::pin(self.step(&mut session)).await;
-            assert!(
-                matches!(outcome, Ok(()) | Err(StoreError::Rejected(_))),
-                "{outcome:?}"
-            );
+            assert!(matches!(outcome, Ok(()) | Err(StoreError::Rejected(_))), "{outcome:?}");
             self.check_names(&session).await;
             if self.random.chance(20) {
                 self.eager.synchronize(&session).await;
@@ -128,14 +113,8 @@ impl Story {
         let from = NAMES[self.random.index(NAMES.len())];
         let target = support::name(NAMES[self.random.index(NAMES.len())]);
         let command = match self.random.below(12) {
-            0 | 1 => MailboxCommand::Create {
-                name: target,
-                special_use: SpecialUse::NONE,
-            },
-            2 if from != "INBOX" => MailboxCommand::Rename {
-                from: support::name(from),
-                to: target,
-            },
+            0 | 1 => MailboxCommand::Create { name: target, special_use: SpecialUse::NONE },
+            2 if from != "INBOX" => MailboxCommand::Rename { from: support::name(from), to: target },
             3 => MailboxCommand::Delete { name: target },
             4..8 => {
                 self.deliver().await;
@@ -187,11 +166,7 @@ impl Story {
                 trash_allowance: Default::default(),
                 requires_all: false,
             },
-            1 => MessageCommand::Move {
-                mailbox,
-                uids: uids.clone(),
-                target,
-            },
+            1 => MessageCommand::Move { mailbox, uids: uids.clone(), target },
             2 => store(SystemFlag::Seen),
             _ => {
                 session.change(store(SystemFlag::Deleted)).await?;
@@ -231,9 +206,7 @@ impl Story {
         self.cluster.world.network.heal();
         sleep(4 * SECOND).await;
         let keeps_caches = request.keeps_caches;
-        let ordered = Reporter::new(self.cluster.replicas(survivor))
-            .take_over(request)
-            .await;
+        let ordered = Reporter::new(self.cluster.replicas(survivor)).take_over(request).await;
         assert_eq!(ordered, Ok(()));
         self.cluster.execute_takeover(|| self.random.below(120)).await;
         self.cluster.at_rest().await;
@@ -270,10 +243,7 @@ async fn play(seed: u64) {
         eager: Client::default(),
         lucky: Client::default(),
     };
-    let request = |site, keeps_caches| TakeoverRequest {
-        keeps_caches,
-        ..keeping_caches(site)
-    };
+    let request = |site, keeps_caches| TakeoverRequest { keeps_caches, ..keeping_caches(site) };
     Box::pin(story.lose([1, 2, 3], 5, request(SECOND_SITE, seed % 4 != 2))).await;
     Box::pin(story.refill_first_site()).await;
     Box::pin(story.lose([4, 5, 6], 2, request(DEFAULT_SITE, seed % 4 != 1))).await;
@@ -297,10 +267,7 @@ async fn keeping_caches_is_refused_below_its_level_and_with_accepted_risk() {
         let disaster = Disaster::with_machines(1, 1, |machine| machine.options.feature_level = level);
         let mut cluster = Box::pin(disaster).await.cluster;
         cluster.lose_primary_site().await;
-        let request = TakeoverRequest {
-            accepts_risk,
-            ..keeping_caches(SECOND_SITE)
-        };
+        let request = TakeoverRequest { accepts_risk, ..keeping_caches(SECOND_SITE) };
         let ordered = Reporter::new(cluster.replicas(5)).take_over(request).await;
         let refusal = ordered.expect_err(cause).to_string();
         assert!(refusal.contains(cause), "{refusal}");
@@ -312,13 +279,7 @@ async fn keeping_caches_is_refused_below_its_level_and_with_accepted_risk() {
 async fn needs_new_modseqs(cluster: &ClusterFixture, account: AccountId) -> bool {
     let stored = until("a leader", async || {
         let leader = support::leader_of(&cluster.world, cluster.group_of(account))?;
-        cluster
-            .world
-            .running(&leader)?
-            .node
-            .stored_account(account)
-            .await
-            .ok()
+        cluster.world.running(&leader)?.node.stored_account(account).await.ok()
     });
     stored.await.marks.has(AccountMarks::NEEDS_NEW_MODSEQS)
 }
@@ -326,22 +287,14 @@ async fn needs_new_modseqs(cluster: &ClusterFixture, account: AccountId) -> bool
 #[tokio::test(start_paused = true)]
 async fn modseqs_rise_at_once_in_a_shared_account_and_otherwise_at_a_login_of_a_master_too() {
     const MASTER: &str = "user-0@example.org";
-    let disaster = Disaster::with_machines(1, 1, |machine| {
-        machine.options.node.masters = [address(MASTER)].into()
-    });
-    let Disaster {
-        mut cluster,
-        accounts,
-        ..
-    } = Box::pin(disaster).await;
+    let disaster =
+        Disaster::with_machines(1, 1, |machine| machine.options.node.masters = [address(MASTER)].into());
+    let Disaster { mut cluster, accounts, .. } = Box::pin(disaster).await;
     let (owner, shared) = &accounts[2];
     let (_, private) = accounts[3];
     let grant = MailboxCommand::Grant(GrantChange {
         mailbox: inbox(),
-        to: Grantee::Account {
-            account: private,
-            address: address(USER),
-        },
+        to: Grantee::Account { account: private, address: address(USER) },
         denied: false,
         removed: Rights::NONE,
         added: Rights::READ,
@@ -350,16 +303,12 @@ async fn modseqs_rise_at_once_in_a_shared_account_and_otherwise_at_a_login_of_a_
     session.mailbox(grant).await.expect("granted");
     sleep(2 * SECOND).await;
     cluster.lose_primary_site().await;
-    let ordered = Reporter::new(cluster.replicas(5))
-        .take_over(keeping_caches(SECOND_SITE))
-        .await;
+    let ordered = Reporter::new(cluster.replicas(5)).take_over(keeping_caches(SECOND_SITE)).await;
     assert_eq!(ordered, Ok(()));
     cluster.execute_takeover(|| u64::MAX).await;
     cluster.at_rest().await;
-    until("the reconciliation", async || {
-        cluster.topology().sites.reconciliation.is_done().then_some(())
-    })
-    .await;
+    until("the reconciliation", async || cluster.topology().sites.reconciliation.is_done().then_some(()))
+        .await;
     assert!(!needs_new_modseqs(&cluster, *shared).await);
     assert!(needs_new_modseqs(&cluster, private).await);
     session_of(&cluster.world, USER, MASTER).await;

@@ -29,18 +29,11 @@ async fn each_body_crosses_the_link_once() {
     sleep(100 * SECOND).await;
     fixture.world.join_sites();
     fixture.at_rest().await;
-    assert_eq!(
-        fixture
-            .submit(&change(SiteChange::SwitchOver, SECOND_SITE), false)
-            .await,
-        Ok(())
-    );
+    assert_eq!(fixture.submit(&change(SiteChange::SwitchOver, SECOND_SITE), false).await, Ok(()));
     fixture.at_rest().await;
     let links = (4..=6).flat_map(|by| (1..=3).map(move |from| (name(by), name(from))));
     assert_eq!(
-        links
-            .map(|(by, from)| fixture.world.network.fetched_bodies(&by, &from))
-            .sum::<usize>(),
+        links.map(|(by, from)| fixture.world.network.fetched_bodies(&by, &from)).sum::<usize>(),
         fixture.written.len()
     );
 }
@@ -89,15 +82,9 @@ async fn a_minority_takes_over_only_with_consent() {
         refusal.contains("no majority of the standbys of groups 0-2") && refusal.contains("--accept-risk"),
         "{refusal}"
     );
-    let request = TakeoverRequest {
-        site: SECOND_SITE.to_owned(),
-        accepts_risk: true,
-        ..TakeoverRequest::default()
-    };
-    assert_eq!(
-        Reporter::new(fixture.replicas(5)).take_over(request).await,
-        Ok(())
-    );
+    let request =
+        TakeoverRequest { site: SECOND_SITE.to_owned(), accepts_risk: true, ..TakeoverRequest::default() };
+    assert_eq!(Reporter::new(fixture.replicas(5)).take_over(request).await, Ok(()));
     fixture.execute_takeover(|| u64::MAX).await;
     fixture.assert_all_survived().await;
 }
@@ -106,23 +93,13 @@ async fn a_minority_takes_over_only_with_consent() {
 async fn the_primary_site_needs_no_link_while_a_switchover_fills_its_standbys() {
     let mut fixture = ClusterFixture::with_two_sites().await;
     (4..=6).for_each(|node| fixture.world.network.withhold_content(&name(node)));
-    assert_eq!(
-        fixture
-            .submit(&change(SiteChange::SwitchOver, SECOND_SITE), false)
-            .await,
-        Ok(())
-    );
+    assert_eq!(fixture.submit(&change(SiteChange::SwitchOver, SECOND_SITE), false).await, Ok(()));
     sleep(60 * SECOND).await;
     fixture.world.cut_sites(Cut::Silent);
     fixture.world.cut_power("node-2").await;
     sleep(10 * SECOND).await;
     fixture.write_bodies(3).await;
-    assert_eq!(
-        fixture
-            .submit(&change(SiteChange::SwitchOver, topology::DEFAULT_SITE), false)
-            .await,
-        Ok(())
-    );
+    assert_eq!(fixture.submit(&change(SiteChange::SwitchOver, topology::DEFAULT_SITE), false).await, Ok(()));
     sleep(SECOND).await;
     assert!(fixture.topology().switching_groups().is_empty());
 }

@@ -18,11 +18,7 @@ async fn await_steps(nodes: &[Replicas], steps: u64) {
         for node in nodes {
             seen.extend(node.known_topology().map(|known| (None, known.epoch.0)));
             for group in (0..=GROUPS).map(GroupId) {
-                let membership = node
-                    .group_status(group)
-                    .await
-                    .ok()
-                    .and_then(|view| view.membership);
+                let membership = node.group_status(group).await.ok().and_then(|view| view.membership);
                 seen.extend(membership.map(|membership| (Some(group), membership.index)));
             }
         }
@@ -64,12 +60,7 @@ impl Disaster {
     /// Begins a switchover, and loses a site after some steps. Before that, a survivor may die, or the link fail for bodies or entirely.
     async fn interrupt_switchover(&mut self, steps: u64, lost: [u64; 3], survivors: &mut Vec<u64>) {
         self.work_until(sleep(2 * SECOND)).await;
-        assert_eq!(
-            self.cluster
-                .submit(&change(SiteChange::SwitchOver, SECOND_SITE), false)
-                .await,
-            Ok(())
-        );
+        assert_eq!(self.cluster.submit(&change(SiteChange::SwitchOver, SECOND_SITE), false).await, Ok(()));
         let last_steps = self.random.below(8).min(steps);
         self.work_for(steps - last_steps).await;
         if self.random.chance(30) {
@@ -77,18 +68,12 @@ impl Disaster {
             self.cluster.world.cut_power(&name(dead)).await;
         }
         if self.random.chance(30) {
-            survivors
-                .iter()
-                .for_each(|node| self.cluster.world.network.withhold_content(&name(*node)));
+            survivors.iter().for_each(|node| self.cluster.world.network.withhold_content(&name(*node)));
         }
         if self.random.chance(15) {
             drop(
-                timeout(
-                    SECOND,
-                    self.cluster
-                        .submit(&change(SiteChange::SwitchOver, DEFAULT_SITE), false),
-                )
-                .await,
+                timeout(SECOND, self.cluster.submit(&change(SiteChange::SwitchOver, DEFAULT_SITE), false))
+                    .await,
             );
         }
         self.work_for(last_steps).await;
@@ -110,16 +95,10 @@ async fn check_interruption(seed: u64) -> &'static str {
         0 => (SECOND_SITE, [1, 2, 3], vec![4, 5, 6]),
         _ => (DEFAULT_SITE, [4, 5, 6], vec![1, 2, 3]),
     };
-    let (standbys, steps) = if seed % 4 < 2 {
-        (1, STEPS[0])
-    } else {
-        (3, STEPS[1])
-    };
+    let (standbys, steps) = if seed % 4 < 2 { (1, STEPS[0]) } else { (3, STEPS[1]) };
     let mut disaster = Disaster::new(seed, standbys, None).await;
     // Both counts are prime, so consecutive seeds reach every step.
-    disaster
-        .interrupt_switchover((seed / 4 + 1) * 14 % steps, lost, &mut survivors)
-        .await;
+    disaster.interrupt_switchover((seed / 4 + 1) * 14 % steps, lost, &mut survivors).await;
     let cluster = &disaster.cluster;
     let known = cluster.topology();
     let has_copy = |group: &topology::Group| {
@@ -130,23 +109,10 @@ async fn check_interruption(seed: u64) -> &'static str {
     if !known.groups.values().all(has_copy) {
         return "no copy";
     }
-    let request = TakeoverRequest {
-        site: site.to_owned(),
-        accepts_risk: true,
-        ..TakeoverRequest::default()
-    };
-    if let Err(refusal) = Reporter::new(cluster.replicas(survivors[0]))
-        .take_over(request)
-        .await
-    {
-        assert!(
-            refusal.to_string().contains("serves without a takeover"),
-            "{refusal}"
-        );
-        let remove = change(
-            SiteChange::Remove,
-            known.sites.standby.as_ref().expect("the lost site"),
-        );
+    let request = TakeoverRequest { site: site.to_owned(), accepts_risk: true, ..TakeoverRequest::default() };
+    if let Err(refusal) = Reporter::new(cluster.replicas(survivors[0])).take_over(request).await {
+        assert!(refusal.to_string().contains("serves without a takeover"), "{refusal}");
+        let remove = change(SiteChange::Remove, known.sites.standby.as_ref().expect("the lost site"));
         assert_eq!(cluster.submit(&remove, false).await, Ok(()));
         sleep(60 * SECOND).await;
         disaster.seen.clear();
@@ -157,13 +123,7 @@ async fn check_interruption(seed: u64) -> &'static str {
 }
 
 async fn check_takeover(disaster: &mut Disaster) -> &'static str {
-    let Disaster {
-        cluster,
-        random,
-        seen,
-        accounts,
-        ..
-    } = disaster;
+    let Disaster { cluster, random, seen, accounts, .. } = disaster;
     cluster.execute_takeover(|| random.below(120)).await;
     until("the reconciliation", async || {
         (cluster.topology().sites.reconciliation.is_done() && cluster.topology().moves.is_empty())
@@ -174,11 +134,7 @@ async fn check_takeover(disaster: &mut Disaster) -> &'static str {
         cluster.at_rest().await;
     }
     sleep(60 * SECOND).await;
-    let kept = Vec::from_iter(
-        (1..=GROUPS)
-            .map(GroupId)
-            .filter(|group| cluster.topology().was_kept(*group)),
-    );
+    let kept = Vec::from_iter((1..=GROUPS).map(GroupId).filter(|group| cluster.topology().was_kept(*group)));
     seen.retain(|(account, _), _| !kept.contains(&cluster.group_of(accounts[*account].1)));
     let point = cluster.reported_point();
     count_losses(disaster, point).await;
@@ -193,10 +149,7 @@ async fn check_takeover(disaster: &mut Disaster) -> &'static str {
 fn either_site_continues_alone_from_any_step_of_a_switchover() {
     let mut outcomes = BTreeMap::<_, Vec<u64>>::new();
     for seed in seeds("0..12") {
-        outcomes
-            .entry(run_seed(seed, move || check_interruption(seed)).ok())
-            .or_default()
-            .push(seed);
+        outcomes.entry(run_seed(seed, move || check_interruption(seed)).ok()).or_default().push(seed);
     }
     let kinds = ["no group kept", "all groups kept"];
     assert!(
