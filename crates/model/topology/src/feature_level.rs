@@ -10,6 +10,8 @@ pub struct FeatureLevel(pub u32);
 impl FeatureLevel {
     /// The highest level that this version supports. It is the level of version 0.7.0.
     pub const NEWEST: Self = Self(17);
+    /// The level of version 0.6.0, below which no mail is served. Storage nodes raise an older cluster to it by themselves.
+    pub const FLOOR: Self = Self(16);
 
     /// The console's tickets of staff record their last action.
     pub const TICKET_RENEWAL: Self = Self(16);
