@@ -29,6 +29,7 @@ mod maintenance;
 mod maintenance_counters;
 mod membership;
 mod node;
+mod old_data;
 mod options;
 mod page_fill;
 mod queue_scan;

@@ -15,13 +15,11 @@ use tokio_util::sync::CancellationToken;
 use topology::{Announcement, Command, CommandApplied, Epoch, FeatureLevel, NodeState, Rejection, Topology};
 
 use crate::node::Node;
-use jobs::{JobName, NEVER, Round, RoundError, Schedule};
+use jobs::{JobName, RoundError};
 use replicas::{Placement, Replicas, Replication, StartError, check_membership};
 
 /// Delay before a retry.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// A retry reads all accounts again.
-const DOMAIN_INDEX: Schedule = Schedule::new(JobName::DomainIndex, RETRY_DELAY, Duration::from_secs(30));
 
 /// This node's membership in its cluster.
 #[derive(Clone)]
@@ -49,8 +47,7 @@ impl Membership {
         self.spawn_reconciliation(&mut runner);
         self.node.backups.spawn_comparison(&mut runner, &self.replicas);
         self.replicas.spawn_erasure(&mut runner);
-        let this = Arc::new(self.clone());
-        runner.spawn(DOMAIN_INDEX, move || Arc::clone(&this).index_domains());
+        self.spawn_domain_index(&mut runner);
         let work = async {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
@@ -141,42 +138,6 @@ impl Membership {
                 }
             }
         }
-    }
-
-    /// Sorts the accounts from before [`FeatureLevel::TENANTS`] into domains, and then their links, on the leader of the topology.
-    async fn index_domains(self: Arc<Self>) -> Round {
-        let Some(known) = self.replicas.topology_cache().get() else {
-            return Ok(RETRY_DELAY);
-        };
-        if known.has_domain_index && known.has_domain_links {
-            return Ok(NEVER);
-        }
-        if !self.replicas.leads_topology() {
-            return Ok(RETRY_DELAY);
-        }
-        let level = self.replicas.feature_level();
-        if !known.has_domain_index && level >= FeatureLevel::TENANTS {
-            let accounts = self.build_domain_index().await?;
-            if accounts > 0 {
-                tracing::info!(accounts, "sorted the existing accounts into domains");
-            }
-        } else if known.has_domain_index && level >= FeatureLevel::CUSTOMER_BORDERS {
-            self.build_domain_links().await?;
-        }
-        Ok(RETRY_DELAY)
-    }
-
-    async fn build_domain_links(&self) -> Result<(), StoreError> {
-        self.node.store.router()?.link_all_accounts().await?;
-        let marked = self.access.submit(&Command::MarkDomainsLinked).await?;
-        marked.map(drop).map_err(|rejection| StoreError::Internal(rejection.to_string()))
-    }
-
-    async fn build_domain_index(&self) -> Result<u64, StoreError> {
-        let accounts = self.node.store.router()?.index_all_accounts().await?;
-        let marked = self.access.submit(&Command::MarkDomainsIndexed).await?;
-        marked.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
-        Ok(accounts)
     }
 
     async fn adopt(&self, topology: &Topology) -> Result<(), StartError> {
