@@ -18,7 +18,7 @@ x-facteur: &facteur
 x-cluster: &cluster
   FACTEUR_CLUSTER__NODES: 1=storage-1:7700,2=storage-2:7700,3=storage-3:7700
   # All processes share the CA directory, so each issues and renews its own certificates.
-  FACTEUR_TLS__AUTHORITY_DIR: /authority/tls
+  FACTEUR_TLS__CA_DIR: /authority/tls
 
 x-storage: &storage
   <<: *cluster

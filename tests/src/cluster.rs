@@ -166,7 +166,7 @@ impl Cluster {
             .set("cluster", "node_id", &number.to_string())
             .set("cluster", "seeds", &format!("[\"{seed}\"]"))
             .set("listen", "rpc", &format!("[\"{}\"]", free_address()))
-            .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()))
+            .set("tls", "ca_dir", &format!("{:?}", ca.to_string_lossy()))
     }
 
     /// Starts as many storage nodes again in the site [`SECOND_SITE`], and waits until they have joined. With network namespaces, they

@@ -70,7 +70,7 @@ impl S3 {
     #[must_use]
     pub fn configure_backups(&self, options: ServerOptions) -> ServerOptions {
         options
-            .set("backup", "place", &format!("\"s3://{BUCKET}/of/us\""))
+            .set("backup", "destination", &format!("\"s3://{BUCKET}/of/us\""))
             .set("backup", "s3_endpoint", &format!("\"http://{}\"", self.address))
             .set("backup", "s3_key_id", "\"tests\"")
             .set("backup", "s3_secret_file", &format!("{:?}", self.scratch.file("secret", "any\n")))

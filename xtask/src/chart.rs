@@ -87,10 +87,8 @@ fn texts(folder: &Path, ending: &str) -> Result<BTreeMap<String, String>> {
 fn options() -> String {
     let mut sections: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for option in settings::options() {
-        for (section, name) in option.spellings() {
-            let line = format!("            \"{name}\": {}", json_kind(&option));
-            sections.entry(section).or_default().push(line);
-        }
+        let line = format!("            \"{}\": {}", option.name, json_kind(&option));
+        sections.entry(option.section).or_default().push(line);
     }
     let sections: Vec<String> = sections
         .into_iter()
@@ -286,8 +284,8 @@ mod tests {
         let kind =
             |section: &str, name: &str| schema["settings"]["properties"][section]["properties"][name].clone();
         assert_eq!(kind("imap", "compress")["type"], "boolean");
-        assert_eq!(kind("storage", "shelves")["maximum"], 64);
-        assert_eq!(kind("forwarding", "starttls")["type"], "boolean");
+        assert_eq!(kind("storage", "kv_shards")["maximum"], 64);
+        assert_eq!(kind("passthrough", "starttls")["type"], "boolean");
         assert_eq!(kind("limits", "append_bytes_max")["maximum"], 0);
         assert_eq!(kind("telemetry", "trace_ratio")["type"], "number");
         assert_eq!(kind("log", "level")["enum"][0], "error");

@@ -7,7 +7,7 @@
 {{- end -}}
 
 {{/* The addresses that storage nodes connect to, as a JSON object of lists by service. A list in the settings may also be
-     comma-separated text. Argument: the settings, under their released names. */}}
+     comma-separated text. Argument: the settings. */}}
 {{- define "facteur.storageEndpoints" -}}
 {{- $oauth := list (dig "oauth" "keys_url" "" .) (dig "oauth" "introspection_url" "" .) -}}
 {{- if dig "console" "client_id" "" . -}}
@@ -23,8 +23,8 @@
   "oauth" $oauth
   "ldap" (include "facteur.words" (dig "ldap" "urls" "" .) | splitList ",")
   "sql" (prepend (include "facteur.words" (dig "sql" "fallback_hosts" "" .) | splitList ",") (dig "sql" "url" "" .)) -}}
-{{- range $section, $option := dict "backup" "place" "offload" "destination" -}}
-{{- if hasPrefix "s3://" (dig $section $option "" $ | toString) -}}
+{{- range $section := list "backup" "offload" -}}
+{{- if hasPrefix "s3://" (dig $section "destination" "" $ | toString) -}}
 {{- $_ := set $endpoints $section (list (dig $section "s3_endpoint" "" $ | default "https://amazonaws.com")) -}}
 {{- end -}}
 {{- end -}}

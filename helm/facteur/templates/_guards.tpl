@@ -84,8 +84,7 @@
   "autoconfig.http" "service.autoconfig" "autoconfig.https" "service.autoconfig" "autoconfig.ports" ""
   "jmap.https" "jmap.enabled" "jmap.http" "jmap.ingress" "jmap.url" "jmap.url" "jmap.trusted_proxies" "jmap.trustedProxies"
   "server.data_dir" "" "listen.imap" "" "listen.imaps" "" "listen.lmtp" "" "listen.metrics" "" "listen.rpc" ""
-  "tls.ca_dir" "tls.clusterSecret" "tls.authority_dir" "tls.clusterSecret"
-  "tls.cert_file" "tls.mailSecret" "tls.key_file" "tls.mailSecret"
+  "tls.ca_dir" "tls.clusterSecret" "tls.cert_file" "tls.mailSecret" "tls.key_file" "tls.mailSecret"
   "cluster.node_id" "" "cluster.nodes" "storage.initialNodes" "cluster.zone" ""
   "cluster.site" "site.name" "cluster.seeds" "site.seeds" "cluster.advertise" "site.advertise" -}}
 {{- with dig "telemetry" "otlp_endpoint" "" .Values.settings -}}
@@ -112,12 +111,12 @@
 {{- if hasPrefix "/etc/facteur/secrets/" (toString $file) -}}
 {{- $name := index (splitList "/" $file) 4 -}}
 {{- $setting := printf "settings.%s.%s" $section $option -}}
-{{- $isPassthrough := has $section (list "passthrough" "forwarding") -}}
+{{- $isPassthrough := eq $section "passthrough" -}}
 {{- $hasProxies := not (empty $.Values.tls.clusterSecret) -}}
 {{- if not (or (has $name $.Values.storage.secretFiles) (and $isPassthrough $hasProxies)) -}}
 {{- fail (printf "storage.secretFiles: storage nodes would not start without %s: add the Secret %s" $setting $name) -}}
 {{- end -}}
-{{- if and (or $isPassthrough (eq $section "telemetry") (has $option (list "client_ca_file" "client_authority_file"))) $hasProxies (not (has $name $.Values.proxy.secretFiles)) -}}
+{{- if and (or $isPassthrough (eq $section "telemetry") (eq $option "client_ca_file")) $hasProxies (not (has $name $.Values.proxy.secretFiles)) -}}
 {{- fail (printf "proxy.secretFiles: proxies would not start without %s: add the Secret %s" $setting $name) -}}
 {{- end -}}
 {{- end -}}
@@ -127,10 +126,9 @@
 
 {{/* A lost or damaged object is repaired from the backup, so the two must not fail together. */}}
 {{- define "facteur.guards.offload" -}}
-{{- $settings := deepCopy .Values.settings -}}
-{{- include "facteur.useReleasedNames" $settings -}}
+{{- $settings := .Values.settings -}}
 {{- with .Values.storage -}}
-{{- if and (dig "offload" "destination" .offloadClaim $settings) (not (dig "backup" "place" .backupClaim $settings)) -}}
+{{- if and (dig "offload" "destination" .offloadClaim $settings) (not (dig "backup" "destination" .backupClaim $settings)) -}}
 {{- $value := dig "offload" "destination" "" $settings | empty | ternary "storage.offloadClaim" "settings.offload.destination" -}}
 {{- fail (printf "%s: nothing is offloaded without a backup: set storage.backupClaim or settings.backup.destination" $value) -}}
 {{- end -}}

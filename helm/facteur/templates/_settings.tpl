@@ -1,33 +1,6 @@
 {{/* Settings are passed as environment variables. In ascending precedence: defaults, `.Values.settings`, and the
      settings that the chart derives. */}}
 
-{{/* Renames settings in place from their primary names to the released aliases, which every image version accepts.
-     If both are set, the primary name wins. Argument: a deep copy of `.Values.settings`. */}}
-{{- define "facteur.useReleasedNames" -}}
-{{- $settings := . -}}
-{{- $released := dict
-  "backup.destination" "place" "backup.pitr_window" "keep_moments"
-  "passthrough.default_backends" "default_homes" "forwarding.default_backends" "default_homes"
-  "sieve.tracking_period_max" "memory_max"
-  "identity.cache_entries_max" "answers_max" "identity.pending_lookups_max" "waiting_max"
-  "oauth.response_bytes_max" "answer_bytes_max"
-  "storage.full_text_index" "text_index" "storage.kv_shards" "shelves"
-  "storage.inline_blob_bytes_max" "enclosed_bytes_max" -}}
-{{- range $section, $options := $settings -}}
-{{- range $option, $value := $options -}}
-{{- $name := get $released (printf "%s.%s" $section $option) | default (regexReplaceAll "(^|_)ca_file$" $option "${1}authority_file") -}}
-{{- /* `telemetry.otlp_ca_file`, `offload.s3_ca_file` and `webhook.ca_file` have no alias. */ -}}
-{{- if and (ne $name $option) (not (has $section (list "telemetry" "offload" "webhook"))) -}}
-{{- $_ := set (unset $options $option) $name $value -}}
-{{- end -}}
-{{- end -}}
-{{- end -}}
-{{- range $option, $value := $settings.passthrough -}}
-{{- $_ := set $settings "forwarding" (set (default dict $settings.forwarding) $option $value) -}}
-{{- end -}}
-{{- $_ := unset $settings "passthrough" -}}
-{{- end -}}
-
 {{/* Settings of every pod. IPv6 listeners are IPv6-only, so each listener names both address families. */}}
 {{- define "facteur.settings.all" -}}
 server:
@@ -88,7 +61,7 @@ tls:
 {{/* Settings of every cluster member. */}}
 {{- define "facteur.settings.cluster" -}}
 tls:
-  authority_dir: /etc/facteur/tls
+  ca_dir: /etc/facteur/tls
 cluster:
   seeds: {{ prepend ((.Values.site).seeds | default list) (printf "%s:7700" (include "facteur.nodesService" .)) | toJson }}
 {{- end -}}
@@ -124,7 +97,7 @@ storage:
 {{- end }}
 {{- if .Values.storage.backupClaim }}
 backup:
-  place: /backup/facteur
+  destination: /backup/facteur
 {{- end }}
 {{- /* The root of the volume, because the server does not create this directory. */}}
 {{- if .Values.storage.offloadClaim }}
@@ -162,14 +135,12 @@ cluster:
 {{- if or (not $installed) (eq (toString $installed.FACTEUR_CLUSTER__REPLACE_LOST_VOLUME) "true") }}true{{ end -}}
 {{- end -}}
 
-{{/* The default of `cluster.group_bytes_max`; empty for none. Versions before 0.4 do not know the setting. */}}
+{{/* The default of `cluster.group_bytes_max`; empty for none. */}}
 {{- define "facteur.groupBytesMax" -}}
-{{- if not (regexMatch `^v?0\.[1-3]\.` (toString .Values.image.tag)) -}}
 {{- with include "facteur.installedVariables" . | fromJson -}}
 {{- get . "FACTEUR_CLUSTER__GROUP_BYTES_MAX" -}}
 {{- else -}}
 {{- if include "facteur.foundsCluster" . }}500GiB{{ end -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 

@@ -1,6 +1,5 @@
 {{- if .Values.networkPolicy.enabled }}
-{{- $settings := deepCopy .Values.settings }}
-{{- include "facteur.useReleasedNames" $settings }}
+{{- $settings := .Values.settings }}
 {{- $release := include "facteur.selector" . | fromYaml }}
 {{- $storage := merge (dict "app.kubernetes.io/component" "storage") $release }}
 {{- $front := merge (dict "app.kubernetes.io/component" (include "facteur.frontComponent" .)) $release }}
@@ -174,8 +173,8 @@ spec:
     {{- end }}
 {{- end }}
 {{- end }}
-{{- with $settings.forwarding }}
-{{- if or .servers .default_homes }}
+{{- with $settings.passthrough }}
+{{- if or .servers .default_backends }}
 ---
 # Passthrough of sessions and deliveries to the backends of accounts that are not yet migrated.
 apiVersion: networking.k8s.io/v1

@@ -1,6 +1,5 @@
 {{- if .Values.tls.clusterSecret }}
 {{- $settings := deepCopy .Values.settings }}
-{{- include "facteur.useReleasedNames" $settings }}
 {{- range list "all" "front" "cluster" "proxy" }}
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}
 {{- end }}

@@ -1,9 +1,7 @@
-{{- /* Earlier images lack the command. */}}
-{{- $isEarlier := regexMatch `^v?0\.[0-4]\.` (toString .Values.image.tag) }}
-{{- if and .Values.tls.clusterSecret (not $isEarlier) }}
+{{- if .Values.tls.clusterSecret }}
 {{- $settings := dict
   "server" (dict "data_dir" "/data/facteur" "host_name" (include "facteur.hostName" .) "roles" (list "proxy"))
-  "tls" (dict "authority_dir" "/etc/facteur/tls")
+  "tls" (dict "ca_dir" "/etc/facteur/tls")
   "cluster" (dict "seeds" (list (printf "%s:7700" (include "facteur.nodesService" .)))) }}
 {{- /* Argo CD also runs the hook before the first sync, when cert-manager has issued nothing. */}}
 {{- $sources := include "facteur.proxyCertificates" . | fromYamlArray }}

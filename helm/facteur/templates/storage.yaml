@@ -2,7 +2,6 @@
 {{- $cluster := .Values.tls.clusterSecret }}
 {{- $part := empty $cluster | ternary "single" "storage" }}
 {{- $settings := deepCopy .Values.settings }}
-{{- include "facteur.useReleasedNames" $settings }}
 {{- $settings = mustMergeOverwrite (include (printf "facteur.defaults.%s" $part) . | fromYaml) $settings }}
 {{- range list "all" (empty $cluster | ternary "front" "cluster") $part "api" }}
 {{- $settings = mustMergeOverwrite $settings (include (printf "facteur.settings.%s" .) $ | fromYaml) }}

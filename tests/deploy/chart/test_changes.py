@@ -294,8 +294,6 @@ def test_new_cluster_balances_and_keeps_splitting(kubernetes: Kubernetes) -> Non
         pytest.param(limited("1TiB"), limited(0), "0", id="switched off"),
         pytest.param(limited("1TiB"), CLUSTER, "1TiB", id="stays on without its values"),
         pytest.param(limited(0), CLUSTER, "0", id="stays off without its values"),
-        pytest.param(limited("1TiB"), CLUSTER | {"image": {"tag": "0.3.0"}}, None, id="rolled back"),
-        pytest.param(None, CLUSTER | {"image": {"tag": "0.3.0"}}, None, id="new with an old image"),
     ],
 )
 def test_splits_never_begin_unasked(

@@ -142,7 +142,7 @@ def test_storage_reaches_the_issuer_for_single_sign_on() -> None:
 def test_documented_files_are_mounted() -> None:
     volume, bucket = examples("Backups")
     (ldap,) = examples("Labels, environment, volumes and affinity")
-    for values, file in ((volume, "BACKUP__PLACE"), (bucket, "BACKUP__KEY_FILE"), (ldap, "LDAP__AUTHORITY_FILE")):
+    for values, file in ((volume, "BACKUP__DESTINATION"), (bucket, "BACKUP__KEY_FILE"), (ldap, "LDAP__CA_FILE")):
         spec = storage_spec(merged(CLUSTER, values))
         mounts = [mount["mountPath"] for mount in container(spec)["volumeMounts"]]
         assert variables(spec)[f"FACTEUR_{file}"].rpartition("/")[0] in mounts

@@ -46,8 +46,7 @@ def test_hook_checks_the_replica_count_of_a_cluster():
     assert spec["containers"][0]["args"] == ["check-scale", "11", "14"]
     # Before the first sync, no certificate exists.
     assert all(source["secret"]["optional"] for source in spec["volumes"][1]["projected"]["sources"])
-    for values in (SINGLE, merged(CLUSTER, {"image": {"tag": "0.4.0"}})):
-        assert not render(values).of_kind("Job")
+    assert not render(SINGLE).of_kind("Job")
 
 
 def test_hook_ends_in_a_service_mesh():

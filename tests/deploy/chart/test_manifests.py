@@ -54,8 +54,8 @@ EVERYTHING: Values = {
         "imap": {"hide_capabilities": ["QRESYNC", "MOVE"]},
         "submission": {"smarthost": "smtp.example.org:587"},
         "rspamd": {"url": "http://rspamd:11334/"},
-        "forwarding": {"servers": ["imap.old.example.org"], "mail_port": 25},
-        "backup": {"place": "s3://mail/backup", "s3_endpoint": "https://minio.example.org:9000/"},
+        "passthrough": {"servers": ["imap.old.example.org"], "mail_port": 25},
+        "backup": {"destination": "s3://mail/backup", "s3_endpoint": "https://minio.example.org:9000/"},
     },
     "service": {
         "pop3": True,
@@ -370,9 +370,9 @@ def test_backups_go_to_the_claim_or_to_a_bucket() -> None:
         spec = render(values).one("StatefulSet")["spec"]["template"]["spec"]
         assert {"name": "backup", "persistentVolumeClaim": {"claimName": "backups"}} in spec["volumes"]
         (mount,) = [each for each in container(spec)["volumeMounts"] if each["name"] == "backup"]
-        assert variables(spec)["FACTEUR_BACKUP__PLACE"].startswith(mount["mountPath"])
+        assert variables(spec)["FACTEUR_BACKUP__DESTINATION"].startswith(mount["mountPath"])
     for endpoint, port in (("", 443), ("http://minio", 80)):
-        bucket: Values = {"settings": {"backup": {"place": "s3://mail", "s3_endpoint": endpoint}}}
+        bucket: Values = {"settings": {"backup": {"destination": "s3://mail", "s3_endpoint": endpoint}}}
         assert render(bucket).one("NetworkPolicy", "-backup")["spec"]["egress"] == [
             {"ports": [{"port": port, "protocol": "TCP"}]}
         ]
@@ -380,7 +380,7 @@ def test_backups_go_to_the_claim_or_to_a_bucket() -> None:
 
 def test_a_metadata_address_is_reachable_only_when_the_settings_select_it() -> None:
     def rendered(**options: str) -> Manifests:
-        return render({"settings": {"backup": {"place": "s3://mail", **options}}})
+        return render({"settings": {"backup": {"destination": "s3://mail", **options}}})
 
     def egress(**options: str) -> object:
         return rendered(**options).one("NetworkPolicy", "-backup-credentials")["spec"]["egress"]

@@ -84,4 +84,4 @@ def test_documented_values_extend_those_of_backups() -> None:
     for backup in examples("Backups"):
         env = variables(storage_pod(render(merged(CLUSTER, backup, offload))))
         assert env["FACTEUR_OFFLOAD__DESTINATION"].startswith("s3://")
-        assert "FACTEUR_BACKUP__PLACE" in env
+        assert "FACTEUR_BACKUP__DESTINATION" in env

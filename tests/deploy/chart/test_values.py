@@ -30,7 +30,7 @@ UNKNOWN: list[tuple[Values, str]] = [
     ({"networkPolicy": {"metricsFrom": [{"podSelectors": {}}]}}, "podSelectors"),
 ]
 
-CLIENT_CA: Values = {"settings": {"tls": {"client_authority_file": "/etc/facteur/secrets/clients/ca.pem"}}}
+CLIENT_CA: Values = {"settings": {"tls": {"client_ca_file": "/etc/facteur/secrets/clients/ca.pem"}}}
 
 UNSAFE: list[tuple[Values, str]] = [
     ({"storage": {"replicas": 2}}, "storage.replicas: 2 storage nodes tolerate no failure"),
@@ -48,7 +48,7 @@ UNSAFE: list[tuple[Values, str]] = [
     ({"tls": {"mailIssuer": {"name": "le"}}}, "set hostName"),
     ({"settings": {"server": {"host_name": "a"}}}, "settings.server.host_name: this setting is managed by the chart"),
     ({"settings": {"listen": {"imap": "0.0.0.0:143"}}}, "remove it"),
-    ({"settings": {"tls": {"authority_dir": "/tls"}}}, "use tls.clusterSecret"),
+    ({"settings": {"tls": {"ca_dir": "/tls"}}}, "use tls.clusterSecret"),
     ({"settings": {"telemetry": {"otlp_endpoint": "collector:4317"}}}, "must start with http:// or https://"),
     ({"proxy": {"podLabels": {"app.kubernetes.io/component": "storage"}}}, "proxy.podLabels: the chart selects"),
     ({"storage": {"extraEnv": [{"name": "FACTEUR_CLUSTER__NODES"}]}}, "configure Facteur in `settings`"),
@@ -63,8 +63,8 @@ UNSAFE: list[tuple[Values, str]] = [
     (merged(CLUSTER, CLIENT_CA, {"proxy": {"secretFiles": ["clients"]}}), "storage.secretFiles: storage nodes"),
     (merged(CLUSTER, CLIENT_CA, {"storage": {"secretFiles": ["clients"]}}), "add the Secret clients"),
     (
-        merged(CLUSTER, {"settings": {"forwarding": {"master_password_file": "/etc/facteur/secrets/old/password"}}}),
-        "proxy.secretFiles: proxies would not start without settings.forwarding.master_password_file",
+        merged(CLUSTER, {"settings": {"passthrough": {"master_password_file": "/etc/facteur/secrets/old/password"}}}),
+        "proxy.secretFiles: proxies would not start without settings.passthrough.master_password_file",
     ),
 ]
 

@@ -69,7 +69,7 @@ pub(super) fn options(party: Party, ca: &Path, nodes: &[SocketAddr]) -> ServerOp
     let options = ServerOptions::default()
         .set("cluster", "nodes", &format!("[{}]", listed.join(", ")))
         .set("server", "host_name", &format!("{:?}", name(party)))
-        .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()));
+        .set("tls", "ca_dir", &format!("{:?}", ca.to_string_lossy()));
     match party {
         Party::Node(index) => {
             let own = nodes.get(index).map(|address| format!("[\"{address}\"]"));

@@ -189,7 +189,7 @@ impl ServerVariant {
             Self::DovecotFiling => dovecot("mail_fsync = always\n", Some(FILING)),
             Self::Facteur => facteur(options),
             Self::FacteurWithoutLoginCache => facteur(options.set("auth", "login_cache", "false")),
-            Self::FacteurWithoutTextIndex => facteur(options.set("storage", "text_index", "false")),
+            Self::FacteurWithoutTextIndex => facteur(options.set("storage", "full_text_index", "false")),
             Self::FacteurFiling => facteur_filing(options),
             Self::Cluster => cluster(None),
             Self::Baseline(Self::Cluster) => cluster(baseline),

@@ -126,7 +126,7 @@ fn save_and_restore(count: usize, size: usize) -> (usize, Duration, Duration) {
     server.stop();
     server.reconfigure(|options: ServerOptions| {
         options
-            .set("backup", "place", &format!("{:?}", scratch.join("backups")))
+            .set("backup", "destination", &format!("{:?}", scratch.join("backups")))
             .set("backup", "key_file", &format!("{:?}", scratch.file("key", "0123456789abcdef".repeat(2))))
             .set("backup", "log_interval", "\"1s\"")
             .set("backup", "bytes_per_second_max", "\"16GiB\"")

@@ -135,7 +135,7 @@ fn ldap_user_receives_mail_and_logs_in() {
         .set("identity", "sources", "[\"accounts\", \"ldap\"]")
         .set("identity", "default_domain", "\"example.org\"")
         .set("ldap", "urls", &url)
-        .set("ldap", "authority_file", &quoted(&certificates.ca))
+        .set("ldap", "ca_file", &quoted(&certificates.ca))
         .set("ldap", "bind_dn", "\"cn=facteur,dc=example,dc=org\"")
         .set("ldap", "password_file", &quoted(&password))
         .set("ldap", "base", "\"dc=example,dc=org\"")

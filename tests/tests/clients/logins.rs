@@ -80,7 +80,7 @@ fn with_issuer(issuer: &Issuer) -> LoggedServer {
             .set("oauth", "keys_url", &quoted(issuer.url("/keys")))
             .set("oauth", "introspection_url", &quoted(issuer.url("/introspect")))
             .set("oauth", "audiences", "[\"mail\"]")
-            .set("oauth", "authority_file", &quoted(ca_file))
+            .set("oauth", "ca_file", &quoted(ca_file))
     })
 }
 
@@ -133,7 +133,7 @@ fn unreachable_issuer_causes_temporary_failure() {
             .set("oauth", "issuer", &quoted("https://id.example.org"))
             .set("oauth", "keys_url", &quoted(url))
             .set("oauth", "audiences", "[\"mail\"]")
-            .set("oauth", "authority_file", &quoted(ca_file))
+            .set("oauth", "ca_file", &quoted(ca_file))
     });
     let access = logged.server.access();
     let token = Issuer::start(ALICE).token(ALICE, "mail", 300);
@@ -163,7 +163,7 @@ fn client_certificate_logs_in() {
     let ca = CertificateAuthority::create("Test client CA", validity).expect("a CA");
     let logged = LoggedServer::start(|scratch, options| {
         let file = scratch.file("clients.pem", ca.certificate_pem());
-        options.set("tls", "client_authority_file", &quoted(file))
+        options.set("tls", "client_ca_file", &quoted(file))
     });
     let access = logged.server.access();
     let scratch = Scratch::new();

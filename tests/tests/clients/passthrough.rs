@@ -10,12 +10,12 @@ use crate::fetchmail::Fetchmail;
 fn in_front_of(old: &Dovecot) -> Server {
     let access = old.access();
     let options = ServerOptions::default()
-        .set("forwarding", "servers", "[\"localhost\"]")
-        .set("forwarding", "default_homes", "[\"example.org=localhost\"]")
-        .set("forwarding", "imap_port", &access.imaps.port().to_string())
-        .set("forwarding", "mail_port", &access.lmtp.port().to_string())
-        .set("forwarding", "mail_tls", "\"none\"")
-        .set("forwarding", "authority_file", &format!("{:?}", access.certificates.ca));
+        .set("passthrough", "servers", "[\"localhost\"]")
+        .set("passthrough", "default_backends", "[\"example.org=localhost\"]")
+        .set("passthrough", "imap_port", &access.imaps.port().to_string())
+        .set("passthrough", "mail_port", &access.lmtp.port().to_string())
+        .set("passthrough", "mail_tls", "\"none\"")
+        .set("passthrough", "ca_file", &format!("{:?}", access.certificates.ca));
     Server::start_process(options)
 }
 

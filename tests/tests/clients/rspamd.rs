@@ -85,11 +85,10 @@ pub fn with_training(scratch: &Scratch, controller: SocketAddr) -> impl Fn(Serve
     let password = format!("{:?}", scratch.file("password", PASSWORD));
     let ca = format!("{:?}", Certificates::make(scratch).ca);
     move |options: ServerOptions| {
-        options.set("rspamd", "url", &url).set("rspamd", "password_file", &password).set(
-            "rspamd",
-            "authority_file",
-            &ca,
-        )
+        options
+            .set("rspamd", "url", &url)
+            .set("rspamd", "password_file", &password)
+            .set("rspamd", "ca_file", &ca)
     }
 }
 

@@ -24,7 +24,7 @@ fn postfix_asks_before_each_recipient() {
             .replace('\n', " ")
     };
     assert_eq!(submit(&postfix), "250 450 550 250 450 250 550 250 421 250 ");
-    // The master.cf of version 0.3.0 charges the refused message.
+    // A policy that runs only at RCPT charges the refused message.
     postfix.stop();
     postfix.set_for_submission(
         "smtpd_relay_restrictions=$facteur_sending_policy,permit_sasl_authenticated,reject",

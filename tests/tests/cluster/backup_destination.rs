@@ -21,7 +21,7 @@ fn saving_to(options: ServerOptions, directory: &Path) -> ServerOptions {
     options
         .set("storage", "groups", "2")
         .set("server", "shutdown_timeout", "\"30s\"")
-        .set("backup", "place", &format!("{directory:?}"))
+        .set("backup", "destination", &format!("{directory:?}"))
         .set("backup", "log_interval", "\"1d\"")
 }
 
@@ -222,7 +222,7 @@ fn config_check_uses_only_the_selected_credentials_and_names_each_failure() {
         let (data, url) = (scratch.join("data"), gateway.url());
         let settings = format!(
             "[server]\ndata_dir = {data:?}\n\
-             [backup]\nplace = \"s3://{bucket}/us\"\ns3_endpoint = \"{url}\"\ns3_credentials = \"{source}\"\n"
+             [backup]\ndestination = \"s3://{bucket}/us\"\ns3_endpoint = \"{url}\"\ns3_credentials = \"{source}\"\n"
         );
         let program = Program::new(binary::path())
             .arguments(["--config".as_ref(), scratch.file("facteur.toml", settings).as_os_str()])
@@ -271,8 +271,8 @@ fn backups_work_with_object_lock_a_stalled_upload_and_no_bulk_delete() {
     let mut server = Server::start_with(
         options
             .set("storage", "groups", "1")
-            .set("backup", "place", "\"s3://mail/us\"")
-            .set("backup", "keep_moments", "\"0\"")
+            .set("backup", "destination", "\"s3://mail/us\"")
+            .set("backup", "pitr_window", "\"0\"")
             .set("backup", "s3_endpoint", &format!("{:?}", gateway.url()))
             .set("backup", "s3_credentials", "\"pod-identity\"")
             .set("backup", "s3_stall_timeout", "\"2s\""),
@@ -307,7 +307,7 @@ fn bucket_is_in_the_host_or_in_the_path() {
         let secret = scratch.file("secret", "any");
         let _server = Server::start_process(
             ServerOptions::default()
-                .set("backup", "place", "\"s3://127/mail\"")
+                .set("backup", "destination", "\"s3://127/mail\"")
                 .set("backup", "s3_key_id", "\"tests\"")
                 .set("backup", "s3_secret_file", &format!("{secret:?}"))
                 .set("backup", "s3_endpoint", &format!("\"http://{host}:{port}/\"")),

@@ -26,7 +26,7 @@ fn saving_to(scratch: &Scratch) -> ServerOptions {
     ServerOptions::default()
         .set("storage", "groups", "2")
         .set("account", "removal_retention", "\"0\"")
-        .set("backup", "place", &format!("{:?}", scratch.join("backups")))
+        .set("backup", "destination", &format!("{:?}", scratch.join("backups")))
         .set("backup", "log_interval", "\"1s\"")
 }
 
@@ -309,7 +309,7 @@ fn destination_with_other_key_or_foreign_files_is_untouched() {
     Server::start_with(keyed("a")).admin_ok(&["backup"]);
     let _photo = scratch.file("holiday.jpg", "a picture");
     let before = snapshot(scratch.path());
-    let elsewhere = saving_to(&scratch).set("backup", "place", &format!("{:?}", scratch.path()));
+    let elsewhere = saving_to(&scratch).set("backup", "destination", &format!("{:?}", scratch.path()));
     for (options, cause) in [
         (keyed("b"), "does not match the key"),
         (saving_to(&scratch), "a key is required"),

@@ -32,7 +32,7 @@ impl Deployment<'_> {
             .set("storage", "groups", "2")
             .set("cluster", "node_id", &number.to_string())
             .set("listen", "rpc", &format!("[\"127.0.0.1:{}\"]", self.ports[number - 1]))
-            .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()))
+            .set("tls", "ca_dir", &format!("{:?}", ca.to_string_lossy()))
     }
 
     fn list(&self, numbers: &[usize]) -> String {
@@ -82,7 +82,7 @@ fn nodes_with_only_seeds_wait_for_cluster_init() {
             .set("cluster", "node_id", &number.to_string())
             .set("cluster", "seeds", &seeds)
             .set("listen", "rpc", &format!("[\"127.0.0.1:{}\"]", ports[number - 1]))
-            .set("tls", "authority_dir", &format!("{:?}", ca.to_string_lossy()))
+            .set("tls", "ca_dir", &format!("{:?}", ca.to_string_lossy()))
     };
     let (first, second) = (options(1), options(2));
     let [one, other] = ["node-1", "node-2"].map(|name| scratch.join(name));

@@ -79,14 +79,14 @@ fn every_documented_metric_is_exported() {
     // Three nodes, because some metrics describe peers.
     let cluster = Cluster::start_with(3, |options| {
         options
-            .set("backup", "place", &format!("{:?}", scratch.folder("backups")))
+            .set("backup", "destination", &format!("{:?}", scratch.folder("backups")))
             .set("offload", "destination", &format!("{:?}", scratch.folder("old")))
             .set("storage", "attachment_search", "true")
             .set("telemetry", "otlp_endpoint", &collector)
             .set("encryption", "keys_file", &format!("{keys:?}"))
             .set("identity", "sources", "[\"passwd-file\", \"accounts\"]")
             .set("identity", "passwd_file", &format!("{users:?}"))
-            .set("forwarding", "servers", "[\"imap.old.example.org\"]")
+            .set("passthrough", "servers", "[\"imap.old.example.org\"]")
             .set("jmap", "http", &format!("[\"{jmap}\"]"))
             .set("listen", "lookup", "[\"127.0.0.1:0\"]")
             .set("listen", "api", "[\"127.0.0.1:0\"]")

@@ -51,7 +51,7 @@ fn nodes_share_a_restore_and_one_with_an_incomplete_backup_loses_nothing() {
         let directory = if party == Party::Node(2) { &elsewhere } else { &scratch };
         options.set("storage", "groups", "3").set(
             "backup",
-            "place",
+            "destination",
             &format!("{:?}", directory.join("backups")),
         )
     });

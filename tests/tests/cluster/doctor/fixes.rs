@@ -182,7 +182,7 @@ impl Site {
         let mut site = Self { cluster, scratch: Scratch::new() };
         let own = site.scratch.folder("tls");
         site.copy(&site.cluster.ca(), &["ca.pem", "cluster.secret", NODE_FILES[0], NODE_FILES[1]]);
-        site.set("tls", "authority_dir", &format!("{own:?}"));
+        site.set("tls", "ca_dir", &format!("{own:?}"));
         site
     }
 

@@ -128,7 +128,7 @@ fn assert_nobody_waits_for_the_restore(cluster: &Cluster, users: &[String], clos
 fn a_group_without_a_standby_is_restored_while_the_others_serve() {
     let scratch = Scratch::new();
     let backups = scratch.join("backups");
-    let options = |options| small(options).set("backup", "place", &format!("{backups:?}"));
+    let options = |options| small(options).set("backup", "destination", &format!("{backups:?}"));
     let mut cluster = Cluster::start_with(3, options);
     let message = mail::incompressible_message("Saved", 100_000);
     let users = add_users(&cluster, &message);
@@ -183,7 +183,7 @@ fn a_group_without_a_standby_is_restored_while_the_others_serve() {
 fn an_emptied_backup_blocks_no_takeover_and_what_is_given_up_is_named() {
     let scratch = Scratch::new();
     let backups = scratch.join("backups");
-    let options = |options| small(options).set("backup", "place", &format!("{backups:?}"));
+    let options = |options| small(options).set("backup", "destination", &format!("{backups:?}"));
     let mut cluster = Cluster::start_with(3, options);
     // Some account survives without its domain.
     for number in 0..40 {
