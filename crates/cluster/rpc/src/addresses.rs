@@ -35,10 +35,6 @@ impl AddressesClient {
 
     /// Advertises this process's address, if it is a storage node, and returns the node names and addresses that the
     /// peer knows.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the peer does not respond, e.g. because it runs an older version.
     pub async fn exchange(&self, own_address: &str) -> Result<Vec<(String, String)>, StoreError> {
         let request = proto::ExchangeAddressesRequest { address: own_address.to_owned() };
         decoded(self.channel.call(proto::addresses::EXCHANGE, request).await?)

@@ -28,7 +28,7 @@ use std::time::Duration;
 use mailstore::ports::backup::Backups;
 use mailstore::ports::{Administration, Export, Import};
 
-use crate::call::{Channel, DefaultIfUnimplemented, PerActor};
+use crate::call::{Channel, PerActor};
 use crate::transport::{Dialer, Services};
 use backups::OnceStarted;
 
@@ -70,7 +70,6 @@ pub struct AdminClient {
     calls: Channel,
     /// For imports.
     messages: Channel,
-    import_status: DefaultIfUnimplemented,
     backups: OnceStarted,
     inspections: OnceStarted,
 }
@@ -82,7 +81,6 @@ impl AdminClient {
         let messages = Channel::new(dialer.channel()).reporting_unreachable().timeout(CALL_TIMEOUT);
         let calls = messages.clone().response_bytes_max(RESPONSE_BYTES_MAX);
         Self {
-            import_status: DefaultIfUnimplemented(messages.clone()),
             backups: OnceStarted(calls.clone()),
             inspections: OnceStarted(calls.clone().timeout(INSPECT_TIMEOUT)),
             calls,

@@ -8,9 +8,9 @@ use crate::wire::messages;
 pub struct BackupHealth {
     /// Whether the node has a backup destination.
     pub is_configured: bool,
-    /// Name of the marker file that the node has written there; `None` while it cannot write.
+    /// Name of the marker file that the node has written to the destination; `None` while it cannot write.
     pub marker: Option<String>,
-    /// Why its backups do not work.
+    /// Why the node's backups do not work.
     pub problem: Option<String>,
     /// Whether the problem is that other nodes use a different destination.
     pub is_split: bool,

@@ -26,7 +26,7 @@ use prost::Message;
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-pub(crate) use client::{Channel, DefaultIfUnimplemented, Upload};
+pub(crate) use client::{Channel, Upload};
 pub(crate) use exclusive::ExclusiveChannel;
 pub use server::PerActor;
 pub(crate) use server::{CallError, Context, PortSource, Service};

@@ -3,9 +3,9 @@
 use mailstore::time::Timestamp;
 use tonic::metadata::{MetadataMap, MetadataValue};
 
-/// The response header that carries both readings. Older versions do not send it.
+/// The response header that carries both readings.
 const HEADER: &str = "facteur-clocks";
-/// Earlier versions accept no third value in [`HEADER`].
+/// The response header that carries the [`ClockStanding`], unless the clocks are settled.
 const STANDING_HEADER: &str = "facteur-clock-standing";
 
 /// Simultaneous readings of a process's clocks.
@@ -15,7 +15,7 @@ pub struct Clocks {
     pub steady: Timestamp,
     /// The machine's wall clock.
     pub wall: Timestamp,
-    /// How far they can be trusted.
+    /// How far both clocks can be trusted.
     pub standing: ClockStanding,
 }
 

@@ -38,62 +38,62 @@ pub struct TakeoverRequest {
 pub struct NodeReport {
     /// The node's ID in the topology.
     pub node: NodeId,
-    /// Whether it currently responds.
+    /// Whether the node currently responds.
     pub reachable: bool,
-    /// Time since the reporting node last heard from it, in whole seconds; zero while it responds.
+    /// Time since the reporting node last heard from this node, in whole seconds; zero while this node responds.
     pub silent: Duration,
-    /// `None` if its settings match or were not compared.
+    /// The shared settings in which the node differs; `None` if they match or were not compared.
     pub settings_mismatch: Option<crate::SettingsMismatch>,
-    /// The replicas that the topology places on it and that responded.
+    /// The replicas that the topology places on the node and that responded.
     pub replicas: Vec<ReplicaReport>,
-    /// Whether its free disk space is down to the reserve, so that it rejects new mail.
+    /// Whether the node's free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
     /// Free bytes above the reserve; `None` if not reported.
     pub spare_bytes: Option<u64>,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
     pub disk_stall: Duration,
-    /// The certificate of its process that expires first; `None` if not reported.
+    /// The node's certificate that expires first; `None` if not reported.
     pub certificate: Option<CertificateView>,
-    /// The state of the node's backups; `None` when it does not report one.
+    /// The state of the node's backups; `None` if not reported.
     pub backup: Option<crate::BackupHealth>,
     /// The groups whose replica has stopped because its history differs from its leader's.
     pub diverged: Vec<GroupId>,
-    /// Whether its last start was refused, because its data directory is an older copy.
+    /// Whether the node's last start was refused, because its data directory is an older copy.
     pub is_outdated: bool,
-    /// Its part of the planners' input; `None` if not reported.
+    /// The node's part of the planners' input; `None` if not reported.
     pub layout: Option<crate::LayoutReport>,
 }
 
 /// The state of a replica.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ReplicaReport {
-    /// Its group.
+    /// The replica's group.
     pub group: GroupId,
     /// The replica's ID.
     pub replica: ReplicaId,
-    /// Whether it is the leader.
+    /// Whether the replica is the leader.
     pub leads: bool,
-    /// Whether it is a voter, according to its own membership.
+    /// Whether the replica is a voter, according to its own membership.
     pub votes: bool,
-    /// Its current term.
+    /// The replica's current term.
     pub term: u64,
-    /// The leader, as far as it knows.
+    /// The leader, as far as the replica knows.
     pub leader: Option<ReplicaId>,
-    /// Index of its last log entry.
+    /// Index of the replica's last log entry.
     pub last_index: Option<u64>,
-    /// Its commit index.
+    /// The replica's commit index.
     pub committed_index: Option<u64>,
-    /// Index of its last applied entry.
+    /// Index of the replica's last applied entry.
     pub applied_index: Option<u64>,
     /// Number of blobs missing at the last check; `None` if never checked.
     pub missing_blobs: Option<u64>,
-    /// Bytes of message content that it stores; `None` if not reported.
+    /// Bytes of message content that the replica stores; `None` if not reported.
     pub content_bytes: Option<u64>,
-    /// The voters and learners according to its own log; empty if not reported.
+    /// The voters and learners according to the replica's own log; empty if not reported.
     pub members: Vec<MemberView>,
-    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
+    /// A standby's own recovery point. For a voter, the last one that a majority of the standbys has reported to it.
     pub recovery_point: Option<crate::RecoveryPoint>,
-    /// `None` from earlier versions.
+    /// What a takeover needs to know of the replica; `None` if not reported.
     pub fitness: Option<crate::TakeoverFitness>,
 }
 
@@ -178,6 +178,8 @@ wrappers! {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::net::UnixListener;
     use tokio_util::sync::CancellationToken;
 
@@ -259,7 +261,7 @@ mod tests {
     #[async_trait]
     impl ClusterAdmin for FakeAdmin {
         async fn take_over(&self, request: TakeoverRequest) -> Result<(), StoreError> {
-            (request == takeover()).then_some(()).ok_or(StoreError::OutcomeUnknown)
+            (request == takeover()).ok_or(StoreError::OutcomeUnknown)
         }
 
         async fn report(&self) -> Result<Vec<NodeReport>, StoreError> {
@@ -304,7 +306,7 @@ mod tests {
             assert_eq!(client.transfer_leader(GroupId(3), NodeId(4)).await, Ok(()));
             assert_eq!(client.take_over(takeover()).await, Ok(()));
             let refused = client.transfer_leader(GroupId(3), NodeId(5)).await;
-            assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
+            assert_matches!(refused, Err(StoreError::Unavailable(_)));
         };
         tokio::select! {
             () = calls => {}

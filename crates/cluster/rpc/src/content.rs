@@ -27,20 +27,20 @@ pub struct ContentRequest {
     pub group: GroupId,
     /// The blob.
     pub blob: BlobId,
-    /// Whether the pieces may be packed. Earlier versions never pack them.
+    /// Whether the pieces may be packed.
     pub accepts_packed: bool,
-    /// Why it is fetched.
+    /// Why the blob is fetched.
     pub purpose: FetchPurpose,
 }
 
 /// Why a blob is fetched, which decides whether the nodes serve their users first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum FetchPurpose {
-    /// Somebody waits for it.
+    /// A client waits for the blob.
     Urgent,
     /// A replica is being filled.
     Refill,
-    /// Its account is being moved, and is still served.
+    /// The blob's account is being moved, and is still served.
     Move,
 }
 
@@ -58,10 +58,6 @@ pub struct ContentPiece {
 pub trait ContentHandler: Send + Sync + 'static {
     /// Stores content and returns its blob ID once it is durable locally. The stream ends after the last bytes; an
     /// error in it aborts the write.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the content cannot be stored.
     async fn store(
         &self,
         group: GroupId,
@@ -140,10 +136,6 @@ impl ContentClient {
     }
 
     /// Calls [`ContentHandler::load_batch`] on the peer.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the peer is unreachable, or its version does not have this call.
     pub async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
         let request = encode!(FetchBatchRequest { group, blobs });
         Ok(self.channel.call(content::FETCH_BATCH, request).await?.contents)
@@ -162,10 +154,6 @@ enum Mode {
 
 impl Replication {
     /// Appends bytes, with back-pressure from the peer.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the peer aborted the call.
     pub async fn push(&mut self, content: ports::Piece) -> Result<(), StoreError> {
         match &mut self.mode {
             Mode::Whole(whole) => {
@@ -180,10 +168,6 @@ impl Replication {
     }
 
     /// Finishes the content, which must hash to `blob`, and waits until it is durable on the peer.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the peer did not store it durably.
     pub async fn finish(self, blob: BlobId) -> Result<(), StoreError> {
         match self.mode {
             Mode::Whole(whole) => whole.finish(blob).await,

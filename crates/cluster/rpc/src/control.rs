@@ -23,50 +23,50 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct GroupView {
     /// The responding replica.
     pub replica: u64,
-    /// Whether it is the leader.
+    /// Whether the replica is the leader.
     pub leads: bool,
-    /// Its current term.
+    /// The replica's current term.
     pub term: u64,
-    /// The leader, as far as it knows.
+    /// The leader, as far as the replica knows.
     pub leader: Option<u64>,
     /// Voters and learners.
     pub members: Vec<MemberView>,
-    /// The entry that set them; `None` from a version that cannot make a change conditional on it.
+    /// The log entry that set the members; `None` if not reported.
     pub membership: Option<MembershipId>,
     /// Whether a voter change is in progress.
     pub changing: bool,
-    /// Index of its last log entry.
+    /// Index of the replica's last log entry.
     pub last_index: Option<u64>,
-    /// Its commit index.
+    /// The replica's commit index.
     pub committed_index: Option<u64>,
-    /// Index of its last applied entry.
+    /// Index of the replica's last applied entry.
     pub applied_index: Option<u64>,
     /// Number of blobs missing at the last check; `None` if never checked.
     pub missing_blobs: Option<u64>,
-    /// Bytes of message content that it stores.
+    /// Bytes of message content that the replica stores.
     pub content_bytes: Option<u64>,
-    /// Whether its node's free disk space is down to the reserve, so that it rejects new mail.
+    /// Whether the node's free disk space is down to the reserve, so that it rejects new mail.
     pub disk_at_reserve: bool,
-    /// Whether its node refuses message bodies at this moment. `disk_at_reserve` begins earlier and ends later.
+    /// Whether the node refuses message bodies at this moment. `disk_at_reserve` begins earlier and ends later.
     pub refuses_bodies: bool,
     /// How long a write or sync has waited, while the node's disk counts as hung; otherwise zero.
     pub disk_stall: Duration,
-    /// The certificate of its process that expires first; `None` if not reported.
+    /// The node's certificate that expires first; `None` if not reported.
     pub certificate: Option<CertificateView>,
-    /// The state of the node's backups; `None` when it does not report one.
+    /// The state of the node's backups; `None` if not reported.
     pub backup: Option<crate::BackupHealth>,
-    /// That of this replica if it is a standby, and otherwise the last that a majority of the standbys has reported to it.
+    /// A standby's own recovery point. For a voter, the last one that a majority of the standbys has reported to it.
     pub recovery_point: Option<RecoveryPoint>,
-    /// `None` from earlier versions.
+    /// What a takeover needs to know of the replica; `None` if not reported.
     pub fitness: Option<crate::TakeoverFitness>,
 }
 
 /// The position of a membership entry in a group's log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MembershipId {
-    /// Its term.
+    /// The entry's term.
     pub term: u64,
-    /// Its index.
+    /// The entry's index.
     pub index: u64,
 }
 
@@ -75,18 +75,18 @@ pub struct MembershipId {
 pub struct Generation {
     /// Increases with every start after which the node has taken part in its groups.
     pub run: u64,
-    /// The number of durable writes to its log.
+    /// The number of durable writes to the node's log.
     pub batch: u64,
 }
 
 /// A certificate's expiry, for monitoring renewal.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CertificateView {
-    /// Its purpose, as in the metric's label.
+    /// The certificate's purpose, as in the metric's label.
     pub used_for: String,
     /// Remaining validity in whole seconds; zero once expired.
     pub left: Duration,
-    /// Whether its renewal is overdue.
+    /// Whether the certificate's renewal is overdue.
     pub is_overdue: bool,
 }
 
@@ -95,15 +95,15 @@ pub struct CertificateView {
 pub struct MemberView {
     /// The replica's ID.
     pub replica: u64,
-    /// The node that hosts it.
+    /// The node that hosts the replica.
     pub node: u64,
-    /// Whether it is a voter.
+    /// Whether the replica is a voter.
     pub votes: bool,
     /// Highest index known to match the leader's log; reported by leaders only.
     pub matched_index: Option<u64>,
-    /// Whether it is only among the new voters of a change in progress.
+    /// Whether the replica is only among the new voters of a change in progress.
     pub is_incoming: bool,
-    /// Whether it is only among the old ones.
+    /// Whether the replica is only among the old voters of a change in progress.
     pub is_outgoing: bool,
 }
 
@@ -112,13 +112,13 @@ pub struct MemberView {
 pub struct DiskView {
     /// Free bytes above the reserve.
     pub spare_bytes: u64,
-    /// Bytes of message content that it stores for each group.
+    /// Bytes of message content that the node stores for each group.
     pub groups: Vec<(GroupId, u64)>,
     /// The groups whose replica has stopped because its history differs from its leader's.
     pub diverged: Vec<GroupId>,
-    /// Its standbys that are filled and keep up with their groups.
+    /// The node's standbys that are filled and keep up with their groups.
     pub current_standbys: Vec<ReplicaId>,
-    /// `None` from earlier versions.
+    /// The node's part of the planners' input; `None` if not reported.
     pub layout: Option<crate::LayoutReport>,
 }
 
@@ -127,7 +127,7 @@ pub struct DiskView {
 pub struct ReplicaProgress {
     /// The responding replica.
     pub replica: u64,
-    /// Index of its last applied entry.
+    /// Index of the replica's last applied entry.
     pub applied_index: Option<u64>,
     /// Index up to which the content referenced by rows has been checked.
     pub checked_index: Option<u64>,
@@ -205,33 +205,21 @@ pub trait GroupControl: Send + Sync + 'static {
     async fn transfer_leader(&self, group: GroupId, replica: u64) -> Result<(), StoreError>;
 
     /// Returns digests of the node's settings that must match on all storage nodes.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn shared_settings(&self) -> Result<Vec<SettingDigest>, StoreError>;
 
     /// Returns the node's free disk space and the sizes of its groups. If an optional copy `needs_room` there, it also compacts
     /// thoroughly for a while.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn disk_space(&self, needs_room: bool) -> Result<DiskView, StoreError>;
 
     /// Returns how the terms of a group's log began, once a quorum has confirmed that this node leads it.
     ///
     /// # Errors
     ///
-    /// [`StoreError::NotLeader`], or [`StoreError::Internal`] if the node's version does not have this call.
+    /// [`StoreError::NotLeader`].
     async fn group_history(&self, group: GroupId) -> Result<Bytes, StoreError>;
 
     /// Records the generation and the diverged groups of the calling node. Returns `true` instead if that node is
     /// starting, and has been seen with a later generation.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Internal`] if the node's version does not have this call.
     async fn report_generation(
         &self,
         node: NodeId,
@@ -241,10 +229,6 @@ pub trait GroupControl: Send + Sync + 'static {
     ) -> Result<bool, StoreError>;
 
     /// Records the recovery points of standbys, and returns the ends of the logs of those voters that run here. Wakes no group.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node is unreachable.
     async fn poll_voters(&self, polls: Vec<VoterPoll>) -> Result<Vec<LogEnd>, StoreError>;
 
     /// Waits briefly until a standby has everything that the group has committed, including the bodies, and returns whether it does.
@@ -266,14 +250,14 @@ pub trait GroupControl: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`StoreError::Unavailable`] if it has not been prepared.
+    /// [`StoreError::Unavailable`] if the takeover has not been prepared.
     async fn commit_takeover(&self, number: u64) -> Result<(), StoreError>;
 
     /// Copies the bodies that the local replica lacks from these nodes, for a few seconds. Returns whether they have no further one.
     ///
     /// # Errors
     ///
-    /// If one does not respond, or a body cannot be stored.
+    /// Fails if one of `nodes` does not respond, or a body cannot be stored.
     async fn gather_bodies(&self, group: GroupId, nodes: Vec<NodeId>) -> Result<bool, StoreError>;
 }
 

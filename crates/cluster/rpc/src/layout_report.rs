@@ -10,27 +10,27 @@ use crate::wire::{Seconds, messages};
 /// A node's part of the planners' input.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct LayoutReport {
-    /// The size of all its bodies before compression.
+    /// The size of all the node's bodies before compression.
     pub body_bytes: u64,
-    /// Their size in the blob segments.
+    /// The size of the node's bodies in the blob segments.
     pub live_bytes: u64,
-    /// The space that its replicas could take.
+    /// The space that the node's replicas could take.
     pub capacity_bytes: u64,
     /// For each group, the estimated size of the bodies whose slots have left, and that no sweep has removed yet.
     pub departed: Vec<(GroupId, u64)>,
     /// The groups whose replica is catching up or lacks bodies.
     pub behind: Vec<GroupId>,
-    /// The mail in the groups that it leads, if the cluster splits groups.
+    /// The mail in the groups that the node leads, if the cluster splits groups.
     pub usage: Vec<UsageReport>,
-    /// Whether it has a backup destination, and its backups do not work.
+    /// Whether the node has a backup destination, and its backups do not work.
     pub has_failing_backups: bool,
-    /// Its `cluster.rebalance`.
+    /// The node's `cluster.rebalance`.
     pub rebalances: bool,
-    /// Its `cluster.group_bytes_max`.
+    /// The node's `cluster.group_bytes_max`.
     pub group_bytes_max: u64,
-    /// The new groups of the splits that it has not seen advance for a long time.
+    /// The new groups of the splits that the node has not seen advance for a long time.
     pub stalled_splits: Vec<GroupId>,
-    /// For how long it has seen the layout paused.
+    /// For how long the node has seen the layout paused.
     pub paused: Duration,
 }
 
@@ -39,13 +39,13 @@ pub struct LayoutReport {
 pub struct UsageReport {
     /// The group.
     pub group: GroupId,
-    /// The number of slots that it held.
+    /// The number of slots that the group held.
     pub slot_count: u32,
     /// The slots that have mail.
     pub slots: Vec<SlotUsage>,
     /// Whether there is a backup, and it has no run with all these slots yet.
     pub awaits_backup: bool,
-    /// By how much its bodies have grown since its present slot move began.
+    /// By how much the group's bodies have grown since its present slot move began.
     pub grown_bytes: u64,
     /// An account of each stuck slot that has one.
     pub stuck_accounts: Vec<StuckAccount>,
@@ -65,7 +65,7 @@ pub struct StuckAccount {
 pub struct SlotUsage {
     /// The slot's number.
     pub slot: u32,
-    /// The quota usage of its accounts.
+    /// The quota usage of the slot's accounts.
     pub bytes: u64,
 }
 

@@ -21,7 +21,7 @@ pub use relay::NodeAddresses;
 pub(crate) use relay::{Detour, Tunnel};
 
 const PING_INTERVAL: Duration = Duration::from_secs(2);
-/// As long as a call takes to notice a cut link.
+/// Timeout for a ping: as long as a call takes to notice a cut link.
 const PING_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pings in a row after which a link counts as repaired.
 const REPAIR_PINGS: u32 = 3;
@@ -33,7 +33,7 @@ const DETOUR_ROUNDS: usize = 4;
 pub struct Link {
     /// The round-trip time while neither end is busy.
     pub distance: Duration,
-    /// The node's worker threads; zero for an earlier version.
+    /// The node's worker threads; zero if the node has refused the ping.
     pub workers: usize,
 }
 
@@ -116,7 +116,7 @@ impl Links {
         let mut open: Option<OpenDetour> = None;
         let mut successes = 0_u32;
         let mut failures = 0;
-        // This one includes the handshakes.
+        // The first ping is not measured, because it includes the handshakes.
         ping(&direct).await;
         loop {
             let relayed = async { ping(&open.as_ref()?.pings).await };

@@ -21,9 +21,7 @@ use bytes::Bytes;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::{AccountId, DecodeError, SessionId};
 
-use crate::call::{
-    Channel, Context, DefaultIfUnimplemented, ExclusiveChannel, SharedStream, serve_shared_stream,
-};
+use crate::call::{Channel, Context, ExclusiveChannel, SharedStream, serve_shared_stream};
 use crate::generated::node as proto;
 use crate::multiplexer::Multiplexer;
 use crate::transport::{Dialer, Services};
@@ -38,6 +36,9 @@ const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum size of a received gRPC message. Response chunks are far smaller, except for the summary of a message with
 /// thousands of parts and addresses.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// Methods that are not served, because no supported release calls them. `proto/baseline.json` keeps their names reserved.
+const _: [&str; 3] = [proto::mail::SUBMIT.path, proto::mail::WATCH.path, proto::login::NOTICES.path];
 
 /// Registers a storage node's services: mail and login for proxies, delivery for the `lmtp` role, and administration
 /// for administrators and other storage nodes.
@@ -65,7 +66,6 @@ pub struct NodeClient {
     slow: Channel,
     /// For searches and filters: one message may take long, and the node bounds the whole command.
     untimed: Channel,
-    domain_lookups: DefaultIfUnimplemented,
     checks: SharedStream,
     changes: Changes,
     subscriptions: Subscriptions,
@@ -75,7 +75,6 @@ pub struct NodeClient {
     bulk_calls: SharedStream,
     bulk_changes: Changes,
     imports: Channel,
-    import_status: DefaultIfUnimplemented,
 
     /// For streams that are read at an administrator's pace.
     listings: ExclusiveChannel,
@@ -108,9 +107,7 @@ impl NodeClient {
             checks: SharedStream::over(requests.clone()),
             bulk_calls: SharedStream::over(bulk.clone()),
             subscriptions: Subscriptions::default(),
-            domain_lookups: DefaultIfUnimplemented(requests.clone()),
             bulk_changes: Multiplexer::over(bulk.clone(), proto::mail::EXCHANGE),
-            import_status: DefaultIfUnimplemented(imports.clone()),
             requests,
             untimed,
             bulk,

@@ -20,51 +20,51 @@ const RESPONSE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// What a process found when it checked itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ProcessReport {
-    /// Its name in the cluster.
+    /// The process's name in the cluster.
     pub name: String,
     /// Tells processes with one name apart, and survives a restart.
     pub instance: String,
-    /// Its pod, if it runs on Kubernetes.
+    /// The process's pod, if it runs on Kubernetes.
     pub pod: Option<String>,
-    /// The namespace of that pod.
+    /// The namespace of the process's pod.
     pub namespace: Option<String>,
-    /// How far its machine's clock is ahead of the cluster's time.
+    /// How far the machine's clock is ahead of the cluster's time.
     pub clock_offset_seconds: i64,
-    /// The version of its binary.
+    /// The version of the process's binary.
     pub version: String,
-    /// Its roles, as in `server.roles`.
+    /// The process's roles, as in `server.roles`.
     pub roles: Vec<String>,
-    /// Time since its last heartbeat, in whole seconds; zero for a storage node.
+    /// Time since the process's last heartbeat, in whole seconds; zero for a storage node.
     pub silent: Duration,
-    /// Its certificate that expires first.
+    /// The process's certificate that expires first.
     pub certificate: Option<CertificateView>,
-    /// Why one of its protocols has no listener.
+    /// Why one of the process's protocols has no listener.
     pub listener_problem: Option<String>,
     /// Free space on a storage node's disk for message bodies.
     pub disk_free_bytes: Option<u64>,
-    /// `None` unless it is a storage node with a backup destination.
+    /// The last complete backup; `None` unless the process is a storage node with a backup destination.
     pub last_backup: Option<LastBackup>,
-    /// Domains that do not exist, but that a token or an account of its groups still names.
+    /// Domains that do not exist, but that a token or an account of the node's groups still names.
     pub leftover_domains: Vec<String>,
-    /// The first team addresses and forwards of its groups with targets that stand for nobody, as `OWNER: TARGET`.
+    /// The first team addresses and forwards of the node's groups with targets that stand for nobody, as `OWNER: TARGET`.
     pub orphaned_targets: Vec<String>,
-    /// The external services that it is configured to use.
+    /// The external services that the process is configured to use.
     pub services: Vec<ServiceReport>,
-    /// `None` unless it is a storage node with a bucket for old mail.
+    /// The state of offloading; `None` unless the process is a storage node with a bucket for old mail.
     pub offload: Option<OffloadReport>,
-    /// The path of its settings file.
+    /// The path of the process's settings file.
     pub settings_file: Option<String>,
     /// The options that are set, one line each. Texts, paths and addresses are withheld.
     pub settings: Vec<String>,
     /// A storage node's metrics in Prometheus's text format, on request.
     pub metrics: Option<String>,
-    /// What the node that collects the reports has found out about those that sent none.
+    /// What the collecting node has found out about the storage nodes that sent no report.
     pub absences: Vec<Absence>,
-    /// The processes of other clusters that have recently called it.
+    /// The processes of other clusters that have recently called this process.
     pub foreign_callers: Vec<String>,
-    /// The resources for which its clients have recently waited too long.
+    /// The resources for which the process's clients have recently waited too long.
     pub waits: Vec<WaitReport>,
-    /// The storage nodes that it reaches only through another one.
+    /// The storage nodes that the process reaches only through another node.
     pub broken_links: Vec<String>,
     /// The peer and the cause, while handshakes keep failing because of a certificate.
     pub rejected_certificate: Option<String>,
@@ -74,17 +74,18 @@ pub struct ProcessReport {
     pub failing_jobs: Vec<FailingJob>,
     /// The directory whose file system has reached its reserve, if the data directory spans several.
     pub full_directory: Option<String>,
-    /// Whether a damaged snapshot has kept its start from rebuilding the tables for another engine, data key or shard count.
+    /// Whether a damaged snapshot has kept the node's start from rebuilding the tables for another engine, data key or shard count.
     pub keeps_old_tables: bool,
     /// The size of a storage node's tables, if their engine is sled.
     pub sled_table_bytes: Option<u64>,
     /// The groups that a storage node leads and that have their first backup.
     pub saved_groups: Vec<GroupId>,
-    /// Those that lack it. A group is in neither list until its leader has read the backup.
+    /// The groups that a storage node leads and that lack their first backup. A group is in neither list until its leader
+    /// has read the backup.
     pub unsaved_groups: Vec<GroupId>,
-    /// `None` unless it is a storage node that scrubs.
+    /// The scrub's progress; `None` unless the process is a storage node that scrubs.
     pub scrub: Option<ScrubReport>,
-    /// Its memory budget; 0 from an earlier version.
+    /// The process's memory budget; 0 if not reported.
     pub memory_budget_bytes: u64,
 }
 
@@ -93,7 +94,7 @@ pub struct ProcessReport {
 pub struct ScrubReport {
     /// The bytes that the current or last pass has verified; zero before the first.
     pub verified_bytes: u64,
-    /// The bytes that it has yet to verify.
+    /// The bytes that the current pass has yet to verify.
     pub remaining_bytes: u64,
     /// Seconds since the last pass ended, unless the next has begun.
     pub finished_seconds: Option<u64>,
@@ -102,11 +103,11 @@ pub struct ScrubReport {
 /// A background job that keeps failing.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct FailingJob {
-    /// Its name in the log and the metric.
+    /// The job's name in the log and the metric.
     pub name: String,
-    /// The time from its first failure in a row to the last, in whole seconds.
+    /// The time from the job's first failure in a row to the last, in whole seconds.
     pub failing_for: Duration,
-    /// Its last error.
+    /// The job's last error.
     pub error: String,
 }
 
@@ -139,13 +140,13 @@ pub struct Absence {
 /// The offloading of the groups that a node leads.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OffloadReport {
-    /// Size of their packs in the bucket.
+    /// Size of the groups' packs in the bucket.
     pub bytes: u64,
     /// Size of the bodies that are old enough, but not offloaded yet.
     pub backlog_bytes: u64,
     /// Whether these figures include every group. A new leader takes some minutes to count.
     pub is_complete: bool,
-    /// Why its last attempt failed.
+    /// Why the node's last attempt failed.
     pub problem: Option<String>,
 }
 
@@ -160,9 +161,9 @@ impl ProcessReport {
 /// The last complete backup of the groups that a node leads.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LastBackup {
-    /// Its age in whole seconds.
+    /// The backup's age in whole seconds.
     pub age: Duration,
-    /// Whether it, or the archive of the changes since, is much older than its interval.
+    /// Whether the backup, or the archive of the changes since, is much older than its interval.
     pub is_overdue: bool,
 }
 
@@ -180,10 +181,6 @@ pub struct ServiceReport {
 #[async_trait]
 pub trait ProcessChecks: Send + Sync + 'static {
     /// Returns the reports of all processes, except for storage nodes that do not respond.
-    ///
-    /// # Errors
-    ///
-    /// Fails if this node does not respond.
     async fn check_all(
         &self,
         age_max: Duration,
@@ -191,10 +188,6 @@ pub trait ProcessChecks: Send + Sync + 'static {
     ) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Returns this node's report, and those of the processes that send it heartbeats.
-    ///
-    /// # Errors
-    ///
-    /// Fails if this node does not respond.
     async fn check_node(
         &self,
         age_max: Duration,
@@ -205,7 +198,7 @@ pub trait ProcessChecks: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// Fails if this node does not respond, or knows too many processes.
+    /// Fails if this node knows too many processes.
     async fn heartbeat(&self, report: ProcessReport, is_leaving: bool) -> Result<(), StoreError>;
 }
 

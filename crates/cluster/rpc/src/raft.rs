@@ -109,10 +109,6 @@ impl RaftClient {
     }
 
     /// Sends a call once, without retries, and awaits the response.
-    ///
-    /// # Errors
-    ///
-    /// See [`RaftFailure`].
     pub async fn call(&self, call: RaftCall, deadline: Duration) -> Result<Bytes, RaftFailure> {
         let kind = call.kind;
         let request = proto::RaftRequest {

@@ -11,14 +11,14 @@ use crate::wire::{messages, wrappers};
 pub struct SettingDigest {
     /// The setting's key.
     pub name: String,
-    /// A hash of its value.
+    /// A hash of the setting's value.
     pub digest: Bytes,
 }
 
 /// The settings in which a node differs from another.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SettingsMismatch {
-    /// The node that it was compared with: the oldest that responded.
+    /// The node whose settings were the reference: the oldest that responded.
     pub reference: NodeId,
     /// The keys of the settings.
     pub names: Vec<String>,

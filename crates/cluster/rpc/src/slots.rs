@@ -37,31 +37,31 @@ pub struct SlotMove {
 pub struct SlotSubject {
     /// The account or address record.
     pub subject: Subject,
-    /// Index of the log entry that last changed it.
+    /// Index of the log entry that last changed the subject.
     pub index: u64,
 }
 
 /// A batch of rows of an account or address record. Batches with the same index belong to the same version of it.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct SubjectRows {
-    /// Index of the entry that last changed it; `None` if it does not exist.
+    /// Index of the entry that last changed the subject; `None` if it does not exist.
     pub index: Option<u64>,
     /// Keys and values, in ascending key order.
     pub rows: Vec<(Bytes, Bytes)>,
     /// Whether this is the last batch.
     pub is_last: bool,
-    /// Whether it has only rows that have changed.
+    /// Whether the batch has only rows that have changed.
     pub amends: bool,
-    /// The keys of those that have been deleted, in ascending order.
+    /// The keys of the rows that have been deleted, in ascending order.
     pub removed: Vec<Bytes>,
 }
 
 /// The target's progress in copying.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct CopyProgress {
-    /// Number of accounts and address records copied by this call. From feature level 15 on, a large one counts once for each entry.
+    /// Number of accounts and address records copied by this call. A large one counts once for each entry.
     pub copied: u64,
-    /// Number still to be copied when the call ended.
+    /// Number of accounts and address records still to be copied when the call ended.
     pub remaining: u64,
     /// The target's last log index when the call ended.
     pub upto: u64,

@@ -22,7 +22,7 @@ impl RecoveryPoint {
     /// A standby with an older recovery point counts as behind.
     pub const AGE_MAX: Duration = Duration::from_secs(60);
 
-    /// Returns how old it was when it was reported.
+    /// Returns how old the recovery point was when it was reported.
     #[must_use]
     pub fn age(self) -> Duration {
         Duration::from_millis(self.now.0.saturating_sub(self.time.0))
@@ -38,35 +38,35 @@ impl RecoveryPoint {
 /// What a takeover needs to know of a replica, whatever its role.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TakeoverFitness {
-    /// The term of its last entry.
+    /// The term of the replica's last entry.
     pub last_term: u64,
-    /// Its own recovery point. A voter renews that only during a switchover.
+    /// The replica's own recovery point. A voter renews it only during a switchover.
     pub own_point: Option<RecoveryPoint>,
-    /// Whether its node has heard from the other site in the last seconds.
+    /// Whether the replica's node has heard from the other site in the last seconds.
     pub hears_other_site: bool,
 }
 
 /// A standby's question to one voter.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct VoterPoll {
-    /// Their group.
+    /// The group of both replicas.
     pub group: GroupId,
     /// The replica that is asked.
     pub voter: ReplicaId,
     /// The replica that asks.
     pub standby: ReplicaId,
-    /// Its recovery point; `None` until it is filled.
+    /// The standby's recovery point; `None` until the standby is filled.
     pub recovery_point: Option<Timestamp>,
 }
 
 /// A voter's answer.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogEnd {
-    /// Its group.
+    /// The voter's group.
     pub group: GroupId,
     /// The voter.
     pub voter: ReplicaId,
-    /// The index of its last entry.
+    /// The index of the voter's last entry.
     pub last_index: u64,
 }
 

@@ -23,19 +23,19 @@ const TOPOLOGY_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A storage node's description of itself.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct NodeDescription {
-    /// Its name, as in its certificate.
+    /// The node's name, as in its certificate.
     pub name: String,
-    /// Whether it has never been part of a cluster.
+    /// Whether the node has never been part of a cluster.
     pub blank: bool,
-    /// The newest topology that it knows, encoded by the crate that defines it.
+    /// The newest topology that the node knows, encoded by the crate that defines it.
     pub directory: Option<Bytes>,
-    /// The storage nodes of its cluster, including itself; empty if it is blank.
+    /// The storage nodes of the cluster, including this node; empty if it is blank.
     pub members: Vec<String>,
-    /// Its clock readings; `None` if it has not joined a cluster yet or runs an older version.
+    /// The node's clock readings; `None` if it reports none, as before it has joined a cluster.
     pub clocks: Option<Clocks>,
     /// The epoch of the topology that excludes the caller. An excluded caller learns nothing else about the cluster.
     pub excluded_at: Option<u64>,
-    /// Whether it is blank, and a process of some cluster has called it.
+    /// Whether the node is blank, and a process of some cluster has called it.
     pub has_heard_of_cluster: bool,
 }
 

@@ -249,7 +249,7 @@ mod tests {
     async fn wait_for_starting_node_is_bounded() {
         let starting = || StoreError::unavailable("the process is starting");
         let calls = Cell::new(0);
-        let third_call = || ready((calls.replace(calls.get() + 1) == 2).then_some(()).ok_or_else(starting));
+        let third_call = || ready((calls.replace(calls.get() + 1) == 2).ok_or_else(starting));
         assert_eq!(once_started(third_call).await, Ok(()));
         let never = once_started(|| ready(Err::<(), _>(starting()))).await;
         assert!(

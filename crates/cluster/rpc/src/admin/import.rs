@@ -34,7 +34,7 @@ calls! {
     fn import_mailbox(account: &AccountSelector, mailbox: ImportedMailbox) -> ImportReply
         = import::IMPORT_MAILBOX((account, mailbox)) for Admin via messages;
     fn import_status(account: &AccountSelector, mailbox: Option<MailboxId>) -> ImportStatus
-        = import::IMPORT_STATUS((account, mailbox)) for Admin via import_status;
+        = import::IMPORT_STATUS((account, mailbox)) for Admin via messages;
 
     client {
         async fn import_messages(

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{Stream, StreamExt, TryFutureExt};
+use futures::{Stream, StreamExt};
 use http::uri::PathAndQuery;
 use mailstore::StoreError;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::client::Grpc;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument;
 
 use super::{Frame, FrameCodec, MESSAGE_BYTES_MAX, Method, Payload, Streamed};
@@ -145,27 +145,6 @@ impl Channel {
             let request = Request::new(RequestFrames(request));
             grpc.streaming(request, PathAndQuery::from_static(path), FrameCodec).await
         })
-    }
-}
-
-/// A channel for calls that older versions lack: `Unimplemented` yields the default response.
-#[derive(Clone)]
-pub(crate) struct DefaultIfUnimplemented(pub(crate) Channel);
-
-impl DefaultIfUnimplemented {
-    pub(crate) async fn call<Q: Payload, A: Payload + Default>(
-        &self,
-        method: Method<Q, A>,
-        request: Q,
-    ) -> Result<A, StoreError> {
-        let call = self.0.send(method, request).or_else(|status| {
-            std::future::ready(if status.code() == Code::Unimplemented {
-                Ok(A::default())
-            } else {
-                Err(status)
-            })
-        });
-        self.0.complete(call).await
     }
 }
 

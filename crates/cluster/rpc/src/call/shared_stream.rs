@@ -53,33 +53,15 @@ impl SharedStream {
         A: Payload,
     {
         let call = async {
-            match self.try_call(method, &request).await? {
-                Some(response) => Ok(response),
-                None => self.channel.send(method, request).await,
+            match self.exchange(method.path, request.encode_to_vec().into()).await {
+                // The stream cannot carry this call, which has changed nothing.
+                Err(status) if status.code() == Code::Unimplemented => {
+                    self.channel.send(method, request).await
+                }
+                response => A::receive(Streamed::of(futures::stream::iter([response?]))).await,
             }
         };
         self.channel.complete(call).await
-    }
-
-    /// Like [`call`](Self::call), for a method that older servers lack altogether. They yield `None`.
-    pub(crate) async fn call_if_known<Q: Message, A: Payload>(
-        &self,
-        method: Method<Q, A>,
-        request: Q,
-    ) -> Result<Option<A>, StoreError> {
-        self.channel.complete(self.try_call(method, &request)).await
-    }
-
-    /// Returns `None` if the stream cannot carry the call, which then has changed nothing.
-    async fn try_call<Q: Message, A: Payload>(
-        &self,
-        method: Method<Q, A>,
-        request: &Q,
-    ) -> Result<Option<A>, Status> {
-        match self.exchange(method.path, request.encode_to_vec().into()).await {
-            Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            response => A::receive(Streamed::of(futures::stream::iter([response?]))).await.map(Some),
-        }
     }
 
     async fn exchange(&self, method: &str, request: Bytes) -> Result<Bytes, Status> {

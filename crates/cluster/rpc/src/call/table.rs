@@ -16,7 +16,7 @@ use crate::wire::{Plain, Wire};
 ///     impl NodeTenants for NodeClient, served by routes;
 ///
 ///     fn domain(name: &DomainName) -> DomainLookup
-///         = node_admin::DOMAIN(DomainRequest { name }) for Lookup via domain_lookups;
+///         = node_admin::DOMAIN(DomainRequest { name }) for Lookup via requests;
 /// }
 /// ```
 ///
@@ -27,7 +27,7 @@ use crate::wire::{Plain, Wire};
 /// | `-> T as Format` | Optional: the [`ResponseFormat`] of a streamed result |
 /// | `service::METHOD(..)` | The method, and its request: [fields](crate::wire), or one value for the whole message |
 /// | `for Lookup` | The [`Access`](crate::transport::Access) rule that the server enforces |
-/// | `via domain_lookups` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
+/// | `via requests` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
 ///
 /// With `served by routes from PerActor`, the server makes a port for each caller.
 ///

@@ -9,11 +9,8 @@ use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
 
-use super::{
-    Channel, DefaultIfUnimplemented, MESSAGE_BYTES_MAX, Method, Service, SharedStream, Streamed,
-    serve_shared_stream,
-};
-use crate::generated::node::{Empty, EncodedResponse as Blob, KickResponse as Count, delivery};
+use super::{Channel, MESSAGE_BYTES_MAX, Method, Service, SharedStream, Streamed, serve_shared_stream};
+use crate::generated::node::{Empty, EncodedResponse as Blob, KickResponse as Count, delivery, mail};
 use crate::status::status;
 use crate::transport::{Access, Dialer, Listener, Services};
 
@@ -22,6 +19,7 @@ const LARGE_ECHO: Method<Blob, Blob> = Method::new("/test.Test/LargeEcho");
 const FORBIDDEN: Method<Blob, Blob> = Method::new("/test.Test/Forbidden");
 const SHARED: Method<Blob, Blob> = Method::new(delivery::DELIVER.path);
 const SHARED_FORBIDDEN: Method<Blob, Blob> = Method::new(delivery::CHECK_DELIVERY.path);
+const SHARED_TWICE: Method<Blob, Streamed<Blob>> = Method::new(mail::CHANGES.path);
 const MISSING: Method<Blob, Blob> = Method::new("/test.Test/Missing");
 const SILENT: Method<Empty, Empty> = Method::new("/test.Test/Silent");
 const COUNT: Method<Streamed<Blob>, Count> = Method::new("/test.Test/Count");
@@ -38,10 +36,6 @@ fn code<T>(result: Result<T, Status>) -> Code {
 
 /// Runs `test` with a channel to a server of the methods above.
 async fn with_server(test: impl AsyncFnOnce(Channel)) {
-    with_server_and(serve_shared_stream, test).await;
-}
-
-async fn with_server_and(more: fn(&mut Services), test: impl AsyncFnOnce(Channel)) {
     let mut services = Services::default();
     let echo = |(), _, blob| async { Ok(blob) };
     Service::new(&mut services, ())
@@ -54,6 +48,9 @@ async fn with_server_and(more: fn(&mut Services), test: impl AsyncFnOnce(Channel
                 1 => std::future::pending().await,
                 _ => Ok(blob),
             }
+        })
+        .route(SHARED_TWICE, Access::Admin, |(), _, blob: Blob| async {
+            Ok(Streamed::of(futures::stream::iter([blob.clone(), blob])))
         })
         .route(SILENT, Access::Admin, |(), _, _| std::future::pending())
         .route(COUNT, Access::Admin, |(), _, mut blobs| async move {
@@ -69,7 +66,7 @@ async fn with_server_and(more: fn(&mut Services), test: impl AsyncFnOnce(Channel
         })
         .request_bytes_max(2 * MESSAGE_BYTES_MAX)
         .route(LARGE_ECHO, Access::Admin, echo);
-    more(&mut services);
+    serve_shared_stream(&mut services);
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("test.sock");
     let listener = Listener::Unix(UnixListener::bind(&path).expect("a socket"));
@@ -110,9 +107,6 @@ async fn forbidden_call_is_refused_whatever_its_size() {
 async fn unregistered_method_is_unimplemented() {
     with_server(async |channel| {
         assert_eq!(code(channel.send(MISSING, blob(1)).await), Code::Unimplemented);
-        let tolerant = DefaultIfUnimplemented(channel);
-        assert_eq!(tolerant.call(MISSING, blob(1)).await, Ok(Blob::default()));
-        assert_eq!(tolerant.call(FORBIDDEN, blob(1)).await, Err(StoreError::Unauthorized));
     })
     .await;
 }
@@ -160,23 +154,30 @@ async fn stream_yields_its_items_before_its_error() {
 }
 
 #[tokio::test]
-async fn shared_stream_gives_the_results_of_direct_calls_even_if_the_server_lacks_it() {
-    for more in [serve_shared_stream, |_: &mut Services| ()] {
-        with_server_and(more, async |channel| {
-            let stream = SharedStream::over(channel);
-            let others = async {
-                assert_eq!(stream.call(SHARED, blob(9)).await, Ok(blob(9)));
-                assert_eq!(stream.call(SHARED, blob(0)).await, Err(StoreError::NoSpace));
-                assert_eq!(stream.call(SHARED_FORBIDDEN, blob(9)).await, Err(StoreError::Unauthorized));
-            };
-            tokio::select! {
-                biased;
-                answer = stream.call(SHARED, blob(1)) => panic!("{answer:?}"),
-                () = others => {}
-            }
-        })
-        .await;
-    }
+async fn shared_stream_gives_the_results_of_direct_calls() {
+    with_server(async |channel| {
+        let stream = SharedStream::over(channel);
+        let others = async {
+            assert_eq!(stream.call(SHARED, blob(9)).await, Ok(blob(9)));
+            assert_eq!(stream.call(SHARED, blob(0)).await, Err(StoreError::NoSpace));
+            assert_eq!(stream.call(SHARED_FORBIDDEN, blob(9)).await, Err(StoreError::Unauthorized));
+        };
+        tokio::select! {
+            biased;
+            answer = stream.call(SHARED, blob(1)) => panic!("{answer:?}"),
+            () = others => {}
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn response_of_several_messages_bypasses_the_shared_stream() {
+    with_server(async |channel| {
+        let blobs = SharedStream::over(channel).call(SHARED_TWICE, blob(9)).await.expect("a stream");
+        assert_eq!(blobs.try_collect::<Vec<_>>().await.expect("both messages"), [blob(9), blob(9)]);
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 24)]

@@ -38,7 +38,7 @@ pub(crate) type Tunnel = Join<StreamReader<BoxStream<'static, io::Result<Bytes>>
 #[derive(Clone)]
 pub(crate) struct Detour {
     pub(super) relay: Box<Dialer>,
-    /// Ends its connections, so that their users connect again.
+    /// Ends the detour's connections, so that their users connect again.
     pub(super) closed: CancellationToken,
 }
 

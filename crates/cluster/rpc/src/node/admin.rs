@@ -36,7 +36,7 @@ calls! {
     impl NodeAdmin for NodeClient, served by routes;
 
     fn status_of_imports(account: AccountId, mailbox: Option<MailboxId>) -> ImportStatus
-        = node_admin::IMPORT_STATUS((account, mailbox)) for AuditedAdmin via import_status;
+        = node_admin::IMPORT_STATUS((account, mailbox)) for AuditedAdmin via imports;
     fn exported_messages(account: AccountId, query: ExportQuery) -> Vec<ExportedMessage>
         = node_admin::EXPORT_MESSAGES((account, query)) for AuditedAdmin via imports;
     fn exported_items(account: AccountId) -> Vec<ExportItem> as Collected

@@ -56,12 +56,7 @@ impl NodeClient {
 }
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
-    Service::new(services, node)
-        .route(proto::mail::EXCHANGE, Access::Session, serve_changes)
-        // Proxies of earlier versions send each change in a call of its own.
-        .route(proto::mail::SUBMIT, Access::Session, |node, context, request| async move {
-            Ok(submit_to_node(node, context.peer.name(), request, Vec::new()).await?.into_wire())
-        });
+    Service::new(services, node).route(proto::mail::EXCHANGE, Access::Session, serve_changes);
 }
 
 /// Executes changes until the client closes the stream.

@@ -24,7 +24,7 @@ calls! {
     fn sender_logins(account: AccountId) -> Vec<Address>
         = delivery::LOGIN_ADDRESS(LoginAddressRequest { account }) for Delivery via bulk;
     fn shared_alias(alias: &Address) -> Option<AccountId>
-        = delivery::SHARED_ALIAS(SharedAliasRequest { alias }) for Delivery via domain_lookups;
+        = delivery::SHARED_ALIAS(SharedAliasRequest { alias }) for Delivery via requests;
     fn deliver(account: AccountId, detail: Option<&str>, content: DeliveryContent, envelope: &DeliveryEnvelope)
         -> DeliveryOutcome
         = delivery::DELIVER((account, detail, content, envelope)) for Delivery via bulk_calls;

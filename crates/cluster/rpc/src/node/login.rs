@@ -115,14 +115,11 @@ async fn next(outcomes: &mut Streamed<proto::ExchangeResponse>) -> Result<Respon
 
 pub(super) fn serve(services: &mut Services, node: Arc<dyn StorageNode>) {
     routes(services, Arc::clone(&node) as _);
-    Service::new(services, node)
-        .route(proto::login::ADDRESS_RECORD, Access::Lookup, address_record)
-        .route(proto::login::EXCHANGE, Access::Login, exchange)
-        // This version's client subscribes over the shared stream instead.
-        .route(proto::login::NOTICES, Access::Session, |node, context, request| async move {
-            let notices = node.notices(&context.caller(Wire::from_wire(request)?)).await?;
-            Ok(Streamed::of(notices.take_until(context.shutdown()).map(Wire::into_wire)))
-        });
+    Service::new(services, node).route(proto::login::ADDRESS_RECORD, Access::Lookup, address_record).route(
+        proto::login::EXCHANGE,
+        Access::Login,
+        exchange,
+    );
 }
 
 async fn address_record(

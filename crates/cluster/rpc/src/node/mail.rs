@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use mailstore::annotation::{Annotation, AnnotationQuery};
 use mailstore::command::Command;
 use mailstore::event::Event;
@@ -26,7 +25,7 @@ use tonic::Status;
 use super::chunks::Chunks;
 use super::subscriptions::Overflow;
 use super::{Claim, NodeClient, upload};
-use crate::call::{Items, ResponseFormat, Service, Streamed, calls};
+use crate::call::{Items, ResponseFormat, Service, calls};
 use crate::generated::node as proto;
 use crate::generated::node::subscribe_request::Step;
 use crate::generated::node::upload_start::Target;
@@ -64,6 +63,8 @@ calls! {
     // The summary of a message may be large.
     fn resolve_urlauth(caller: &Caller, url: &UrlAuth, token: &Bytes) -> Option<UrlAuthMessage>
         = mail::OPEN_LINK(OpenLinkRequest { caller, url => encoded_link, token }) for Session via bulk;
+    fn search(caller: &Caller, mailbox: MailboxId, program: SearchProgram) -> SearchResult
+        = mail::SEARCH(SearchRequest { caller, mailbox, program => encoded_program }) for Session via untimed;
     fn threads(caller: &Caller, mailbox: MailboxId, program: ThreadProgram) -> Vec<ThreadMember> as Chunks
         = mail::THREADS(ThreadsRequest { caller, mailbox, program => encoded_program }) for Session via untimed;
     fn filter(caller: &Caller, id: RequestId, program: FilterProgram) -> FilterResult
@@ -98,23 +99,7 @@ calls! {
 
         async fn small_read(&self, caller: &Caller, read: &SmallRead) -> Result<Option<SmallResponse>, StoreError> {
             let request = (Claim::of(caller), read.clone()).into_wire();
-            decoded(self.bulk_calls.call_if_known(proto::mail::SMALL_READ, request).await?)
-        }
-
-        async fn search(
-            &self,
-            caller: &Caller,
-            mailbox: MailboxId,
-            program: SearchProgram,
-        ) -> Result<SearchResult, StoreError> {
-            let caller = Claim::of(caller);
-            let is_sorted = !program.order.is_empty();
-            let request = encode!(SearchRequest { caller, mailbox, program => encoded_program });
-            let result: SearchResult = decoded(self.untimed.call(proto::mail::SEARCH, request).await?)?;
-            if is_sorted && result.order.is_empty() && !result.uids.is_empty() {
-                return Err(StoreError::unavailable("the storage node cannot sort yet"));
-            }
-            Ok(result)
+            decoded(self.bulk_calls.call(proto::mail::SMALL_READ, request).await?).map(Some)
         }
 
         async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
@@ -145,16 +130,6 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
             let (caller, read): (Claim, SmallRead) = Wire::from_wire(request)?;
             let response = node.small_read(&context.caller(caller), &read).await?;
             Ok(response.ok_or_else(|| Status::unimplemented(""))?.into_wire())
-        })
-        .route(proto::mail::SEARCH, Access::Session, |node, context, request| async move {
-            decode!(request => SearchRequest { caller, mailbox, program => encoded_program });
-            Ok(node.search(&context.caller(caller), mailbox, program).await?.into_wire())
-        })
-        // This version's client subscribes over the shared stream instead.
-        .route(proto::mail::WATCH, Access::Session, |node, context, request| async move {
-            decode!(request => WatchRequest { caller, mailbox });
-            let events = node.watch(&context.caller(caller), mailbox).await?;
-            Ok(Streamed::of(events.take_until(context.shutdown()).map(Wire::into_wire)))
         });
 }
 

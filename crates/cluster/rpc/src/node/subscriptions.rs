@@ -37,7 +37,7 @@ use crate::wire::Wire;
 
 /// Maximum number of items queued for one subscriber.
 const QUEUED_ITEMS_MAX: usize = 8;
-/// The same limit for subscriptions whose items may each concern something different.
+/// Maximum number of items queued for a subscriber whose items may each concern something different.
 const QUEUED_DISTINCT_ITEMS_MAX: usize = 64;
 const LOST: StoreError = StoreError::unavailable("lost the connection to the storage node");
 

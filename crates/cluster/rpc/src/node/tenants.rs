@@ -8,18 +8,18 @@ use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::time::Timestamp;
-use mailstore::{AccountId, GroupId};
+use mailstore::{AccountId, DecodeError, GroupId};
 
 use super::NodeClient;
 use crate::call::{Collected, calls};
 use crate::generated::node as proto;
-use crate::wire::{messages, wrappers};
+use crate::wire::{Wire, messages, wrappers};
 
 calls! {
     impl NodeTenants for NodeClient, served by routes;
 
     fn domain(name: &DomainName) -> DomainLookup
-        = node_admin::DOMAIN(DomainRequest { name }) for Lookup via domain_lookups;
+        = node_admin::DOMAIN(DomainRequest { name }) for Lookup via requests;
     fn domains(group: GroupId) -> Vec<Domain> as Collected
         = node_admin::DOMAINS(AccountsRequest { group }) for AuditedAdmin via slow;
     fn domain_members(name: &DomainName, first: AccountId, limit: u32) -> Vec<Member>
@@ -45,10 +45,6 @@ calls! {
 }
 
 messages! {
-    DomainLookup => DomainResponse {
-        is_supported => supported, is_complete => complete, keeps_borders, has_identities, has_links => links_complete, has_lists,
-        is_unconfirmed, domain => encoded_domain,
-    };
     SourceValues => SourceValuesResponse { has_user, address, quota_bytes, could_refill_address };
     Member => DomainMember { account, storage_bytes, is_team => team, name };
 }
@@ -61,4 +57,30 @@ wrappers! {
     DomainSurveyResponse { encoded_survey: Option<bytes::Bytes> };
     DomainLinksResponse { encoded_links: Vec<bytes::Bytes> };
     DomainMembersResponse { members: Vec<proto::DomainMember> };
+}
+
+/// Peers of 0.6.0 read the flags that are always set.
+impl Wire<proto::DomainResponse> for DomainLookup {
+    fn into_wire(self) -> proto::DomainResponse {
+        proto::DomainResponse {
+            complete: self.is_complete,
+            links_complete: self.has_links,
+            is_unconfirmed: self.is_unconfirmed,
+            encoded_domain: self.domain.into_wire(),
+            supported: true,
+            keeps_borders: true,
+            has_identities: true,
+            has_lists: true,
+        }
+    }
+
+    fn from_wire(wire: proto::DomainResponse) -> Result<Self, DecodeError> {
+        Ok(Self {
+            is_complete: wire.complete,
+            has_links: wire.links_complete,
+            is_unconfirmed: wire.is_unconfirmed,
+            domain: Wire::from_wire(wire.encoded_domain)?,
+            ..Self::default()
+        })
+    }
 }

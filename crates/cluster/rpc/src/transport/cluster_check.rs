@@ -12,9 +12,9 @@ use mailstore::{ClusterId, Takeover};
 use tokio::sync::watch;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 
-/// The header with the sender's cluster ID. Administrators and older versions send none.
+/// The header with the sender's cluster ID. Administrators send none.
 const CLUSTER_HEADER: &str = "facteur-cluster";
-/// Likewise for its takeover number.
+/// The header with the sender's takeover number.
 const TAKEOVER_HEADER: &str = "facteur-takeover";
 
 /// The cluster of this process, whose ID never changes once it is known. Cheap to clone; clones share state.
@@ -131,7 +131,7 @@ impl OwnCluster {
         if self.state.latest.borrow().takeover > own {
             return Err(Mismatch::Superseded);
         }
-        (takeover == own).then_some(()).ok_or(Mismatch::CallerSuperseded)
+        (takeover == own).ok_or(Mismatch::CallerSuperseded)
     }
 
     /// Learns from the headers of a storage node's refusal.

@@ -144,7 +144,7 @@ impl Dialer {
             .collect()
     }
 
-    /// Returns the cluster that its calls name.
+    /// Returns the cluster that this dialer's calls name.
     pub(crate) fn own_cluster(&self) -> OwnCluster {
         match &self.target {
             Target::Tcp(remote) => remote.book.cluster().clone(),

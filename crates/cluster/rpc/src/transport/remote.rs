@@ -30,13 +30,13 @@ pub(super) enum Way {
 /// A process on another machine.
 #[derive(Clone)]
 pub(super) struct Remote {
-    /// Its expected address.
+    /// The process's expected address.
     pub(super) address: String,
-    /// The identity that its certificate must have.
+    /// The identity that the process's certificate must have.
     pub(super) peer: ExpectedPeer,
     /// This process's credentials.
     pub(super) cluster: Arc<tls::ClusterTls>,
-    /// Its alternative addresses.
+    /// The process's alternative addresses.
     pub(super) book: AddressBook,
     pub(super) way: Way,
 }

@@ -116,7 +116,7 @@ async fn items_and_queued_mail_round_trip() {
     served.finish().await;
 }
 
-/// Version 0.5.0 has no route for these calls, and neither has this server: both answer with a bare `UNIMPLEMENTED`.
+/// This server has no route for the calls between nodes, and answers with a bare `UNIMPLEMENTED`.
 #[tokio::test]
 async fn leader_without_the_calls_is_an_error_and_not_an_empty_account() {
     let served = Fixture::start();

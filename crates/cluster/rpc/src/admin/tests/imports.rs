@@ -109,7 +109,6 @@ fn uid_map() -> UidMap {
 
 fn status(mailbox: MailboxId) -> ImportStatus {
     ImportStatus {
-        is_tracking: true,
         has_undelete: false,
         message_bytes_max: Some(9),
         is_in_use: Some(false),
@@ -122,6 +121,7 @@ fn status(mailbox: MailboxId) -> ImportStatus {
             denied: Rights::NONE,
         }],
         annotations: EntryName::parse("/private/comment").into_iter().collect(),
+        ..ImportStatus::default()
     }
 }
 

@@ -64,8 +64,10 @@ struct RemoteLogin {
 #[async_trait]
 impl SaslExchange for RemoteLogin {
     async fn respond(&mut self, message: Bytes) -> Result<SaslOutcome, StoreError> {
-        let reader = self.reader.as_mut().filter(|_| !self.has_notices);
-        let reader = reader.ok_or_else(|| StoreError::Internal("the login has ended".into()))?;
+        let reader = match &mut self.reader {
+            Some(reader) if !self.has_notices => reader,
+            Some(_) | None => return Err(StoreError::Internal("the login has ended".into())),
+        };
         reader.send(RequestStep::SaslMessage(message));
         let step = reader.next().await.ok_or(StoreError::OutcomeUnknown)?;
         let step = ResumedLoginStep::decode(step).unwrap_or_default();

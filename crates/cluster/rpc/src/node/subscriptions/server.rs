@@ -113,7 +113,7 @@ pub(super) struct SubscriptionService {
 /// A subscription, which ends when this is dropped.
 struct Open {
     _end: oneshot::Sender<()>,
-    /// Where the client's messages go, if it is a login.
+    /// Where the client's messages go, if the subscription is a login.
     messages: Option<mpsc::Sender<Bytes>>,
 }
 
@@ -214,7 +214,7 @@ impl SubscriptionService {
         Ok(None)
     }
 
-    /// Passes a message to a login. One that is not its turn ends the subscription.
+    /// Passes a message to a login. A message that arrives out of turn ends the subscription.
     fn relay(&mut self, number: u64, message: Bytes) -> Option<SubscribeResponse> {
         let messages = self.open.get_mut(&number)?.messages.as_mut();
         if messages.is_some_and(|messages| messages.try_send(message).is_ok()) {
