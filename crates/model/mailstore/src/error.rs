@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+pub use proto_convert::DecodeError;
+
 use crate::border::BorderError;
 use crate::domain::DomainError;
 use crate::forwarding::ForwardingError;
@@ -306,29 +308,6 @@ pub enum ReachedLimit {
     Described(Cow<'static, str>),
 }
 
-/// Why decoding failed.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum DecodeError {
-    /// Not valid protobuf for this message type.
-    #[error("malformed: {0}")]
-    Malformed(String),
-    /// A required field is missing.
-    #[error("{0} is missing")]
-    Missing(&'static str),
-    /// A kind or value unknown to this version: written by a newer version, or corrupt.
-    #[error("unknown {0}")]
-    Unknown(&'static str),
-    /// A field violates an invariant of its type.
-    #[error("{0} is not valid")]
-    Invalid(&'static str),
-    /// A format version unknown to this version.
-    #[error("unknown format {0}")]
-    Format(u32),
-    /// The input exceeds the maximum encoded size.
-    #[error("encoded value is too large")]
-    TooLarge,
-}
-
 /// The table engine failed. The entry's changes so far must be discarded, and the replica rebuilt from snapshot and
 /// log.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -357,26 +336,6 @@ impl TableError {
     }
 
     /// Returns whether a retry may succeed: never on the same tables.
-    #[must_use]
-    pub fn is_retryable(&self) -> bool {
-        false
-    }
-}
-
-impl From<!> for DecodeError {
-    fn from(never: !) -> Self {
-        match never {}
-    }
-}
-
-impl DecodeError {
-    /// Returns the error class: always internal, because the bytes come from the server's own processes and tables.
-    #[must_use]
-    pub fn kind(&self) -> ErrorKind {
-        ErrorKind::Internal
-    }
-
-    /// Returns whether a retry may succeed: never for the same bytes.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         false

@@ -14,14 +14,15 @@ const fn row(layer: u8, name: &'static str, may_use: &'static [&'static str]) ->
 
 /// The layer table. An unlisted crate is an error, so that adding one is a deliberate decision.
 pub const TABLE: &[Row] = &[
-    row(0, "mailstore", &[]),
-    row(0, "mailstore-engine", &["mailstore"]),
+    row(0, "proto-convert", &[]),
+    row(0, "mailstore", &["proto-convert"]),
+    row(0, "mailstore-engine", &["mailstore", "proto-convert"]),
     row(0, "imap-wire", &[]),
     row(0, "lmtp-wire", &[]),
     row(0, "mail-message", &["imap-wire"]),
     row(0, "sieve", &["mail-message"]),
     row(0, "document-text", &[]),
-    row(0, "topology", &["mailstore"]),
+    row(0, "topology", &["mailstore", "proto-convert"]),
     row(1, "disk", &[]),
     row(1, "wal", &["disk"]),
     row(1, "kv", &["disk"]),
@@ -35,7 +36,7 @@ pub const TABLE: &[Row] = &[
     row(1, "tls", &["log-lines"]),
     row(1, "trace-context", &[]),
     row(1, "audit", &[]),
-    row(1, "rpc", &["audit", "mailstore", "tls", "trace-context"]),
+    row(1, "rpc", &["audit", "mailstore", "proto-convert", "tls", "trace-context"]),
     row(2, "sasl", &["mailstore"]),
     row(2, "encryption", &["disk", "kv"]),
     row(2, "http-client", &["bulkhead", "tls"]),
