@@ -58,8 +58,7 @@ function getSummary(domain) {
 
 /** @param {Summary?} summary @param {number} accounts */
 function summaryAge(summary, accounts) {
-  if (!summary)
-    return hint(t`This domain has not been scanned yet. That takes about ten minutes, and waits until an upgrade is finalized.`);
+  if (!summary) return hint(t`This domain has not been scanned yet. That takes about ten minutes.`);
   const seconds = Math.max(0, Date.now() - Date.parse(summary.time)) / 1000;
   return accounts > SMALL_DOMAIN_MAX && hint(t`From the daily scan, ${formatAge(seconds)}. Later changes are missing.`);
 }
@@ -107,7 +106,7 @@ async function accountsTab({ name, accounts }) {
   const isWhole = !isRanked && !selected.prefix;
   /** @type {Page<Account>?} */
   const ordered = await unlessPending(getPage(path, { ...selected, ...PARTIAL }));
-  // Until an upgrade has sorted the accounts, they can still be listed by ID.
+  // Until a job has sorted the accounts, they can still be listed by ID.
   /** @type {Page<Account>?} */
   const page = ordered ?? (isWhole ? await getPage(path) : null);
   const filter = filterForm(filterField(t`Address begins with`, "prefix"), choice(t`Show`, "order", ORDERS, selected.order));
@@ -124,9 +123,7 @@ async function accountsTab({ name, accounts }) {
     t`Accounts`,
     actions,
     accounts > 0 && filter,
-    !ordered &&
-      !isRanked &&
-      notice("", t`The accounts get sorted once the upgrade is finalized. To find one, enter its whole address above.`),
+    !ordered && !isRanked && notice("", t`The accounts are still being sorted. To find one, enter its whole address above.`),
     isRanked && summaryAge(summary, accounts),
     isCut && hint(t`The list ends after 1,000 accounts.`),
     selected.order === "dormant" &&

@@ -138,11 +138,7 @@ function clearFolders(account, folders, isRoot, selection) {
 
 /** @param {Account} account @param {Mailbox[]} folders @param {"" | "primary"} look */
 function emptyTrashButton(account, folders, look = "") {
-  const empty = () =>
-    clearFolders(account, folders, isTrash, { trash: true }).catch((error) => {
-      if (!error.detail?.includes("finalize-upgrade")) throw error;
-      return clearFolders(account, folders, hasUse("\\Trash"), { mailbox: "\\Trash" });
-    });
+  const empty = () => clearFolders(account, folders, isTrash, { trash: true });
   return folders.some(isTrash) && button(t`Empty Trash`, empty, look);
 }
 

@@ -114,8 +114,7 @@ impl AccountFilter {
 }
 
 fn not_ready() -> Problem {
-    let detail = "this list is still being made, or needs `facteur cluster finalize-upgrade`";
-    Problem::new(StatusCode::CONFLICT, "not_ready", detail)
+    Problem::new(StatusCode::CONFLICT, "not_ready", "this list is still being made")
 }
 
 pub(crate) fn routes() -> Routes {
@@ -152,7 +151,7 @@ async fn list_accounts(
 
 /// List the unused accounts of a domain
 ///
-/// They are ordered by id, and have been served and watched for the whole period. A page covers at most 4,000 accounts, so it can
+/// The accounts are ordered by id, and have been served and watched for the whole period. A page covers at most 4,000 accounts, so it can
 /// be short or empty although it has a `next`.
 #[utoipa::path(get, path = "/v1/domains/{domain}/unused-accounts", tag = "accounts", params(DomainPath, UnusedFilter),
     responses((status = 200, description = "One page.", body = Page<Account>)))]

@@ -137,7 +137,9 @@ async fn create_account(
     Body(new): Body<NewAccount>,
 ) -> Result<impl IntoResponse, Problem> {
     let address = input::new_address("address", &new.address)?;
-    if let Some(typed) = new.password.as_ref().filter(|_| has_ticket(&headers)) {
+    if let Some(typed) = &new.password
+        && has_ticket(&headers)
+    {
         check_strength(typed, Some(&address))?;
     }
     let limits = new.quota.map(|quota| quota.change().map(|change| change.limits)).transpose()?;
@@ -179,7 +181,7 @@ async fn get_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Resu
 
 /// Remove an account
 ///
-/// It can be restored during the site's retention period, and keeps its addresses until then.
+/// The account can be restored during the site's retention period, and keeps its addresses until then.
 #[utoipa::path(delete, path = "/v1/accounts/{account}", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is removed.")))]
 async fn delete_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {
@@ -213,7 +215,7 @@ async fn restore_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> 
 
 /// Purge a removed account before its retention period ends
 ///
-/// Its addresses are free at once, and its mail cannot be restored. Only a site administrator may do this.
+/// The account's addresses are free at once, and its mail cannot be restored. Only a site administrator may do this.
 #[utoipa::path(post, path = "/v1/accounts/{account}/purge", tag = "accounts", params(AccountPath),
     responses((status = 204, description = "The account is gone.")))]
 async fn purge_account(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Result<StatusCode, Problem> {

@@ -17,7 +17,7 @@ use mailstore::ports::{AccountSelector, Login, LoginFailure};
 use mailstore::support::NoticeStyle;
 use oauth::Identity;
 use sasl::{Mechanism, Secret};
-use topology::{ApiToken, ApiTokenHash, FeatureLevel, Topology};
+use topology::{ApiToken, ApiTokenHash, Topology};
 use zeroize::Zeroizing;
 
 use crate::problem::Problem;
@@ -70,9 +70,7 @@ impl Shared {
         if !self.options.self_service {
             return Err(Problem::new(StatusCode::FORBIDDEN, "forbidden", "self-service is switched off"));
         }
-        if (self.parts.topology)().is_none_or(|known| known.feature_level < FeatureLevel::REST_API) {
-            return Err(Problem::unavailable("self-service needs `facteur cluster finalize-upgrade`"));
-        }
+        self.topology()?;
         Ok(())
     }
 

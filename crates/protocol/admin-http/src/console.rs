@@ -95,9 +95,9 @@ pub struct Logo(String);
 pub struct MailServer {
     /// `imap`, `pop3` or `submission`.
     pub protocol: &'static str,
-    /// Its host name.
+    /// The server's host name.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
     /// Whether TLS begins with STARTTLS.
     pub starttls: bool,
@@ -118,7 +118,7 @@ impl Logo {
     /// Recognises a picture by its content.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// A description of what is wrong with the file.
     pub fn new(file: &[u8]) -> Result<Self, &'static str> {
         let format = match file {
             _ if file.len() > Self::BYTES_MAX => return Err("the file is larger than 256 KiB"),
@@ -186,9 +186,11 @@ async fn describe_provider(shared: &Shared) -> Option<(Value, String)> {
         "authorizationEndpoint": endpoints.as_ref().map(|endpoints| endpoints.authorization.uri().to_string()),
         "tokenEndpoint": token.map(Uri::to_string),
     });
+    if client.is_confidential() {
+        return Some((provider, String::new()));
+    }
     let called = issuer.parse::<Uri>().into_iter().chain(token.cloned());
-    let origins = called.filter_map(|uri| origin_of(&uri)).filter(|_| !client.is_confidential());
-    Some((provider, origins.into_iter().collect::<Vec<_>>().join(" ")))
+    Some((provider, called.filter_map(|uri| origin_of(&uri)).collect::<Vec<_>>().join(" ")))
 }
 
 /// Redeems an authorization code with the client's secret. The browser has the PKCE verifier, checks the nonce, and logs in with the token.

@@ -45,7 +45,7 @@ pub(crate) struct NewAppPassword {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedAppPassword {
     name: String,
-    /// It is shown only this once.
+    /// The password is shown only this once.
     password: String,
 }
 
@@ -79,10 +79,12 @@ pub(crate) async fn check_typed_password(
     account: &AccountSelector,
     password: Option<&str>,
 ) -> Result<(), Problem> {
-    match password.filter(|_| has_ticket(headers)) {
-        Some(password) => check_strength(password, Some(&existing(ports, account).await?.account.address)),
-        None => Ok(()),
+    if let Some(password) = password
+        && has_ticket(headers)
+    {
+        check_strength(password, Some(&existing(ports, account).await?.account.address))?;
     }
+    Ok(())
 }
 
 fn name(text: &str) -> Result<AppPasswordName, Problem> {
@@ -104,7 +106,8 @@ pub(crate) async fn create(
     recency.require()?;
     let protocols = match &new.protocols {
         None => Some(Protocols::ALL),
-        Some(names) => Protocols::named(names.iter().map(String::as_str)).filter(|_| !names.is_empty()),
+        Some(names) if names.is_empty() => None,
+        Some(names) => Protocols::named(names.iter().map(String::as_str)),
     };
     let unknown =
         || Problem::invalid(format!("`protocols` must list some of {}", Protocols::NAMES.join(", ")));

@@ -308,7 +308,7 @@ async fn list_removed_accounts(
 
 /// Add up what the accounts of a domain use
 ///
-/// It reads each of them. Removed accounts do not count.
+/// This reads each account. Removed accounts do not count.
 #[utoipa::path(get, path = "/v1/domains/{domain}/usage", tag = "domains", params(DomainPath),
     responses((status = 200, description = "The sums.", body = DomainUsage)))]
 async fn get_domain_usage(

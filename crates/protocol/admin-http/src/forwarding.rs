@@ -27,7 +27,7 @@ pub(crate) struct Forward {
     targets: Vec<String>,
     /// Whether the account also gets the message. If not, its Sieve script does not run.
     keep_copy: bool,
-    /// Those of `targets` that do not exist yet; omitted if there are none, and ignored in a request.
+    /// The `targets` that do not exist yet; omitted if there are none, and ignored in a request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pending: Vec<String>,
     /// Targets that are skipped, because they are removed or stand for nobody; omitted if there are none, and ignored in a request.
@@ -141,7 +141,7 @@ async fn get_forward(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Resu
 
 /// Set the forward of an account
 ///
-/// It runs before the Sieve script, and does not change it. A help desk may not set one.
+/// The forward runs before the Sieve script, and does not change it. A help desk may not set one.
 #[utoipa::path(put, path = "/v1/accounts/{account}/forward", tag = "forwarding", params(AccountPath), request_body = Forward,
     responses((status = 204, description = "It is set.")))]
 async fn set_forward(
@@ -186,7 +186,7 @@ async fn get_own_forward(Owner(ports, account): Owner) -> Result<Json<Forward>, 
 
 /// Set one's own forward
 ///
-/// It runs before the Sieve script, and does not change it.
+/// The forward runs before the Sieve script, and does not change it.
 #[utoipa::path(put, path = "/v1/me/forward", tag = "self-service", security(("password" = [])), request_body = Forward,
     responses((status = 204, description = "It is set.")))]
 async fn set_own_forward(
@@ -227,7 +227,7 @@ async fn get_vacation(Admin(ports): Admin, Path(path): Path<AccountPath>) -> Res
 
 /// Set the vacation reply of an account
 ///
-/// It takes the place of a `vacation` in the Sieve script, and does not change that.
+/// The reply takes the place of a `vacation` in the Sieve script, and does not change that.
 #[utoipa::path(put, path = "/v1/accounts/{account}/vacation", tag = "forwarding", params(AccountPath), request_body = Vacation,
     responses((status = 204, description = "It is set.")))]
 async fn set_vacation(
@@ -254,7 +254,7 @@ async fn get_own_vacation(Owner(ports, account): Owner) -> Result<Json<Vacation>
 
 /// Set one's own vacation reply
 ///
-/// It takes the place of a `vacation` in the Sieve script, and does not change that.
+/// The reply takes the place of a `vacation` in the Sieve script, and does not change that.
 #[utoipa::path(put, path = "/v1/me/vacation", tag = "self-service", security(("password" = [])), request_body = Vacation,
     responses((status = 204, description = "It is set.")))]
 async fn set_own_vacation(

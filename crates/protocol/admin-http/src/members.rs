@@ -31,7 +31,7 @@ pub(crate) struct Members {
 pub(crate) struct Member {
     /// The id of the member's account.
     id: String,
-    /// Its login address. If that is unknown or in another domain, the one under which it was added.
+    /// The member's login address. If that is unknown or in another domain, the one under which it was added.
     address: String,
     /// `active`; `blocked` by the sharing policy or a move to another domain; `removed`; or `unknown` during an outage.
     state: &'static str,

@@ -89,13 +89,13 @@ pub struct Finding {
 /// A storage node.
 #[derive(Serialize, ToSchema)]
 pub struct NodeOverview {
-    /// Its name.
+    /// The node's name.
     pub name: String,
     /// Empty if it has none.
     pub zone: String,
-    /// Its site.
+    /// The node's site.
     pub site: String,
-    /// Its state in the topology, or `unreachable`, `disk_hung` or `disk_full`.
+    /// The node's state in the topology, or `unreachable`, `disk_hung` or `disk_full`.
     pub state: &'static str,
     /// The version of its binary.
     pub version: String,
@@ -112,7 +112,7 @@ pub struct NodeOverview {
 /// A replica that is being added, moved or removed.
 #[derive(Serialize, ToSchema)]
 pub struct ReplicaMove {
-    /// Its group.
+    /// The replica's group.
     pub group: u32,
     /// The node that loses it.
     pub from: Option<String>,
@@ -147,7 +147,7 @@ pub struct BackupOverview {
 /// The standby site.
 #[derive(Serialize, ToSchema)]
 pub struct SecondSite {
-    /// Its name.
+    /// The site's name.
     pub name: String,
     /// The age of the oldest group's recovery point; `null` unless every group has one.
     pub lag_seconds: Option<u64>,

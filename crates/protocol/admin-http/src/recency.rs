@@ -14,7 +14,6 @@ use axum::middleware::Next;
 use axum::response::Response;
 use mailstore::time::Timestamp;
 use sasl::{ConsoleClaims, TicketHolder};
-use topology::FeatureLevel;
 
 use crate::problem::Problem;
 use crate::role::Shared;
@@ -101,11 +100,11 @@ const NEEDS: &[(&str, &str, Need)] = &[
 /// How recently the caller has proved who they are. A password or a bearer token proves it with each request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Recency {
-    /// They have not, or have left since.
+    /// The person has not authenticated lately, or has left since.
     Old,
-    /// They have been at work since then.
+    /// The person has been at work since they authenticated.
     Present,
-    /// They have done so within the last minutes.
+    /// The person has authenticated within the last minutes.
     Recent,
 }
 
@@ -171,16 +170,13 @@ pub(crate) async fn guard(
 impl Shared {
     fn recency(&self, headers: &HeaderMap) -> Result<Recency, Problem> {
         Ok(match self.ticket(headers)? {
-            Some(claims) if self.dates_tickets()? => Recency::of(&claims, self.parts.environment.now()),
-            Some(_) | None => Recency::Recent,
+            Some(claims) => Recency::of(&claims, self.parts.environment.now()),
+            None => Recency::Recent,
         })
     }
 
     fn replacement(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         let claims = self.ticket(headers).ok()??;
-        if self.topology().ok()?.feature_level < FeatureLevel::TICKET_RENEWAL {
-            return None;
-        }
         let renewed = after_action(claims, self.parts.environment.now())?;
         HeaderValue::try_from(self.mint(&renewed)).ok()
     }

@@ -88,9 +88,9 @@ struct MatchingSender {
     /// The addresses in `From:`, in lower case, or its text if it has none.
     address: String,
     messages: u64,
-    /// Further ones that their owners have deleted.
+    /// Further matching messages that their owners have deleted.
     withheld: u64,
-    /// Up to five of their subjects, which differ in more than their digits.
+    /// Up to five subjects of the messages, which differ in more than their digits.
     subjects: Vec<String>,
 }
 
@@ -180,7 +180,10 @@ async fn totals(
     // A page of the site goes on after a group that cannot be listed, and reports that as a failure.
     let ends_at_gap = !matches!(scope, AccountScope::SitePage(_));
     while let Some(mut step) = steps.try_next().await? {
-        if let Some(failure) = step.failure.as_ref().filter(|_| ends_at_gap && step.account.is_empty()) {
+        if let Some(failure) = &step.failure
+            && ends_at_gap
+            && step.account.is_empty()
+        {
             // The end of the page is not known.
             return Err(Problem::unavailable(format!("{failure}; repeat the request")));
         }
@@ -200,7 +203,7 @@ async fn totals(
         senders: senders.into_list().into_iter().map(MatchingSender::from).collect(),
         storage_bytes,
         before: before.and_then(exact_time),
-        next: last.filter(|_| is_full),
+        next: if is_full { last } else { None },
     }))
 }
 
@@ -251,7 +254,7 @@ async fn undo_removal(
 
 /// Count or remove selected mail in a page of a domain's accounts
 ///
-/// It needs `since` with a header condition, `before` with `\Trash` or `\Junk`, or `duplicates`. Repeating a request is safe.
+/// The selection needs `since` with a header condition, `before` with `\Trash` or `\Junk`, or `duplicates`. Repeating a request is safe.
 #[utoipa::path(post, path = "/v1/domains/{domain}/mail/remove", tag = "support", params(DomainPath, Paging), request_body = NewRemoval,
     responses((status = 200, description = "The totals of the page; see `failed`.", body = RemovalPage)))]
 async fn remove_domain_mail(
@@ -280,7 +283,7 @@ async fn undo_domain_removal(
 
 /// Count or remove selected mail in a page of all accounts
 ///
-/// It covers accounts without a domain too, and needs the same conditions as for a domain. Only for site administrators.
+/// This covers accounts without a domain too, and needs the same conditions as for a domain. Only for site administrators.
 #[utoipa::path(post, path = "/v1/site/mail/remove", tag = "support", params(Paging), request_body = NewRemoval,
     responses((status = 200, description = "The totals of the page; see `failed`.", body = RemovalPage)))]
 async fn remove_site_mail(

@@ -111,8 +111,8 @@ fn complete(document: &mut utoipa::openapi::OpenApi) {
 }
 
 fn add_errors(operation: &mut Operation) {
-    let of_body = BODY_ERRORS.into_iter().filter(|_| operation.request_body.is_some());
-    for (status, description) in ERRORS.into_iter().chain(of_body) {
+    let of_body = if operation.request_body.is_some() { BODY_ERRORS.as_slice() } else { &[] };
+    for (status, description) in ERRORS.into_iter().chain(of_body.iter().copied()) {
         let problem = Content::new(Some(Ref::from_schema_name("Problem")));
         let response = ResponseBuilder::new().description(description).content(PROBLEM_JSON, problem);
         operation.responses.responses.insert(status.to_owned(), response.build().into());

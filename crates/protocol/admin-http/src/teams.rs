@@ -35,7 +35,7 @@ pub(crate) struct Team {
     address: String,
     /// The targets under their current addresses, without the inactive ones.
     targets: Vec<String>,
-    /// Those of `targets` that do not exist yet.
+    /// The `targets` that do not exist yet.
     pending: Vec<String>,
     /// Targets that are skipped, because they are removed or stand for nobody.
     inactive: Vec<String>,
@@ -185,7 +185,8 @@ async fn delete_team(Admin(ports): Admin, Path(path): Path<TeamPath>) -> Result<
 
 /// Turn a team address into an account with members
 ///
-/// It keeps its id and its aliases. Targets that cannot be members become its forward. This needs a recent login, and cannot be undone.
+/// The address keeps its id and its aliases. Targets that cannot be members become its forward. This needs a recent login, and cannot
+/// be undone.
 #[utoipa::path(post, path = "/v1/teams/{team}/convert", tag = "teams", params(TeamPath),
     responses((status = 200, description = "The account.", body = Account)))]
 async fn convert_team(

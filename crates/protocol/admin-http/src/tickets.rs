@@ -14,7 +14,7 @@ use mailstore::time::Timestamp;
 use oauth::Identity;
 use sasl::{ConsoleClaims, TicketHolder};
 use serde::Serialize;
-use topology::{ApiToken, ApiTokenHash, FeatureLevel};
+use topology::{ApiToken, ApiTokenHash};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -60,10 +60,11 @@ impl Shared {
         let Some(text) = credentials(headers, SCHEME) else {
             return Ok(None);
         };
+        if self.options.console.is_none() {
+            return Err(ended());
+        }
         let ticket = BASE64_URL_SAFE_NO_PAD.decode(text).map_err(|_| ended())?;
-        let claims = self.parts.tickets.verify(&ticket, self.parts.environment.now());
-        let claims = claims.filter(|_| self.options.console.is_some());
-        claims.ok_or_else(ended).map(Some)
+        self.parts.tickets.verify(&ticket, self.parts.environment.now()).ok_or_else(ended).map(Some)
     }
 
     /// Returns the token with which a member of staff has logged in, unless it has ended.
@@ -107,11 +108,6 @@ impl Shared {
         }
     }
 
-    /// Returns whether every node can read the optional fields of a ticket.
-    pub(crate) fn dates_tickets(&self) -> Result<bool, Problem> {
-        Ok(self.topology()?.feature_level >= FeatureLevel::LOGIN_CHECKS)
-    }
-
     /// A ticket that could get another would never expire.
     fn check_may_issue(&self, headers: &HeaderMap) -> Result<(), Problem> {
         let detail = match self.options.console {
@@ -146,12 +142,8 @@ impl Shared {
         BASE64_URL_SAFE_NO_PAD.encode(self.parts.tickets.mint(claims))
     }
 
-    fn issue(&self, mut claims: ConsoleClaims) -> Result<Json<Ticket>, Problem> {
-        if !self.dates_tickets()? {
-            claims.authenticated = None;
-            claims.hash_digest = None;
-        }
-        Ok(Json(Ticket { ticket: self.mint(&claims), expires: claims.expires.into() }))
+    fn issue(&self, claims: &ConsoleClaims) -> Json<Ticket> {
+        Json(Ticket { ticket: self.mint(claims), expires: claims.expires.into() })
     }
 }
 
@@ -161,7 +153,7 @@ pub(crate) fn routes() -> Routes {
 
 /// Get a ticket for the console
 ///
-/// It stands for the caller's token for ten hours, and ends earlier with that token or the ID token.
+/// The ticket stands for the caller's token for ten hours, and ends earlier with that token or the ID token.
 #[utoipa::path(post, path = "/v1/ticket", tag = "tokens", responses((status = 200, description = "The ticket.", body = Ticket)))]
 async fn create_ticket(
     State(shared): State<Arc<Shared>>,
@@ -174,13 +166,13 @@ async fn create_ticket(
     let holder = TicketHolder::Staff { token: token.hash.0, created: token.created };
     let mut claims = shared.claims(holder, STAFF_LIFETIME, signed_on.as_ref());
     claims.expires = claims.expires.min(token.expires);
-    shared.issue(claims)
+    Ok(shared.issue(&claims))
 }
 
 /// Get a ticket for one's own page in the console
 ///
-/// It stands for the password for an hour. It ends earlier with the ID token, and when the account gets a new password or is secured or
-/// suspended. A change also needs the consent of the user's identity source.
+/// The ticket stands for the password for an hour. It ends earlier with the ID token, and when the account gets a new password or is
+/// secured or suspended. A change also needs the consent of the user's identity source.
 #[utoipa::path(post, path = "/v1/me/ticket", tag = "self-service", security(("password" = [])),
     responses((status = 200, description = "The ticket.", body = Ticket)))]
 async fn create_own_ticket(
@@ -193,8 +185,7 @@ async fn create_own_ticket(
     let holder =
         TicketHolder::User { account: login.account, credentials_version: login.credentials_version };
     // A source may have several names for one address, and lock or remove only one of them.
-    let has_login_names = shared.topology()?.feature_level >= FeatureLevel::LOGIN_NAMES;
-    let login_name = basic_user(&headers).filter(|name| has_login_names && *name != login.address);
+    let login_name = basic_user(&headers).filter(|name| *name != login.address);
     let source =
         shared.parts.ports.source_login(login.account, origin.client.address, login_name.clone()).await?;
     let mut claims = shared.claims(holder, USER_LIFETIME, signed_on.as_ref());
@@ -203,5 +194,5 @@ async fn create_own_ticket(
     }
     claims.hash_digest = source.hash_digest.and_then(|digest| digest[..].try_into().ok());
     claims.login_name = login_name;
-    shared.issue(claims)
+    Ok(shared.issue(&claims))
 }

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
-use topology::{AdminRole, ApiToken, FeatureLevel, Rejection};
+use topology::{AdminRole, ApiToken, Rejection};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -54,7 +54,7 @@ pub(crate) struct Token {
 #[derive(Serialize, ToSchema)]
 pub(crate) struct CreatedToken {
     token: Token,
-    /// It is shown only this once.
+    /// The secret is shown only this once.
     secret: String,
 }
 
@@ -130,7 +130,7 @@ async fn list_tokens(
 
 /// Issue a token
 ///
-/// It has no more rights, no other domains and no longer life than the caller's, and is revoked with it.
+/// The new token has no more rights, no other domains and no longer life than the caller's, and is revoked with it.
 #[utoipa::path(post, path = "/v1/tokens", tag = "tokens", request_body = NewToken,
     responses((status = 201, description = "The token and its secret.", body = CreatedToken)))]
 async fn create_token(
@@ -154,9 +154,6 @@ async fn create_token(
     if given.is_some_and(|expires| expires <= created) {
         return Err(Problem::invalid("`expires` is in the past"));
     }
-    if shared.topology()?.feature_level < FeatureLevel::ISSUED_TOKENS {
-        return Err(Problem::unavailable("issuing tokens needs `facteur cluster finalize-upgrade`"));
-    }
     let mut random = [0; 32];
     environment.fill_random(&mut random);
     let secret = tokens::new_secret(random);
@@ -175,7 +172,7 @@ async fn create_token(
 
 /// Revoke a token and all that descend from it
 #[utoipa::path(delete, path = "/v1/tokens/{name}", tag = "tokens", params(TokenPath),
-    responses((status = 204, description = "They are revoked.")))]
+    responses((status = 204, description = "The tokens are revoked.")))]
 async fn delete_token(
     State(shared): State<Arc<Shared>>,
     Admin(ports): Admin,

@@ -59,7 +59,7 @@ struct DeletedMailbox {
 
 #[derive(Serialize, ToSchema)]
 struct DeletedMessage {
-    /// Its number among the deleted mail.
+    /// The message's number among the deleted mail.
     uid: Option<u32>,
     mailbox: Option<String>,
     deleted: Time,

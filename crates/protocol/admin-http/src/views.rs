@@ -48,7 +48,7 @@ impl<T> Page<T> {
     pub(crate) fn of(mut items: Vec<T>, limit: u16, cursor: impl Fn(&T) -> String) -> Self {
         let has_more = items.len() > usize::from(limit);
         items.truncate(limit.into());
-        let next = items.last().filter(|_| has_more).map(cursor);
+        let next = if has_more { items.last().map(cursor) } else { None };
         Self::new(items, next)
     }
 }
