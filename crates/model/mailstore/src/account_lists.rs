@@ -1,6 +1,6 @@
 //! Ordered lists of a domain's accounts: by address, from an index, and by usage or state, from a [`Survey`].
 //!
-//! Both are kept with the domain, from feature level 14 on. Either may be stale, so readers check each entry against its account.
+//! Both are kept with the domain. Either may be stale, so readers check each entry against its account.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub struct NamedAccount {
 pub struct AddressPage {
     /// The entries.
     pub entries: Vec<NamedAccount>,
-    /// Whether the index has all accounts of the domain, including those from before feature level 14.
+    /// Whether the index has all accounts of the domain, including those that are older than the index.
     pub is_complete: bool,
 }
 

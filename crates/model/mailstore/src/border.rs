@@ -1,7 +1,7 @@
 //! The borders between the site and its customers, and between one customer and the next.
 //!
 //! A customer is whoever administers some domains. An account records what a customer did to it, so everything else counts as
-//! the site's, including all that happened before feature level 11.
+//! the site's, including all that happened before accounts recorded this.
 
 use std::collections::BTreeSet;
 

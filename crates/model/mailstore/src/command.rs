@@ -57,7 +57,7 @@ pub struct Entry {
     pub command: Command,
     /// Blobs that the command references and the entry carries; usually none.
     pub inline_blobs: Vec<InlineBlob>,
-    /// The leader's policy; `None` below feature level 8.
+    /// The leader's policy; `None` in old entries.
     pub policy: Option<EntryPolicy>,
 }
 
@@ -305,7 +305,7 @@ pub enum AccountCommand {
     /// Records that the account is restored from a backup, and the state of the restore.
     SetRestoration(Restoration),
     /// Like [`SetRestoration`](Self::SetRestoration), and ends the restore's lease, which is this tracking record. It is rejected if
-    /// the record has expired. From feature level 12 on.
+    /// the record has expired.
     FinishRestoration(Restoration, crate::script::TrackingKey),
     /// Adds a body encryption key. A no-op unless its number follows that of the newest key.
     AddBodyKey(BodyKey),
@@ -414,7 +414,7 @@ pub struct NewDelivery {
     pub beyond_quota: bool,
     /// The owner's script that failed and caused an implicit keep.
     pub failed_script: Option<FailedScript>,
-    /// Copies for mailboxes of other accounts, from feature level 7 on.
+    /// Copies for mailboxes of other accounts.
     pub shared_copies: Vec<SharedCopy>,
 }
 
@@ -431,7 +431,7 @@ impl NewDelivery {
             || self.has_fallbacks()
     }
 
-    /// Returns whether it queues an action with a [`Fallback`], which versions below feature level 7 ignore.
+    /// Returns whether it queues an action with a [`Fallback`].
     #[must_use]
     pub fn has_fallbacks(&self) -> bool {
         !self.shared_copies.is_empty() || self.outgoing.iter().any(|mail| mail.fallback.is_some())

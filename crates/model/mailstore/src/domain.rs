@@ -101,7 +101,7 @@ pub struct DomainSettings {
     pub hosting: Hosting,
 }
 
-/// Whether MTAs deliver a domain's mail here. All but [`On`](Self::On) need feature level 12.
+/// Whether MTAs deliver a domain's mail here.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Hosting {
     /// They do.
@@ -210,8 +210,7 @@ pub struct DomainChange {
 }
 
 impl DomainChange {
-    /// Returns the change that gives a new domain these settings. It names the hosting only if it has to, since that needs feature
-    /// level 12.
+    /// Returns the change that gives a new domain these settings. The change names the hosting only if that is not the default.
     #[must_use]
     pub fn of_all(name: DomainName, settings: DomainSettings) -> Self {
         let mut fields = DomainField::ALL.to_vec();
@@ -359,7 +358,7 @@ pub struct Member {
     pub storage_bytes: Option<u64>,
     /// Whether it is a team address.
     pub is_team: bool,
-    /// Its name in the [index of addresses](crate::account_lists). `None` for a team address, and below feature level 14.
+    /// Its name in the [index of addresses](crate::account_lists). `None` for a team address, and in old entries.
     pub name: Option<String>,
 }
 
@@ -423,7 +422,7 @@ pub struct MemberChange {
 pub enum MemberCheck {
     /// The domain's settings must allow it.
     Limits,
-    /// Likewise, and a team address that becomes an account counts as a new one. It needs feature level 16.
+    /// As [`Limits`](Self::Limits), and a team address that becomes an account counts as a new one.
     Conversion,
     /// None, as for a restore.
     Nothing,
@@ -440,7 +439,7 @@ pub struct DomainLookup {
     pub is_complete: bool,
     /// Whether every node supports the [borders](crate::border).
     pub keeps_borders: bool,
-    /// Whether every node supports feature level 12: [bound targets](crate::target) and [`Hosting`].
+    /// Whether every node supports [bound targets](crate::target) and [`Hosting`].
     pub has_identities: bool,
     /// Whether the [links](crate::links) from before that have been indexed.
     pub has_links: bool,

@@ -163,7 +163,7 @@ pub struct Selection {
     pub threads: Vec<ThreadId>,
     /// Whether they have their summaries.
     pub has_summaries: bool,
-    /// Whether slim summaries will do, which have only the header fields that clients list. An older node sends whole ones.
+    /// Whether slim summaries will do, which have only the header fields that clients list.
     pub accepts_slim: bool,
     /// Whether they also have the sizes of their parts.
     pub has_part_sizes: bool,
@@ -317,7 +317,7 @@ pub struct Submission {
     pub authors: Vec<String>,
     /// `RCPT TO` without brackets or duplicates.
     pub recipients: Vec<String>,
-    /// What its record is to say. There is none below feature level 14.
+    /// What its record is to say.
     pub label: Option<crate::support::SubmissionLabel>,
 }
 

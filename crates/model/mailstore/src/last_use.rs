@@ -1,6 +1,6 @@
 //! The time of an account's last use, and the accounts that are unused.
 //!
-//! A use is a login, also that of a master user, an open session, or an access by another user. All of this needs feature level 16.
+//! A use is a login, also that of a master user, an open session, or an access by another user.
 
 use std::time::Duration;
 

@@ -45,7 +45,7 @@ pub const TRANSFER_MESSAGES_MAX: usize = 1_000;
 /// Maximum number of messages in one COPY to another account. COPY is atomic, so they go in a single transfer
 /// regardless of size.
 pub const TRANSFER_COPY_MESSAGES_MAX: usize = 100_000;
-/// The same below feature level 11.
+/// Replaces [`TRANSFER_COPY_MESSAGES_MAX`] in old entries, whose policy lacks the wide limits.
 pub const EARLIER_TRANSFER_COPY_MESSAGES_MAX: usize = 5_000;
 /// Number of the most recently deleted messages among which drafts are evicted first. It bounds the work of one deletion.
 pub const DRAFT_SEARCH_MESSAGES: u32 = 1_000;
@@ -78,8 +78,8 @@ pub const REQUESTS_MAX: u8 = 16;
 pub const ANNOTATION_BYTES_MAX: usize = 64 * 1024;
 /// Bytes charged per annotation in addition to its name and value.
 pub const ANNOTATION_OVERHEAD_BYTES: u64 = 32;
-/// Total size of an account's annotations by all authors up to which other users can add to them, in bytes. Below feature
-/// level 9 it also applies to the owner.
+/// Total size of an account's annotations by all authors up to which other users can add to them, in bytes. In old entries,
+/// whose policy has no origin, it also applies to the owner.
 pub const ANNOTATIONS_BYTES_MAX: u64 = 16 * 1024 * 1024;
 /// The same for the owner, who thus has room for [`ANNOTATIONS_BYTES_MAX`] whatever others have stored.
 pub const OWNER_ANNOTATIONS_BYTES_MAX: u64 = 2 * ANNOTATIONS_BYTES_MAX;

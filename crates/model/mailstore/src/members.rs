@@ -1,7 +1,7 @@
 //! The members of an account: users of its domain who work in all its mailboxes, and may send as it.
 //!
 //! Their rights are derived from the list at each use, and no ACL has them. They learn of the account from a
-//! [sharing notice](crate::rights::SharingNotice). All of this needs feature level 16.
+//! [sharing notice](crate::rights::SharingNotice).
 
 use std::collections::BTreeMap;
 

@@ -169,6 +169,6 @@ pub struct PackCommit {
     pub replaces: Vec<PackId>,
     /// Bodies of those packs that are on a quorum of the nodes again.
     pub returned: Vec<BlobId>,
-    /// Whether its bodies come from live packs. They then leave those that stay live for other bodies. Needs feature level 12.
+    /// Whether its bodies come from live packs. They then leave those that stay live for other bodies.
     pub is_rewrite: bool,
 }

@@ -43,12 +43,11 @@ pub struct OutgoingMail {
     /// Whether to notify the account's owner of a failure when there is no sender to notify. True for redirects and
     /// reports, false for auto-replies.
     pub notify_owner: bool,
-    /// What happens if it fails permanently for a recipient. `None` for reports, and for mail that was queued below feature
-    /// level 7.
+    /// What happens if it fails permanently for a recipient. `None` for reports, and for mail that old entries have queued.
     pub fallback: Option<Box<Fallback>>,
     /// Set for the copies of a team address, and for the local ones of a forward. Its others are redirects.
     pub expansion: Option<Expansion>,
-    /// Set for a message that a user has sent by JMAP, from feature level 14 on.
+    /// Set for a message that a user has sent by JMAP.
     pub submission: Option<Box<SubmissionLabel>>,
 }
 
@@ -59,7 +58,7 @@ pub enum Expansion {
     Team(MessageKey),
     /// A team address, to recipients that are elsewhere.
     TeamRelayed,
-    /// A forward, like [`Team`](Self::Team). It needs feature level 12.
+    /// A forward, like [`Team`](Self::Team).
     Forward(MessageKey),
 }
 

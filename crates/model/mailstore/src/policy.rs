@@ -14,7 +14,7 @@ use crate::threading::Lineage;
 use crate::undelete::{Deletion, UndeleteCommand};
 use crate::webhook::EventKinds;
 
-/// The policy of an entry. Leaders add it from feature level 8 on, so its presence also selects that level's rules:
+/// The policy of an entry. Only old entries lack it, and its presence also selects these rules:
 ///
 /// - A full keyword table reuses the places of keywords that no message has.
 /// - A keyword that still does not fit is dropped if a script sets it, or if its message goes to Trash.
@@ -24,32 +24,32 @@ use crate::webhook::EventKinds;
 pub struct EntryPolicy {
     /// The names to which special uses are bound.
     pub special_names: Vec<(MailboxName, SpecialUse)>,
-    /// Who caused the entry. Leaders add it from feature level 9 on, so its presence also selects that level's limits.
+    /// Who caused the entry. Only old entries lack it, and its presence also selects the limits that depend on the origin.
     pub origin: Option<Origin>,
-    /// Whether the limits of feature level 11 apply: deleted drafts are evicted before other deleted mail, and a COPY to another
+    /// Whether the wide limits apply: deleted drafts are evicted before other deleted mail, and a COPY to another
     /// account may have [more messages](crate::limits::TRANSFER_COPY_MESSAGES_MAX).
     pub has_wide_limits: bool,
-    /// The events that the entry queues for the webhook; none below feature level 11.
+    /// The events that the entry queues for the webhook.
     pub events: EventKinds,
-    /// Whether the end of a hold on the outgoing queue is recorded, as from feature level 12 on.
+    /// Whether the end of a hold on the outgoing queue is recorded.
     pub records_release: bool,
-    /// Whether the webhook follows the rules of feature level 12: large events are split, refusals and changes without an event are
+    /// Whether the webhook gets complete events: large events are split, refusals and changes without an event are
     /// reported, and no event delays a purge.
     pub has_complete_events: bool,
-    /// How far the entry's time can be trusted. Leaders add it from feature level 13 on, and its presence lets an account's time follow a
+    /// How far the entry's time can be trusted. Only old entries lack it, and its presence lets an account's time follow a
     /// corrected clock back.
     pub clock: Option<ClockTrust>,
     /// What must hold, or the command is rejected with `DecisionConflict`.
     pub guard: Guard,
-    /// The replies among the new messages that may join a thread. From feature level 13 on.
+    /// The replies among the new messages that may join a thread.
     pub lineages: Vec<Lineage>,
-    /// The retention of the account's history; zero erases it. From feature level 13 on.
+    /// The retention of the account's history; zero erases it.
     pub history: Option<Duration>,
-    /// Whether the history names what securing disables, and prefers the owner's failed logins. From feature level 14 on.
+    /// Whether the history names what securing disables, and prefers the owner's failed logins.
     pub has_full_history: bool,
-    /// Whether a device with many addresses displaces its own logins from the history, and not the oldest. From feature level 16 on.
+    /// Whether a device with many addresses displaces its own logins from the history, and not the oldest.
     pub keeps_unusual_logins: bool,
-    /// Who or what caused the entry. From feature level 13 on.
+    /// Who or what caused the entry.
     pub attribution: Option<Box<Attribution>>,
 }
 
@@ -65,9 +65,9 @@ pub enum ClockTrust {
 /// What a command expects of its account. The default expects nothing.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Guard {
-    /// The account's modification sequence, which any change of its mail raises. From feature level 12 on.
+    /// The account's modification sequence, which any change of its mail raises.
     pub modseq: Option<ModSeq>,
-    /// Facts that only related changes affect. From feature level 13 on.
+    /// Facts that only related changes affect.
     pub conditions: Vec<Condition>,
 }
 

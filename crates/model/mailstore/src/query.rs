@@ -104,7 +104,7 @@ pub struct MessageParts {
     pub permit: bool,
     /// The POP3 unique-id of imported messages.
     pub uidl: bool,
-    /// Whether a slim summary will do, which has only the header fields that clients list. An older node sends a whole one.
+    /// Whether a slim summary will do, which has only the header fields that clients list.
     pub accepts_slim: bool,
 }
 

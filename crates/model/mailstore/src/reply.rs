@@ -69,7 +69,7 @@ pub struct Appended {
 pub struct Stored {
     /// The change's modification sequence; the mailbox's highest when nothing was changed.
     pub modseq: ModSeq,
-    /// The mailbox's highest modification sequence before the command. Zero from an older node, and for a retry.
+    /// The mailbox's highest modification sequence before the command. Zero for a retry.
     pub previous: ModSeq,
     /// UIDs whose flags or modification sequence changed.
     pub changed: UidSet,

@@ -63,7 +63,7 @@ pub struct ScriptList {
     pub active: Option<ScriptName>,
     /// The last failure of each script that has failed since it was stored.
     pub failures: BTreeMap<ScriptName, ScriptFailure>,
-    /// The [IDs](Self::id) that do not follow from a script's name, because of a rename from feature level 13 on.
+    /// The [IDs](Self::id) that do not follow from a script's name, because of a rename.
     pub ids: BTreeMap<ScriptName, u64>,
     /// The scripts that somebody else may have written. None of them is included until it is stored again or activated.
     pub withheld: BTreeSet<ScriptName>,

@@ -167,7 +167,7 @@ pub struct InstallRows {
     pub rows: Vec<CopiedRow>,
     /// Set if the copy has only the rows that have changed.
     pub amends: Option<Amendment>,
-    /// Whether later copies have higher IDs, as from feature level 16 on. A first chunk is then rejected with
+    /// Whether later copies have higher IDs. A first chunk is then rejected with
     /// [`DecisionConflict`](crate::Rejection::DecisionConflict) if a later copy of the same move has begun.
     pub is_ordered: bool,
 }

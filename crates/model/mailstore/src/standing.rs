@@ -33,7 +33,7 @@ pub enum HeldLogin<'a> {
     Session(Proof),
     /// A session that the account's owner holds in another account, as a master user.
     Master {
-        /// It is unknown for a login below feature level 14.
+        /// The version of the master user's credentials, if it is known.
         credentials_version: Option<u64>,
     },
     /// The client of an MTA, whose login this node has seen.

@@ -52,7 +52,7 @@ pub fn passes_mail_on(entry: &EntryName) -> bool {
     [IMAPSIEVE_SCRIPT_ENTRY, IDENTITIES_ENTRY].contains(&entry.as_str())
 }
 
-/// The commands of these tools on an account, from feature level 13 on.
+/// The commands of these tools on an account.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SupportCommand {
     /// Ends all sessions and disables the [`Inventory`], which is the reply.
@@ -79,9 +79,9 @@ pub enum SupportCommand {
     PruneHistory,
     /// Sets [`Safeguards::secured`] of a restored account, unless that is later.
     RestoreSecured(Timestamp),
-    /// Ends all sessions, as a new password does. It needs feature level 14.
+    /// Ends all sessions, as a new password does.
     EndSessions,
-    /// Keeps the logins that had ended from going on in a restored account. Neither value is lowered. It needs feature level 15.
+    /// Keeps the logins that had ended from going on in a restored account. Neither value is lowered.
     RestoreAccess {
         /// A version that no login has.
         credentials_version: u64,

@@ -18,10 +18,10 @@ pub struct Target {
     pub binding: Binding,
 }
 
-/// Whom a target stands for. All but [`Unbound`](Self::Unbound) need feature level 12.
+/// Whom a target stands for.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Binding {
-    /// Whoever has the address. Only the targets that an identity source determines stay so at feature level 12.
+    /// Whoever has the address. Only the targets that an identity source determines stay so.
     Unbound,
     /// A user of another server, or of a passthrough backend. It is bound if it gets an account here.
     Elsewhere,
@@ -31,7 +31,7 @@ pub enum Binding {
     /// Nobody, until it is set again.
     Orphaned,
     /// Likewise, for a forward's pending target whose address has got a holder since. That concerns the forward's owner, and not the
-    /// operator. Below feature level 16, such a target is orphaned.
+    /// operator. Old entries have marked such a target as orphaned.
     Lapsed,
     /// An account or team address.
     Account {

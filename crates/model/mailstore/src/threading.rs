@@ -1,9 +1,9 @@
 //! Joins a new message to the thread of the one that it answers.
 //!
-//! A thread is named after the first message in References, but many programs send only the last ones. From feature level 13 on, an
+//! A thread is named after the first message in References, but many programs send only the last ones. An
 //! account that uses JMAP therefore remembers the threads of its recent Message-IDs. Existing messages never change threads.
 //!
-//! From feature level 14 on, it also remembers the first subject of each thread. A message with another one begins a new thread
+//! The account also remembers the first subject of each thread. A message with another one begins a new thread
 //! (RFC 8621 §3).
 
 use crate::command::{Command, MessageCommand};

@@ -137,7 +137,7 @@ pub struct TransferPayload {
     /// The user on whose behalf they are sent, whose rights in the target mailbox are checked. `None` for an
     /// administrator.
     pub sender: Option<AccountId>,
-    /// Present if a Sieve script of the sender filed the message, from feature level 7 on.
+    /// Present if a Sieve script of the sender filed the message.
     pub filing: Option<Filing>,
 }
 

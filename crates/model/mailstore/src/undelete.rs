@@ -178,7 +178,7 @@ pub struct DeletedMailbox {
 /// A message that was deleted.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DeletedMessage {
-    /// Its UID among the deleted mail; `None` from an earlier version.
+    /// Its UID among the deleted mail.
     pub uid: Option<Uid>,
     /// The current or last name of its original mailbox; `None` if no longer known.
     pub mailbox: Option<MailboxName>,

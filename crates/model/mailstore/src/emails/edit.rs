@@ -1,4 +1,4 @@
-//! Edits of Emails (RFC 8621 §4.6), from feature level 13 on.
+//! Edits of Emails (RFC 8621 §4.6).
 //!
 //! A client's intent travels in one entry. `apply` turns it into IMAP's commands on the copies that exist at that moment, so no
 //! concurrent change makes it fail, and each Email changes completely or not at all.
@@ -173,9 +173,9 @@ pub struct EditCommand {
     pub undelete: Option<SelfServicePolicy>,
     /// As for [`MessageCommand::Copy`].
     pub trash_allowance: QuotaUsage,
-    /// Whether the creations may use the quota that the destructions free, as from feature level 14 on.
+    /// Whether the creations may use the quota that the destructions free. It is unset in old entries.
     pub charges_net_size: bool,
-    /// Who edits, unless it is the owner; from feature level 15 on.
+    /// Who edits, unless it is the owner.
     pub reader: Option<Reader>,
 }
 

@@ -225,7 +225,7 @@ impl<M> TrackedImport<M> {
     }
 }
 
-/// The state of an account or mailbox that an import or export needs. An older node returns the default.
+/// The state of an account or mailbox that an import or export needs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct ImportStatus {
     /// Whether the cluster's feature level allows tracked imports.

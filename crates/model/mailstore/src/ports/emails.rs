@@ -23,7 +23,7 @@ port! {
     /// Every answer covers the whole account as it is at the time of the call. Each call fails with [`StoreError::Unavailable`] until the
     /// account is indexed, and continues that work.
     ///
-    /// From feature level 15 on, other users may read and edit. For them the account is their [`Scope`](crate::emails::Scope), and does
+    /// Other users may read and edit. For them the account is their [`Scope`](crate::emails::Scope), and does
     /// not exist if that is empty.
     pub trait Emails: Send + Sync {
         /// Returns the states, and the selected objects.
@@ -61,7 +61,7 @@ port! {
             since: State,
         ) -> Result<Option<QueryChanges>, StoreError>;
 
-        /// As [`Mail::submit`](super::Mail::submit), unless the account has changed in a way that the guard excludes. It needs feature level 13.
+        /// As [`Mail::submit`](super::Mail::submit), unless the account has changed in a way that the guard excludes.
         ///
         /// # Errors
         /// [`Rejection::DecisionConflict`](crate::Rejection::DecisionConflict) if it has, and those of `submit`.
@@ -73,7 +73,7 @@ port! {
             guard: &Guard,
         ) -> Result<Reply, StoreError>;
 
-        /// As [`submit_guarded`](Self::submit_guarded) with only a modification sequence, which feature level 12 allows too.
+        /// As [`submit_guarded`](Self::submit_guarded) with only a modification sequence.
         ///
         /// # Errors
         /// As that.
@@ -85,8 +85,7 @@ port! {
             modseq: ModSeq,
         ) -> Result<Reply, StoreError>;
 
-        /// Makes edits and queues a message in one entry, once for each request ID, or returns why the user may not send the message. It
-        /// needs feature level 13.
+        /// Makes edits and queues a message in one entry, once for each request ID, or returns why the user may not send the message.
         ///
         /// # Errors
         /// As [`submit_guarded`](Self::submit_guarded).
@@ -97,7 +96,7 @@ port! {
             edit: &EditRequest,
         ) -> Result<Result<Edited, SendRefusal>, StoreError>;
 
-        /// Returns records of submissions. It needs feature level 14.
+        /// Returns records of submissions.
         ///
         /// # Errors
         /// If the storage is unavailable.

@@ -41,7 +41,7 @@ pub struct ExportedMessage {
     /// Whether it was imported from another server or from files. In a restored account, true only once an import has
     /// recognised it.
     pub is_imported: bool,
-    /// EMAILID; `None` from a leader of version 0.5.0 or earlier.
+    /// EMAILID.
     pub email_id: Option<EmailId>,
 }
 

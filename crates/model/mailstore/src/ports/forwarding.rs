@@ -12,7 +12,7 @@ pub use crate::query::AccountInfo;
 port! {
     pub macro forwarding_calls in forwarding;
 
-    /// Administrative operations on what addresses do with their mail. They are unavailable until an upgrade is finalized.
+    /// Administrative operations on what addresses do with their mail.
     pub trait ForwardingAdministration: Send + Sync {
         /// Creates a team address.
         ///

@@ -90,7 +90,7 @@ port! {
         ) -> Result<Box<dyn SaslExchange>, StoreError>;
 
         /// Like [`begin_login_at`](Self::begin_login_at), for a proxy that remembers the account from an earlier login instead of
-        /// looking up the name. It is for protocols with sessions, and needs feature level 12.
+        /// looking up the name. It is for protocols with sessions.
         ///
         /// # Errors
         /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount) unless the account is active and has exactly that name.

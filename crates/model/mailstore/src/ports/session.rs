@@ -62,7 +62,7 @@ pub struct Login {
     pub account: AccountId,
     /// The account's login address.
     pub address: Address,
-    /// The version of the credentials that were checked; zero from an earlier version.
+    /// The version of the credentials that were checked.
     pub credentials_version: u64,
     /// The new session.
     pub session: SessionId,

@@ -32,7 +32,7 @@ pub enum AccountScope {
 port! {
     pub macro support_calls in support;
 
-    /// The operations that settle the requests to a help desk. They are unavailable until an upgrade is finalized.
+    /// The operations that settle the requests to a help desk.
     pub trait SupportAdministration: Send + Sync {
         /// Returns everything in an account that outlives its password.
         ///
@@ -163,7 +163,7 @@ port! {
         /// If this node does not lead the account.
         async fn record_failed_login(&self, account: AccountId, item: HistoryItem) -> Result<(), StoreError>;
 
-        /// See [`SourceLogins::source_login`]. It needs feature level 15.
+        /// See [`SourceLogins::source_login`].
         ///
         /// # Errors
         /// If the node or the source is unavailable.
@@ -174,8 +174,8 @@ port! {
 /// Asks the identity sources about users who have logged in.
 #[async_trait::async_trait]
 pub trait SourceLogins: Send + Sync {
-    /// Returns what they say about the owner of an account, who uses self-service from this address. Below feature level 15, they
-    /// know nobody. `login_name` is the name that the owner has given with their password, unless it was their address.
+    /// Returns what the identity sources say about the owner of an account, who uses self-service from this address.
+    /// `login_name` is the name that the owner has given with their password, unless it was their address.
     ///
     /// # Errors
     /// If the account's group or the source is unavailable.

@@ -72,7 +72,7 @@ pub struct SharedAccountAdd {
 port! {
     pub macro tenant_calls in tenants;
 
-    /// Administrative operations on domains and mailbox rights. Those on domains are unavailable until an upgrade is finalized and its
+    /// Administrative operations on domains and mailbox rights. Those on domains are unavailable until the existing
     /// accounts are indexed.
     pub trait TenantAdministration: Send + Sync {
         /// Creates a domain.
@@ -123,7 +123,7 @@ port! {
         /// Returns since when the [use](crate::last_use) of accounts is recorded.
         ///
         /// # Errors
-        /// [`NOT_FINALIZED`](crate::support::NOT_FINALIZED) if that has not begun.
+        /// [`StoreError::Unavailable`] if the recording has not begun.
         async fn use_watch(&self) -> Result<UseWatch, StoreError>;
 
         /// Lists up to `limit` aliases in a domain, whichever accounts have them. The order is fixed, but means nothing.
@@ -265,19 +265,19 @@ port! {
         /// If the node or the source is unavailable.
         async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError>;
 
-        /// Lists the members of an account, ordered by address. It needs feature level 16.
+        /// Lists the members of an account, ordered by address.
         ///
         /// # Errors
         /// [`Rejection::NoSuchAccount`](crate::Rejection::NoSuchAccount), or if the node is unavailable.
         async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError>;
 
-        /// Returns when an address record was last written, or `None` if the address is free. It needs feature level 16.
+        /// Returns when an address record was last written, or `None` if the address is free.
         ///
         /// # Errors
         /// If the node is unavailable.
         async fn address_changed_at(&self, address: &Address) -> Result<Option<Timestamp>, StoreError>;
 
-        /// Returns whether an identity source may still give a renamed account's former address to its owner. It needs feature level 16.
+        /// Returns whether an identity source may still give a renamed account's former address to its owner.
         ///
         /// # Errors
         /// If the node or the source is unavailable.

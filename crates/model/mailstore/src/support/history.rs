@@ -183,12 +183,12 @@ impl HistoryItem {
 /// Which login or failed login gives way to a new one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TallyEviction {
-    /// The oldest, as below feature level 14.
+    /// The oldest item. Only old entries choose this.
     Oldest,
     /// The rarest from an address without a successful login, so that guesses do not hide a device with an outdated password.
     Strangers,
     /// As `Strangers` for a failure. For a login, the oldest of the device with the most addresses, so that a phone that roams does not hide
-    /// a thief. From feature level 16 on.
+    /// a thief.
     Common,
 }
 

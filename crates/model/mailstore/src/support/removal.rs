@@ -38,9 +38,9 @@ pub struct RemoveMail {
     pub is_marked_deleted: bool,
     /// Whether it may evict older deleted mail after all.
     pub may_evict: bool,
-    /// Whether an undo sets `\Deleted` again, as from feature level 14 on.
+    /// Whether an undo sets `\Deleted` again.
     pub remembers_marks: bool,
-    /// What earlier entries have added to the `originals`. It is only recorded for an undo, as from feature level 14 on.
+    /// What earlier entries have added to the `originals`. It is only recorded for an undo.
     pub inherited: Vec<InheritedFlags>,
     /// What the owner may do with deleted mail.
     pub self_service: SelfServicePolicy,
