@@ -26,11 +26,7 @@ pub fn check(settings: &Settings) -> Vec<Problem> {
     let passthrough = &settings.passthrough;
     require(
         passthrough.master_user.is_some() == passthrough.master_password_file.is_some(),
-        &format!(
-            "{} and {} must be set together",
-            settings.written_key("passthrough.master_user"),
-            settings.written_key("passthrough.master_password_file")
-        ),
+        "passthrough.master_user and passthrough.master_password_file must be set together",
         &mut found,
     );
     for destination in settings.destinations() {

@@ -2,7 +2,6 @@
 
 use std::fmt::Write;
 
-use crate::aliases;
 use crate::fixed::FIXED_LIMITS;
 use crate::section::{OptionInfo, SectionInfo};
 use crate::settings::sections;
@@ -39,26 +38,8 @@ pub fn reference() -> String {
     for section in sections() {
         write_section(&mut text, &section);
     }
-    write_aliases(&mut text);
     write_fixed(&mut text);
     text
-}
-
-fn write_aliases(text: &mut String) {
-    text.push_str(
-        "\n## Aliases\n\n\
-         These names from earlier releases are accepted in the file, the environment and `--set`, with the same\n\
-         precedence as the primary names. Setting both names in one of these sources is an error.\n\
-         `facteur config show -o json` reports the alias as `key` and the primary name as `primary_key`.\n\n\
-         | Alias | Primary name |\n|---|---|\n",
-    );
-    for (released, primary) in aliases::SECTIONS {
-        let _ = writeln!(text, "| `[{released}]` | `[{primary}]` |");
-    }
-    for (section, _, name) in aliases::OPTIONS {
-        let (old_section, old_name) = aliases::released(section, name);
-        let _ = writeln!(text, "| `{old_section}.{old_name}` | `{section}.{name}` |");
-    }
 }
 
 fn write_fixed(text: &mut String) {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
-use crate::aliases::primary_key;
 use crate::problem::{Fault, Origin, Problem};
 use crate::value::Raw;
 
@@ -46,13 +45,11 @@ pub(crate) const PREFIX: &str = "FACTEUR_";
 /// A value and its origin.
 #[derive(Clone, Debug)]
 pub struct Located {
-    /// The key as written, which may be an alias.
-    pub key: String,
     pub raw: Raw,
     pub origin: Origin,
 }
 
-/// The values of each primary key, the winning one last.
+/// The values of each key, the winning one last.
 pub type Layers = BTreeMap<String, Vec<Located>>;
 
 /// Merges the sources into layers and reports TOML syntax errors.
@@ -75,8 +72,7 @@ pub fn collect(sources: &Sources, problems: &mut Vec<Problem>) -> Layers {
 }
 
 fn push(layers: &mut Layers, key: String, raw: Raw, origin: Origin) {
-    let values = layers.entry(primary_key(&key)).or_default();
-    values.push(Located { key, raw, origin });
+    layers.entry(key).or_default().push(Located { raw, origin });
 }
 
 /// Returns the key that a variable sets. Variables without a double underscore are not settings.

@@ -7,13 +7,10 @@
 //! It depends on no other workspace crate: each owns its options struct, and `server` fills it from these sections. No
 //! other crate reads the environment.
 //!
-//! The former names of renamed options are declared in `aliases.rs`.
-//!
 //! Start reading at [`Settings::load`], then at one of the sections, for example [`Limits`].
 
 #![deny(missing_docs)]
 
-mod aliases;
 mod auto;
 mod checks;
 mod choices;

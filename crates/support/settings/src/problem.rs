@@ -77,16 +77,6 @@ pub enum Fault {
         /// The closest known name.
         nearest: Option<String>,
     },
-    /// One layer sets an option under two of its names.
-    #[error("`{key}` and `{other_key}` ({other_origin}) are the same setting; set only one")]
-    Duplicate {
-        /// The key as written.
-        key: String,
-        /// The other name, as written.
-        other_key: String,
-        /// Where the other name is set.
-        other_origin: Origin,
-    },
     /// The value cannot be parsed as the option's type.
     #[error("`{key}`: {message}")]
     Invalid {
@@ -139,7 +129,6 @@ impl Problem {
             Fault::Unreadable { .. } => ProblemKind::Environment,
             Fault::Syntax { .. }
             | Fault::Unknown { .. }
-            | Fault::Duplicate { .. }
             | Fault::Invalid { .. }
             | Fault::OutOfRange { .. }
             | Fault::Conflict { .. } => ProblemKind::Input,

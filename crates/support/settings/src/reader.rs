@@ -29,18 +29,18 @@ impl<'a> Reader<'a> {
 
     /// Returns an option's value: the last valid one, or else the default.
     pub fn take<T: Value>(&mut self, key: &'static str, words: &str) -> T {
-        self.take_if(key, words, |_, _| None)
+        self.take_if(key, words, |_| None)
     }
 
     /// As `take`, for an option with a range.
     pub fn take_within<T: Value + PartialOrd>(&mut self, key: &'static str, words: &str, range: Range) -> T {
         let min = default::<T>(range.0);
         let max = default::<T>(range.1);
-        self.take_if(key, words, |written, value: &T| {
+        self.take_if(key, words, |value: &T| {
             // `auto` is a default that lies in no range.
             let outside = (*value < min || *value > max) && *value != default(words);
             let fault = || Fault::OutOfRange {
-                key: written.to_owned(),
+                key: key.to_owned(),
                 value: value.to_toml(),
                 min: range.0,
                 max: range.1,
@@ -53,24 +53,18 @@ impl<'a> Reader<'a> {
         &mut self,
         key: &'static str,
         words: &str,
-        fault_of: impl Fn(&str, &T) -> Option<Fault>,
+        fault_of: impl Fn(&T) -> Option<Fault>,
     ) -> T {
-        let mut chosen = (default::<T>(words), Origin::Default, key);
-        for Located { key: written, raw, origin } in self.layers.get(key).into_iter().flatten() {
-            let value = T::from_raw(raw);
-            let value = value.map_err(|message| Fault::Invalid { key: written.clone(), message });
-            match value.and_then(|value| fault_of(written, &value).map_or(Ok(value), Err)) {
-                Ok(value) => chosen = (value, origin.clone(), written.as_str()),
+        let mut chosen = (default::<T>(words), Origin::Default);
+        for Located { raw, origin } in self.layers.get(key).into_iter().flatten() {
+            let value = T::from_raw(raw).map_err(|message| Fault::Invalid { key: key.to_owned(), message });
+            match value.and_then(|value| fault_of(&value).map_or(Ok(value), Err)) {
+                Ok(value) => chosen = (value, origin.clone()),
                 Err(fault) => self.problems.push(Problem::new(origin.clone(), fault)),
             }
         }
-        let (value, origin, written) = chosen;
-        self.effective.push(Effective {
-            key,
-            written_key: written.to_owned(),
-            value: value.to_toml(),
-            origin,
-        });
+        let (value, origin) = chosen;
+        self.effective.push(Effective { key, value: value.to_toml(), origin });
         value
     }
 }

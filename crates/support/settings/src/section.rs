@@ -23,18 +23,6 @@ impl OptionInfo {
         format!("{}.{}", self.section, self.name)
     }
 
-    /// Returns every accepted (section, name) pair: the primary one first, then the aliases.
-    pub fn spellings(&self) -> Vec<(&'static str, &'static str)> {
-        let (section, name) = crate::aliases::released(self.section, self.name);
-        let mut spellings = vec![(self.section, self.name)];
-        for alias in [(self.section, name), (section, self.name), (section, name)] {
-            if !spellings.contains(&alias) {
-                spellings.push(alias);
-            }
-        }
-        spellings
-    }
-
     /// Returns the environment variable that sets it.
     pub fn variable(&self) -> String {
         format!("FACTEUR_{}__{}", self.section, self.name).to_uppercase()

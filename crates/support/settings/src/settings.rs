@@ -1,7 +1,6 @@
 //! The `Settings` struct and how it is loaded.
 
 use std::io::ErrorKind;
-use std::mem::discriminant;
 use std::path::{Path, PathBuf};
 
 use crate::checks;
@@ -160,13 +159,12 @@ impl Settings {
         let mut problems = Vec::new();
         let layers = collect(sources, &mut problems);
         find_unknown(&layers, &mut problems);
-        find_duplicates(&layers, &mut problems);
         let mut reader = Reader::new(&layers);
         let mut settings = Self::read(&mut reader);
         problems.append(&mut reader.problems);
         settings.effective = reader.effective;
-        let otel = sources.environment.iter().filter(|(name, _)| name.starts_with(OTEL_PREFIX));
-        settings.otel_variables = otel.cloned().collect();
+        settings.otel_variables =
+            sources.environment.iter().filter(|(name, _)| name.starts_with(OTEL_PREFIX)).cloned().collect();
         // Invalid values were replaced by defaults, so cross-checking them would mislead.
         if problems.is_empty() {
             problems = checks::check(&settings);
@@ -218,7 +216,7 @@ impl Settings {
         &self.effective
     }
 
-    /// Returns whether the operator has set the option with primary key `key`, even if to its default.
+    /// Returns whether the operator has set the option `key`, even if to its default.
     pub fn is_set(&self, key: &str) -> bool {
         self.effective.iter().any(|option| option.key == key && option.origin != Origin::Default)
     }
@@ -229,10 +227,9 @@ impl Settings {
         Some(value.trim()).filter(|value| !value.is_empty())
     }
 
-    /// Returns the name under which the operator set the option with primary key `key`, for use in error messages.
+    /// Returns `key`.
     pub fn written_key<'a>(&'a self, key: &'a str) -> &'a str {
-        let option = self.effective.iter().find(|option| option.key == key);
-        option.map_or(key, |option| option.written_key.as_str())
+        key
     }
 }
 
@@ -292,24 +289,6 @@ fn is_setting(variable: &str) -> bool {
     long || variable.starts_with(OTEL_PREFIX) || SHORT_VARIABLES.iter().any(|(name, _)| *name == variable)
 }
 
-/// Reports options that one layer sets under two names.
-fn find_duplicates(layers: &Layers, problems: &mut Vec<Problem>) {
-    // A key that ends in a dot stands for an empty section, which sets nothing.
-    for (_, values) in layers.iter().filter(|(key, _)| !key.ends_with('.')) {
-        // The values of one layer are adjacent.
-        for (first, second) in values.iter().zip(values.iter().skip(1)) {
-            if first.key != second.key && discriminant(&first.origin) == discriminant(&second.origin) {
-                let fault = Fault::Duplicate {
-                    key: second.key.clone(),
-                    other_key: first.key.clone(),
-                    other_origin: first.origin.clone(),
-                };
-                problems.push(Problem::new(second.origin.clone(), fault));
-            }
-        }
-    }
-}
-
 /// Reports keys that no section declares, each with the closest known name.
 fn find_unknown(layers: &Layers, problems: &mut Vec<Problem>) {
     let sections = sections();
@@ -319,7 +298,7 @@ fn find_unknown(layers: &Layers, problems: &mut Vec<Problem>) {
         };
         for value in values {
             let fault =
-                Fault::Unknown { key: value.key.trim_end_matches('.').to_owned(), nearest: nearest.clone() };
+                Fault::Unknown { key: key.trim_end_matches('.').to_owned(), nearest: nearest.clone() };
             problems.push(Problem::new(value.origin.clone(), fault));
         }
     }
@@ -338,8 +317,11 @@ fn unknown(key: &str, sections: &[SectionInfo]) -> Option<Option<String>> {
     }
     let near = nearest(name, known.options.iter().map(|option| option.name));
     let elsewhere = || {
-        let mut options = sections.iter().flat_map(|section| &section.options);
-        options.find(|option| option.name == name).map(crate::OptionInfo::key)
+        sections
+            .iter()
+            .flat_map(|section| &section.options)
+            .find(|option| option.name == name)
+            .map(crate::OptionInfo::key)
     };
     Some(near.map(|near| format!("{section}.{near}")).or_else(elsewhere))
 }

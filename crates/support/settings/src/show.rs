@@ -2,16 +2,13 @@
 
 use std::fmt;
 
-use crate::aliases;
 use crate::problem::Origin;
 
 /// The effective value of one option.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effective {
-    /// The primary key, such as `limits.append_bytes_max`.
+    /// The key, such as `limits.append_bytes_max`.
     pub key: &'static str,
-    /// The key as the operator wrote it: an alias, or the same as `key`.
-    pub written_key: String,
     /// The value, as TOML.
     pub value: String,
     /// Where it comes from.
@@ -27,11 +24,9 @@ impl Effective {
         }
     }
 
-    /// Returns the key under which the option was first released. JSON output uses it, so that scripts keep working.
+    /// Returns the key.
     pub fn released_key(&self) -> String {
-        let (section, name) = self.key.split_once('.').unwrap_or((self.key, ""));
-        let (section, name) = aliases::released(section, name);
-        format!("{section}.{name}")
+        self.key.to_owned()
     }
 }
 
@@ -63,12 +58,7 @@ mod tests {
             ("example.org/token", "example.org/[withheld]"),
             ("", ""),
         ] {
-            let option = Effective {
-                key: "webhook.url",
-                written_key: String::new(),
-                value: format!("{url:?}"),
-                origin: Origin::Default,
-            };
+            let option = Effective { key: "webhook.url", value: format!("{url:?}"), origin: Origin::Default };
             assert_eq!(option.shown_value(), format!("{shown:?}"));
         }
     }

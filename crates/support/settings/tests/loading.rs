@@ -105,6 +105,26 @@ fn all_problems_are_reported_with_positions() {
 }
 
 #[test]
+fn removed_names_are_rejected_in_every_source() {
+    for key in ["backup.place", "tls.authority_dir", "ldap.authority_file", "forwarding.servers"] {
+        let variable = format!("FACTEUR_{}", key.replace('.', "__").to_uppercase());
+        let argument = Sources { overrides: vec![Override::new(key, "x", "--set")], ..Sources::default() };
+        for sources in [file(&format!("{key} = \"x\"")), environment(&[(&variable, "x")]), argument] {
+            let problems = Settings::from_sources(&sources).expect_err(key);
+            assert!(problems[0].to_string().contains(&format!("unknown setting `{key}`")), "{problems:?}");
+        }
+    }
+    check("[forwarding]\n", &["facteur.toml:1:2: unknown setting `forwarding`"]);
+}
+
+#[test]
+fn repeated_argument_overrides_the_earlier_one() {
+    let overrides = ["2", "3"].map(|value| Override::new("storage.kv_shards", value, "--set")).to_vec();
+    let settings = Settings::from_sources(&Sources { overrides, ..Sources::default() }).expect("valid");
+    assert_eq!(settings.storage.kv_shards, 3);
+}
+
+#[test]
 fn unknown_keys_are_rejected_in_every_source() {
     check("[sever]\n", &["facteur.toml:1:2: unknown setting `sever`; did you mean `server`?"]);
     check("level = \"info\"", &["facteur.toml:1:1: unknown setting `level`"]);

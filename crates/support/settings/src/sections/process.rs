@@ -49,7 +49,7 @@ section! {
         /// Minimum level to log. Reloaded on SIGHUP.
         level: LogLevel = "info";
         /// Per-target levels that override `level`, such as "imap_server=debug,wal=trace". A target is a
-        /// crate or module; the crate names of earlier releases, such as `proxy`, still work.
+        /// crate or module.
         filter: Option<String> = "";
         /// Log file; standard error if empty.
         file: Option<PathBuf> = "";

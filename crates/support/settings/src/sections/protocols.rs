@@ -43,7 +43,7 @@ section! {
         /// Hierarchy separator in IMAP and Sieve: `/` or `.`. Other settings and `facteur` commands always use `/` and no
         /// prefix. Must match on all processes.
         hierarchy_separator: String = "/";
-        /// With the separator ".", shows a dot within a name as U+2024 instead of U+A4F8, as earlier versions did. NeoMutt cannot
+        /// With the separator ".", shows a dot within a name as U+2024 instead of U+A4F8, for clients that know such names. NeoMutt cannot
         /// open such names. Clients may send U+2024 either way.
         dot_leader: bool = "false";
         /// Whether clients may compress the connection (RFC 4978).
