@@ -24,11 +24,11 @@ const LOCK_TIMEOUT: Duration = Duration::from_micros(200);
 /// A whole blob in memory, in its stored form: chunked, and compressed where that helps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackedBlob {
-    /// Its id.
+    /// The blob's id.
     pub blob: BlobId,
-    /// Its length in bytes before it was packed.
+    /// The blob's length in bytes before it was packed.
     pub len: u64,
-    /// The content of its record, see [`format`](mod@crate::format).
+    /// The content of the blob's record, see [`format`](mod@crate::format).
     pub content: Bytes,
 }
 

@@ -67,7 +67,7 @@ pub enum Error {
     UnknownVersion {
         /// The segment concerned.
         segment: SegmentId,
-        /// Its version.
+        /// The segment's format version.
         version: u32,
     },
     /// Segments that held blobs are missing or cut short, and the options forbid starting without them. No blob has been forgotten.

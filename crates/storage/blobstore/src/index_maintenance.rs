@@ -40,11 +40,14 @@ impl Shared {
 
     /// Starts the maintenance of the index if a checkpoint is due or a segment has been sealed. The caller must hold no lock.
     pub(crate) fn request_maintenance(&self) {
-        match &self.wake_indexer {
-            _ if !self.index.is_checkpoint_due() && !self.has_sealed.load(Ordering::Acquire) => (),
+        if !self.index.is_checkpoint_due() && !self.has_sealed.load(Ordering::Acquire) {
+            return;
+        }
+        if let Some(wake) = &self.wake_indexer {
             // A full channel already holds a request.
-            Some(wake) => drop(wake.try_send(())),
-            None => self.maintain_index(),
+            let _ = wake.try_send(());
+        } else {
+            self.maintain_index();
         }
     }
 

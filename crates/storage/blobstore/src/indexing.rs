@@ -11,9 +11,6 @@ impl BlobStore {
     /// Scans and indexes one segment that has no index file, because an earlier version wrote it or the disk was full.
     /// Returns whether there was such a segment. If this is called periodically, startup scans at most the newest
     /// segment, even without a checkpoint.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn index_step(&self) -> Result<bool> {
         let lacking = {
             let segments = self.shared.segments.lock();

@@ -8,7 +8,7 @@ use crate::format::{CHUNK_ENTRY_BYTES, ChunkEntry};
 /// Consecutive chunks of a blob, in their stored form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PackedChunks {
-    /// Their length in bytes before they were packed.
+    /// The chunks' length in bytes before they were packed.
     pub len: u64,
     /// A chunk table followed by the chunks, as in a body record; see [`format`](mod@crate::format).
     pub content: Bytes,

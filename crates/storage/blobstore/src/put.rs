@@ -16,7 +16,7 @@ pub type Callback = Box<dyn FnOnce(Result<BlobId>) + Send>;
 pub struct BlobWithSummary<'a> {
     /// The blob.
     pub bytes: &'a [u8],
-    /// Its summary.
+    /// The blob's summary.
     pub summary: &'a Summary,
 }
 

@@ -54,9 +54,9 @@ pub struct OpenReport {
 pub struct DamagedRange {
     /// The segment.
     pub segment: SegmentId,
-    /// Its byte offset.
+    /// The range's byte offset.
     pub offset: u64,
-    /// Its length in bytes.
+    /// The range's length in bytes.
     pub len: u64,
 }
 

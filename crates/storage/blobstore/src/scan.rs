@@ -44,12 +44,12 @@ impl Record {
         Self { header, location, table, intact: true }
     }
 
-    /// Returns its start offset.
+    /// Returns the record's start offset.
     pub(crate) fn offset(&self) -> u64 {
         self.location.offset
     }
 
-    /// Returns its end offset, including padding.
+    /// Returns the record's end offset, including padding.
     pub(crate) fn end(&self) -> u64 {
         self.location.offset + padded(self.header.record_bytes())
     }

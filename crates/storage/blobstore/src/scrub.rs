@@ -30,7 +30,7 @@ pub struct Scrub {
 struct Reading {
     reader: BlobReader,
     hasher: Box<blake3::Hasher>,
-    /// It is read last, because it follows the blob in the file.
+    /// The summary is read last, because it follows the blob in the file.
     summary: Option<Location>,
 }
 

@@ -299,7 +299,9 @@ impl IndexFiles<'_> {
         let mut indexed = BTreeSet::new();
         for name in names {
             match (parse_index_name(name), unfinished(name).and_then(parse_index_name)) {
-                (Some(segment), _) if is_there(&segment) => drop(indexed.insert(segment)),
+                (Some(segment), _) if is_there(&segment) => {
+                    indexed.insert(segment);
+                }
                 (None, None) => {}
                 (Some(_), _) | (None, Some(_)) => remove_if_there(self.disk, &self.dir.join(name)?)?,
             }

@@ -68,17 +68,17 @@ struct WriterGuard {
 /// An entry returned by [`BlobStore::list`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlobInfo {
-    /// Its id.
+    /// The blob's id.
     pub blob: BlobId,
-    /// Its length in bytes.
+    /// The blob's length in bytes.
     pub len: u64,
-    /// When it was last touched.
+    /// When the blob was last touched.
     pub touched: UnixSeconds,
-    /// The version of its summary, if it has one.
+    /// The version of the blob's summary, if it has one.
     pub summary: Option<SummaryVersion>,
     /// The size of that summary's record, or zero.
     pub summary_bytes: u64,
-    /// Whether it is known to be corrupt.
+    /// Whether the blob is known to be corrupt.
     pub corrupt: bool,
 }
 
@@ -87,7 +87,7 @@ pub struct BlobInfo {
 pub struct StoreUsage {
     /// Number of segment files.
     pub segments: u64,
-    /// The bytes of their records, live and dead.
+    /// The bytes of the segments' records, live and dead.
     pub bytes: u64,
     /// The bytes of live records; sweeping and compaction reclaim the rest.
     pub live_bytes: u64,
@@ -96,7 +96,7 @@ pub struct StoreUsage {
 /// Data derived from a blob and stored with it. It is a cache, recomputed when missing or outdated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// The version of its format.
+    /// The version of the summary's format.
     pub version: SummaryVersion,
     /// The data, opaque to the store.
     pub bytes: Bytes,
@@ -115,9 +115,6 @@ impl BlobStore {
     }
 
     /// Starts the store with one thread that writes blobs, one that syncs them and one that maintains the index.
-    ///
-    /// # Errors
-    /// An I/O error if a thread cannot be started.
     pub fn spawn(engine: Engine) -> std::io::Result<Self> {
         let (wake, woken) = sync_channel(1);
         let mut owner = WriterGuard::new(engine, Some(wake));
@@ -263,9 +260,6 @@ impl BlobStore {
     }
 
     /// Removes every blob of a group.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn forget_group(&self, group: GroupId) -> Result<()> {
         self.shared.submit_and_wait(Change::ForgetGroup(group))?;
         self.shared.index.writer().release_forgotten()
@@ -304,9 +298,6 @@ impl BlobStore {
     }
 
     /// Returns the free space of the store's file system, and the reserve below which uploads are refused.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn space(&self) -> Result<Space> {
         Ok(Space {
             free_bytes: self.shared.disk.free_bytes(&self.shared.dir)?,

@@ -14,7 +14,7 @@ const PAGE_BLOBS: usize = 256;
 pub struct SweepReport {
     /// Blobs that were removed.
     pub removed: u64,
-    /// Their bytes before compression.
+    /// The bytes of the removed blobs before compression.
     pub removed_bytes: u64,
     /// Blobs that were kept.
     pub kept: u64,

@@ -208,10 +208,6 @@ fn used_keys(data: &Path, keys: &DataKeys, masters: MasterKeys) -> Option<UsedKe
 
 /// Returns the subdirectory for rebuildable data encrypted with `key`. Removes everything else in `directory`, which is
 /// either unencrypted or encrypted with another key.
-///
-/// # Errors
-///
-/// Fails if an entry cannot be removed.
 pub fn directory_for_key(directory: &Path, key: impl std::fmt::Display) -> io::Result<PathBuf> {
     let name = format!("key-{key}");
     crate::file_systems::clear(directory, Some(&name))?;
@@ -219,10 +215,6 @@ pub fn directory_for_key(directory: &Path, key: impl std::fmt::Display) -> io::R
 }
 
 /// Reads the master keys. Returns `None` if no keys file is configured.
-///
-/// # Errors
-///
-/// Fails if the file is unreadable or malformed.
 fn masters(settings: &Settings) -> Result<Option<MasterKeys>, Failure> {
     let Some(file) = &settings.encryption.keys_file else {
         return Ok(None);
@@ -283,10 +275,6 @@ fn key_failure(settings: &Settings, error: &Error) -> Failure {
 }
 
 /// Returns whether a data key rotation is requested.
-///
-/// # Errors
-///
-/// Fails if the data directory cannot be read.
 pub fn is_requested(data: &Path) -> io::Result<bool> {
     data.join(REQUEST_FILE).try_exists()
 }

@@ -178,7 +178,7 @@ pub fn damage_counter(metrics: Option<&Metrics>) -> Option<Counter<u64>> {
     Some(counter)
 }
 
-/// Those whom the scrub tells about a corrupt blob.
+/// The recipients of the scrub's reports of corrupt blobs.
 pub struct DamageReports<F> {
     /// Counts the corrupt blobs.
     pub damaged: Option<Counter<u64>>,

@@ -124,10 +124,6 @@ impl DataDir {
     }
 
     /// Returns a subdirectory, creating it with mode 0700 if necessary.
-    ///
-    /// # Errors
-    ///
-    /// Fails if it cannot be created.
     pub fn private(&self, name: &str) -> Result<PathBuf, Failure> {
         let path = self.join(name);
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&path);

@@ -17,10 +17,6 @@ const DISK_FILE: &str = "disk";
 const LAYOUT_FILE: &str = "layout";
 
 /// Returns the data directory's id, or `None` if no storage node has run in it, as after the loss of a disk.
-///
-/// # Errors
-///
-/// Fails if the id cannot be read.
 pub fn read(data: &DataDir) -> Result<Option<DiskId>, Failure> {
     let path = data.join(DISK_FILE);
     match fs::read_to_string(&path) {
@@ -45,10 +41,6 @@ pub fn is_blank(directory: &Path) -> bool {
 }
 
 /// Assigns the data directory an id, which marks it as used by a storage node.
-///
-/// # Errors
-///
-/// Fails if the id cannot be written.
 pub fn make(data: &DataDir) -> Result<DiskId, Failure> {
     let id = DiskId(host::random());
     let path = data.join(DISK_FILE);
@@ -59,8 +51,10 @@ pub fn make(data: &DataDir) -> Result<DiskId, Failure> {
 }
 
 fn parse(text: &str) -> Option<DiskId> {
-    let number = u128::from_str_radix(text, 16).ok().filter(|_| text.len() == 32)?;
-    Some(DiskId(number.to_be_bytes()))
+    if text.len() != 32 {
+        return None;
+    }
+    Some(DiskId(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
 }
 
 /// Returns whether this data directory's node bootstrapped a cluster, or started to.

@@ -19,7 +19,7 @@ pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 pub struct FileSystem {
     /// The data directory itself, or one of its parts.
     pub directory: DiskPath,
-    /// Its size.
+    /// The file system's size.
     pub total_bytes: u64,
     /// The bytes that are available to an unprivileged writer.
     pub free_bytes: u64,
@@ -27,10 +27,6 @@ pub struct FileSystem {
 
 impl FileSystem {
     /// Returns that of the data directory, or of a part that exists.
-    ///
-    /// # Errors
-    ///
-    /// Fails if its size cannot be read.
     pub fn of(data: &Path, directory: DiskPath) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(data.join(directory.as_str()))?;
         Ok(Self {
@@ -40,11 +36,7 @@ impl FileSystem {
         })
     }
 
-    /// Returns those of the parts that are not on the data directory's own.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the size of one cannot be read.
+    /// Returns the file systems of the parts that are not on the data directory's own.
     pub fn mounted_in(data: &Path) -> io::Result<Vec<Self>> {
         let own = fs::metadata(data)?.dev();
         // A part that cannot be read is reported by the engine that opens it.
@@ -55,10 +47,6 @@ impl FileSystem {
 }
 
 /// Removes what a part contains, except for the entry `kept`. The part itself stays, since it may be a mount or a link.
-///
-/// # Errors
-///
-/// Fails if the part cannot be read, or an entry cannot be removed.
 pub fn clear(part: &Path, kept: Option<&str>) -> io::Result<()> {
     for entry in fs::read_dir(part)? {
         let entry = entry?;

@@ -24,9 +24,10 @@ pub struct DataDirMarker {
 impl DataDirMarker {
     /// Returns the marker of the node with this name, or `None` unless the process is a storage node run as a service.
     pub fn of(settings: &Settings, node: &str) -> Option<Self> {
-        let stores = settings.server.roles.contains(&Role::Storage);
-        let directory = service_directory("CACHE_DIRECTORY").filter(|_| stores)?;
-        Self::in_directory(&directory, settings, node)
+        if !settings.server.roles.contains(&Role::Storage) {
+            return None;
+        }
+        Self::in_directory(&service_directory("CACHE_DIRECTORY")?, settings, node)
     }
 
     fn in_directory(directory: &Path, settings: &Settings, node: &str) -> Option<Self> {
@@ -42,10 +43,12 @@ impl DataDirMarker {
     ///
     /// Fails if the data directory is empty and a marker exists.
     pub fn check(&self) -> Result<(), Failure> {
-        let recorded = fs::read_to_string(&self.file).ok();
-        let Some(recorded) = recorded.filter(|_| disk_identity::is_blank(&self.data)) else {
+        let Ok(recorded) = fs::read_to_string(&self.file) else {
             return Ok(());
         };
+        if !disk_identity::is_blank(&self.data) {
+            return Ok(());
+        }
         let line = format!(
             "{}: data directory is empty, but this server previously stored mail in {}",
             self.data.display(),

@@ -1,7 +1,7 @@
 //! Remembers that `tables/` or `snapshots/` is on a file system of its own, so that a start notices when that is not mounted.
 //!
 //! Unlike the log and the bodies, these parts may be empty in a directory that is in use, so only a record tells a missing mount from
-//! a part that is to be rebuilt. It is the file `PART.mounted` in the data directory, which releases up to 0.5.0 ignore.
+//! a part that is to be rebuilt. The record is the file `PART.mounted` in the data directory.
 
 use std::fs;
 use std::io;

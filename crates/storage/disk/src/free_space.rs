@@ -17,7 +17,7 @@ pub(crate) struct FreeSpace(Mutex<BTreeMap<DiskPath, Sample>>);
 #[derive(Debug, Clone, Copy)]
 struct Sample {
     bytes: u64,
-    /// When it was taken, on the caller's clock.
+    /// When the sample was taken, on the caller's clock.
     at: Duration,
 }
 

@@ -55,9 +55,6 @@ pub trait Disk: Debug + Send + Sync + 'static {
     fn list(&self, dir: &DiskPath) -> Result<Vec<String>>;
 
     /// Creates a directory and its parents where missing. They are durable on return.
-    ///
-    /// # Errors
-    /// I/O errors.
     fn create_dir_all(&self, dir: &DiskPath) -> Result<()>;
 
     /// Makes every earlier creation, renaming and removal in `dir` durable.
@@ -68,9 +65,6 @@ pub trait Disk: Debug + Send + Sync + 'static {
 
     /// Returns the bytes available to an unprivileged writer in a directory, which need not exist yet. The result may not
     /// reflect what other processes did in the last 100 ms.
-    ///
-    /// # Errors
-    /// I/O errors.
     fn free_bytes(&self, dir: &DiskPath) -> Result<u64>;
 
     /// Returns how long the oldest running write or sync has taken so far. This call does not block.
@@ -109,15 +103,12 @@ pub trait DiskFile: Debug + Send + Sync + 'static {
     fn sync_data(&self) -> Result<()>;
 
     /// Returns the length of the file in bytes.
-    ///
-    /// # Errors
-    /// I/O errors.
     fn len(&self) -> Result<u64>;
 
     /// Returns whether the file has no bytes.
     ///
     /// # Errors
-    /// Those of [`DiskFile::len`].
+    /// As [`DiskFile::len`].
     fn is_empty(&self) -> Result<bool> {
         Ok(self.len()? == 0)
     }

@@ -32,7 +32,7 @@ impl Space {
         self.free_bytes >= self.reserve_bytes.saturating_add(self.reserve_bytes / 2)
     }
 
-    /// Returns whether it has a smaller multiple of its reserve free than the other.
+    /// Returns whether this file system has a smaller multiple of its reserve free than the other.
     fn is_tighter_than(self, other: Self) -> bool {
         u128::from(self.free_bytes) * u128::from(other.reserve_bytes)
             < u128::from(other.free_bytes) * u128::from(self.reserve_bytes)
@@ -84,7 +84,7 @@ impl Reserves {
     /// Returns the space of the file system that holds a directory.
     ///
     /// # Errors
-    /// Those of [`Disk::free_bytes`].
+    /// As [`Disk::free_bytes`].
     pub fn space(&self, disk: &dyn Disk, directory: &DiskPath) -> Result<Space> {
         Ok(Space { free_bytes: disk.free_bytes(directory)?, reserve_bytes: self.of(directory) })
     }
@@ -92,7 +92,7 @@ impl Reserves {
     /// Returns the file system with the smallest multiple of its reserve free. It is the first to fall below any share of that.
     ///
     /// # Errors
-    /// Those of [`Disk::free_bytes`].
+    /// As [`Disk::free_bytes`].
     pub fn tightest(&self, disk: &dyn Disk) -> Result<(DiskPath, Space)> {
         let root = DiskPath::root();
         let mut tightest = (&root, self.space(disk, &root)?);

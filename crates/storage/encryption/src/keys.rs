@@ -60,9 +60,6 @@ impl fmt::Debug for DataKeys {
 
 impl DataKeys {
     /// Returns whether a disk has data key files, even damaged ones.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn exist_on(disk: &dyn Disk) -> Result<bool> {
         let names = disk.list(&DiskPath::root())?;
         Ok(names.iter().any(|name| FILES.contains(&name.as_str())))
@@ -152,9 +149,6 @@ impl DataKeys {
 
     /// Deletes all data keys except the newest and those in `used`. Data encrypted with them becomes permanently
     /// unreadable. Returns the number of deleted keys.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn remove_unused(
         &self,
         is_used: impl Fn(DataKeyNumber) -> bool,

@@ -48,10 +48,6 @@ impl TextIndex {
 
 impl Change<'_> {
     /// Adds a message's header and body text.
-    ///
-    /// # Errors
-    ///
-    /// If the disk is full or fails.
     pub fn add(
         &mut self,
         owner: OwnerKey,

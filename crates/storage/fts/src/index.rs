@@ -47,11 +47,11 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// How an opened index came to exist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Origin {
-    /// It already existed.
+    /// The index already existed.
     Kept,
-    /// It was created because none existed for this text version.
+    /// The index was created because none existed for this text version.
     New,
-    /// It was created to replace an unreadable one.
+    /// The index was created to replace an unreadable one.
     Replaced,
 }
 
@@ -173,10 +173,6 @@ impl TextIndex {
     }
 
     /// Removes all indexes in a directory. Open readers keep working; a batch in progress fails.
-    ///
-    /// # Errors
-    ///
-    /// If something cannot be removed.
     pub fn remove(directory: &Path) -> Result<(), Error> {
         for index_dir in index_dirs(directory) {
             fs::remove_dir_all(index_dir)?;
@@ -186,10 +182,6 @@ impl TextIndex {
 
     /// Reads all files and verifies their checksums. Queries do not: they touch only a few pages of memory-mapped
     /// files.
-    ///
-    /// # Errors
-    ///
-    /// If a file is corrupt or unreadable.
     pub fn check(&self) -> Result<(), Error> {
         let _nothing_is_removed = self.changing.lock();
         for file in fs::read_dir(&self.index_dir)? {

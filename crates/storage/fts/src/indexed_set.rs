@@ -28,7 +28,7 @@ pub(crate) struct IndexedSet {
 /// An account's documents in one segment.
 #[derive(Debug)]
 pub(crate) struct Part {
-    /// Its documents, ascending.
+    /// The account's documents, ascending.
     pub(crate) documents: Vec<DocId>,
     /// Each document's position in the account's message list.
     pub(crate) positions: Vec<u32>,

@@ -180,10 +180,6 @@ fn bit(query: usize) -> u32 {
 
 impl TextIndex {
     /// Lists the accounts that have, or recently had, indexed messages.
-    ///
-    /// # Errors
-    ///
-    /// If the index is corrupt or the disk fails.
     pub fn owners(&self) -> Result<Vec<OwnerKey>, Error> {
         let mut owners = BTreeSet::new();
         for segment in self.reader.searcher().segment_readers() {
@@ -197,10 +193,6 @@ impl TextIndex {
     }
 
     /// Runs queries against an account's messages.
-    ///
-    /// # Errors
-    ///
-    /// If the index is corrupt or the disk fails.
     pub fn lookup(&self, owner: OwnerKey, queries: &[IndexQuery]) -> Result<IndexLookup, Error> {
         self.lookup_again(owner, queries, &IndexLookup::default())
     }

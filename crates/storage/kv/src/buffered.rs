@@ -35,7 +35,7 @@ pub struct BufferOptions {
     /// Buffered bytes at which a table is flushed immediately. Writers continue during the flush, and block once four
     /// times as many bytes are buffered.
     pub table_bytes_max: usize,
-    /// The same limit in rows. sled copies a page for each row of a batch and frees none until the batch ends, so this
+    /// Buffered rows at which a table is flushed. sled copies a page for each row of a batch and frees none until the batch ends, so this
     /// bounds the memory of a flush.
     pub table_rows_max: usize,
 }
@@ -65,18 +65,12 @@ struct Shared {
 
 impl BufferedEngine {
     /// Wraps `engine` in a write buffer and starts the flush thread.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be spawned.
     pub fn new(engine: Arc<dyn Engine>, options: BufferOptions) -> io::Result<Self> {
         Self::with_space_check(engine, options, || true)
     }
 
     /// As [`BufferedEngine::new`], but batches stay in the buffer while the disk has no space, because no engine survives a
     /// failed write. A full buffer or a checkpoint is flushed regardless.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be spawned.
     pub fn with_space_check(
         engine: Arc<dyn Engine>,
         options: BufferOptions,

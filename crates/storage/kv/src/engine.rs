@@ -117,7 +117,7 @@ pub enum RebuildReason {
     FilesDamaged,
     /// The engine failed to open its files, or the rows do not match their checksum.
     OpenFailed(LossCause),
-    /// It was wiped by [`Engine::wipe_shard`].
+    /// The shard was wiped by [`Engine::wipe_shard`].
     Wiped,
 }
 
@@ -141,9 +141,9 @@ impl fmt::Display for RebuildReason {
 pub struct ShardReport {
     /// The shard.
     pub shard: ShardId,
-    /// Whether its rows may be used.
+    /// Whether the shard's rows may be used.
     pub state: ShardState,
-    /// The size of its files; zero for an engine without files.
+    /// The size of the shard's files; zero for an engine without files.
     pub bytes_on_disk: u64,
 }
 

@@ -12,7 +12,7 @@ pub enum KvError {
     ShardLost {
         /// The lost shard.
         shard: ShardId,
-        /// Why it was lost.
+        /// Why the shard was lost.
         cause: LossCause,
     },
     /// A call failed and left the shard unchanged.

@@ -34,7 +34,7 @@ const PROBE_BYTES: usize = 1024 * 1024;
 
 /// An engine's open database.
 pub(crate) trait Database: Send + Sync + 'static {
-    /// Whether it may be dropped after a failure. Otherwise its memory stays allocated until the process ends.
+    /// Whether the database may be dropped after a failure. Otherwise its memory stays allocated until the process ends.
     const IS_DROPPED_AFTER_FAILURE: bool;
 }
 

@@ -71,9 +71,6 @@ pub trait Bucket: Debug + Send + Sync + 'static {
     fn packs(&self) -> BoxStream<'_, Result<ListedPack, BucketError>>;
 
     /// Returns another cluster that has claimed a part of the same location.
-    ///
-    /// # Errors
-    /// If the bucket fails.
     async fn other_cluster(&self) -> Result<Option<ClusterId>, BucketError>;
 }
 

@@ -17,7 +17,7 @@ pub enum Error {
     /// A file is corrupt.
     #[error("{object} is damaged: {detail}")]
     Damaged {
-        /// Its name.
+        /// The file's name.
         object: String,
         /// What is wrong.
         detail: &'static str,

@@ -89,7 +89,7 @@ fn is_url(text: &str) -> bool {
     is_http && text.parse::<http::Uri>().is_ok()
 }
 
-/// It also panics on an invalid header value.
+/// `object_store` panics on an invalid header value, so each one is checked first.
 fn is_header_value(text: &str) -> bool {
     http::HeaderValue::from_str(text).is_ok()
 }

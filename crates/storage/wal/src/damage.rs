@@ -19,7 +19,7 @@ pub struct DamageReport {
 pub struct Damage {
     /// The segment that holds, or should hold, the bytes.
     pub segment: SegmentId,
-    /// Its offset, in bytes.
+    /// The range's offset, in bytes.
     pub offset: u64,
     /// How many bytes cannot be trusted, as far as is known.
     pub len: u64,
@@ -55,7 +55,7 @@ pub enum DamageReason {
 pub struct GroupDamage {
     /// The group concerned.
     pub group: GroupId,
-    /// Whether it certainly lost records.
+    /// Whether the group certainly lost records.
     pub certainty: LossCertainty,
     /// The last entry of the intact prefix of its log.
     pub last_before: Option<LogIndex>,

@@ -39,9 +39,9 @@ pub enum Error {
         group: GroupId,
         /// The entry read.
         index: LogIndex,
-        /// The segment that holds it.
+        /// The segment that holds the record.
         segment: SegmentId,
-        /// Its offset in the segment, in bytes.
+        /// The record's offset in the segment, in bytes.
         offset: u64,
     },
     /// The log has a format version that this release does not support.
@@ -49,7 +49,7 @@ pub enum Error {
     UnknownVersion {
         /// The segment concerned.
         segment: SegmentId,
-        /// Its version.
+        /// The log's format version.
         version: u32,
     },
     /// An entry's index is not the next one of its group.

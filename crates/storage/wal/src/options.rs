@@ -18,7 +18,7 @@ pub struct WalOptions {
     pub queue_bytes_max: usize,
     /// Bytes of the newest entries kept in memory for each group.
     pub cache_bytes_per_group: usize,
-    /// The same for all groups together. Each gets less if there are many.
+    /// Bytes of entries kept in memory for all groups together. Each gets less if there are many.
     pub cache_bytes_max: usize,
     /// Free bytes below which appends are rejected, to keep space for votes, truncation and purging.
     pub reserve_bytes: u64,

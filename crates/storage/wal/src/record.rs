@@ -7,7 +7,7 @@ use crate::{GroupId, LogIndex, Term};
 /// One change to one group's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// The group that it belongs to.
+    /// The group that the record belongs to.
     pub group: GroupId,
     /// The change.
     pub operation: Operation,
@@ -43,7 +43,7 @@ pub struct Vote {
 /// A log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its term, index and encoded log id.
+    /// The entry's term, index and encoded log id.
     pub position: LogPosition,
     /// The encoded entry.
     pub payload: Bytes,

@@ -13,7 +13,7 @@ use crate::{GroupId, LogIndex, Result, WalOptions};
 /// What to do with the groups affected by corruption.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RepairPolicy {
-    /// Drop them. Appropriate if each has other voters: a replica that has lost acknowledged state must not vote again
+    /// Drop the affected groups. Appropriate if each has other voters: a replica that has lost acknowledged state must not vote again
     /// under its old id, and is replaced by a new one.
     DropAffected,
     /// Keep the intact prefix. Appropriate only for a single-voter group whose operator accepts the loss of
@@ -33,9 +33,6 @@ pub struct RepairPlan {
 
 impl RepairPlan {
     /// Scans the log without changing it. Returns `None` if it is not corrupt.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn prepare(disk: Arc<dyn Disk>, dir: DiskPath, options: WalOptions) -> Result<Option<Self>> {
         let scan = RecoveryScan::take(&*disk, &dir)?;
         let report = scan.report();
@@ -78,8 +75,9 @@ impl RepairPlan {
                 RepairPolicy::KeepPrefix => {
                     let from = damage.last_before.map_or(LogIndex(0), LogIndex::next);
                     index.truncate_from(damage.group, from);
-                    let state = index.groups.get_mut(&damage.group);
-                    if let Some(state) = state.filter(|_| damage.certainty == LossCertainty::Certain) {
+                    if let Some(state) = index.groups.get_mut(&damage.group)
+                        && damage.certainty == LossCertainty::Certain
+                    {
                         // The commit marker may refer to lost entries; consensus determines it again.
                         state.committed = bytes::Bytes::new();
                     }

@@ -17,7 +17,7 @@ const COMMIT_SUFFIX: &str = ".base";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     pub(crate) segment: SegmentId,
-    /// The number of its first batch.
+    /// The number of the segment's first batch.
     pub(crate) first_batch: BatchNumber,
     /// The previous segment and its end offset. Everything up to there was durable when this header was written.
     pub(crate) previous: Option<(SegmentId, u64)>,

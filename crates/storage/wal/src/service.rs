@@ -65,9 +65,6 @@ impl std::fmt::Debug for Waiting {
 
 impl Log {
     /// Starts a writer thread for the log.
-    ///
-    /// # Errors
-    /// Fails if the thread cannot be spawned.
     pub fn spawn(wal: Wal) -> std::io::Result<Self> {
         let (shared, writer) = Shared::new(wal, false, None);
         let shared = Arc::new(shared);
@@ -122,9 +119,6 @@ impl Log {
     }
 
     /// Returns whether free space is below the reserve, so that appends are rejected.
-    ///
-    /// # Errors
-    /// Disk errors.
     pub fn is_below_reserve(&self) -> Result<bool> {
         self.shared.is_below_reserve()
     }

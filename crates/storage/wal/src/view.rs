@@ -105,8 +105,7 @@ impl PendingView {
 
     /// Returns the last entry's index, not counting purged ones.
     pub(crate) fn last(&self) -> Option<LogIndex> {
-        let next = self.end.next.filter(|_| self.first.is_some())?;
-        next.0.checked_sub(1).map(LogIndex)
+        if self.first.is_some() { self.end.next?.0.checked_sub(1).map(LogIndex) } else { None }
     }
 
     pub(crate) fn first(&self) -> Option<LogIndex> {

@@ -66,13 +66,13 @@ pub struct Actor {
 pub enum Outcome {
     /// A long action has begun; a second entry follows.
     Started,
-    /// It succeeded.
+    /// The action succeeded.
     Ok,
     /// The actor may not do it.
     Denied,
-    /// It failed.
+    /// The action failed.
     Failed,
-    /// It was interrupted and may have taken effect.
+    /// The action was interrupted and may have taken effect.
     Unknown,
 }
 

@@ -23,9 +23,6 @@ pub async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
 
 /// Returns the addresses of a configured host. Concurrent callers share one lookup, so a resolver that hangs occupies one thread
 /// for each name. Nothing is cached.
-///
-/// # Errors
-/// If the lookup fails.
 pub async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(address, port)]);

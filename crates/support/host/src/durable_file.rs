@@ -10,10 +10,6 @@ const FILE_MODE: u32 = 0o600;
 
 /// Atomically replaces an owner-only file. Readers see the old or the new content, never a part, even after a power
 /// loss; on return the new content is durable.
-///
-/// # Errors
-///
-/// Fails on an I/O error.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = with_suffix(path, ".new");
     // There is only one writer, so an existing temporary file is left from an interrupted start. Remove it, because the

@@ -64,7 +64,7 @@ impl Failure {
         Self { restarts: true, ..Self::new(Exit::TemporaryFailure, line) }
     }
 
-    /// Returns whether it was created by [`restart`](Self::restart).
+    /// Returns whether the failure was created by [`restart`](Self::restart).
     pub fn restarts(&self) -> bool {
         self.restarts
     }

@@ -19,10 +19,6 @@ pub struct ParentWatch {
 
 impl ParentWatch {
     /// Starts watching the process that holds the lock on this file.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the file cannot be opened.
     pub fn watch(lock_file: &Path) -> Result<Self, Failure> {
         let file = File::open(lock_file).or_exit(Exit::Io, lock_file.display())?;
         let (sender, receiver) = oneshot::channel();

@@ -35,9 +35,10 @@ pub fn service_directory(variable: &str) -> Option<PathBuf> {
     // These variables belong to the service manager's protocol rather than the settings, so they are read here. A child
     // of another service inherits that service's values, which must be ignored.
     let started = std::env::var("SYSTEMD_EXEC_PID").ok();
-    let is_meant = started.is_none_or(|process| process == std::process::id().to_string());
-    let directories = std::env::var_os(variable).filter(|_| is_meant)?;
-    std::env::split_paths(&directories).next()
+    if started.is_some_and(|process| process != std::process::id().to_string()) {
+        return None;
+    }
+    std::env::split_paths(&std::env::var_os(variable)?).next()
 }
 
 fn send(socket: &OsStr, state: State) -> io::Result<()> {

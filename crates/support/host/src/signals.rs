@@ -26,10 +26,6 @@ pub struct Signals {
 
 impl Signals {
     /// Installs the handlers, which replace the signals' default actions.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a handler cannot be installed.
     pub fn listen() -> Result<Self, Failure> {
         let listen = |kind| signal(kind).or_exit(Exit::TemporaryFailure, "signals");
         Ok(Self {
@@ -41,10 +37,6 @@ impl Signals {
     }
 
     /// Requests one stop when the parent releases its lock on this file.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the file cannot be watched.
     pub fn stop_with_parent(&mut self, lock_file: &Path) -> Result<(), Failure> {
         self.parent = Some(ParentWatch::watch(lock_file)?);
         Ok(())

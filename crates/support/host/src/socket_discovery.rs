@@ -50,16 +50,15 @@ pub fn settings_file(directory: &Path) -> Option<PathBuf> {
 /// Returns the admin socket for these settings: that of the service running with the same file, or else the one in the
 /// data directory. An explicit argument or variable overrides both.
 pub fn socket(directory: &Path, settings_file: Option<&Path>, settings: &Settings) -> PathBuf {
-    let named = settings.listen.admin_socket.clone();
-    let named = named.unwrap_or_else(|| "admin.sock".into());
-    let named = settings.server.data_dir.join(named);
-    let same = |file: &Path| {
-        let service = fs::canonicalize(directory.join(SETTINGS_LINK)).ok()?;
-        (fs::canonicalize(file).ok()? == service).then_some(())
-    };
-    let service = settings_file.filter(|_| !is_explicit(settings)).and_then(same);
-    let socket = service.and_then(|()| fs::read_link(directory.join(SOCKET_LINK)).ok());
-    socket.unwrap_or(named)
+    if let Some(file) = settings_file
+        && !is_explicit(settings)
+        && let Ok(service) = fs::canonicalize(directory.join(SETTINGS_LINK))
+        && fs::canonicalize(file).is_ok_and(|file| file == service)
+        && let Ok(socket) = fs::read_link(directory.join(SOCKET_LINK))
+    {
+        return socket;
+    }
+    settings.server.data_dir.join(settings.listen.admin_socket.as_deref().unwrap_or(Path::new("admin.sock")))
 }
 
 /// Returns whether the caller set the socket's location by argument or environment variable.

@@ -25,7 +25,7 @@ type Bind<T> = Arc<dyn Fn(SocketAddr) -> io::Result<T> + Send + Sync>;
 pub enum Socket<T = TcpListener> {
     /// Accepts connections.
     Bound(T),
-    /// Waits for its address.
+    /// The socket waits for its address.
     Pending(Pending<T>),
 }
 

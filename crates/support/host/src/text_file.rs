@@ -6,10 +6,6 @@ use std::{fs, io};
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
 /// Reads a file with [`decode`].
-///
-/// # Errors
-///
-/// Fails if the file cannot be read or decoded.
 pub fn read(file: &Path) -> io::Result<String> {
     decode(&fs::read(file)?)
 }

@@ -34,7 +34,7 @@ impl LogRate {
 /// Permission to log one line now.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LogPermit {
-    /// Whether it is the first of its window.
+    /// Whether the line is the first of its window.
     pub is_first: bool,
     /// Number of occurrences suppressed since the last line.
     pub suppressed: u64,

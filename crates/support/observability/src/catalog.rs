@@ -62,7 +62,7 @@ pub struct Metric {
     pub kind: MetricKind,
     /// The UCUM unit: `s`, `By`, or empty for a count.
     pub unit: &'static str,
-    /// Its labels.
+    /// The metric's labels.
     pub labels: &'static [Label],
     /// The help text.
     pub help: &'static str,

@@ -37,10 +37,6 @@ pub fn router(metrics: Option<Metrics>, health: Health) -> Router {
 }
 
 /// Serves the routes on a listener until `stop` is cancelled.
-///
-/// # Errors
-///
-/// Fails if the listener does.
 pub fn serve(
     listener: TcpListener,
     router: Router,

@@ -29,10 +29,6 @@ pub struct Metrics {
 
 impl Metrics {
     /// Creates a registry that holds only the process metrics.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the exporter cannot be registered.
     pub fn new() -> Result<Self, Error> {
         Self::with_provider(SdkMeterProvider::builder())
     }
@@ -63,10 +59,6 @@ impl Metrics {
     }
 
     /// Encodes all metrics in the Prometheus text format, omitting series that violate the catalog.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a metric family cannot be encoded.
     pub fn text(&self) -> Result<String, Error> {
         let (families, violations) = guard::keep_within_catalog(self.registry.gather());
         for violation in violations {

@@ -44,7 +44,7 @@ fn is_private_word(word: &str) -> bool {
 /// The target of events that report what happened to a message or a mailbox.
 pub const MAIL_TARGET: &str = "facteur::mail_log";
 
-/// The fields of those events that the operator may choose to log.
+/// The fields of mail events that the operator may choose to log.
 pub(crate) const MAIL_ADDRESSES: &[&str] = &[
     "sender",
     "recipient",

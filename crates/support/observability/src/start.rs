@@ -49,10 +49,6 @@ pub struct Observability {
 
 impl Observability {
     /// Sets up telemetry. Must be called within a tokio runtime if any is exported.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a file cannot be opened or an option is invalid.
     pub fn start(options: &Options) -> Result<Self, Error> {
         let log = match &options.log.file {
             Some(path) => Sink::file(path)?,
@@ -66,17 +62,15 @@ impl Observability {
     }
 
     /// As [`start`](Self::start), with existing sinks.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the audit log's file cannot be opened or an option is invalid.
     pub fn with_sinks(options: &Options, log: Sink, auth: Sink) -> Result<Self, Error> {
         let audit = match &options.audit_log.file {
             Some(path) => Sink::file(path)?,
             None => log.clone(),
         };
         let mut sinks = vec![log.clone(), auth.clone()];
-        sinks.extend(options.audit_log.file.is_some().then(|| audit.clone()));
+        if options.audit_log.file.is_some() {
+            sinks.push(audit.clone());
+        }
         let level = LevelControl::new(options.log.level, options.log.filter.as_deref())?;
         let durations = SpanDurations::default();
         let failures = Arc::<Failures>::default();

@@ -146,13 +146,14 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for TraceLayer {
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let Some(span) = context.event_span(event).filter(|_| is_traced(event.metadata())) else {
+        if self.processor.is_none() || !is_traced(event.metadata()) {
+            return;
+        }
+        let Some(span) = context.event_span(event) else {
             return;
         };
         let mut extensions = span.extensions_mut();
-        let Some(OpenSpan { record: Some(open), .. }) =
-            extensions.get_mut::<OpenSpan>().filter(|_| self.processor.is_some())
-        else {
+        let Some(OpenSpan { record: Some(open), .. }) = extensions.get_mut::<OpenSpan>() else {
             return;
         };
         if open.events.events.len() == EVENTS_MAX {

@@ -17,7 +17,7 @@ macro_rules! choice {
             /// Every value, in order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),*];
 
-            /// Returns its keyword in the settings.
+            /// Returns the choice's keyword in the settings.
             pub const fn word(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word,)*
@@ -98,15 +98,15 @@ choice! {
     TokenAlgorithm {
         /// RSA, PKCS #1, with SHA-256.
         Rs256 = "RS256",
-        /// The same with SHA-384.
+        /// RSA, PKCS #1, with SHA-384.
         Rs384 = "RS384",
-        /// The same with SHA-512.
+        /// RSA, PKCS #1, with SHA-512.
         Rs512 = "RS512",
         /// RSA, PSS, with SHA-256.
         Ps256 = "PS256",
-        /// The same with SHA-384.
+        /// RSA, PSS, with SHA-384.
         Ps384 = "PS384",
-        /// The same with SHA-512.
+        /// RSA, PSS, with SHA-512.
         Ps512 = "PS512",
         /// ECDSA on P-256.
         Es256 = "ES256",
@@ -150,7 +150,7 @@ choice! {
         Fjall = "fjall",
         /// In memory; rebuilt at each start.
         Memory = "memory",
-        /// That of the existing tables, or else the best one on disk that the memory budget allows.
+        /// The engine of the existing tables, or else the best one on disk that the memory budget allows.
         Auto = "auto",
     }
 }

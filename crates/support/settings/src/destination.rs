@@ -17,7 +17,7 @@ pub struct DestinationSettings<'a> {
     pub destination: Option<&'a str>,
     pub s3_endpoint: Option<&'a str>,
     pub s3_region: &'a str,
-    /// With its key, like `s3_secret_file`.
+    /// The setting's key, and the file that it names.
     pub s3_ca_file: (&'static str, Option<&'a PathBuf>),
     pub s3_credentials: S3CredentialSource,
     pub s3_credentials_endpoint: Option<&'a str>,

@@ -11,7 +11,7 @@ pub struct FixedLimit {
     pub name: &'static str,
     /// The limit.
     pub value: u64,
-    /// Its unit; empty for a count.
+    /// The limit's unit; empty for a count.
     pub unit: &'static str,
 }
 

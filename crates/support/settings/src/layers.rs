@@ -15,7 +15,7 @@ pub struct Override {
     pub key: String,
     /// The value as unquoted text.
     pub value: String,
-    /// The argument that set it, for error messages.
+    /// The argument that set the option, for error messages.
     pub argument: String,
 }
 

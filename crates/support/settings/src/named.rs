@@ -9,7 +9,7 @@ use crate::value::{Value, quoted};
 pub struct NamedValue {
     /// The text before the first equals sign; never empty.
     pub name: String,
-    /// The text after it.
+    /// The text after the first equals sign.
     pub value: String,
 }
 

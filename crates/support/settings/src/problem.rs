@@ -19,7 +19,7 @@ pub enum Origin {
     },
     /// An environment variable.
     Environment {
-        /// Its name.
+        /// The variable's name.
         variable: String,
     },
     /// The command line.
@@ -48,7 +48,7 @@ impl fmt::Display for Origin {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{origin}: {fault}")]
 pub struct Problem {
-    /// Its location.
+    /// The error's location.
     pub origin: Origin,
     /// What is wrong.
     pub fault: Fault,

@@ -2,7 +2,7 @@
 
 /// An access key.
 pub struct S3Login {
-    /// Its id.
+    /// The key's id.
     pub key_id: String,
     /// The secret.
     pub secret: String,

@@ -5,15 +5,15 @@
 pub struct OptionInfo {
     /// The section's name, such as `limits`.
     pub section: &'static str,
-    /// The option's name within it.
+    /// The option's name within the section.
     pub name: &'static str,
-    /// The lines of its docs.
+    /// The lines of the option's docs.
     pub docs: &'static [&'static str],
-    /// A short description of its type.
+    /// A short description of the option's type.
     pub form: String,
     /// The default, as TOML.
     pub default: String,
-    /// The minimum and maximum, if it has a range.
+    /// The minimum and maximum, if the option has a range.
     pub range: Option<(&'static str, &'static str)>,
 }
 
@@ -23,7 +23,7 @@ impl OptionInfo {
         format!("{}.{}", self.section, self.name)
     }
 
-    /// Returns the environment variable that sets it.
+    /// Returns the environment variable that sets the option.
     pub fn variable(&self) -> String {
         format!("FACTEUR_{}__{}", self.section, self.name).to_uppercase()
     }

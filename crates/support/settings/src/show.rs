@@ -11,7 +11,7 @@ pub struct Effective {
     pub key: &'static str,
     /// The value, as TOML.
     pub value: String,
-    /// Where it comes from.
+    /// Where the value comes from.
     pub origin: Origin,
 }
 

@@ -20,7 +20,7 @@ const SLOW_READ: Duration = Duration::from_millis(1);
 const SLOW_WRITE: Duration = Duration::from_millis(100);
 /// Jobs yield for this long after a slow read or write.
 const YIELD_TIME: Duration = Duration::from_secs(2);
-/// While they yield, the jobs together get the time divided by this.
+/// While the jobs yield, they together get the time divided by this.
 const TIME_DIVISOR: u32 = 4;
 /// The longest pause, so that a job progresses under any load, and its requests do not time out.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ pub enum DiskJob {
 }
 
 impl DiskJob {
-    /// All of them.
+    /// Every job.
     pub const ALL: [Self; 8] = [
         Self::Backup,
         Self::Compaction,
@@ -64,7 +64,7 @@ impl DiskJob {
         Self::Scrub,
     ];
 
-    /// Returns its name in metrics.
+    /// Returns the job's name in metrics.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -79,7 +79,7 @@ impl DiskJob {
         }
     }
 
-    /// Returns its part of the jobs' time. A refill restores redundancy, and gets as much as all others together.
+    /// Returns this job's part of the jobs' time. A refill restores redundancy, and gets as much as all others together.
     fn weight(self) -> u32 {
         if self == Self::Refill { 6 } else { 1 }
     }
@@ -100,11 +100,11 @@ struct State {
 
 #[derive(Default, Clone, Copy, Debug)]
 struct JobState {
-    /// The end of its last step.
+    /// The end of the job's last step.
     stepped: Option<Instant>,
-    /// The end of its last pause.
+    /// The end of the job's last pause.
     resumes: Option<Instant>,
-    /// The length of all its pauses.
+    /// The length of all the job's pauses.
     paused: Duration,
 }
 

@@ -111,7 +111,7 @@ impl<P: Ord + Copy> Lane<P> {
     /// Waits for a place, unless fewer than `bypass_max` running requests of the party have done without.
     ///
     /// # Errors
-    /// At the deadline.
+    /// Fails at the deadline.
     pub async fn enter(&self, party: P, bypass_max: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
         if self.0.lock().bypass(party, bypass_max) {
             return Ok(LanePlace { lane: Arc::clone(&self.0), party, ticket: None });
@@ -122,7 +122,7 @@ impl<P: Ord + Copy> Lane<P> {
     /// Waits until a place is free, and then takes several, for a request that costs as much as several others.
     ///
     /// # Errors
-    /// At the deadline.
+    /// Fails at the deadline.
     pub async fn take(&self, party: P, places: usize, deadline: Instant) -> Result<LanePlace<P>, Shed> {
         let (ticket, admitted) = self.0.lock().join(party, places);
         // It exists during the wait, so that a cancelled request leaves the queue.

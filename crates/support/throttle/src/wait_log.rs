@@ -15,7 +15,7 @@ const BUCKET: Duration = Duration::from_secs(1);
 /// How a wait went wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Wait {
-    /// It has lasted for [`WaitLog::LONG`], and may still go on.
+    /// The wait has lasted for [`WaitLog::LONG`], and may still go on.
     Long,
     /// The request was abandoned at its deadline.
     TimedOut,

@@ -72,7 +72,8 @@ impl LocalCa {
         let mut reissued = Vec::new();
         for (stem, outcome) in ca.renew_all(now)? {
             match outcome {
-                Ok(stored) => reissued.extend(stored.renewed.then_some(stem)),
+                Ok(stored) if stored.renewed => reissued.push(stem),
+                Ok(_) => {}
                 // No CA of ours has issued these, so retiring one does not affect them.
                 Err(
                     TlsError::ForeignCertificate | TlsError::NoCertificate | TlsError::MalformedCertificate,

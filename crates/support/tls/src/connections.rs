@@ -25,7 +25,7 @@ pub(crate) enum Side {
 pub(crate) struct AdmittedPeer {
     pub(crate) side: Side,
     pub(crate) identity: PeerIdentity,
-    /// Its certificate and the intermediates that it sent.
+    /// The peer's certificate and the intermediates that it sent.
     pub(crate) chain: Vec<CertificateDer<'static>>,
     /// The time of the handshake. Later expiry of the certificate does not close the connection, since a peer that has
     /// renewed it would have to reconnect needlessly.

@@ -33,19 +33,19 @@ pub enum CertificateFile {
 /// A problem with a certificate or key file.
 #[derive(Debug)]
 pub enum CertificateProblem {
-    /// It cannot be read.
+    /// The file cannot be read.
     Unreadable(io::Error),
     /// A byte order mark hides a section, or the file is UTF-16.
     ByteOrderMark,
-    /// It is DER, not PEM.
+    /// The file is DER, not PEM.
     Der,
-    /// It is a PKCS #12 archive, not PEM.
+    /// The file is a PKCS #12 archive, not PEM.
     Archive,
     /// The key is encrypted with a passphrase, which the server cannot prompt for.
     Passphrase,
-    /// It contains no certificate, or no private key.
+    /// The file contains no certificate, or no private key.
     Nothing,
-    /// It is corrupt or of an unsupported type.
+    /// The file is corrupt or of an unsupported type.
     Malformed(TlsError),
     /// The certificate is not valid before this time.
     NotYetValid(SystemTime),

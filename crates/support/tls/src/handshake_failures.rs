@@ -78,7 +78,7 @@ impl HandshakeFailures {
     /// Describes the last rejection, if they keep occurring.
     pub fn persistent_rejection(&self) -> Option<String> {
         let rejections = self.rejections.lock();
-        rejections.recent().filter(|_| rejections.in_a_row >= PERSISTENT_REJECTIONS).cloned()
+        if rejections.in_a_row >= PERSISTENT_REJECTIONS { rejections.recent().cloned() } else { None }
     }
 
     fn count_rejection(

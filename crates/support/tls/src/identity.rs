@@ -88,7 +88,7 @@ impl FromStr for NodeName {
 pub struct PeerIdentity {
     /// What the process may do.
     pub role: Role,
-    /// Which process it is.
+    /// The process's name.
     pub node: NodeName,
 }
 

@@ -38,7 +38,7 @@ pub struct LocalCa {
 /// A certificate managed by a [`LocalCa`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredCertificate {
-    /// Its paths.
+    /// The paths of the certificate and its key.
     pub files: CertificateFiles,
     /// Whether this call issued or renewed it.
     pub renewed: bool,
@@ -146,10 +146,6 @@ impl LocalCa {
     }
 
     /// Renews the due certificates of processes and mail servers, under the names that they have. Returns the outcome for each file stem.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the directory cannot be listed.
     pub fn renew_all(
         &self,
         now: SystemTime,

@@ -104,7 +104,7 @@ pub struct MailServer {
 #[derive(Debug)]
 struct Snapshot {
     config: Arc<ServerConfig>,
-    /// The same without P-384.
+    /// The configuration without P-384.
     fast_config: Arc<ServerConfig>,
     certificates: Arc<Certificates>,
     /// The raw content of the client CA file.

@@ -9,7 +9,7 @@ use crate::identity::PeerIdentity;
 /// Unverified details of a certificate, to help the operator find and replace it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerCertificate {
-    /// Its cluster identity if it has one, otherwise its subject.
+    /// The certificate's cluster identity if it has one, otherwise its subject.
     pub subject: String,
     /// The serial number in hex, like `openssl x509 -serial` but with colons.
     pub serial: String,

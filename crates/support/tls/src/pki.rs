@@ -23,7 +23,7 @@ const BACKDATED: Duration = Duration::from_secs(60 * 60);
 pub struct Validity {
     /// The time of issue; the certificate is backdated by an hour for peers whose clock is behind.
     pub issued: SystemTime,
-    /// How long it is valid from then.
+    /// How long the certificate is valid from the time of issue.
     pub lasts: Duration,
 }
 

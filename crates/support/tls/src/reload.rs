@@ -10,7 +10,7 @@ use crate::error::TlsError;
 /// The result of a reload check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Reload {
-    /// The same certificates as before.
+    /// The certificates have not changed.
     Unchanged,
     /// New certificates, which handshakes use from now on.
     Replaced,

@@ -107,7 +107,7 @@ impl Change {
         }
     }
 
-    /// Returns whether its caller must not learn this outcome before a sync. Chunks become durable with their manifest, and a
+    /// Returns whether the change's caller must not learn this outcome before a sync. Chunks become durable with their manifest, and a
     /// summary can be computed again. A blob that was only renewed may itself be unsynced.
     pub(crate) fn needs_sync(&self, outcome: Outcome) -> bool {
         matches!(outcome, Outcome::Done | Outcome::Renewed)

@@ -30,7 +30,7 @@ pub(crate) type SegmentList = Vec<(SegmentId, Option<u64>)>;
 /// The content of a checkpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
-    /// The first record that it does not reflect. Everything before it is durable.
+    /// The first record that the checkpoint does not reflect. Everything before it is durable.
     pub(crate) position: Position,
     pub(super) runs: Vec<RunInfo>,
     pub(super) totals: Totals,
@@ -89,7 +89,7 @@ impl Checkpoint {
 
     /// Returns the length that a segment had, rounded up to a sector, if it was sealed.
     pub(crate) fn sealed_len(&self, segment: SegmentId) -> Option<u64> {
-        self.listed(segment).filter(|_| segment < self.position.0)?.1
+        if segment < self.position.0 { self.listed(segment)?.1 } else { None }
     }
 
     fn listed(&self, segment: SegmentId) -> Option<&(SegmentId, Option<u64>)> {

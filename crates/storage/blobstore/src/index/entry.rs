@@ -41,7 +41,7 @@ pub(crate) type Parts = Box<[(SegmentId, u64)]>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Blob {
     pub(crate) len: u64,
-    /// The location of its body or manifest.
+    /// The location of the blob's body or manifest.
     pub(crate) location: Location,
     /// For a streamed blob, the size of its chunk records per segment; `None` for a body.
     pub(crate) parts: Option<Parts>,

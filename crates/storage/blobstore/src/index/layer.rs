@@ -141,7 +141,9 @@ impl Cursor {
             let mut newest = None;
             for source in &mut self.sources {
                 let entry = source.buffered.pop_front_if(|(key, _)| *key == least);
-                newest = newest.or(entry.filter(|_| !source.hidden.contains(&least.0)));
+                if !source.hidden.contains(&least.0) {
+                    newest = newest.or(entry);
+                }
             }
             if newest.is_some() {
                 return Ok(newest);

@@ -3,6 +3,7 @@
 //! A new run counts once the checkpoint names it, and the runs that it replaces are removed after that. Opening removes
 //! whatever a crash has left of either.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -181,12 +182,12 @@ impl IndexWriter<'_> {
     fn begin_merge(&mut self, layers: &[Layer], inputs: Range<usize>) -> Result<Merge> {
         let below = layers.len() - inputs.end;
         let inputs = &layers[inputs];
-        let forgotten = inputs.iter().flat_map(Layer::forgotten).filter(|_| below > 0);
-        let info = RunInfo {
-            number: self.saved.next_run,
-            forgotten: forgotten.copied().collect(),
-            ..RunInfo::default()
+        let forgotten = if below > 0 {
+            inputs.iter().flat_map(Layer::forgotten).copied().collect()
+        } else {
+            BTreeSet::new()
         };
+        let info = RunInfo { number: self.saved.next_run, forgotten, ..RunInfo::default() };
         self.saved.next_run = info.number.wrapping_add(1);
         Ok(Merge {
             inputs: inputs.len(),

@@ -14,7 +14,7 @@ use crate::read::read_bytes;
 use crate::segment_index::{IndexFiles, parse_index_name};
 use crate::{Result, SegmentId};
 
-/// It sorts before the segments, so that a copy in the order of names has it.
+/// This name sorts before the segments, so that a copy in the order of names has the file.
 const NEWEST_FILE: &str = "0-newest";
 
 /// Records a new segment, unless the disk is full.

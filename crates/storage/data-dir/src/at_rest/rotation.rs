@@ -41,7 +41,7 @@ pub struct KeyRotation {
     pub blobs: BlobStore,
     /// Free space to preserve.
     pub reserves: Reserves,
-    /// Makes it yield the disks to users.
+    /// Makes the rotation yield the disks to users.
     pub pace: DiskPace,
     /// Receives the outcomes of its rounds. It has no runner, because a disk error makes it end the process.
     pub health: JobHealth,

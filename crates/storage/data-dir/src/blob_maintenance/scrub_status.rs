@@ -17,7 +17,7 @@ pub struct ScrubStatus(watch::Sender<Option<Vec<u8>>>);
 pub struct ScrubExtent {
     /// The bytes that the current or last pass has verified; zero before the first.
     pub verified_bytes: u64,
-    /// The bytes that it has yet to verify.
+    /// The bytes that the scrub has yet to verify.
     pub remaining_bytes: u64,
     /// Time since the last pass ended, unless the next has begun.
     pub since_end: Option<Duration>,

@@ -81,8 +81,10 @@ impl Store {
         };
         // Without its journal, fjall starts to count from zero and hides new rows behind older ones.
         let counts_on = store.rows.tree.get_highest_seqno() < Some(store.db.seqno());
-        let last = last.filter(|_| counts_on);
-        *store.last_batch.get_mut() = last.ok_or_else(|| io::Error::other("the journal has a gap"))?;
+        match last {
+            Some(last) if counts_on => *store.last_batch.get_mut() = last,
+            _ => return Err(io::Error::other("the journal has a gap").into()),
+        }
         Ok(store)
     }
 

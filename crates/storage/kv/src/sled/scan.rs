@@ -8,7 +8,7 @@ use sled::IVec;
 
 /// A scan makes one further access for this many bytes. That leaves at most 8 MiB in an instance waiting for eviction.
 const BYTES_PER_ACCESS: usize = 512;
-/// So many accesses to one page make its part of the cache evict.
+/// The number of accesses to one page that makes its part of the cache evict.
 const ACCESSES_MAX: usize = 65;
 
 /// The rows of a range, as [`sled::Iter`] returns them.

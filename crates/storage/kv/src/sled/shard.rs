@@ -62,7 +62,9 @@ pub(super) fn check(shard: &SledShard, table: &Prefix) {
         return;
     };
     match shard.read(&instance, |store| checksums::verify(&store.tree, table)) {
-        Ok(true) => drop(unverified.lock().remove(table)),
+        Ok(true) => {
+            unverified.lock().remove(table);
+        }
         Ok(false) => {
             let cause = LossCause::Failed("table checksum mismatch".to_owned());
             shard.lose(instance.generation, cause);

@@ -12,15 +12,15 @@ const MAGIC: [u8; 4] = *b"FWB1";
 /// The header of a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
-    /// The segment it was written for.
+    /// The segment that the batch was written for.
     pub segment: SegmentId,
-    /// The offset it was written at, in bytes.
+    /// The offset that the batch was written at, in bytes.
     pub offset: u64,
-    /// Its number.
+    /// The batch's number.
     pub number: BatchNumber,
-    /// Bytes of its frames.
+    /// Bytes of the batch's frames.
     pub body_bytes: u32,
-    /// How many frames it has.
+    /// How many frames the batch has.
     pub frames: u32,
 }
 

@@ -58,7 +58,7 @@ impl FrameKind {
 pub struct Frame<'a> {
     /// The record type.
     pub kind: FrameKind,
-    /// The group that it belongs to.
+    /// The group that the record belongs to.
     pub group: GroupId,
     /// The number of this record among its group's records.
     pub sequence: u64,

@@ -87,7 +87,9 @@ impl Attempt {
             reason.push_str(&server(&self.backend));
         }
         // Installed fail2ban filters match failures only without further fields.
-        if let Some(port) = self.port.filter(|_| self.result == "ok") {
+        if let Some(port) = self.port
+            && self.result == "ok"
+        {
             reason.push_str(&format!(" port={port}"));
         }
         if !self.account.is_empty() {

@@ -17,10 +17,6 @@ pub struct LevelControl {
 
 impl LevelControl {
     /// Creates a filter for `level` and above, with per-target overrides such as `wal=debug`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the overrides cannot be parsed.
     pub fn new(level: Level, overrides: Option<&str>) -> Result<Self, Error> {
         let filter = filter(level, overrides)?;
         Ok(Self { filter: Arc::new(ArcSwap::from_pointee(filter)) })

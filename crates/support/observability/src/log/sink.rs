@@ -49,10 +49,6 @@ struct Pending {
 
 impl Sink {
     /// Creates a sink for any writer, with a thread that lives as long as the process.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the thread cannot be spawned.
     pub fn new(writer: impl Write + Send + 'static) -> Result<Self, Error> {
         Self::start(Box::new(writer), None)
     }

@@ -67,7 +67,10 @@ where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let Some(span) = context.span(id).filter(|_| Self::measures(attributes.metadata())) else {
+        if !Self::measures(attributes.metadata()) {
+            return;
+        }
+        let Some(span) = context.span(id) else {
             return;
         };
         let mut service = Service(None);

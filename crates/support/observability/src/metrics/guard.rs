@@ -98,9 +98,10 @@ const NODE_NUMBER_MAX: u64 = 1_000_000;
 /// information.
 fn storage_node(name: &str) -> Option<u64> {
     let digits = name.strip_prefix("node-")?;
-    let is_number = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
-    let number = digits.parse().ok().filter(|_| is_number);
-    number.filter(|number| *number <= NODE_NUMBER_MAX)
+    if !digits.bytes().all(|byte| byte.is_ascii_digit()) || digits.starts_with('0') {
+        return None;
+    }
+    digits.parse().ok().filter(|number| *number <= NODE_NUMBER_MAX)
 }
 
 #[cfg(test)]

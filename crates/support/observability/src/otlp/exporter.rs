@@ -33,7 +33,7 @@ impl Default for Failures {
 }
 
 impl Failures {
-    /// Registers their metric.
+    /// Registers the metric of failed exports.
     pub fn observe(self: Arc<Self>, meter: &Meter) {
         meter
             .u64_observable_counter("facteur_telemetry_export_failures")

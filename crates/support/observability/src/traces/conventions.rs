@@ -53,8 +53,8 @@ pub fn is_wait(name: &str) -> bool {
 /// Returns a name that says which command or call it was. Those values come from fixed lists.
 pub fn exported_name(name: &'static str, attributes: &Attributes) -> Cow<'static, str> {
     let field = |field| attributes.get(field);
-    match (field("method").filter(|_| name == RPC), field("command"), field("call")) {
-        (Some(method), ..) => method.trim_start_matches('/').to_owned().into(),
+    match (field("method"), field("command"), field("call")) {
+        (Some(method), ..) if name == RPC => method.trim_start_matches('/').to_owned().into(),
         (_, Some(command), _) => format!("{} {command}", protocol(name)).into(),
         (.., Some(call)) => format!("{name} {call}").into(),
         _ if name == "lmtp.transaction" => "lmtp data".into(),
@@ -70,7 +70,9 @@ pub fn protocol(name: &str) -> &str {
 /// Adds the attributes that follow from a span's name and fields.
 pub fn complete(name: &'static str, kind: &SpanKind, attributes: Attributes) -> Vec<KeyValue> {
     let mut added = Vec::new();
-    if let Some(method) = attributes.get("method").filter(|_| name == RPC) {
+    if let Some(method) = attributes.get("method")
+        && name == RPC
+    {
         added.push(KeyValue::new("rpc.system.name", "grpc"));
         added.push(KeyValue::new("rpc.method", method.trim_start_matches('/').to_owned()));
     } else if *kind == SpanKind::Server {

@@ -214,9 +214,9 @@ section! {
         client_secret_file: Option<PathBuf> = "";
         /// Provider name that the console displays; `autoconfig.display_name` or "Facteur" if empty.
         name: Option<String> = "";
-        /// Logo that it displays, as a PNG, JPEG, WebP or SVG file of at most 256 KiB. Read at startup.
+        /// Logo that the console displays, as a PNG, JPEG, WebP or SVG file of at most 256 KiB. Read at startup.
         logo_file: Option<PathBuf> = "";
-        /// Target of its help link: an `https:`, `mailto:` or `tel:` URL.
+        /// Target of the console's help link: an `https:`, `mailto:` or `tel:` URL.
         help_url: Option<String> = "";
     }
 }
