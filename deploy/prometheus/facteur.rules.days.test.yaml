@@ -45,8 +45,12 @@ tests:
     input_series:
       - series: facteur_certificate_expiry_seconds{job="facteur", instance="s1", use="storage"}
         values: 2678400x2600 31536000x1200
+      - series: facteur_certificate_overdue_seconds{job="facteur", instance="s1", use="storage"}
+        values: 86400x2600 28944000x1200
       - series: facteur_certificate_expiry_seconds{job="facteur", instance="s1", use="authority"}
         values: 630720000x3800
+      - series: facteur_certificate_overdue_seconds{job="facteur", instance="s1", use="authority"}
+        values: 628128000x3800
     promql_expr_test:
       - expr: ALERTS{alertname="CertificateExpires", alertstate="firing"}
         eval_time: 1d30m

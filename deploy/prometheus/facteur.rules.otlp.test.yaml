@@ -276,6 +276,8 @@ tests:
         values: 10x4
       - series: facteur_certificate_expiry_seconds{job="a", instance="s1", use="mail"}
         values: 9000x4
+      - series: facteur_certificate_overdue_seconds{job="a", instance="s1", use="mail"}
+        values: -2583000x4
     promql_expr_test:
       - expr: count(ALERTS{job="a"})
         eval_time: 1m

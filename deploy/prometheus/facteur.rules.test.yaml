@@ -1481,13 +1481,17 @@ tests:
             value: 1
 
   # Test time starts at the Unix epoch, so 1,209,600 is the end of day 14.
-  - name: CertificateExpires fires 14 days before expiry for a process of 0.4.0, and resolves on renewal
+  - name: CertificateExpires fires 14 days before expiry, and resolves on renewal
     interval: 1m
     input_series:
       - series: facteur_certificate_expiry_seconds{job="facteur", instance="p1", use="mail"}
         values: 1211400x90 8000000x60
+      - series: facteur_certificate_overdue_seconds{job="facteur", instance="p1", use="mail"}
+        values: -1380600x90 5408000x60
       - series: facteur_certificate_expiry_seconds{job="facteur", instance="p1", use="proxy"}
         values: 8000000x150
+      - series: facteur_certificate_overdue_seconds{job="facteur", instance="p1", use="proxy"}
+        values: 5408000x150
     promql_expr_test:
       - expr: ALERTS{alertname="CertificateExpires", severity="critical"}
         eval_time: 30m
@@ -1499,7 +1503,7 @@ tests:
       - expr: ALERTS{alertname="CertificateExpires"}
         eval_time: 2h
 
-  - name: CertificateExpires scales with the lifetime, and assumes 30 days of notice for a process of 0.4.0
+  - name: CertificateExpires scales with the lifetime
     interval: 5m
     input_series:
       - series: facteur_certificate_expiry_seconds{job="27-of-64-days", instance="p1", use="mail"}
@@ -1550,10 +1554,6 @@ tests:
         values: -86400x14
       - series: facteur_certificate_overdue_seconds{job="expired", instance="p1", use="mail"}
         values: -1468800x14
-      - series: facteur_certificate_expiry_seconds{job="31-days-on-0.4.0", instance="p1", use="mail"}
-        values: 2678400x14
-      - series: facteur_certificate_expiry_seconds{job="29-days-on-0.4.0", instance="p1", use="mail"}
-        values: 2505600x14
     promql_expr_test:
       - expr: count by (job, severity, alertstate) (ALERTS{alertname="CertificateExpires"})
         eval_time: 65m
@@ -1566,7 +1566,6 @@ tests:
           - {labels: '{job="29-of-365-days", severity="warning", alertstate="firing"}', value: 1}
           - {labels: '{job="13-of-365-days", severity="critical", alertstate="firing"}', value: 1}
           - {labels: '{job="expired", severity="critical", alertstate="firing"}', value: 1}
-          - {labels: '{job="29-days-on-0.4.0", severity="warning", alertstate="firing"}', value: 1}
 
   - name: VersionSkew fires on an incomplete upgrade, and resolves after the last process
     interval: 1m

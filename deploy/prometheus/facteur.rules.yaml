@@ -988,12 +988,11 @@ groups:
             {{ $labels.instance }} {{ $labels.pod }} answers {{ $value | humanizePercentage }} of valid requests with a
             server error. Provisioning and password changes fail.
           runbook_url: docs/runbooks/ApiRequestsFail.md
-      # How long before its expiry a certificate is overdue. Version 0.4.0 exports no deadline, and gives 30 days.
+      # How long before its expiry a certificate is overdue.
       - record: instance:facteur_certificate_notice:seconds
         expr: >-
           min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds)
           - min by (namespace, job, instance, pod, use) (facteur_certificate_overdue_seconds)
-          or 30 * 86400 * group by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds)
       - alert: CertificateExpires
         expr: >-
           min by (namespace, job, instance, pod, use) (facteur_certificate_expiry_seconds) - time()
