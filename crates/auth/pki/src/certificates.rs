@@ -34,8 +34,6 @@ pub struct Certificates {
 
 struct Inner {
     directory: PathBuf,
-    /// `tls.ca_dir` or its alias, as the operator wrote it.
-    directory_key: String,
     /// `None` if the CA key is kept elsewhere, as it should be in a multi-machine cluster.
     authority: Mutex<Option<Arc<LocalCa>>>,
     /// The externally issued certificate, if configured.
@@ -106,7 +104,6 @@ impl Certificates {
         let given = tls.cert_file.clone().zip(tls.key_file.clone());
         let inner = Inner {
             directory,
-            directory_key: settings.written_key("tls.ca_dir").to_owned(),
             authority: Mutex::new(authority),
             given: given.map(|(chain, key)| CertificateFiles { chain, key }),
             oldest_version: match tls.min_version {
@@ -184,7 +181,7 @@ impl Certificates {
         });
         let named_by = match inner.given {
             Some(_) => CertificateSetting::Files,
-            None => CertificateSetting::AuthorityDirectory(&inner.directory_key),
+            None => CertificateSetting::AuthorityDirectory("tls.ca_dir"),
         };
         let server = Arc::new(server.map_err(|error| unusable(&files, named_by, &error))?);
         inner.in_use.lock().mail = Some((Arc::clone(&server), host.to_owned()));

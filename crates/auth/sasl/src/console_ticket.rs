@@ -16,10 +16,9 @@ use crate::token::{KeyRing, TokenSigner, optional_address, put_address};
 const KIND: u8 = 0xc3;
 const USER: u8 = 1;
 const STAFF: u8 = 2;
-/// The tags of optional fields, which nodes below feature level 15 refuse.
+/// The tags of optional fields.
 const AUTHENTICATED: u8 = 3;
 const HASH_DIGEST: u8 = 4;
-/// Nodes below feature level 16 refuse these.
 const ACTIVE: u8 = 5;
 const LOGIN_NAME: u8 = 6;
 

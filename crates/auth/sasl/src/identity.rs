@@ -14,7 +14,7 @@ use crate::verifiers::Verifiers;
 pub(crate) const AT_SOURCE: u8 = Credentials::AT_SOURCE;
 
 /// Given in place of a hash, it assigns an account to the user who has its address in an identity source. Their login name may
-/// follow it, from feature level 16 on.
+/// follow it.
 pub const FROM_SOURCE: &str = "{SOURCE}";
 
 /// The protocol used in lookups for mail delivery, as opposed to logins.

@@ -39,11 +39,11 @@ pub struct PassClaims {
     pub audience: String,
     /// When the pass expires.
     pub expires: Timestamp,
-    /// When the user logged in at the issuer of their token. Nodes before feature level 13 refuse a pass that has it.
+    /// When the user logged in at the issuer of their token.
     pub authenticated: Option<Timestamp>,
-    /// The version of an entitled user's credentials. Nodes before feature level 14 must not be sent a pass that has it.
+    /// The version of an entitled user's credentials.
     pub credentials_version: Option<u64>,
-    /// The name with which the user gave their identity source's password. Nodes before feature level 16 must not be sent a pass that has it.
+    /// The name with which the user gave their identity source's password.
     pub login_name: Option<Address>,
 }
 

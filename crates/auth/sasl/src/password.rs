@@ -128,11 +128,6 @@ impl PasswordHash {
         self.as_str() == LOCKED_HASH
     }
 
-    /// Returns whether this is PBKDF2 in the format of LDAP servers, which versions below feature level 8 cannot read.
-    pub fn is_ldap_pbkdf2(&self) -> bool {
-        matches!(self.scheme, Scheme::LdapPbkdf2 { .. })
-    }
-
     /// Hashes a new password with argon2id. Slow: run it on the bounded pool.
     pub(crate) fn derive(
         password: &str,

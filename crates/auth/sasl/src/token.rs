@@ -29,9 +29,6 @@ const SUBMISSION_VERSION: u8 = 3;
 /// Replaces the version in tokens of passthrough sessions; the user and backend follow the other fields.
 const PASSTHROUGH_VERSION: u8 = 4;
 const SIGNATURE_BYTES: usize = 64;
-/// The credentials version of a token that has none. Nodes at commit 13232bd mint such tokens while the feature level
-/// is 1. They are accepted until they expire.
-const CREDENTIALS_VERSION_UNKNOWN: u64 = u64::MAX;
 /// Maximum length of a string in a token; the length prefix is one byte.
 const TEXT_BYTES_MAX: usize = 255;
 
@@ -56,7 +53,7 @@ pub struct SessionClaims {
     pub credentials_version: u64,
     /// The master user who logged in to the account, if not its owner.
     pub master: Option<Address>,
-    /// The version of the master user's credentials. Nodes before feature level 14 refuse a token that has it.
+    /// The version of the master user's credentials.
     pub master_version: Option<u64>,
     /// The app password that authenticated the session.
     pub app_password: Option<AppPasswordNumber>,
@@ -132,7 +129,7 @@ impl SessionClaims {
             put_text(&mut token, text);
         }
         token.put_u64(self.credentials_version);
-        // Older nodes can read tokens without these fields, and must not be sent tokens that have them.
+        // The remaining fields are optional. The master's address comes first, and is empty if only a later one is present.
         if self.master.is_some() || self.passthrough.is_some() || self.app_password.is_some() {
             put_address(&mut token, self.master.as_ref());
         }
@@ -312,7 +309,7 @@ fn decode_claims(mut reader: Reader<'_>, version: u8) -> Option<SessionClaims> {
     let audience = text(&mut reader)?;
     let protocol = text(&mut reader)?;
     let peer = text(&mut reader)?;
-    let credentials_version = if reader.is_empty() { CREDENTIALS_VERSION_UNKNOWN } else { reader.u64()? };
+    let credentials_version = reader.u64()?;
     let master = if reader.is_empty() { None } else { optional_address(&mut reader)? };
     let passthrough = match version {
         PASSTHROUGH_VERSION => Some(PassthroughClaims {
@@ -389,16 +386,6 @@ mod tests {
                 }
             }
         }
-    }
-
-    #[test]
-    fn credentials_version_is_optional() {
-        let signer = signer(1);
-        let mut body = claims().encode(signer.id());
-        body.truncate(body.len() - 8);
-        let read = ring(&[&signer]).verify(&signer.sign(body), "proxy-1", NOW);
-        let expected = SessionClaims { credentials_version: CREDENTIALS_VERSION_UNKNOWN, ..claims() };
-        assert_eq!(read, Ok(expected));
     }
 
     #[test]

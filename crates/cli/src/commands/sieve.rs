@@ -101,12 +101,7 @@ fn context(
         ..Envelope::default()
     };
     let mailboxes = std::iter::once(MailboxName::inbox()).chain(test.mailbox.iter().cloned());
-    let mailboxes = mailboxes.map(|name| KnownMailbox {
-        name,
-        id: None,
-        special_use: SpecialUse::NONE,
-        keywords: Vec::new(),
-    });
+    let mailboxes = mailboxes.map(|name| KnownMailbox { name, id: None, special_use: SpecialUse::NONE });
     ScriptEnvironment {
         site_scripts: Vec::new(),
         forwarding: Default::default(),

@@ -45,10 +45,6 @@ impl AccountLists for AccountRouter {
             }
             return Ok(Some(surveyor.finish()));
         }
-        // A leader of an earlier version does not have the call.
-        if !self.look_up_domain(name).await?.has_lists {
-            return Ok(None);
-        }
         self.at_leader(name.id().slot(), |node| async move { node.domain_survey(name).await }).await
     }
 
@@ -92,9 +88,6 @@ impl AccountRouter {
         let cursor = query.after.as_deref().map(parse_cursor).transpose()?;
         let after = &cursor.filter(|cursor| *cursor > start).unwrap_or(start);
         self.domain_show(name).await?;
-        if !self.look_up_domain(name).await?.has_lists {
-            return Ok(None);
-        }
         let scanned = if parts.is_empty() { query.limit } else { SCANNED_MAX };
         let page = self.at_leader(name.id().slot(), |node| async move {
             node.domain_addresses(name, after, u32::from(scanned) + 1).await

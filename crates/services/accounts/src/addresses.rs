@@ -163,7 +163,7 @@ impl AccountRouter {
 
     /// Returns whether a record belongs to a creation that is running or was interrupted.
     pub(crate) async fn is_unfinished(&self, record: &AddressRecord) -> Result<bool, StoreError> {
-        // Earlier versions also left addresses reserved during a rename. Never hand an account that has been used to a new user.
+        // In old data, a rename may also have left an address reserved. Never hand an account that has been used to a new user.
         let is_new = |info: AccountInfo| info.account.address == record.address && is_unused(&info);
         Ok(record.state == AddressState::Reserved && self.record_owner(record).await?.is_none_or(is_new))
     }

@@ -221,14 +221,7 @@ impl Administration for AccountRouter {
     }
 
     async fn account_allow(&self, account: &AccountSelector, change: RulesChange) -> Result<(), StoreError> {
-        let info = self.stored_account(account).await?;
-        let change = if self.has_identities(&info.account.address).await? {
-            LoginChange::ChangeRules(change)
-        } else {
-            // Below feature level 12, an entry can only replace all rules.
-            LoginChange::SetRules(change.applied_to(&info.login_rules))
-        };
-        self.change_login(info.account.id, change).await
+        self.change_login(self.select(account).await?, LoginChange::ChangeRules(change)).await
     }
 
     async fn account_switch_protocols(
@@ -296,9 +289,6 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         query: &DeletedQuery,
     ) -> Result<DeletedMail, StoreError> {
-        if query.uid.is_some() {
-            self.check_console()?;
-        }
         let is_password_shared = self.is_password_shared(account).await?;
         let account = self.select(account).await?;
         let mut found =
@@ -314,13 +304,9 @@ impl Administration for AccountRouter {
         account: &AccountSelector,
         query: &DeletedQuery,
     ) -> Result<Restored, StoreError> {
-        // An earlier version would ignore the UID, and restore everything.
-        if query.uid.is_some() {
-            self.check_console()?;
-        }
         let account = self.select(account).await?;
         let request = self.new_request();
-        let by = self.cause.as_deref().filter(|_| self.check_support().is_ok());
+        let by = self.cause.as_deref();
         self.at_leader(account, |node| async move {
             match by {
                 Some(by) => node.restore_deleted_as(account, request, query, by).await,

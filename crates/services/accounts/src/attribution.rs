@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use mailstore::border::Agent;
 use mailstore::command::{AccountCommand, Command, Subject};
-use mailstore::support::{Attribution, NOT_FINALIZED};
+use mailstore::support::Attribution;
 use mailstore::{AccountId, Reply, StoreError};
 use router::Router;
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 
@@ -28,33 +27,13 @@ impl AccountRouter {
         Attribution { rank, ..self.cause.as_deref().cloned().unwrap_or_default() }
     }
 
-    /// Fails until every node has the port `NodeSupport`.
-    pub(crate) fn check_support(&self) -> Result<(), StoreError> {
-        self.check_finalized(FeatureLevel::SUPPORT_TOOLS)
-    }
-
-    pub(crate) fn check_console(&self) -> Result<(), StoreError> {
-        self.check_finalized(FeatureLevel::CONSOLE)
-    }
-
-    pub(crate) fn check_finalized(&self, level: FeatureLevel) -> Result<(), StoreError> {
-        let Some(topology) = self.topology() else {
-            return Ok(());
-        };
-        match topology.known().get() {
-            Some(known) if known.feature_level >= level => Ok(()),
-            Some(_) => Err(NOT_FINALIZED),
-            None => Err(StoreError::unavailable("no storage node reached yet")),
-        }
-    }
-
     /// Like [`Router::propose`], with the cause if there is one.
     ///
     /// # Errors
     /// Its rejection, or if the commit is not confirmed.
     pub async fn propose(&self, subject: Subject, command: Command) -> Result<Reply, StoreError> {
         match subject {
-            Subject::Account(account) if self.cause.is_some() && self.check_support().is_ok() => {
+            Subject::Account(account) if self.cause.is_some() => {
                 Box::pin(self.propose_attributed(account, &command)).await
             }
             subject => Router::propose(self, subject, command).await,
@@ -78,7 +57,6 @@ impl AccountRouter {
         account: AccountId,
         command: &Command,
     ) -> Result<Reply, StoreError> {
-        self.check_support()?;
         let id = self.new_request();
         let by = &self.attribution();
         self.at_leader(account, |node| async move { node.propose_as(account, id, command.clone(), by).await })

@@ -21,14 +21,6 @@ use crate::domain_index::CONCURRENT_CALLS_MAX;
 use crate::targets::FoundTarget;
 
 impl AccountRouter {
-    /// Returns whether the feature level allows the commands of [`mailstore::border`]. Asks the group of the address's domain.
-    pub(crate) async fn keeps_borders(&self, address: &Address) -> Result<bool, StoreError> {
-        match DomainName::of(address).or_else(|| DomainName::parse("invalid")) {
-            Some(name) => Ok(self.look_up_domain(&name).await?.keeps_borders),
-            None => Ok(false),
-        }
-    }
-
     /// Proposes a change in the form that records the agent, if the agent needs one.
     pub(crate) async fn propose_as_agent(
         &self,
@@ -51,17 +43,7 @@ impl AccountRouter {
             (Agent::Customer, AccountCommand::Restore) => Some(BorderCommand::Restore),
             _ => None,
         };
-        let command = match recorded {
-            Some(recorded) if self.keeps_borders(&self.shown(account).await?.account.address).await? => {
-                AccountCommand::Border(recorded)
-            }
-            Some(_) | None => command,
-        };
-        self.propose_account(account, command).await.map(drop)
-    }
-
-    async fn shown(&self, account: AccountId) -> Result<AccountInfo, StoreError> {
-        Ok(self.existing_account(account).await?.ok_or(Rejection::NoSuchAccount)?)
+        self.propose_account(account, recorded.map_or(command, AccountCommand::Border)).await.map(drop)
     }
 
     /// Fails if the caller acts as the owner of an account whose password a help desk knows.
@@ -77,7 +59,7 @@ impl AccountRouter {
         if self.agent != Agent::Owner {
             return Ok(false);
         }
-        let marks = self.shown(self.select(account).await?).await?.account.marks;
+        let marks = self.stored_account(account).await?.account.marks;
         Ok(marks.has(AccountMarks::TEMPORARY_PASSWORD))
     }
 
@@ -88,7 +70,7 @@ impl AccountRouter {
         is_rename: bool,
     ) -> Result<(), StoreError> {
         let account = &info.account;
-        if self.agent != Agent::Customer || !self.keeps_borders(&account.address).await? {
+        if self.agent != Agent::Customer {
             return Ok(());
         }
         let is_imposed = match account.state {
@@ -118,7 +100,7 @@ impl AccountRouter {
         let account = &info.account;
         let domain = DomainName::of(to);
         let stays = DomainName::of(&account.address) == domain && !account.marks.has(AccountMarks::FORMER);
-        if stays || !self.keeps_borders(to).await? {
+        if stays {
             return Ok(Vec::new());
         }
         let is_foreign = |alias: &Address| DomainName::of(alias) != domain && !chosen.contains(alias);
@@ -151,7 +133,7 @@ impl AccountRouter {
             return Ok(Some(false));
         };
         let found = self.look_up_domain(&name).await?;
-        Ok(if found.keeps_borders && found.is_complete {
+        Ok(if found.is_complete {
             found.domain.map(|domain| domain.policy_version > than.0)
         } else {
             Some(false)
@@ -161,11 +143,7 @@ impl AccountRouter {
     /// Returns what an identity source determines for an account.
     pub(crate) async fn values_from_source(&self, info: &AccountInfo) -> Result<SourceValues, StoreError> {
         let account = info.account.id;
-        if self.keeps_borders(&info.account.address).await? {
-            self.at_leader(account, |node| async move { node.source_values(account).await }).await
-        } else {
-            Ok(SourceValues::default())
-        }
+        self.at_leader(account, |node| async move { node.source_values(account).await }).await
     }
 
     /// Ends everything that names a domain without accounts. The tokens go first, so that they add nothing meanwhile. The domain

@@ -78,19 +78,17 @@ impl AccountRouter {
         // A repetition of a request continues its creation.
         let is_repeated =
             |earlier: AccountId| key.is_some_and(|key| earlier.0.starts_with(&key_mark(&new.address, key)));
-        let accounts = match addition {
-            _ if !self.keeps_borders(&new.address).await? => None,
-            AccountCreation::New(account) => Some((account, None)),
-            AccountCreation::Resumed(earlier) if is_repeated(earlier) => None,
+        match addition {
+            AccountCreation::New(account) => {
+                self.create_exclusively(account, None, new, login_rules, first).await
+            }
+            AccountCreation::Resumed(earlier) if is_repeated(earlier) => {
+                self.complete_creation(addition, new, login_rules, first).await
+            }
             AccountCreation::Resumed(earlier) => {
-                Some((self.new_account_id(&new.address, key), Some(earlier)))
+                let account = self.new_account_id(&new.address, key);
+                self.create_exclusively(account, Some(earlier), new, login_rules, first).await
             }
-        };
-        match accounts {
-            Some((account, displaced)) => {
-                self.create_exclusively(account, displaced, new, login_rules, first).await
-            }
-            None => self.complete_creation(addition, new, login_rules, first).await,
         }
     }
 

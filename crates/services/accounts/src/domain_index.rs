@@ -38,7 +38,8 @@ pub(crate) fn in_rounds<T>(
     });
     rounds.flat_map(stream::iter)
 }
-/// Accounts that are indexed together after an upgrade, with one entry for each of their domains.
+
+/// Accounts of old data that are indexed together, with one entry for each of their domains.
 const BATCH_ACCOUNTS: usize = 4_096;
 /// An account that keeps changing for longer is left to [`AccountRouter::reconcile_domain`].
 const SETTLING_ROUNDS_MAX: usize = 8;
@@ -72,16 +73,9 @@ impl AccountRouter {
         proposed.await.map(drop)
     }
 
-    /// Changes the index of a domain, unless the cluster has no indexes yet.
-    async fn change_members(&self, mut change: MemberChange) -> Result<(), StoreError> {
+    /// Changes the index of a domain.
+    async fn change_members(&self, change: MemberChange) -> Result<(), StoreError> {
         let name = change.name.clone();
-        let found = self.look_up_domain(&name).await?;
-        if !found.is_supported {
-            return Ok(());
-        }
-        if !found.has_lists {
-            change.admitted.iter_mut().for_each(|member| member.name = None);
-        }
         self.propose_domain(&name, DomainCommand::ChangeMembers(change)).await
     }
 
@@ -234,10 +228,8 @@ impl AccountRouter {
     /// Adds every account to the index of its domain, and returns their number.
     ///
     /// # Errors
-    /// If a group is unavailable or does not support domains yet.
+    /// If a group is unavailable.
     pub async fn index_all_accounts(&self) -> Result<u64, StoreError> {
-        // Once every leader supports domains, new accounts are admitted by those who create them.
-        self.all_domains().await?;
         let check = self.unless_in_progress();
         let mut count = 0;
         let mut batches = self.accounts_and_teams().try_chunks(BATCH_ACCOUNTS);
@@ -329,7 +321,6 @@ impl AccountRouter {
     /// Also surveys a large domain, provided that every account could be read.
     async fn scan_entries(&self, domain: &Domain, scan: &mut Scan) -> Result<(), StoreError> {
         let name = &domain.name;
-        let has_lists = self.look_up_domain(name).await?.has_lists;
         let mut surveyor = Surveyor::new(self.now());
         let mut is_whole = true;
         let mut pages = self.member_pages(name, None);
@@ -348,11 +339,10 @@ impl AccountRouter {
                 match found {
                     None => is_whole = false,
                     Some(None) => change.released.push(listed.account),
-                    Some(Some((info, mut actual))) => {
+                    Some(Some((info, actual))) => {
                         if !actual.is_team {
                             surveyor.add(&info);
                         }
-                        actual.name.take_if(|_| !has_lists);
                         change.admitted.extend((actual != listed).then_some(actual));
                     }
                 }
@@ -362,7 +352,7 @@ impl AccountRouter {
                 self.change_members(change).await?;
             }
         }
-        if has_lists && is_whole && domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX {
+        if is_whole && domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX {
             let record = DomainCommand::RecordSurvey(Box::new(surveyor.finish()));
             self.propose_domain(name, record).await?;
         }

@@ -15,13 +15,11 @@ use crate::domain_index::{CONCURRENT_CALLS_MAX, OPERATION_TIME_MAX, in_rounds};
 /// Links that are read at once.
 const PAGE_LINKS: u32 = 256;
 
-const NOT_SUPPORTED: StoreError =
-    StoreError::unavailable("this list needs `facteur cluster finalize-upgrade`");
 const NOT_INDEXED: StoreError =
     StoreError::unavailable("the existing aliases and removed accounts are still being sorted into domains");
 
 impl AccountRouter {
-    /// Adds a link to the domain of an address, unless the cluster has no links yet.
+    /// Adds a link to the domain of an address, if that domain exists.
     pub(crate) async fn link(&self, address: &Address, link: Link) -> Result<(), StoreError> {
         match DomainName::of(address) {
             Some(name) => self.change_links(&name, vec![link], Vec::new()).await,
@@ -39,8 +37,7 @@ impl AccountRouter {
             // Its first customer must learn of the alias.
             self.note_domain(Some(name.clone())).await?;
         }
-        let found = self.look_up_domain(name).await?;
-        if !found.keeps_borders || found.domain.is_none() {
+        if self.look_up_domain(name).await?.domain.is_none() {
             return Ok(());
         }
         let unchanged_since = self.now().before(OPERATION_TIME_MAX);
@@ -48,7 +45,7 @@ impl AccountRouter {
         Box::pin(self.propose_domain(name, DomainCommand::ChangeLinks(change))).await
     }
 
-    /// Adds the links of an account that its domains lack, as after an upgrade. It costs one call for each link.
+    /// Adds the links of an account that its domains lack, as in old data. It costs one call for each link.
     ///
     /// # Errors
     /// If the group of a domain is unavailable.
@@ -107,7 +104,6 @@ impl AccountRouter {
     ) -> Result<BoxStream<Result<(Link, AccountInfo), StoreError>>, StoreError> {
         let found = self.at_leader(name.id().slot(), |node| async move {
             match node.domain(name).await? {
-                found if !found.keeps_borders => Err(NOT_SUPPORTED),
                 found if !found.has_links => Err(NOT_INDEXED),
                 found => Ok(found.domain),
             }

@@ -87,14 +87,7 @@ impl ForwardingAdministration for AccountRouter {
         }
         Box::pin(self.check_owner_reaches(&info, &change.added)).await?;
         let change = self.bind_change(&info, &change, FORWARD_TARGETS_MAX).await?;
-        let command = if self.check_console().is_ok() {
-            ForwardingCommand::ChangeForward { change, keeps_copy }
-        } else {
-            // Until the upgrade is finalized, the later of two simultaneous changes wins.
-            let mut forward = info.forwarding.forward;
-            forward.change(&change, keeps_copy);
-            ForwardingCommand::SetForward(forward)
-        };
+        let command = ForwardingCommand::ChangeForward { change, keeps_copy };
         self.change_forwarding(info.account.id, command).await
     }
 
@@ -136,9 +129,6 @@ impl AccountRouter {
         team: &AccountInfo,
         change: &TargetChange,
     ) -> Result<BoundTargets, StoreError> {
-        if !self.has_identities(&team.account.address).await? {
-            return Ok(change.removed.iter().cloned().map(Target::from).collect());
-        }
         let found = self.look_up_targets(&team.account, &team.forwarding.forward.targets).await;
         let is_removed = |found: &FoundTarget| {
             let address = &found.target.address;

@@ -13,19 +13,11 @@ use mailstore::{Rejection, StoreError};
 use crate::AccountRouter;
 
 impl AccountRouter {
-    /// Returns whether the feature level allows bound targets and domains that are not hosted.
-    pub(crate) async fn has_identities(&self, address: &Address) -> Result<bool, StoreError> {
-        match DomainName::of(address).or_else(|| DomainName::parse("invalid")) {
-            Some(name) => Ok(self.look_up_domain(&name).await?.has_identities),
-            None => Ok(false),
-        }
-    }
-
     /// Creates a missing domain as unclaimed. Call it before a login or an alias would create it as hosted.
     pub(crate) async fn note_domain(&self, name: Option<DomainName>) -> Result<(), StoreError> {
         let Some(name) = name else { return Ok(()) };
         let found = self.look_up_domain(&name).await?;
-        if !found.has_identities || !found.is_complete || found.domain.is_some() {
+        if !found.is_complete || found.domain.is_some() {
             return Ok(());
         }
         tracing::info!(domain = %name, "creating a domain that no administrator has added; it is not hosted");

@@ -2,7 +2,7 @@
 
 use mailstore::ids::SessionId;
 use mailstore::ports::AccountSelector;
-use mailstore::support::{NOT_FINALIZED, SupportCommand};
+use mailstore::support::SupportCommand;
 use mailstore::{Rejection, StoreError};
 
 use crate::AccountRouter;
@@ -16,10 +16,9 @@ impl AccountRouter {
     ) -> Result<u64, StoreError> {
         let account = self.select(account).await?;
         let kicked = self.kick_at_nodes(account, session).await;
-        if session.is_some() || self.check_console() == Err(NOT_FINALIZED) {
+        if session.is_some() {
             return kicked.complete();
         }
-        self.check_console()?;
         // A node that is down or restarts knows nothing of the kick, and may be the next leader.
         match self.propose_support(account, SupportCommand::EndSessions).await {
             Ok(_) => Ok(kicked.count),

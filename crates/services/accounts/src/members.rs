@@ -11,10 +11,8 @@ use mailstore::limits::MEMBERS_MAX;
 use mailstore::members::{Conversion, MemberEntry, MemberState, Members, MembersCommand, MembersError};
 use mailstore::ports::AccountSelector;
 use mailstore::query::AccountInfo;
-use mailstore::support::NOT_FINALIZED;
 use mailstore::target::{Binding, BoundTargets};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
@@ -30,10 +28,6 @@ enum Successor {
 
 impl AccountRouter {
     pub(crate) async fn member_entries(&self, account: AccountId) -> Result<Vec<MemberEntry>, StoreError> {
-        // No account has members below that level, and its leader may lack the call.
-        if self.check_finalized(FeatureLevel::MEMBERS) == Err(NOT_FINALIZED) {
-            return Ok(Vec::new());
-        }
         self.at_leader(account, |node| async move { node.member_entries(account).await }).await
     }
 
@@ -43,7 +37,6 @@ impl AccountRouter {
         added: &[Address],
         removed: &[Address],
     ) -> Result<(), StoreError> {
-        self.check_finalized(FeatureLevel::MEMBERS)?;
         let owner = self.stored_account(account).await?.account;
         if owner.is_team() {
             return Err(ForwardingError::IsTeam.into());
@@ -130,7 +123,6 @@ impl AccountRouter {
     }
 
     pub(crate) async fn convert_team(&self, team: &AccountInfo) -> Result<(), StoreError> {
-        self.check_finalized(FeatureLevel::MEMBERS)?;
         let account = &team.account;
         if is_removed(account) {
             return Err(Rejection::AccountNotActive.into());

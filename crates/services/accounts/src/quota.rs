@@ -49,9 +49,6 @@ impl AccountRouter {
     ) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let id = account.id;
-            if !self.has_identities(&account.address).await? {
-                return self.replace_limits(&account, change).await;
-            }
             // Only the storage limit can be refused, so it comes first.
             if !change.keeps_storage {
                 self.set_storage_limit(account, change.limits.storage_bytes).await?;
@@ -62,17 +59,6 @@ impl AccountRouter {
             }
             Ok(())
         })
-    }
-
-    /// Below feature level 12, an entry can only replace all limits.
-    async fn replace_limits(&self, account: &Account, change: QuotaChange) -> Result<(), StoreError> {
-        let limits = change.applied_to(account.limits);
-        let [set, undo] = [limits, account.limits].map(AccountCommand::SetLimits);
-        if change.keeps_storage {
-            self.propose_account(account.id, set).await.map(drop)
-        } else {
-            self.commit_within_domain(account, limits, set, undo).await
-        }
     }
 
     /// Both the change and its undoing are conditional, so that neither overwrites a change which it has not seen.

@@ -11,7 +11,6 @@ use mailstore::ports::{AccountScope, Administration, BoxStream, TenantAdministra
 use mailstore::query::AccountInfo;
 use mailstore::support::{RemovalRequest, RemovalStep, check_removal_id};
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 
@@ -37,9 +36,6 @@ impl AccountRouter {
     ) -> Result<Steps, StoreError> {
         request.check(!matches!(scope, AccountScope::Account(_))).map_err(StoreError::limit)?;
         let selection = request.selection.get_or_insert_default();
-        if selection.has_exact_conditions() {
-            self.check_finalized(FeatureLevel::EXACT_REMOVALS)?;
-        }
         // Trash is emptied folder by folder, and a folder that has left it since the count is no error.
         if let AccountScope::Account(account) = scope
             && selection.mailbox.is_some()
@@ -111,7 +107,6 @@ impl AccountRouter {
 
     /// Visits each account. A failure concerns only its account, unless the request itself is refused.
     async fn walk(&self, scope: &AccountScope, visit: Visit) -> Result<Steps, StoreError> {
-        self.check_support()?;
         let accounts = match scope {
             AccountScope::Account(account) => stream::iter([Ok(self.stored_account(account).await?)]).boxed(),
             AccountScope::Domain(name, page) => self.domain_accounts(name, *page).await?,

@@ -1,7 +1,7 @@
 //! Renaming an account, in the steps that [`addresses`](crate::addresses) describes.
 //!
-//! From feature level 11 on, the account records the address that may lead to it without being its own: first the new one, then
-//! the old one. Whoever renames the account next, or removes that address's domain, settles it.
+//! The account records the address that may lead to it without being its own: first the new one, then the old one.
+//! Whoever renames the account next, or removes that address's domain, settles it.
 
 use mailstore::account::AccountState;
 use mailstore::address::{Address, AddressRecord, AddressState};
@@ -26,12 +26,7 @@ impl AccountRouter {
         let account = before.account.id;
         let old = &before.account.address;
         self.reclaim_address(&address, Some(account)).await?;
-        if self.keeps_borders(&address).await? {
-            Box::pin(self.change_address_recorded(&before, &address)).await?;
-        } else {
-            let change = AccountCommand::SetAddress(address.clone());
-            Box::pin(self.change_address(&before, &address, change)).await?;
-        }
+        Box::pin(self.change_address_recorded(&before, &address)).await?;
         let policy = if DomainName::of(old) == DomainName::of(&address) {
             before.domain_policy
         } else {
@@ -58,21 +53,15 @@ impl AccountRouter {
         }
         let begin = BorderCommand::BeginRename { from: before.account.address.clone(), to: to.clone() };
         self.propose_account(account, AccountCommand::Border(begin)).await?;
-        let finish = BorderCommand::FinishRename { to: to.clone(), aliases: before.aliases.clone() };
-        let changed = self.change_address(before, to, AccountCommand::Border(finish)).await;
+        let changed = self.change_address(before, to).await;
         if let Err(StoreError::Rejected(_)) = changed {
             self.settle(account, to).await?;
         }
         changed
     }
 
-    /// Points the new address at the account, and then makes the `change` that gives it to the account.
-    async fn change_address(
-        &self,
-        before: &AccountInfo,
-        to: &Address,
-        change: AccountCommand,
-    ) -> Result<(), StoreError> {
+    /// Points the new address at the account, and then gives it to the account.
+    async fn change_address(&self, before: &AccountInfo, to: &Address) -> Result<(), StoreError> {
         let account = before.account.id;
         let moves = DomainName::of(&before.account.address) != DomainName::of(to)
             && !matches!(before.account.state, AccountState::Removed { .. });
@@ -88,7 +77,8 @@ impl AccountRouter {
             self.release(to, account).await?;
         }
         taken?;
-        self.propose_account(account, change).await?;
+        let finish = BorderCommand::FinishRename { to: to.clone(), aliases: before.aliases.clone() };
+        self.propose_account(account, AccountCommand::Border(finish)).await?;
         // A concurrent reconciliation may have released it before the account recorded it.
         self.reconcile_address(to, account).await
     }

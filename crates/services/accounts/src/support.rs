@@ -14,11 +14,9 @@ use mailstore::ports::{
 };
 use mailstore::standing::SourceLogin;
 use mailstore::support::{
-    Actor, History, HistoryQuery, Inventory, InventoryKind, NOT_FINALIZED, Party, RemovalRequest,
-    SupportCommand,
+    Actor, History, HistoryQuery, Inventory, InventoryKind, Party, RemovalRequest, SupportCommand,
 };
 use mailstore::{AccountId, Rejection, Reply, StoreError};
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::removal::Steps;
@@ -26,7 +24,6 @@ use crate::removal::Steps;
 #[async_trait]
 impl SupportAdministration for AccountRouter {
     async fn account_inventory(&self, account: &AccountSelector) -> Result<Inventory, StoreError> {
-        self.check_support()?;
         let account = self.select(account).await?;
         let inventory = self.at_leader(account, |node| async move { node.inventory(account).await });
         Ok(self.visible_inventory(inventory.await?))
@@ -37,7 +34,6 @@ impl SupportAdministration for AccountRouter {
         account: &AccountSelector,
         secret: Option<SecretChange>,
     ) -> Result<Inventory, StoreError> {
-        self.check_support()?;
         let account = self.select(account).await?;
         // The salt of the app passwords is not needed, since they end.
         let credentials = match &secret {
@@ -79,7 +75,6 @@ impl SupportAdministration for AccountRouter {
         selector: &AccountSelector,
         query: &HistoryQuery,
     ) -> Result<History, StoreError> {
-        self.check_support()?;
         let is_password_shared = self.is_password_shared(selector).await?;
         if is_password_shared && query.sender.is_some() {
             return Err(BorderError::TemporaryPassword.into());
@@ -119,10 +114,6 @@ impl SourceLogins for AccountRouter {
         client: IpAddr,
         login_name: Option<Address>,
     ) -> Result<SourceLogin, StoreError> {
-        match self.check_finalized(FeatureLevel::LOGIN_CHECKS) {
-            Err(error) if error == NOT_FINALIZED => return Ok(SourceLogin::default()),
-            checked => checked?,
-        }
         let login_name = &login_name;
         self.at_leader(
             account,

@@ -18,7 +18,6 @@ use mailstore::query::AccountInfo;
 use mailstore::target::{Binding, BoundTargets, Target};
 use mailstore::{AccountId, StoreError};
 use tokio::time::{Instant, timeout_at};
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::addresses::is_removed;
@@ -135,9 +134,6 @@ impl AccountRouter {
         owner: &Address,
         addresses: &Targets,
     ) -> Result<BoundTargets, StoreError> {
-        if !self.has_identities(owner).await? {
-            return Ok(addresses.iter().cloned().map(Target::from).collect());
-        }
         let bind = async |address: &Address| {
             let binding = match self.holder_of_target(address).await? {
                 Holder::Account(info, detail) => {
@@ -182,7 +178,7 @@ impl AccountRouter {
         owner: &Account,
         changed: Vec<(Target, Target)>,
     ) -> Result<(), StoreError> {
-        if !changed.is_empty() && self.has_identities(&owner.address).await? {
+        if !changed.is_empty() {
             let count = changed.len();
             self.propose_account(owner.id, AccountCommand::Forwarding(ForwardingCommand::Rebind(changed)))
                 .await?;
@@ -259,11 +255,7 @@ impl AccountRouter {
         let holder = self.holder_of_target(&target.address).await?;
         if target.binding == Binding::Pending && !owner.is_team() && matches!(holder, Holder::Account(..)) {
             // The address may be a typing error, and its new holder a stranger.
-            target.binding = if self.check_finalized(FeatureLevel::LAPSED_TARGETS).is_ok() {
-                Binding::Lapsed
-            } else {
-                Binding::Orphaned
-            };
+            target.binding = Binding::Lapsed;
             return Ok(Holder::Nobody);
         }
         target.binding = match &holder {
@@ -338,14 +330,11 @@ impl AccountRouter {
 
     /// A failure risks a second copy, until the next lookup.
     async fn mark_as_target(&self, account: &Account) {
-        let marked = async {
-            if !account.marks.has(AccountMarks::TARGET) && self.has_identities(&account.address).await? {
-                self.propose_account(account.id, AccountCommand::Forwarding(ForwardingCommand::MarkAsTarget))
-                    .await?;
-            }
-            Ok::<_, StoreError>(())
-        };
-        if let Err(error) = Box::pin(marked).await {
+        if account.marks.has(AccountMarks::TARGET) {
+            return;
+        }
+        let mark = AccountCommand::Forwarding(ForwardingCommand::MarkAsTarget);
+        if let Err(error) = Box::pin(self.propose_account(account.id, mark)).await {
             tracing::debug!(account = %account.id, %error, "failed to mark an account as a target");
         }
     }

@@ -32,9 +32,6 @@ impl AccountRouter {
         targets: BoundTargets,
         is_from_source: bool,
     ) -> Result<AccountId, StoreError> {
-        if !self.keeps_borders(&address).await? {
-            return Err(StoreError::unavailable("team addresses need `facteur cluster finalize-upgrade`"));
-        }
         if is_from_source {
             self.deferral().check_address(&address)?;
         }

@@ -21,13 +21,11 @@ use mailstore::query::AccountInfo;
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{AccountId, Rejection, StoreError};
 use router::Listing;
-use topology::FeatureLevel;
 
 use crate::AccountRouter;
 use crate::creation::{Access, Creation};
 use crate::domain_index::{CONCURRENT_CALLS_MAX, in_rounds};
 
-const NOT_SUPPORTED: StoreError = StoreError::unavailable("domains need `facteur cluster finalize-upgrade`");
 const NOT_WATCHED: StoreError =
     StoreError::unavailable("the cluster is about to begin recording the use of accounts");
 const NOT_INDEXED: StoreError =
@@ -51,11 +49,8 @@ impl TenantAdministration for AccountRouter {
             self.propose_domain(name, claim).await?;
             return self.apply_current_policy(name).await?.try_for_each(|_| future::ok(())).await;
         }
-        if self.look_up_domain(name).await?.keeps_borders {
-            let attempt = u64::from_le_bytes(self.random());
-            return self.propose_domain(name, DomainCommand::Create(change, attempt)).await;
-        }
-        self.configure(change).await?.try_for_each(|_| future::ok(())).await
+        let attempt = u64::from_le_bytes(self.random());
+        self.propose_domain(name, DomainCommand::Create(change, attempt)).await
     }
 
     async fn domain_list(&self) -> Result<Vec<Domain>, StoreError> {
@@ -96,9 +91,7 @@ impl TenantAdministration for AccountRouter {
 
     async fn domain_remove(&self, name: &DomainName) -> Result<(), StoreError> {
         self.check_unused(&self.domain_show(name).await?).await?;
-        if self.look_up_domain(name).await?.keeps_borders {
-            Box::pin(self.release_domain(name)).await?;
-        }
+        Box::pin(self.release_domain(name)).await?;
         self.propose_domain(name, DomainCommand::Remove).await
     }
 
@@ -120,7 +113,6 @@ impl TenantAdministration for AccountRouter {
     }
 
     async fn use_watch(&self) -> Result<UseWatch, StoreError> {
-        self.check_finalized(FeatureLevel::LAST_USE)?;
         let known = self.topology().and_then(|access| access.known().get());
         let since = known.and_then(|known| known.use_watched_since());
         Ok(UseWatch { since: since.ok_or(NOT_WATCHED)?, now: self.now() })
@@ -173,7 +165,6 @@ impl TenantAdministration for AccountRouter {
     }
 
     async fn shared_account_add(&self, add: SharedAccountAdd) -> Result<AccountId, StoreError> {
-        self.check_finalized(FeatureLevel::MEMBERS)?;
         if add.members.is_empty() {
             return Err(StoreError::limit("an account without a password needs at least one member"));
         }
@@ -206,7 +197,6 @@ impl AccountRouter {
     pub(crate) async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
         let found = self.at_leader(name.id().slot(), |node| async move {
             match node.domain(name).await? {
-                found if !found.is_supported => Err(NOT_SUPPORTED),
                 found if !found.is_complete => Err(NOT_INDEXED),
                 found => Ok(found.domain),
             }

@@ -108,8 +108,7 @@ impl AccountRouter {
         Ok(is_vacancy && self.vacated_at(key).await?.is_some())
     }
 
-    /// Returns when a record was written, unless it has expired. Call it only for a record that exists, because a node of an earlier
-    /// version does not know the call.
+    /// Returns when a record was written, unless it has expired.
     async fn vacated_at(&self, key: &Address) -> Result<Option<Timestamp>, StoreError> {
         let changed = self.at_leader(key.slot(), |node| async move { node.address_changed_at(key).await });
         Ok(changed.await?.filter(|changed| self.now() < changed.after(VACANCY_DURATION)))

@@ -19,7 +19,6 @@ use sasl::{
 };
 use throttle::{AdmissionQueue, WaitLog};
 use tokio::sync::Notify;
-use topology::FeatureLevel;
 
 use crate::guard::{CheckOutcome, Claimant, LoginGuard};
 use crate::provisioning::Provisioner;
@@ -187,13 +186,7 @@ impl Authenticator {
                     }
                 }
             };
-            let derived = self.derive(secret, other);
-            let verifiers = derived.await?;
-            if self.store.feature_level() < FeatureLevel::OPTIONAL_SCRAM
-                && verifiers.password.as_ref().is_some_and(PasswordHash::is_ldap_pbkdf2)
-            {
-                return Err(mailstore::Rejection::Secret.into());
-            }
+            let verifiers = self.derive(secret, other).await?;
             self.note_scram_support(&PasswordLocation::Local(verifiers.clone()));
             Ok(match owner {
                 SecretOwner::NewAccount | SecretOwner::Account(_) => verifiers.encode(),

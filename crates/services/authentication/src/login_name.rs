@@ -8,11 +8,9 @@ use mailstore::account::{Account, AccountState, Credentials};
 use mailstore::address::Address;
 use mailstore::login::Protocols;
 use mailstore::source_key::OwnerLookup;
-use mailstore::support::NOT_FINALIZED;
 use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, KnownUser, UserProfile};
-use topology::FeatureLevel;
 
 use crate::provisioning::{Provisioner, has_address};
 
@@ -83,9 +81,6 @@ impl Provisioner {
         &self,
         address: &Address,
     ) -> Result<Option<(Address, UserProfile)>, StoreError> {
-        if self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
-            return Ok(None);
-        }
         let names = self.identities.login_names(address).await.map_err(|error| {
             tracing::debug!(%address, %error, "failed to list the login names of an address in the identity source");
             StoreError::Limit(ReachedLimit::SourceTimeout)
@@ -207,7 +202,6 @@ impl Provisioner {
         if has_no_password
             && !is_stored
             && !has_address(account, name)
-            && self.store.feature_level() >= FeatureLevel::LOGIN_NAMES
             && let Err(error) = Box::pin(self.link(account, name)).await
         {
             tracing::debug!(account = %account.id, %error, "failed to store a login name; the next login tries again");
@@ -223,13 +217,10 @@ impl Provisioner {
         mut account: Account,
         name: Option<Address>,
     ) -> Result<Credentials, StoreError> {
-        if let Some(name) = &name {
-            if self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
-                return Err(NOT_FINALIZED);
-            }
-            if !self.names_owner(name, &account).await? {
-                return Err(Rejection::Secret.into());
-            }
+        if let Some(name) = &name
+            && !self.names_owner(name, &account).await?
+        {
+            return Err(Rejection::Secret.into());
         }
         let name = match name {
             Some(name) => Some(name),

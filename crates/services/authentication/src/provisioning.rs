@@ -16,7 +16,6 @@ use mailstore::ports::{AccountSelector, Administration};
 use mailstore::source_key::SourceKey;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use sasl::{IdentityQuery, IdentitySource, KnownUser, UserProfile};
-use topology::FeatureLevel;
 
 use crate::vacated_address::Evidence;
 
@@ -157,7 +156,6 @@ impl Provisioner {
         let tied = Some(account).filter(|account| sasl::are_at_source(&account.credentials));
         let user = self.find_recipient(&account.address, tied).await?;
         let key = user.ok_or(Rejection::Secret)?.key;
-        let key = key.filter(|_| self.store.feature_level() >= FeatureLevel::SOURCE_KEYS);
         if let Some(key) = &key
             && !self.store.router()?.reserve_key(key, account.id).await?
         {
@@ -182,12 +180,11 @@ impl Provisioner {
         profile: UserProfile,
         credentials: Credentials,
     ) -> Result<AddressRecord, StoreError> {
-        let may_have_aliases = self.store.feature_level() >= FeatureLevel::SCRIPTS;
         let account = AccountToProvision {
             address: profile.address,
             credentials,
             quota_bytes: profile.quota_bytes,
-            aliases: if may_have_aliases { profile.aliases } else { Vec::new() },
+            aliases: profile.aliases,
         };
         let router = self.store.router()?;
         let record = Box::pin(router.find_or_provision(&account)).await?;
@@ -250,7 +247,7 @@ impl Provisioner {
         } else {
             account.credentials == Credentials::default()
         };
-        if is_due && self.store.feature_level() >= FeatureLevel::SOURCE_KEYS {
+        if is_due {
             match Box::pin(self.tie(account)).await {
                 Ok(()) => {}
                 Err(StoreError::Rejected(Rejection::AddressTaken)) => {

@@ -10,7 +10,6 @@ use mailstore::ports::{BoxStream, Caller, SessionInfo, SessionNotice};
 use mailstore::{Rejection, StoreError};
 use sasl::SessionClaims;
 use tokio_util::sync::CancellationToken;
-use topology::FeatureLevel;
 
 use crate::authenticator::Authenticator;
 use crate::login_account::LoginAccount;
@@ -100,17 +99,8 @@ impl Authenticator {
 
     /// Returns a token for a session.
     pub(crate) fn mint_token(&self, info: &SessionInfo, entitlement: &Entitlement) -> Bytes {
-        // The next leader may run an earlier version, which cannot decode tokens with claims beyond the session's
-        // identity.
-        let has_extended_claims = self.store.feature_level() >= FeatureLevel::SHARING;
-        let entitlement = Entitlement {
-            credentials_version: entitlement.credentials_version,
-            master: entitlement.master.clone().filter(|_| has_extended_claims),
-            // App passwords do not exist until every node can decode this claim.
-            app_password: entitlement.app_password,
-        };
-        let submits = has_extended_claims && self.options.submission_users.contains(&info.address);
-        self.store.tokens().mint(info, &entitlement, submits, self.store.steady_now())
+        let submits = self.options.submission_users.contains(&info.address);
+        self.store.tokens().mint(info, entitlement, submits, self.store.steady_now())
     }
 
     /// Returns the account of a session. A passthrough user may have none.

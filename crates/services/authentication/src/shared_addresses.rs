@@ -9,7 +9,6 @@ use mailstore::target::{BoundTargets, Target};
 use mailstore::{ReachedLimit, Rejection, StoreError};
 use mailstore_engine::read;
 use sasl::{IdentityQuery, UserProfile};
-use topology::FeatureLevel;
 
 use crate::provisioning::{NO_DOMAIN, Provisioner, has_address};
 
@@ -20,9 +19,6 @@ impl Provisioner {
     /// # Errors
     /// If the source does not return all of its users, or a storage error.
     pub async fn provision_shared(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
-        if self.store.feature_level() < FeatureLevel::FORWARDING {
-            return Ok(None);
-        }
         let members = match self.members(address).await {
             Ok(Some(members)) => members,
             Err(error @ StoreError::Limit(ReachedLimit::IncompleteAlias)) => return Err(error),

@@ -9,7 +9,6 @@ use mailstore::account::{Account, Credentials};
 use mailstore::address::Address;
 use mailstore::{AccountId, ReachedLimit, Rejection, StoreError};
 use sasl::IdentityQuery;
-use topology::FeatureLevel;
 
 use crate::provisioning::Provisioner;
 
@@ -27,10 +26,9 @@ pub(crate) enum Evidence {
 }
 
 impl Provisioner {
-    /// Returns whether a login or a message could create another account at this one's address, if it were renamed. Below feature
-    /// level 16, some nodes would ignore a vacancy, so the answer is no.
+    /// Returns whether a login or a message could create another account at this one's address, if it were renamed.
     pub(crate) async fn could_refill_address(&self, account: &Account) -> bool {
-        if account.is_team() || self.store.feature_level() < FeatureLevel::LOGIN_NAMES {
+        if account.is_team() {
             return false;
         }
         // Its owner logs in with an access token, or under a login name that is not stored yet. Neither can be looked up.

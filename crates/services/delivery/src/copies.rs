@@ -11,7 +11,6 @@ use mailstore::ports::StoredBlob;
 use mailstore::time::InternalDate;
 use mailstore::{BlobId, Rejection, StoreError};
 use replicas::random;
-use topology::FeatureLevel;
 
 use crate::decision::{Decision, Keep};
 use crate::incoming::Incoming;
@@ -48,7 +47,7 @@ pub(crate) fn delivery_of(
         shared_copies: shared_copies.collect::<Result<_, _>>()?,
         tracking_records: decision.tracking_records,
         outgoing: decision.outgoing,
-        grace_bytes: if store.feature_level() >= FeatureLevel::SCRIPTS { grace_bytes } else { 0 },
+        grace_bytes,
         failed_script: decision.failed_script.or(decision.failed_action),
         ..NewDelivery::default()
     })
@@ -93,12 +92,9 @@ pub(crate) async fn store_generated_content(
 }
 
 /// Gives every queued action of a delivery the copy to store if it fails; `None` if the delivery stores the message itself.
-/// Below [`FeatureLevel::DELIVERY_FALLBACKS`] outgoing mail is queued without a fallback, and one is derived when it fails.
-pub(crate) fn attach_fallbacks(delivery: &mut NewDelivery, copy: Option<&FallbackCopy>, level: FeatureLevel) {
+pub(crate) fn attach_fallbacks(delivery: &mut NewDelivery, copy: Option<&FallbackCopy>) {
     for mail in &mut delivery.outgoing {
-        let mut fallback = mail.fallback.take().unwrap_or_default();
-        fallback.copy = copy.cloned();
-        mail.fallback = (level >= FeatureLevel::DELIVERY_FALLBACKS).then_some(fallback);
+        mail.fallback.get_or_insert_default().copy = copy.cloned();
     }
     for shared in &mut delivery.shared_copies {
         shared.fallback.copy = copy.cloned();

@@ -21,15 +21,13 @@ pub(crate) const DECISIONS_MAX: usize = 16;
 pub struct Decision {
     /// Why the recipient rejects the message. If set, the other fields are ignored.
     pub refusal: Option<RefusalReason>,
-    /// The distinct mailboxes to store the message in; none discards it. Any number other than one requires
-    /// [`FeatureLevel::DELIVERIES`](topology::FeatureLevel::DELIVERIES).
+    /// The distinct mailboxes to store the message in; none discards it.
     pub keeps: Vec<Keep>,
     /// Modified versions of the message, in full, and the mailboxes that get them instead.
     pub modified: Vec<(Keep, Bytes)>,
-    /// Tracking records to store. Requires [`FeatureLevel::SCRIPTS`](topology::FeatureLevel::SCRIPTS).
+    /// Tracking records to store.
     pub tracking_records: Vec<TrackingRecord>,
-    /// Outgoing mail to queue. Requires [`FeatureLevel::SCRIPTS`](topology::FeatureLevel::SCRIPTS). Without a
-    /// smarthost nothing is sent, and a message that no mailbox gets goes to INBOX.
+    /// Outgoing mail to queue. Without a smarthost nothing is sent, and a message that no mailbox gets goes to INBOX.
     pub outgoing: Vec<OutgoingMail>,
     /// Set if the message goes to the targets of the team address or the forward: its redirect, without recipients.
     pub passed_on: Option<OutgoingMail>,
@@ -42,8 +40,7 @@ pub struct Decision {
     /// The first action of the owner's scripts that could not be performed. It is recorded like a failed script, but the owner
     /// gets no notice.
     pub failed_action: Option<FailedScript>,
-    /// Mailboxes of other accounts that get the message, from
-    /// [`FeatureLevel::DELIVERY_FALLBACKS`](topology::FeatureLevel::DELIVERY_FALLBACKS) on.
+    /// Mailboxes of other accounts that get the message.
     pub shared: Vec<SharedKeep>,
     /// The script commands behind the decision.
     pub origins: ActionOrigins,

@@ -19,7 +19,6 @@ use mailstore::query::MailboxRef;
 use mailstore::transfer::TransferCommand;
 use mailstore::{AccountId, MailboxId, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::filter::DeliveryFilter;
 use crate::outgoing::Outbox;
@@ -53,7 +52,7 @@ impl ImapSieve {
             Command::Mailbox(MailboxCommand::Annotate(annotate)) if annotate.changes.iter().any(names_script)
         );
         let is_plain = owner == user && sieve.is_none() && !names_script;
-        if is_plain || self.store.feature_level() < FeatureLevel::SCRIPTS {
+        if is_plain {
             return Ok(command);
         }
         let mailbox = changed_mailbox(&command);

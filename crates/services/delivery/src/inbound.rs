@@ -35,7 +35,6 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::random;
 use throttle::{LanePlace, Shed};
-use topology::FeatureLevel;
 
 use crate::copies::{attach_fallbacks, copy_for, delivery_of, store_generated_content};
 use crate::decision::{DECISIONS_MAX, Decision, Keep, RefusalReason};
@@ -78,10 +77,8 @@ enum DeliveryState {
 }
 
 impl DeliveryState {
-    fn read(rows: &dyn ReadRows, request: Option<RequestId>, now: Timestamp) -> Result<Self, StoreError> {
-        if let Some(request) = request
-            && let Some(outcome) = read::recorded(rows, &request)?
-        {
+    fn read(rows: &dyn ReadRows, request: RequestId, now: Timestamp) -> Result<Self, StoreError> {
+        if let Some(outcome) = read::recorded(rows, &request)? {
             return Ok(Self::Committed(outcome.map(drop).map_err(StoreError::from)));
         }
         Ok(match tables::backend(rows, now)? {
@@ -184,7 +181,7 @@ impl Inbound {
     ) -> BoxFuture<'a, Result<DeliveryOutcome, StoreError>> {
         Box::pin(async move {
             let turn = self.await_turn(account, &content).await;
-            let request = self.delivery_request_id(envelope, detail);
+            let request = delivery_request_id(envelope, detail);
             let now = self.store.steady_now();
             let state = self.store.read_account(account, move |rows| DeliveryState::read(rows, request, now));
             let delivered = match state.await? {
@@ -253,24 +250,12 @@ impl Inbound {
         self.share.enter(account, bytes).await.map(Some)
     }
 
-    /// Returns the request id of a delivery. Returns `None` if several recipients resolve to the account and some node
-    /// may still derive the id from the target mailboxes.
-    fn delivery_request_id(&self, envelope: &DeliveryEnvelope, detail: Option<&str>) -> Option<RequestId> {
-        let level = self.store.feature_level();
-        if envelope.is_sole_recipient_of_account {
-            return (level >= FeatureLevel::DELIVERIES).then(|| request_of(envelope.transaction, &[]));
-        }
-        // Recipients that resolve to one account differ in their address or, for an earlier version, in their detail.
-        let recipient = [envelope.recipient.as_str(), detail.unwrap_or_default()];
-        (level >= FeatureLevel::SCRIPTS).then(|| request_of(envelope.transaction, &recipient))
-    }
-
     /// Runs the filter and commits its decision in one entry. Repeats both if another message has invalidated the
     /// decision.
     async fn filter_and_commit(
         &self,
         incoming: &Incoming<'_>,
-        request: Option<RequestId>,
+        request: RequestId,
         inline_blobs: &[InlineBlob],
         credentials_version: u64,
     ) -> Result<DeliveryOutcome, StoreError> {
@@ -293,27 +278,19 @@ impl Inbound {
                 self.outbox.drop_unsendable(incoming.account, decision, Keep::inbox(), refusal).await?;
             let failed_script = decision.failed_script.as_ref().map(|failed| failed.name.clone());
             let generated = store_generated_content(incoming, &decision).await?;
-            let envelope = incoming.envelope;
-            let has_siblings =
-                request.is_some() && (!envelope.is_sole_recipient_of_account || incoming.may_overlap);
+            let has_siblings = !incoming.envelope.is_sole_recipient_of_account || incoming.may_overlap;
             let log = DecisionLog::new(&decision);
             let delivery = self.delivery_for_recipient(incoming, decision, has_siblings).await?;
             let mut events = log.destinations(&base, &delivery);
             if events.is_empty() {
                 events.push(log.dropped(&base));
             }
-            // Below `FeatureLevel::SCRIPTS`, the recipients of one account are told apart by their mailboxes.
-            let request = request.unwrap_or_else(|| {
-                let copies = delivery.copies.iter();
-                let mailboxes: Vec<&str> = copies.map(|copy| copy.mailbox.as_str()).collect();
-                request_of(incoming.envelope.transaction, &mailboxes)
-            });
             let named: Vec<BlobId> = delivery.blobs().collect();
             let inline_blobs = inline_blobs.iter().chain(&generated);
             let inline_blobs = inline_blobs.filter(|inline_blob| named.contains(&inline_blob.blob));
             let inline_blobs = inline_blobs.cloned().collect();
             let by = attribution(incoming, &events, credentials_version);
-            let command = Command::Message(command_of(delivery, self.store.feature_level()));
+            let command = Command::Message(MessageCommand::Deliver(delivery));
             let committed = self.store.propose(Proposal {
                 request: Some(request),
                 by,
@@ -363,8 +340,17 @@ impl Inbound {
             self.drop_repeated(incoming, &mut decision).await?;
         }
         let mut delivery = delivery_of(incoming, decision, self.grace_bytes)?;
-        attach_fallbacks(&mut delivery, fallback.as_ref(), self.store.feature_level());
+        attach_fallbacks(&mut delivery, fallback.as_ref());
         Ok(delivery)
+    }
+}
+
+/// Returns the request id of a delivery. Every leader must derive the same, so that it recognises a repetition.
+fn delivery_request_id(envelope: &DeliveryEnvelope, detail: Option<&str>) -> RequestId {
+    if envelope.is_sole_recipient_of_account {
+        request_of(envelope.transaction, &[])
+    } else {
+        request_of(envelope.transaction, &[envelope.recipient.as_str(), detail.unwrap_or_default()])
     }
 }
 
@@ -383,25 +369,6 @@ fn request_of(transaction: [u8; 16], recipient: &[&str]) -> RequestId {
     let mut session = [0; 16];
     name.finalize_xof().fill(&mut session);
     RequestId { session: SessionId(session), sequence: 1, created: Timestamp(u64::from_be_bytes(began)) }
-}
-
-/// Returns the command for a delivery: `Append`, which every version knows, for a single copy and nothing else. Once
-/// IMAPSIEVE is available, `Append` is reserved for clients.
-fn command_of(mut delivery: NewDelivery, level: FeatureLevel) -> MessageCommand {
-    if level >= FeatureLevel::SCRIPTS {
-        return MessageCommand::Deliver(delivery);
-    }
-    match delivery.copies.pop() {
-        Some(copy) if delivery == NewDelivery::default() => MessageCommand::Append {
-            mailbox: copy.mailbox,
-            messages: vec![copy.message],
-            create: copy.create,
-        },
-        last => {
-            delivery.copies.extend(last);
-            MessageCommand::Deliver(delivery)
-        }
-    }
 }
 
 #[cfg(test)]

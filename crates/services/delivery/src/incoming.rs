@@ -123,7 +123,7 @@ impl Incoming<'_> {
     /// If the tables cannot be read.
     pub async fn recipient(&self) -> Result<String, StoreError> {
         match self.envelope.recipient.as_str() {
-            // Routers of earlier versions do not send it.
+            // A caller that names only the account leaves it empty.
             "" => Ok(self.account().await?.address.as_str().to_owned()),
             recipient => Ok(recipient.to_owned()),
         }

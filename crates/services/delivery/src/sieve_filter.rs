@@ -40,7 +40,6 @@ use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use sieve::{Envelope, Location, Options, Outcome, RunError, RunOptions, Script, Unavailable};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use topology::FeatureLevel;
 use tracing::Instrument;
 
 use crate::decision::{Decision, failure_of};
@@ -204,10 +203,6 @@ impl SieveFilter {
         incoming: &Incoming<'_>,
         failed: &mut Option<FailedScript>,
     ) -> Result<Option<(Vec<NamedScript>, AccountInfo)>, StoreError> {
-        // Below this level some node may not support their decisions.
-        if incoming.store.feature_level() < FeatureLevel::SCRIPTS {
-            return Ok(None);
-        }
         let site = self.site.current();
         let has_others = site.has_any();
         if incoming.is_for_team() && !has_others {

@@ -42,8 +42,8 @@ struct Payload {
 }
 
 impl Notice {
-    /// Returns the notice of an event, or of its loss if it is too large: it has very many keywords, or was queued below feature
-    /// level 12.
+    /// Returns the notice of an event, or of its loss if it is too large: it has very many keywords, or is an old event that
+    /// was queued without being split.
     #[must_use]
     pub fn of_event(account: AccountId, event: WebhookEvent, headers: Option<Headers>) -> Self {
         let address = event.address.clone();

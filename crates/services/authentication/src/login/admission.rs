@@ -16,7 +16,6 @@ use mailstore::{AccountId, SessionId, StoreError};
 use mailstore_engine::read;
 use replicas::random;
 use sasl::{Mechanism, PassClaims};
-use topology::FeatureLevel;
 
 use super::backend::without_passthrough;
 use super::source_check::{check_account, is_temporary};
@@ -54,7 +53,7 @@ impl PendingLogin<'_> {
     /// different account, so its address must match the authenticated one, in any spelling of its domain.
     ///
     /// # Errors
-    /// [`StoreError::Unavailable`] during the account's cutover, and for a master user just after cluster bootstrap.
+    /// [`StoreError::Unavailable`] during the account's cutover.
     pub(super) async fn enter(
         self,
         found: &LoginAccount,
@@ -83,7 +82,7 @@ impl PendingLogin<'_> {
         }
         if self.claims.acts_for.is_some() && !self.claims.is_entitled {
             self.authenticator.store.note_use(account.id);
-            return self.act_for_another(account.credentials_version, additional);
+            return Ok(self.act_for_another(account.credentials_version, additional));
         }
         let backend = account.active_backend(self.authenticator.store.steady_now())?.cloned();
         if backend.is_some() && !self.request.supports_passthrough {
@@ -118,28 +117,14 @@ impl PendingLogin<'_> {
     }
 
     /// Hands a master user off to the requested account. Refuses all other users.
-    fn act_for_another(
-        mut self,
-        credentials_version: u64,
-        additional: Option<Bytes>,
-    ) -> Result<SaslOutcome, StoreError> {
+    fn act_for_another(mut self, credentials_version: u64, additional: Option<Bytes>) -> SaslOutcome {
         let is_master = self.authenticator.options.masters.contains(&self.claims.user);
         if !is_master || Protocols::manages_credentials(self.request.protocol) {
-            return Ok(refused(self.request));
-        }
-        let replication = self.authenticator.store.replication();
-        let understood = replication
-            .known_feature_level()
-            .ok_or(StoreError::unavailable("the topology is not known yet"))?;
-        if understood < FeatureLevel::QUERIES {
-            // The account's leader may run the previous release, which does not know passes and would read an empty
-            // message.
-            return Ok(SaslOutcome::Failure(LoginFailure::Unavailable));
+            return refused(self.request);
         }
         self.claims.is_entitled = true;
-        self.claims.credentials_version =
-            (understood >= FeatureLevel::CONSOLE).then_some(credentials_version);
-        Ok(self.hand_off(additional))
+        self.claims.credentials_version = Some(credentials_version);
+        self.hand_off(additional)
     }
 
     /// Hands the login off to the leader of the next account to check.

@@ -12,7 +12,6 @@ use mailstore::ports::{Caller, LoginFailure, LoginRequest, SaslOutcome};
 use mailstore::support::{Actor, HistoryItem, HistoryKind, clipped};
 use mailstore::{AccountId, StoreError};
 use parking_lot::Mutex;
-use topology::FeatureLevel;
 
 /// How long a failure waits for another group to count it.
 const OTHER_GROUP_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -76,7 +75,7 @@ impl Attempt {
             return count_failed_login(store, account, self.item(reason)).await;
         }
         // A throttled client must not cause lookups.
-        if matches!(failure, LoginFailure::Limited(_)) || store.feature_level() < FeatureLevel::CONSOLE {
+        if matches!(failure, LoginFailure::Limited(_)) {
             return Ok(());
         }
         let counted = self.count_under_other_name(store, findings.owner, reason);

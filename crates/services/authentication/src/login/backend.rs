@@ -11,7 +11,6 @@ use mailstore::login::{LoginRule, Protocols};
 use mailstore::ports::{LoginFailure, LoginRequest, SaslOutcome};
 use sasl::Failure;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use super::admission::SessionIdentity;
 use super::exchange::{LoginExchange, Progress};
@@ -30,23 +29,14 @@ impl LoginExchange {
     /// Returns the backend of the user who was looked up, if they have one.
     ///
     /// # Errors
-    /// A temporary error during the account's cutover, or while the feature level does not allow passthrough.
+    /// A temporary error during the account's cutover.
     pub(super) fn find_backend(&self) -> Result<Option<BackendServer>, StoreError> {
         match &self.found {
             Some(found) if found.account.state == AccountState::Active => {
                 Ok(found.account.active_backend(self.authenticator.store.steady_now())?.cloned())
             }
             Some(_) => Ok(None),
-            None => {
-                let backend = self.request.default_backend.clone();
-                let level = self.authenticator.store.feature_level();
-                if backend.is_some() && level < FeatureLevel::SCRIPTS {
-                    // Nodes of earlier versions cannot decode the tokens of such sessions.
-                    Err(StoreError::unavailable("not all nodes support passthrough yet"))
-                } else {
-                    Ok(backend)
-                }
-            }
+            None => Ok(self.request.default_backend.clone()),
         }
     }
 

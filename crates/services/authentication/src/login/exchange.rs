@@ -20,7 +20,6 @@ use sasl::{
     SourceCheck, Step, UserProfile,
 };
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use super::admission::{PendingLogin, account_at};
 use super::attempt::{Attempt, Findings};
@@ -276,8 +275,7 @@ impl LoginExchange {
     ) -> Result<SaslOutcome, StoreError> {
         let Authenticated { authcid, authzid, additional, upgrade, app_password } = authenticated;
         let has_source_password = self.profile.is_some() && app_password.is_none();
-        let stores_names = self.authenticator.store.feature_level() >= FeatureLevel::LOGIN_NAMES;
-        let login_name = (has_source_password && stores_names).then(|| authcid.clone());
+        let login_name = has_source_password.then(|| authcid.clone());
         let admitted = if self.exchange.mechanism().credential_identifies_user() {
             self.proven_by_external_credential(authcid).await?
         } else {

@@ -6,7 +6,6 @@ use mailstore::address::Address;
 use mailstore::login::Protocols;
 use mailstore::ports::AccessTokenFault;
 use sasl::{Credential, ExternalCredential, Failure, Mechanism, Secret, Step, UserProfile};
-use topology::FeatureLevel;
 
 use super::admission::{account_at, refusal};
 use super::exchange::{AdmittedUser, LoginExchange, Progress};
@@ -104,9 +103,7 @@ impl LoginExchange {
             let unanswered = |error| tracing::debug!(%error, "failed to verify access token");
             asked.map_err(unanswered).ok()?
         };
-        if let Ok(user) = &user
-            && self.authenticator.store.feature_level() >= FeatureLevel::EMAIL_EDITS
-        {
+        if let Ok(user) = &user {
             self.authenticated = user.authenticated;
         }
         let user = user.map(|user| self.authenticator.options.names.qualified(user.address));

@@ -13,7 +13,6 @@ use mailstore::login::LoginChange;
 use mailstore::numbering::NumberingCommand;
 use mailstore::ports::{Login, SaslExchange, SaslOutcome};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 /// How long a login waits for its record.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -31,7 +30,6 @@ impl SaslExchange for Recorded {
         let outcome = self.exchange.respond(message).await?;
         Box::pin(self.attempt.count(&self.store, &outcome)).await;
         if let SaslOutcome::Success { login, .. } = &outcome
-            && self.store.feature_level() >= FeatureLevel::LAST_LOGIN
             && !matches!(tokio::time::timeout(WAIT_MAX, record(&self.store, login)).await, Ok(Ok(())))
         {
             tracing::debug!(account = %login.account, "failed to record a login; it is recorded as a use in the background");

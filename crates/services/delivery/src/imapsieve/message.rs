@@ -185,7 +185,7 @@ impl ImapSieve {
         };
         let made = store_generated_content(incoming, &decision).await?;
         let mut delivery = delivery_of(incoming, decision, self.grace_bytes)?;
-        attach_fallbacks(&mut delivery, fallback.as_ref(), self.store.feature_level());
+        attach_fallbacks(&mut delivery, fallback.as_ref());
         // A copy has the dates and the EMAILID of the message, as after COPY.
         let shared = delivery.shared_copies.iter_mut().map(|shared| &mut shared.copy);
         let copies = delivery.copies.iter_mut().chain(shared).map(|copy| &mut copy.message);

@@ -11,7 +11,6 @@ use mailstore::query::{AccountInfo, MailboxRef};
 use mailstore::{MailboxId, ReachedLimit, StoreError, Uid};
 use mailstore_engine::read;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use super::message::{Outcome, RunReason, ScriptTarget};
 use super::{ImapSieve, TURN_TIME_MAX};
@@ -31,8 +30,7 @@ impl ImapSieve {
             if request.session != caller.session {
                 return Err(StoreError::Unauthorized);
             }
-            let knows_scripts = self.store.feature_level() >= FeatureLevel::SCRIPTS;
-            let Some(sieve) = self.filter.sieve().filter(|_| knows_scripts) else {
+            let Some(sieve) = self.filter.sieve() else {
                 return Err(StoreError::unavailable("Sieve is not available"));
             };
             let owner = Owner { store: &self.store, account: caller.owner };

@@ -16,7 +16,6 @@ use mailstore::script::{TrackingKey, TrackingRecord};
 use mailstore::target::Target;
 use mailstore::{Rejection, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use super::Inbound;
 use super::siblings::once_key;
@@ -135,9 +134,8 @@ impl Inbound {
     ) -> Vec<OutgoingMail> {
         let is_team = incoming.is_for_team();
         let key = MessageKey(incoming.identity);
-        let has_local_route = is_team || self.store.feature_level() >= FeatureLevel::BOUND_TARGETS;
         let (local, external): (Vec<&FoundTarget>, Vec<_>) =
-            targets.iter().partition(|found| has_local_route && found.reach != Reach::Elsewhere);
+            targets.iter().partition(|found| found.reach != Reach::Elsewhere);
         let mail = &OutgoingMail { notify_owner: !is_team, ..mail.clone() };
         // Only the copies that leave the cluster get another sender.
         let local = in_entries(&local, ENTRY_TARGETS_MAX).into_iter().map(|recipients| OutgoingMail {

@@ -7,7 +7,6 @@ use mailstore::domain::DomainName;
 use mailstore::forwarding::{ForwardingCommand, ForwardingError};
 use mailstore::ports::MtaDirectory;
 use mailstore::target::BoundTargets;
-use topology::FeatureLevel;
 
 use super::Inbound;
 
@@ -27,10 +26,7 @@ impl Inbound {
                 return Err(ForwardingError::SwitchedOff.into());
             }
             _ if self.outbox.has_smarthost() => false,
-            ForwardingCommand::SetForward(forward) => {
-                self.store.feature_level() < FeatureLevel::BOUND_TARGETS
-                    || self.has_external(&forward.targets).await?
-            }
+            ForwardingCommand::SetForward(forward) => self.has_external(&forward.targets).await?,
             ForwardingCommand::SetVacation(vacation) => vacation.is_some(),
             ForwardingCommand::SwapVacation(swap) => swap.new.enabled.is_some(),
             ForwardingCommand::MakeTeam { creates, targets, is_from_source } => {

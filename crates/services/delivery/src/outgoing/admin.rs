@@ -150,7 +150,7 @@ impl Outbox {
         Ok(())
     }
 
-    /// Removes what securing an account has left in its queue: reports, and mail from before feature level 7.
+    /// Removes what securing an account has left in its queue: reports, and old entries that have no fallback.
     ///
     /// # Errors
     /// When it cannot be committed.

@@ -152,7 +152,7 @@ impl Outbox {
         self.fallbacks.fall_back(account, &fallback, inline_blobs, &cause, None).await
     }
 
-    /// Returns the fallback of a team copy, or of a redirect that was queued below feature level 7. Nothing records whether the
+    /// Returns the fallback of a team copy, or of an old redirect that was queued without one. Nothing records whether the
     /// account has the message, so it is searched for it.
     async fn derive_fallback(
         &self,

@@ -16,7 +16,6 @@ use sieve::{
     Action, Edited, MailboxChoice, Origin, Outcome, Outgoing, OutgoingKind, Redirect, Reject, Store, Target,
     TrackingEntry,
 };
-use topology::FeatureLevel;
 
 use super::destination::Destination;
 use super::environment::ScriptEnvironment;
@@ -79,7 +78,7 @@ impl<'a> DecisionBuilder<'a> {
         if is_looping && !self.decision.keeps_it() {
             let trigger = self.context.trigger.as_ref();
             let flags = trigger.map(ScriptTrigger::flags).unwrap_or_default();
-            self.add(self.keep(self.usual.clone(), flags));
+            self.add(keep(self.usual.clone(), flags));
         }
         for remember in &outcome.remember {
             let memory = self.memory(remember);
@@ -105,7 +104,7 @@ impl<'a> DecisionBuilder<'a> {
     async fn store(&mut self, store: Store) -> Result<(), StoreError> {
         let content = store.message.and_then(|message| self.render(message));
         let keep = match &store.target {
-            Target::Keep => self.keep(self.usual.clone(), &store.flags),
+            Target::Keep => keep(self.usual.clone(), &store.flags),
             Target::Mailbox(choice) => match self.chosen(choice, &store.flags).await? {
                 (None, keep) => keep,
                 (Some(owner), keep) => {
@@ -160,9 +159,9 @@ impl<'a> DecisionBuilder<'a> {
         flags: &[String],
     ) -> Result<(Option<AccountId>, Keep), StoreError> {
         let destination = self.filter.destination(self.incoming.owner(), self.context, choice);
-        let (owner, mailbox, keywords) = match destination.await? {
-            Destination::Own(found) => (None, found.name, found.keywords),
-            Destination::Shared(owner, name) => (Some(owner), name, Vec::new()),
+        let (owner, mailbox) = match destination.await? {
+            Destination::Own(found) => (None, found.name),
+            Destination::Shared(owner, name) => (Some(owner), name),
             Destination::Unusable(reason) => {
                 self.record_failure(&choice.origin, "fileinto", &choice.name, &reason);
                 let otherwise = match self.context.trigger {
@@ -172,33 +171,13 @@ impl<'a> DecisionBuilder<'a> {
                 // The flag was meant for another mailbox; here the next CLOSE would expunge the only copy.
                 let mut flags = flags.to_vec();
                 flags.retain(|flag| !flag.eq_ignore_ascii_case("\\Deleted"));
-                return Ok((None, self.keep(otherwise, &flags)));
+                return Ok((None, keep(otherwise, &flags)));
             }
         };
         let origin = self.locate(&choice.origin);
         self.decision.origins.filed.insert((owner, mailbox.to_string()), origin);
-        let keep = Keep {
-            mailbox,
-            flags: self.named_flags(flags, &keywords),
-            create: choice.create && owner.is_some(),
-        };
+        let keep = Keep { mailbox, flags: named_flags(flags), create: choice.create && owner.is_some() };
         Ok((owner, keep))
-    }
-
-    fn named_flags(&self, flags: &[String], known: &[Keyword]) -> NamedFlags {
-        if self.incoming.store.feature_level() >= FeatureLevel::ENTRY_POLICIES {
-            // The state machine knows which keywords are in use, and drops those that do not fit.
-            fitting_flags(flags, &[])
-        } else {
-            fitting_flags(flags, known)
-        }
-    }
-
-    fn keep(&self, mailbox: MailboxName, flags: &[String]) -> Keep {
-        let mailboxes = &self.context.mailboxes;
-        let known = mailboxes.iter().find(|known| known.name == mailbox);
-        let known = known.map(|known| known.keywords.as_slice()).unwrap_or_default();
-        Keep { mailbox, flags: self.named_flags(flags, known), create: false }
     }
 
     /// Returns the script name and line of a command.
@@ -350,19 +329,22 @@ impl<'a> DecisionBuilder<'a> {
     }
 }
 
-/// Returns the flags that fit into a mailbox with these keywords. A flag that does not fit is no reason to refuse the message.
-fn fitting_flags(flags: &[String], known: &[Keyword]) -> NamedFlags {
+fn keep(mailbox: MailboxName, flags: &[String]) -> Keep {
+    Keep { mailbox, flags: named_flags(flags), create: false }
+}
+
+/// Returns the valid flags, with no more keywords than a mailbox can have. The state machine knows which keywords are in use, and
+/// drops those that do not fit: that is no reason to refuse the message.
+fn named_flags(flags: &[String]) -> NamedFlags {
     let mut named = NamedFlags::default();
-    let mut capacity = KEYWORDS_MAX.saturating_sub(known.len());
     for flag in flags {
         let system = SYSTEM_FLAGS.iter().find(|(name, _)| name.eq_ignore_ascii_case(flag));
         if let Some((_, system)) = system {
             named.system = named.system.with(FlagBits::system(*system));
         } else if let Some(keyword) = Keyword::new(flag)
             && !named.keywords.contains(&keyword)
-            && (known.contains(&keyword) || capacity > 0)
+            && named.keywords.len() < KEYWORDS_MAX
         {
-            capacity -= usize::from(!known.contains(&keyword));
             named.keywords.push(keyword);
         }
     }

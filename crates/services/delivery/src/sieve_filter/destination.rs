@@ -9,7 +9,7 @@ use sieve::{MailboxChoice, WhichMailbox};
 
 use super::SieveFilter;
 use super::environment::{KnownMailbox, ScriptEnvironment};
-use super::shared::{NO_ACCESS, takes_shared_copies};
+use super::shared::NO_ACCESS;
 use crate::incoming::Owner;
 
 const MISSING: &str = "it does not exist";
@@ -52,9 +52,6 @@ impl SieveFilter {
         if is_reserved(&name, public) {
             match context.shared.resolve(user, &name).await? {
                 Some((owner, own)) if owner == user.account => name = own,
-                _ if !takes_shared_copies(user) => {
-                    return unusable("filing into shared mailboxes needs `facteur cluster finalize-upgrade`");
-                }
                 Some((owner, name)) => return Ok(Destination::Shared(owner, name)),
                 None => return unusable(NO_ACCESS),
             }

@@ -9,7 +9,6 @@ use jiff::tz::TimeZone;
 use mailstore::address::{Address, comparison_key, split_address, with_ascii_domain};
 use mailstore::annotation::{Annotation, EntryName};
 use mailstore::domain::DomainName;
-use mailstore::flags::Keyword;
 use mailstore::forwarding::Forwarding;
 use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::name::{MailboxName, NameError};
@@ -86,8 +85,6 @@ pub struct KnownMailbox {
     pub id: Option<MailboxId>,
     /// Its special uses.
     pub special_use: SpecialUse,
-    /// The keywords that its messages have.
-    pub keywords: Vec<Keyword>,
 }
 
 impl KnownMailbox {
@@ -98,7 +95,6 @@ impl KnownMailbox {
             name: mailbox.name,
             id: Some(mailbox.id),
             special_use: mailbox.special_use,
-            keywords: mailbox.keywords,
         });
         known.collect()
     }

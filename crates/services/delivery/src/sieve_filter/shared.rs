@@ -8,7 +8,6 @@ use mailstore::namespace::split_shared;
 use mailstore::query::MailboxRef;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::incoming::Owner;
 
@@ -57,7 +56,7 @@ impl SharedMailboxes {
                 Some((owner, name)) => {
                     let router = user.store.router()?;
                     let may_file = router.may_file_into(owner, user.account, &name);
-                    takes_shared_copies(user) && user.store.while_leading(user.account, may_file).await?
+                    user.store.while_leading(user.account, may_file).await?
                 }
             };
             self.exists.insert(name, exists);
@@ -86,9 +85,4 @@ impl SharedMailboxes {
         };
         user.store.while_leading(user.account, lookup).await
     }
-}
-
-/// Returns whether all nodes understand copies for other accounts.
-pub(super) fn takes_shared_copies(user: Owner<'_>) -> bool {
-    user.store.feature_level() >= FeatureLevel::SHARED_FILING
 }
