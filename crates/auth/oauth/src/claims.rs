@@ -33,9 +33,9 @@ pub(crate) struct Claims {
 pub struct Identity {
     /// The person at the issuer.
     pub subject: String,
-    /// Their address, or why the issuer does not speak for one.
+    /// The user's address, or why the issuer does not speak for one.
     pub user: Result<Address, NoAddress>,
-    /// When they last proved who they are.
+    /// When the user last proved who they are.
     pub authenticated: Timestamp,
     /// When the token expires, including the allowed clock skew.
     pub expires: Timestamp,

@@ -78,16 +78,13 @@ impl ConsoleClient {
         &self.id
     }
 
-    /// Returns whether it has a secret, so that only the server can redeem codes.
+    /// Returns whether the client has a secret, so that only the server can redeem codes.
     #[must_use]
     pub fn is_confidential(&self) -> bool {
         self.credentials.is_some()
     }
 
     /// Returns the provider's endpoints, from a cache.
-    ///
-    /// # Errors
-    /// Why the discovery has failed.
     pub async fn endpoints(&self) -> Result<ProviderEndpoints, String> {
         let mut discovered = self.discovered.lock().await;
         if let Some((_, outcome)) = discovered.as_ref().filter(|(until, _)| Instant::now() < *until) {
@@ -108,9 +105,6 @@ impl ConsoleClient {
     }
 
     /// Returns the ID token for a code, unverified.
-    ///
-    /// # Errors
-    /// Why there is none.
     pub async fn redeem(&self, grant: &AuthorizationCode) -> Result<Secret<String>, String> {
         let _permit = self.redemptions.try_acquire().map_err(|_| OAuthError::Busy.detail())?;
         let [code, verifier, redirect_uri] =
@@ -121,8 +115,8 @@ impl ConsoleClient {
         );
         let endpoints = self.endpoints().await?;
         let mut credentials = self.credentials.as_ref();
-        if let Some(ClientCredentials { id, secret }) =
-            credentials.take_if(|_| endpoints.wants_secret_in_form)
+        if endpoints.wants_secret_in_form
+            && let Some(ClientCredentials { id, secret }) = credentials.take()
         {
             for (name, value) in [("&client_id=", id), ("&client_secret=", secret.expose())] {
                 form.extend([name].into_iter().chain(utf8_percent_encode(value, FORM)));

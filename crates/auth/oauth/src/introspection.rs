@@ -70,9 +70,6 @@ impl Introspection {
     }
 
     /// Returns a token's claims, if the issuer reports it as active.
-    ///
-    /// # Errors
-    /// Fails if the issuer gives no valid response.
     pub(crate) async fn claims(&self, token: &Secret<String>) -> Result<IntrospectionResult, OAuthError> {
         let digest = *blake3::hash(token.expose().as_bytes()).as_bytes();
         if let Some(result) = self.cached(&digest) {

@@ -33,7 +33,7 @@ pub(crate) fn check_header(
     // RFC 7515 §4.1.11: unknown critical extensions must be rejected, and none is supported. RFC 8725 §3.11: other
     // token types, such as logout tokens, are not access tokens.
     let kind = header.typ.as_deref().unwrap_or("JWT").to_ascii_lowercase();
-    let kind = kind.strip_prefix("application/").unwrap_or(&kind);
+    let kind = kind.trim_prefix("application/");
     if header.crit.is_none() && ["jwt", "at+jwt"].contains(&kind) {
         Ok(())
     } else {

@@ -66,9 +66,6 @@ impl KeyCache {
 
     /// Refreshes the cache and returns the matching keys, for a token that no cached key verifies: a key without an id
     /// can be replaced unnoticed.
-    ///
-    /// # Errors
-    /// Fails if the issuer is unavailable.
     pub(crate) async fn refresh_matching(&self, header: &Header) -> Result<Vec<PublicKey>, OAuthError> {
         self.refresh_if_due(&self.keys()).await?;
         Ok(self.keys().matching(header))

@@ -61,10 +61,6 @@ struct InUse {
 impl Certificates {
     /// Opens the CA directory. A standalone process creates its own CA at the first start; so does the first of several
     /// that share the directory. A process that `is_networked` needs the CA of its cluster instead.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the CA cannot be opened or created.
     pub fn open(settings: &Settings, data: &DataDir, is_networked: bool) -> Result<Self, Failure> {
         Self::open_at(settings, data, is_networked, Clock::system())
     }
@@ -125,15 +121,13 @@ impl Certificates {
 
     /// Returns the CA certificate that clients must trust, if the local CA issues the client-facing certificate.
     pub fn authority_path(&self) -> Option<PathBuf> {
-        let authority = self.authority().filter(|_| self.inner.given.is_none())?;
-        Some(authority.certificate_path())
+        if self.inner.given.is_some() {
+            return None;
+        }
+        Some(self.authority()?.certificate_path())
     }
 
     /// Returns the cluster secret. Only a process that has the CA key may create it.
-    ///
-    /// # Errors
-    ///
-    /// Fails if it cannot be read or created.
     pub fn keys(&self) -> Result<ClusterKeys, Failure> {
         let keys = match self.authority() {
             Some(_) => ClusterKeys::open(&self.inner.directory),
@@ -231,7 +225,7 @@ impl Certificates {
     pub fn lifetimes(&self) -> BTreeMap<&'static str, Lifetime> {
         let in_use = self.inner.in_use.lock().clone();
         let alone = in_use.cluster.is_empty() && self.inner.given.is_none();
-        let authority = self.authority().filter(|_| alone);
+        let authority = if alone { self.authority() } else { None };
         let mail = in_use.mail.iter().filter_map(|(server, _)| server.lifetime());
         let signer = authority.iter().filter_map(|local| local.authority().lifetime().ok());
         let cluster = in_use.cluster.iter().flat_map(|(identity, cluster)| {

@@ -80,8 +80,10 @@ impl ClusterKeys {
 
     fn parse(bytes: &[u8]) -> Option<Self> {
         let (secrets, rest) = bytes.as_chunks::<SECRET_BYTES>();
-        let whole = rest.is_empty() && secrets.len() <= SECRETS_MAX;
-        let mut secrets = secrets.iter().filter(|_| whole).copied().map(Secret::new);
+        if !rest.is_empty() || secrets.len() > SECRETS_MAX {
+            return None;
+        }
+        let mut secrets = secrets.iter().copied().map(Secret::new);
         Some(Self { secret: secrets.next()?, other: secrets.next() })
     }
 
@@ -97,10 +99,6 @@ impl ClusterKeys {
 
     /// Returns the signer and the verification keys for session tokens. All storage nodes derive the same ones, so a
     /// token outlives the leader that issued it.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the key is unusable.
     pub fn tokens(&self) -> Result<(TokenSigner, KeyRing), Failure> {
         let signer = |secret| TokenSigner::from_seed(TOKEN_KEY, &derive(TOKEN_CONTEXT, secret));
         let own = signer(&self.secret).or_exit(Exit::Software, "token key")?;

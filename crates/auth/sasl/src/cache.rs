@@ -60,7 +60,10 @@ impl LoginCache {
     /// Caches a check that matched. A failed check leaves the cache unchanged.
     pub fn insert(&mut self, check: &PasswordCheck, verdict: Verdict, now: Duration) {
         let digest = check.digest(&self.key);
-        if let Some(entries) = self.entries.as_mut().filter(|_| verdict.matched && check.genuine) {
+        if verdict.matched
+            && check.genuine
+            && let Some(entries) = &mut self.entries
+        {
             entries.put(digest, (now.saturating_add(self.lifetime), verdict));
         }
     }

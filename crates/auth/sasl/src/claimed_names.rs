@@ -32,9 +32,10 @@ impl NameRules {
     /// Returns the user that an access token or a certificate names, by the same rule.
     #[must_use]
     pub fn qualified(&self, user: Address) -> Address {
-        Address::prepared(&self.qualify(user.as_str()))
-            .filter(|_| !user.as_str().contains('@'))
-            .unwrap_or(user)
+        if user.as_str().contains('@') {
+            return user;
+        }
+        Address::prepared(&self.qualify(user.as_str())).unwrap_or(user)
     }
 }
 
@@ -53,14 +54,15 @@ impl ClaimedNames {
     pub(crate) fn new(user: &str, acts_for: Option<&str>, rules: &NameRules) -> Self {
         // Many clients send the user name in both fields.
         let acts_for = acts_for.filter(|other| !other.is_empty() && *other != user);
-        let both = rules
-            .master_separator
-            .filter(|_| acts_for.is_none())
-            .and_then(|separator| user.split_once(separator))
-            .filter(|(other, master)| !other.is_empty() && !master.is_empty());
-        let (user, acts_for) = match both {
-            Some((other, master)) => (master, Some(other)),
-            None => (user, acts_for),
+        let (user, acts_for) = if acts_for.is_none()
+            && let Some(separator) = rules.master_separator
+            && let Some((other, master)) = user.split_once(separator)
+            && !other.is_empty()
+            && !master.is_empty()
+        {
+            (master, Some(other))
+        } else {
+            (user, acts_for)
         };
         Self {
             user: rules.qualify(user).into_owned(),

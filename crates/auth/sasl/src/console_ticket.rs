@@ -29,13 +29,13 @@ pub struct ConsoleClaims {
     pub holder: TicketHolder,
     /// When the ticket expires.
     pub expires: Timestamp,
-    /// When its holder proved who they are. Without it, the login never counts as recent.
+    /// When the holder proved who they are. Without this time, the login never counts as recent.
     pub authenticated: Option<Timestamp>,
     /// A keyed digest of the password's hash in the identity source then.
     pub hash_digest: Option<[u8; 32]>,
     /// The name that a user has given with their password, unless it was their address.
     pub login_name: Option<Address>,
-    /// The last action of its holder, if they have been at work without a break since they proved who they are.
+    /// The last action of the holder, if they have been at work without a break since they proved who they are.
     pub active: Option<Timestamp>,
 }
 
@@ -53,7 +53,7 @@ pub enum TicketHolder {
     Staff {
         /// The hash under which the token is stored.
         token: [u8; 32],
-        /// When it was created. A person at an identity provider has the same hash with each new token.
+        /// When the token was created. A person at an identity provider has the same hash with each new token.
         created: Timestamp,
     },
 }

@@ -283,7 +283,7 @@ impl Exchange {
         let transition = match self.take_state() {
             State::Check(claim, upgrade, _) if verdict.matched => {
                 let done = Authenticated {
-                    upgrade: upgrade.filter(|_| verdict.app_password.is_none()),
+                    upgrade: if verdict.app_password.is_none() { upgrade } else { None },
                     app_password: verdict.app_password,
                     ..claim.done()
                 };
@@ -448,7 +448,7 @@ fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<Stri
     let may_be_app = !found.apps.is_empty() && normalise_app_password(password.expose()).is_some();
     let at_source =
         found.at_source.then(|| SourceCheck { name: claim.authcid.clone(), password: password.clone() });
-    if let Some(check) = at_source.clone().filter(|_| !may_be_app) {
+    if !may_be_app && let Some(check) = at_source {
         return Ok((State::Check(claim, None, None), Step::AskSource(check)));
     }
     let upgrade = found.outdated.then(|| password.clone());
@@ -458,7 +458,7 @@ fn password_check(claim: Claim, found: &ResolvedVerifiers, password: Secret<Stri
     let check = PasswordCheck {
         name: claim.authcid.clone(),
         password,
-        hash: found.verifiers.password.clone().filter(|_| !found.at_source),
+        hash: if found.at_source { None } else { found.verifiers.password.clone() },
         apps: if may_be_app { found.apps.clone() } else { Vec::new() },
         genuine: (found.genuine && !is_marker) || found.at_source,
         proven: None,

@@ -14,9 +14,9 @@ use crate::secret::Secret;
 /// The user of a valid token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenUser {
-    /// Their login name.
+    /// The user's login name.
     pub address: Address,
-    /// When they proved to the issuer who they are, if the token says so.
+    /// When the user proved to the issuer who they are, if the token says so.
     pub authenticated: Option<Timestamp>,
 }
 

@@ -64,8 +64,10 @@ impl PassClaims {
 
     /// Returns the account that the login must check next.
     pub fn next_account(&self) -> &Address {
-        let other = self.acts_for.as_ref().filter(|_| self.is_entitled);
-        other.unwrap_or(&self.user)
+        match &self.acts_for {
+            Some(other) if self.is_entitled => other,
+            Some(_) | None => &self.user,
+        }
     }
 }
 

@@ -224,9 +224,6 @@ pub(crate) fn prepare_new(password: &str) -> Result<Secret<String>, AuthError> {
 }
 
 /// Checks a new password as a storage node does, whose rejection has no cause.
-///
-/// # Errors
-/// If it cannot be set.
 pub fn check_new_password(password: &str) -> Result<(), AuthError> {
     prepare_new(password).map(drop)
 }

@@ -62,9 +62,9 @@ pub struct SessionClaims {
     /// Set for a passthrough session. Such a token grants no access here: the backend authenticated the user, and only
     /// the proxy vouches for that.
     pub passthrough: Option<PassthroughClaims>,
-    /// When it was signed.
+    /// When the token was signed.
     pub issued: Timestamp,
-    /// When it expires.
+    /// When the token expires.
     pub expires: Timestamp,
 }
 

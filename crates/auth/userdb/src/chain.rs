@@ -46,9 +46,6 @@ enum ChainEntry {
 impl IdentitySources {
     /// Creates sources that are queried in this order, each within the given limits. `default_scheme` applies to hashes
     /// without a scheme prefix, and `key` must be random. Must be called within a Tokio runtime; does not connect yet.
-    ///
-    /// # Errors
-    /// Fails if a source's options are invalid.
     pub fn new(
         ranked: Vec<SourceOptions>,
         client: &SourceLimits,

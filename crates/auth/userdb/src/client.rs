@@ -113,9 +113,6 @@ impl SourceClient {
     }
 
     /// Looks a user up in the source itself.
-    ///
-    /// # Errors
-    /// Fails if the source does.
     pub(crate) async fn find_uncached(&self, query: &IdentityQuery) -> Result<LookupResult, IdentityError> {
         let found = self.request(self.source.find(query), |found| match found {
             Some(_) => "known",
@@ -129,9 +126,6 @@ impl SourceClient {
     }
 
     /// Returns the [login names](sasl::IdentitySource::login_names) of an address. They are not cached.
-    ///
-    /// # Errors
-    /// Fails if the source does.
     pub(crate) async fn login_names(&self, address: &Address) -> Result<Vec<Address>, IdentityError> {
         let Some(listing) = self.source.login_names(address) else {
             return Ok(Vec::new());

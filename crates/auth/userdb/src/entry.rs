@@ -117,8 +117,10 @@ impl Entry {
 
     /// Returns the name's `@domain` if the address has none. Otherwise accounts of different domains would be merged.
     fn inherited_domain(&self, name: &Address) -> String {
-        let domain = name.domain().filter(|_| !self.address.contains('@'));
-        domain.map(|domain| format!("@{domain}")).unwrap_or_default()
+        match name.domain() {
+            Some(domain) if !self.address.contains('@') => format!("@{domain}"),
+            Some(_) | None => String::new(),
+        }
     }
 
     /// Converts the entry to a user. `default_scheme` applies to hashes without a scheme prefix.

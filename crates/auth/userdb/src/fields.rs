@@ -25,7 +25,7 @@ pub(crate) enum Field {
 impl Field {
     /// Classifies a name in lower case.
     pub(crate) fn named(name: &str) -> Self {
-        match name.strip_prefix("userdb_").unwrap_or(name) {
+        match name.trim_prefix("userdb_") {
             "user" => Self::User,
             "quota_rule" | "quota_storage_size" => Self::Quota,
             // Dovecot's `userdb_quota` names a quota backend.

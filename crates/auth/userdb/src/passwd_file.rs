@@ -127,7 +127,7 @@ fn parse(text: &str, default_domain: Option<&str>) -> (Users, Vec<(usize, &'stat
     let mut users = Users::new();
     let mut skipped = Vec::new();
     // Some editors write a byte order mark.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = text.trim_prefix('\u{feff}');
     let text = text.replace("\r\n", "\n");
     for (index, line) in text.split(['\n', '\r']).enumerate() {
         if line.trim().is_empty() || line.starts_with(['#', ':']) {

@@ -84,7 +84,7 @@ pub(crate) fn pieces(text: &str) -> Result<Vec<Piece>, PatternError> {
             continue;
         }
         // The `L` modifier requests lower case, which names already are.
-        let named = part.strip_prefix('L').unwrap_or(part);
+        let named = part.trim_prefix('L');
         let mut letters = named.chars();
         let variable = match letters.next() {
             Some('u') => Variable::User,

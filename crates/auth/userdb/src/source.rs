@@ -12,9 +12,6 @@ use crate::error::IdentityError;
 #[async_trait]
 pub(crate) trait Source: Send + Sync + 'static {
     /// Returns the user's entry, or `None` if they do not exist or the query is not permitted for them.
-    ///
-    /// # Errors
-    /// Fails if the source cannot answer.
     async fn find(&self, query: &IdentityQuery) -> Result<Option<Entry>, IdentityError>;
 
     /// Returns the request for the [login names](sasl::IdentitySource::login_names) of an address, if the source can list them.
@@ -27,9 +24,6 @@ pub(crate) trait Source: Send + Sync + 'static {
     }
 
     /// Checks a password by binding as the entry's DN. Only LDAP sources support this.
-    ///
-    /// # Errors
-    /// Fails if the source cannot answer.
     async fn check(&self, dn: &str, password: &Secret<String>) -> Result<bool, IdentityError> {
         let _ = (dn, password);
         Ok(false)

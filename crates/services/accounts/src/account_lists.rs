@@ -89,10 +89,11 @@ impl AccountRouter {
         let after = &cursor.filter(|cursor| *cursor > start).unwrap_or(start);
         self.domain_show(name).await?;
         let scanned = if parts.is_empty() { query.limit } else { SCANNED_MAX };
-        let page = self.at_leader(name.id().slot(), |node| async move {
-            node.domain_addresses(name, after, u32::from(scanned) + 1).await
-        });
-        let page = page.await?;
+        let page = self
+            .at_leader(name.id().slot(), |node| async move {
+                node.domain_addresses(name, after, u32::from(scanned) + 1).await
+            })
+            .await?;
         if !page.is_complete {
             return Ok(None);
         }
@@ -117,8 +118,7 @@ impl AccountRouter {
         ranking: Ranking,
         query: &ListQuery,
     ) -> Result<Option<AccountList>, StoreError> {
-        let start = query.after.as_deref().map_or(Ok(0), str::parse::<usize>);
-        let start = start.map_err(|_| not_a_cursor())?;
+        let start = query.after.as_deref().map_or(Ok(0), str::parse::<usize>).map_err(|_| not_a_cursor())?;
         let Some(survey) = self.domain_summary(name).await? else {
             return Ok(None);
         };
@@ -131,7 +131,7 @@ impl AccountRouter {
         Ok(Some(list))
     }
 
-    /// Returns those of the accounts that are still in the domain, in the same order.
+    /// Returns the accounts that are still in the domain, in the order of `ids`.
     async fn current_accounts(
         &self,
         name: &DomainName,
@@ -161,9 +161,11 @@ impl AccountRouter {
 
 /// Keeps the first entries. If there were more, returns the cursor from which they follow.
 fn cut(entries: &mut Vec<NamedAccount>, count: u16) -> Option<String> {
-    let has_more = entries.len() > usize::from(count);
+    if entries.len() <= usize::from(count) {
+        return None;
+    }
     entries.truncate(count.into());
-    let last = entries.last().filter(|_| has_more)?;
+    let last = entries.last()?;
     Some(format!("{}:{}", last.account, last.name))
 }
 

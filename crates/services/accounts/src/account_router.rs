@@ -28,9 +28,9 @@ pub struct AccountDefaults {
 pub struct AccountRouter {
     router: Router,
     rules: Arc<SiteRules>,
-    /// On whose behalf it makes administrative calls.
+    /// On whose behalf the router makes administrative calls.
     pub(crate) agent: Agent,
-    /// Who that is, for the history.
+    /// The person behind the agent, for the history.
     pub(crate) cause: Option<Arc<Attribution>>,
     pub(crate) is_restoring: bool,
 }
@@ -43,7 +43,7 @@ struct SiteRules {
 }
 
 impl AccountRouter {
-    /// Returns one that acts for the site.
+    /// Returns a router that acts for the site.
     #[must_use]
     pub fn new(router: Router, defaults: AccountDefaults) -> Self {
         let rules = SiteRules { defaults, delimiters: Delimiters::default(), master_separator: None };
@@ -70,18 +70,18 @@ impl AccountRouter {
         Self { router: configure(self.router), ..self }
     }
 
-    /// Returns one for incoming mail, which an MTA keeps in its queue while no person waits.
+    /// Returns a router for incoming mail, which an MTA keeps in its queue while no person waits.
     pub(crate) fn for_mta(&self) -> Self {
         self.clone().map_router(Router::unattended)
     }
 
-    /// Returns one that makes administrative calls on behalf of this agent.
+    /// Returns a router that makes administrative calls on behalf of this agent.
     #[must_use]
     pub fn acting_for(&self, agent: Agent) -> Self {
         Self { agent, ..self.clone() }
     }
 
-    /// Returns one that may assign the addresses which the cluster awaits from its backup.
+    /// Returns a router that may assign the addresses which the cluster awaits from its backup.
     #[must_use]
     pub fn for_restores(self) -> Self {
         Self { is_restoring: true, ..self }

@@ -68,8 +68,7 @@ pub(crate) fn addresses_of(info: &AccountInfo) -> impl Iterator<Item = (&Address
 
 /// Returns the state that the address record should have, if the account has the address.
 fn expected_state(address: &Address, info: &AccountInfo) -> Option<AddressState> {
-    let mut known = addresses_of(info);
-    known.find_map(|(known, state)| (known == address).then_some(state))
+    addresses_of(info).find_map(|(known, state)| (known == address).then_some(state))
 }
 
 /// Refuses an address at which no mail could arrive.
@@ -118,12 +117,8 @@ impl AccountRouter {
     }
 
     /// Releases all addresses of an account. The caller retries until it succeeds.
-    ///
-    /// # Errors
-    /// When the group of an address is unavailable.
     pub async fn release_addresses(&self, info: &AccountInfo) -> Result<(), StoreError> {
-        let own = addresses_of(info).map(|(address, _)| address);
-        for address in own.chain(&info.unsettled_address) {
+        for address in addresses_of(info).map(|(address, _)| address).chain(&info.unsettled_address) {
             self.release_address(address, info.account.id).await?;
         }
         Ok(())
@@ -223,7 +218,8 @@ impl AccountRouter {
             Err(StoreError::Rejected(_)) => {
                 self.take_address(&address, account, AddressState::Active).await?
             }
-            activated => drop(activated?),
+            Err(error) => return Err(error),
+            Ok(_) => {}
         }
         Ok(account)
     }
@@ -358,8 +354,7 @@ impl AccountRouter {
         &self,
         account: AccountId,
     ) -> Result<Option<AccountInfo>, StoreError> {
-        let info = self.at_leader(account, |node| async move { node.account(account).await });
-        match info.await {
+        match self.at_leader(account, |node| async move { node.account(account).await }).await {
             Ok(info) => Ok(Some(info)),
             Err(StoreError::Rejected(Rejection::NoSuchAccount)) => Ok(None),
             Err(error) => Err(error),
@@ -368,9 +363,6 @@ impl AccountRouter {
 
     /// Returns whether a record agrees with its account. It does not during an address change, after an interrupted one, or if it
     /// stands for a vacancy that has expired.
-    ///
-    /// # Errors
-    /// When the account's group is unavailable.
     pub async fn is_consistent(&self, record: &AddressRecord) -> Result<bool, StoreError> {
         let Some(info) = self.record_owner(record).await? else {
             return Ok(false);

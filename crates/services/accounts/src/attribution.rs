@@ -11,7 +11,7 @@ use router::Router;
 use crate::AccountRouter;
 
 impl AccountRouter {
-    /// Returns one whose changes have this cause.
+    /// Returns a router whose changes have this cause.
     #[must_use]
     pub fn attributed_to(mut self, cause: Attribution) -> Self {
         self.cause = Some(Arc::new(cause));
@@ -28,9 +28,6 @@ impl AccountRouter {
     }
 
     /// Like [`Router::propose`], with the cause if there is one.
-    ///
-    /// # Errors
-    /// Its rejection, or if the commit is not confirmed.
     pub async fn propose(&self, subject: Subject, command: Command) -> Result<Reply, StoreError> {
         match subject {
             Subject::Account(account) if self.cause.is_some() => {
@@ -41,9 +38,6 @@ impl AccountRouter {
     }
 
     /// Like [`propose`](Self::propose), for a command on an account.
-    ///
-    /// # Errors
-    /// Its rejection, or if the commit is not confirmed.
     pub async fn propose_account(
         &self,
         account: AccountId,

@@ -121,9 +121,6 @@ impl AccountRouter {
 
     /// Returns whether the domain of an address may have had another customer at some time, or `None` if it does not exist. The
     /// version of a domain's policy is at least the time of its creation.
-    ///
-    /// # Errors
-    /// When the domain's group is unavailable.
     pub async fn is_domain_newer(
         &self,
         address: &Address,

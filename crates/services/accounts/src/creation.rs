@@ -66,13 +66,9 @@ impl AccountRouter {
             None => self.default_limits(&address).await?,
         };
         // A user who was served by a default backend before the account existed stays there until cutover. Members read here.
-        let backend = self
-            .backends()
-            .default_backends
-            .of(&address)
-            .filter(|_| !is_for_members)
-            .map(passthrough_command);
-        first.extend(backend);
+        if !is_for_members && let Some(backend) = self.backends().default_backends.of(&address) {
+            first.push(passthrough_command(backend));
+        }
         let new =
             NewAccount { address, credentials, limits, mailboxes: self.account_defaults().mailboxes.clone() };
         // A repetition of a request continues its creation.

@@ -32,10 +32,9 @@ pub const CONCURRENT_CALLS_MAX: usize = 32;
 pub(crate) fn in_rounds<T>(
     calls: impl Stream<Item = Result<impl Future<Output = Result<T, StoreError>>, StoreError>>,
 ) -> impl Stream<Item = Result<T, StoreError>> {
-    let rounds = calls.chunks(CONCURRENT_CALLS_MAX).then(|round| {
-        let round = round.into_iter();
-        join_all(round.map(|call| future::ready(call).try_flatten()))
-    });
+    let rounds = calls
+        .chunks(CONCURRENT_CALLS_MAX)
+        .then(|round| join_all(round.into_iter().map(|call| future::ready(call).try_flatten())));
     rounds.flat_map(stream::iter)
 }
 
@@ -118,9 +117,6 @@ impl AccountRouter {
 
     /// Gives an account the entry that its committed state calls for, after a change that may have overlapped with others. The
     /// domain of `former` may list it. The account is read again after each write, so the last writer leaves the right entry.
-    ///
-    /// # Errors
-    /// If the group of the account or of its domain is unavailable.
     pub async fn settle_member(&self, account: AccountId, former: &Address) -> Result<(), StoreError> {
         let mut listed_in = DomainName::of(former);
         let mut written = None;
@@ -188,8 +184,10 @@ impl AccountRouter {
                 return Ok(None);
             };
             let page = router.members(&name, first, PAGE_MEMBERS).await?;
-            let last = page.last().filter(|_| page.len() == PAGE_MEMBERS as usize);
-            let next = last.and_then(|last| successor(last.account));
+            let next = match page.last() {
+                Some(last) if page.len() == PAGE_MEMBERS as usize => successor(last.account),
+                Some(_) | None => None,
+            };
             Ok(Some((page, (router, name, next))))
         });
         pages.boxed()
@@ -226,9 +224,6 @@ impl AccountRouter {
     }
 
     /// Adds every account to the index of its domain, and returns their number.
-    ///
-    /// # Errors
-    /// If a group is unavailable.
     pub async fn index_all_accounts(&self) -> Result<u64, StoreError> {
         let check = self.unless_in_progress();
         let mut count = 0;
@@ -249,9 +244,6 @@ impl AccountRouter {
     }
 
     /// Adds an account to the index of its domain if it is missing there, as after a recovery that lost changes.
-    ///
-    /// # Errors
-    /// If the domain's group is unavailable.
     pub async fn reconcile_member(&self, account: &Account) -> Result<(), StoreError> {
         let Some((name, member)) = Member::of(account) else {
             return Ok(());
@@ -281,9 +273,11 @@ impl AccountRouter {
                 let domain = DomainName::of(&info.account.address);
                 let slot = domain.map_or(info.account.id.slot(), |name| name.id().slot());
                 checks.push((self.group_at(slot), self.reconcile_member(&info.account).boxed()));
-                for (name, link) in Link::all_of(info).filter(|_| has_links) {
-                    let group = self.group_at(name.id().slot());
-                    checks.push((group, self.reconcile_link(name, link).boxed()));
+                if has_links {
+                    for (name, link) in Link::all_of(info) {
+                        let group = self.group_at(name.id().slot());
+                        checks.push((group, self.reconcile_link(name, link).boxed()));
+                    }
                 }
             }
             scan.run(checks).await;
@@ -302,7 +296,7 @@ impl AccountRouter {
     /// Like [`reconcile_domain`](Self::reconcile_domain), for several. With `has_links`, it also drops their stale links.
     ///
     /// # Errors
-    /// Likewise.
+    /// The first error, after all accounts have been checked whose groups are available.
     pub async fn reconcile_domains(&self, domains: Vec<Domain>, has_links: bool) -> Result<(), StoreError> {
         let mut scan = Scan::default();
         for domain in &domains {
@@ -343,7 +337,9 @@ impl AccountRouter {
                         if !actual.is_team {
                             surveyor.add(&info);
                         }
-                        change.admitted.extend((actual != listed).then_some(actual));
+                        if actual != listed {
+                            change.admitted.push(actual);
+                        }
                     }
                 }
             }

@@ -46,9 +46,6 @@ impl AccountRouter {
     }
 
     /// Adds the links of an account that its domains lack, as in old data. It costs one call for each link.
-    ///
-    /// # Errors
-    /// If the group of a domain is unavailable.
     pub async fn reconcile_links_of(&self, info: &AccountInfo) -> Result<(), StoreError> {
         for (name, link) in Link::all_of(info).collect::<Vec<_>>() {
             self.reconcile_link(name, link).await?;
@@ -71,18 +68,12 @@ impl AccountRouter {
     }
 
     /// Adds the links of all accounts.
-    ///
-    /// # Errors
-    /// If a group is unavailable.
     pub async fn link_all_accounts(&self) -> Result<(), StoreError> {
         let link = |info| async move { self.reconcile_links_of(&info).await };
         self.accounts_and_teams().try_for_each_concurrent(CONCURRENT_CALLS_MAX, link).await
     }
 
     /// Drops the links of a domain that no account needs any more.
-    ///
-    /// # Errors
-    /// If a group is unavailable.
     pub async fn drop_stale_links(&self, name: &DomainName) -> Result<(), StoreError> {
         for kind in [LinkKind::Alias, LinkKind::Removed] {
             let mut links = self.checked_links(name, kind, None);
@@ -103,10 +94,8 @@ impl AccountRouter {
         after: Option<Link>,
     ) -> Result<BoxStream<Result<(Link, AccountInfo), StoreError>>, StoreError> {
         let found = self.at_leader(name.id().slot(), |node| async move {
-            match node.domain(name).await? {
-                found if !found.has_links => Err(NOT_INDEXED),
-                found => Ok(found.domain),
-            }
+            let found = node.domain(name).await?;
+            if found.has_links { Ok(found.domain) } else { Err(NOT_INDEXED) }
         });
         found.await?.ok_or(DomainError::Missing)?;
         let links = self.checked_links(name, kind, after);

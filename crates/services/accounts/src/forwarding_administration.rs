@@ -163,7 +163,7 @@ impl AccountRouter {
     fn check_owner_may_send(&self, info: &AccountInfo) -> Result<(), ForwardingError> {
         let may_send =
             self.agent != Agent::Owner || info.login_rules.protocols.contains(Protocols::SUBMISSION);
-        may_send.then_some(()).ok_or(ForwardingError::SendingOff)
+        may_send.ok_or(ForwardingError::SendingOff)
     }
 
     async fn team(&self, team: &AccountSelector) -> Result<AccountInfo, StoreError> {

@@ -28,7 +28,7 @@ const CONCURRENT_BATCHES_MAX: usize = 4;
 /// What clients know a restored message by.
 #[derive(Clone, Copy, Debug)]
 pub struct MessageIdentity {
-    /// Its EMAILID, which is also its UIDL unless it has another.
+    /// The message's EMAILID, which is also its UIDL unless it has another.
     pub email_id: EmailId,
     /// See [`ImportedMessage::joined_thread`].
     pub joined_thread: Option<ThreadId>,
@@ -95,10 +95,9 @@ impl Import for AccountRouter {
         let subscribe = |name| Command::Mailbox(MailboxCommand::Subscribe { name, subscribed: true });
         let put = |(name, content)| Command::Import(ImportCommand::Script(Script { name, content }));
         let activate = sets_active.then(|| Command::Script(ScriptCommand::Activate(active_script)));
-        let commands = subscriptions.into_iter().map(subscribe);
-        let commands = commands.chain(scripts.into_iter().map(put)).chain(activate);
-        let annotations = annotations.into_iter();
-        let annotations = annotations.map(|annotation| annotate(account, annotation));
+        let commands =
+            subscriptions.into_iter().map(subscribe).chain(scripts.into_iter().map(put)).chain(activate);
+        let annotations = annotations.into_iter().map(|annotation| annotate(account, annotation));
         let commands: Vec<Command> = commands.chain(annotations).collect();
         let mut failure = None;
         for command in commands {
@@ -117,9 +116,7 @@ impl Import for AccountRouter {
         mailbox: Option<MailboxId>,
     ) -> Result<ImportStatus, StoreError> {
         let account = self.select(account).await?;
-        let status =
-            self.at_leader(account, |node| async move { node.status_of_imports(account, mailbox).await });
-        status.await
+        self.at_leader(account, |node| async move { node.status_of_imports(account, mailbox).await }).await
     }
 
     async fn import_step(
@@ -178,8 +175,7 @@ impl AccountRouter {
         };
         let batches = in_batches(messages).into_iter().map(identified);
         let added: Vec<_> = batches.map(|batch| self.import_batch(account, mailbox, origin, batch)).collect();
-        let replies = stream::iter(added).buffered(concurrency);
-        let replies: Vec<ImportReply> = replies.try_collect().await?;
+        let replies: Vec<ImportReply> = stream::iter(added).buffered(concurrency).try_collect().await?;
         let whole = replies.into_iter().reduce(|whole, reply| whole.and(&reply));
         whole.ok_or_else(|| StoreError::Internal("import produced no batch".to_owned()))
     }

@@ -13,9 +13,6 @@ use crate::addresses::addresses_of;
 impl AccountRouter {
     /// Makes an account's addresses lead to it, and its domain list it. Whatever needs one of the `lost` groups is left out. Returns an
     /// address that stays with another account, and that account.
-    ///
-    /// # Errors
-    /// If another group is unavailable.
     pub async fn restore_records(
         &self,
         info: &AccountInfo,
@@ -38,9 +35,6 @@ impl AccountRouter {
     }
 
     /// As [`restore_records`](Self::restore_records), for an account that may have been purged.
-    ///
-    /// # Errors
-    /// Likewise.
     pub async fn restore_records_of(
         &self,
         account: AccountId,

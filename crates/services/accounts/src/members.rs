@@ -22,7 +22,7 @@ use crate::targets::{FoundTarget, NO_LOOKUP, Reach};
 enum Successor {
     Member(AccountId, Address),
     Forward,
-    /// It gets no mail today.
+    /// The target gets no mail today.
     Nothing,
 }
 

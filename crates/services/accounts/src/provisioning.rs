@@ -47,9 +47,6 @@ impl AccountRouter {
     }
 
     /// Returns the login record of the account that has this address, in any spelling or as an alias.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn record_in_use(&self, address: &Address) -> Result<Option<AddressRecord>, StoreError> {
         for reading in Address::candidates(address.as_str()) {
             match self.address_record(&reading).await? {

@@ -41,11 +41,11 @@ struct Found<'a> {
 /// Why an address is resolved.
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose {
-    /// Its account has to accept a message of this size.
+    /// The address's account has to accept a message of this size.
     Delivery(u64),
-    /// Only its owner matters. A catch-all owns nothing.
+    /// Only the address's owner matters. A catch-all owns nothing.
     Sending,
-    /// Only the account that would get its mail matters.
+    /// Only the account that would get the mail matters.
     Routing,
 }
 
@@ -99,8 +99,7 @@ impl AccountRouter {
             return self.accept_recipient(Found { account, by }, purpose).await;
         }
         let target = self.in_target_domain(sent).await?;
-        let readings = sent.readings(self.delimiters()).into_iter();
-        let readings = readings.zip(target.readings(self.delimiters()));
+        let readings = sent.readings(self.delimiters()).into_iter().zip(target.readings(self.delimiters()));
         let candidates: Vec<_> = readings.map(|(sent, target)| Candidate { sent, target }).collect();
         let local = self.find_local(&candidates).await?;
         let is_longer =
@@ -109,11 +108,11 @@ impl AccountRouter {
         // A missing account would come before a shorter user, a backend, an identity source and the catch-all.
         if !local.is_some_and(|found| longer.is_empty() || found.by.sent.has_plus()) {
             let spellings = longer.iter().flat_map(|candidate| candidate.spellings());
-            let wildcards = [sent, &target]
-                .into_iter()
-                .filter(|_| local.is_none())
-                .filter_map(EnvelopeAddress::catch_all);
-            deferral.check_addresses(spellings.chain(wildcards)).map_err(temporary)?;
+            let wildcards = match local {
+                Some(_) => [None, None],
+                None => [sent.catch_all(), target.catch_all()],
+            };
+            deferral.check_addresses(spellings.chain(wildcards.into_iter().flatten())).map_err(temporary)?;
         }
         let found = match self.default_backend(&target) {
             // The backend knows its own users, and asking an identity source would auto-provision an account here.
@@ -245,7 +244,10 @@ impl AccountRouter {
         longer: &[Candidate<'_>],
         local: Option<Found<'_>>,
     ) -> Result<Option<Recipient>, RecipientRefusal> {
-        let Some(delivery) = self.backends().delivery.as_deref().filter(|_| !longer.is_empty()) else {
+        if longer.is_empty() {
+            return Ok(None);
+        }
+        let Some(delivery) = self.backends().delivery.as_deref() else {
             return Ok(None);
         };
         if let Some(local) = local

@@ -45,9 +45,6 @@ impl AccountRouter {
     }
 
     /// Removes an account that is being restored, with the purge time that it had in the backup. It can be repeated.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
     pub async fn restore_removal(&self, account: &Account, purge_after: Timestamp) -> Result<(), StoreError> {
         self.link(&account.address, Link::Removed(account.id)).await?;
         self.propose_account(account.id, AccountCommand::Remove { purge_after }).await?;
@@ -55,9 +52,6 @@ impl AccountRouter {
     }
 
     /// Returns the account that has an address, as its own or as an alias, in any spelling of the domain.
-    ///
-    /// # Errors
-    /// When the group of the address does not respond.
     pub async fn address_holder(&self, address: &Address) -> Result<Option<AccountId>, StoreError> {
         for spelling in [address.clone()].into_iter().chain(address.other_spellings()) {
             let record = self.address_record(&spelling).await?;
@@ -69,9 +63,6 @@ impl AccountRouter {
     }
 
     /// Applies a command to an account that is being restored.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
     pub async fn restore_part(&self, account: AccountId, command: Command) -> Result<(), StoreError> {
         if let Command::Account(AccountCommand::SetLimits(limits)) = command
             && let Some(info) = self.existing_account(account).await?

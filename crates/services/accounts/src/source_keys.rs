@@ -14,9 +14,6 @@ use crate::targets::FoundTarget;
 
 impl AccountRouter {
     /// Returns the account that is tied to a user.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn account_with_key(&self, key: &SourceKey) -> Result<Option<AccountInfo>, StoreError> {
         let Some(record) = self.address_record(key.as_address()).await? else {
             return Ok(None);
@@ -27,9 +24,6 @@ impl AccountRouter {
     }
 
     /// Points a key at an account, whose credentials the caller then changes. Returns `false` if another account is tied to it.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn reserve_key(&self, key: &SourceKey, account: AccountId) -> Result<bool, StoreError> {
         let address = key.as_address();
         self.reclaim_address(address, Some(account)).await?;
@@ -46,9 +40,6 @@ impl AccountRouter {
     /// Gives an account its user's new address, unless another account has it, or the rename would leave a suspended domain or
     /// carry more than the `aliases` of the source into another one. Only private targets of its forward move along. Returns the
     /// address that the account has then.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn follow_address(
         &self,
         account: AccountId,

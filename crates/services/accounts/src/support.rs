@@ -127,7 +127,7 @@ impl AccountRouter {
     /// Lets a removed team address pass on the mail that a suspension has held.
     ///
     /// # Errors
-    /// While its domain is suspended.
+    /// While the team address's domain is suspended.
     pub async fn release_team_queue(&self, team: &Account) -> Result<(), StoreError> {
         if self.domain_of(&team.address).await?.is_some_and(|domain| domain.settings.is_suspended) {
             return Err(Rejection::from(DomainError::Suspended).into());

@@ -36,7 +36,7 @@ pub(crate) const NO_LOOKUP: StoreError = StoreError::unavailable("a target canno
 pub struct FoundTarget {
     /// The target, with its current address and binding.
     pub target: Target,
-    /// Where its mail goes.
+    /// Where the target's mail goes.
     pub reach: Reach,
 }
 
@@ -49,7 +49,7 @@ pub enum Reach {
     Account(AccountId),
     /// To the smarthost.
     Elsewhere,
-    /// Its address cannot be looked up at present.
+    /// The target's address cannot be looked up at present.
     Unknown,
     /// Nowhere: the target is skipped.
     Nobody,

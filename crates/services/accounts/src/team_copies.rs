@@ -65,9 +65,6 @@ impl AccountRouter {
     }
 
     /// Checks that an account accepts mail. Returns `None` if a backend serves it.
-    ///
-    /// # Errors
-    /// Why it does not.
     pub async fn check_account(&self, account: AccountId) -> Result<Option<Acceptance>, RecipientRefusal> {
         let checked = self.at_leader(account, |node| async move {
             match node.delivery_backend(account).await? {

@@ -54,9 +54,6 @@ impl AccountRouter {
 
     /// Makes a team address of one that several users of an identity source share, and returns the record of whoever has it then.
     /// It is taken from one of these users who has it as an alias, but from nobody else.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
     pub async fn provision_team(
         &self,
         address: &Address,
@@ -94,9 +91,6 @@ impl AccountRouter {
     }
 
     /// Removes a team address of an identity source that has given the address to a user. Returns `false` for any other account.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn dissolve_source_team(&self, account: AccountId) -> Result<bool, StoreError> {
         let info = self.existing_account(account).await?;
         if !info.is_some_and(|info| info.account.marks.has(AccountMarks::TEAM_FROM_SOURCE)) {
@@ -123,9 +117,6 @@ impl AccountRouter {
     }
 
     /// Returns whether a stored target of an account leads back to it.
-    ///
-    /// # Errors
-    /// If a target cannot be looked up.
     pub async fn has_circle(&self, owner: &Account, targets: BoundTargets) -> Result<bool, StoreError> {
         match self.check_no_circle(Some(owner.id), None, targets).await {
             Err(StoreError::Rejected(Rejection::Forwarding(error))) => Ok(error == ForwardingError::Circular),

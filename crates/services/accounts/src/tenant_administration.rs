@@ -77,8 +77,8 @@ impl TenantAdministration for AccountRouter {
         if suspends && settings.alias_of.is_some() {
             return Err(DomainError::IsAlias.into());
         }
-        if let Some(target) =
-            change.settings.alias_of.as_ref().filter(|_| change.fields.contains(&DomainField::AliasOf))
+        if change.fields.contains(&DomainField::AliasOf)
+            && let Some(target) = &change.settings.alias_of
         {
             if *target == domain.name {
                 return Err(DomainError::IsAlias.into());
@@ -195,13 +195,11 @@ impl TenantAdministration for AccountRouter {
 impl AccountRouter {
     /// Returns a domain once the index has all accounts. In a new cluster, that takes a moment.
     pub(crate) async fn indexed_domain(&self, name: &DomainName) -> Result<Option<Domain>, StoreError> {
-        let found = self.at_leader(name.id().slot(), |node| async move {
-            match node.domain(name).await? {
-                found if !found.is_complete => Err(NOT_INDEXED),
-                found => Ok(found.domain),
-            }
-        });
-        found.await
+        self.at_leader(name.id().slot(), |node| async move {
+            let found = node.domain(name).await?;
+            if found.is_complete { Ok(found.domain) } else { Err(NOT_INDEXED) }
+        })
+        .await
     }
 
     /// Lists the accounts of a domain, or else its team addresses.
@@ -302,9 +300,6 @@ impl AccountRouter {
     }
 
     /// Gives a domain its settings from a backup, unless it was configured in this cluster.
-    ///
-    /// # Errors
-    /// A rejection or a storage error.
     pub async fn restore_domain(&self, saved: Domain) -> Result<(), StoreError> {
         let known = self.look_up_domain(&saved.name).await?.domain;
         let mut change = DomainChange::of_all(saved.name, saved.settings);

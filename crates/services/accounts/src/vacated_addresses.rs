@@ -55,9 +55,6 @@ impl AccountRouter {
     }
 
     /// Returns the vacancy of an address, in any spelling, unless the renamed account has been removed.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn vacancy(&self, address: &Address) -> Result<Option<Vacancy>, StoreError> {
         for spelling in Address::candidates(address.as_str()) {
             let key = key(BY_ADDRESS, spelling.as_str().as_bytes())?;
@@ -93,9 +90,6 @@ impl AccountRouter {
     }
 
     /// Returns whether an account has recently vacated an address.
-    ///
-    /// # Errors
-    /// A storage error.
     pub async fn has_vacated(&self, account: AccountId) -> Result<bool, StoreError> {
         let key = key(BY_ACCOUNT, &account.0)?;
         Ok(self.address_record(&key).await?.is_some() && self.vacated_at(&key).await?.is_some())

@@ -146,9 +146,6 @@ mailstore::support_calls!(guarded {
 
 impl Guard {
     /// Like `mailbox_list`, for a help desk or the owner. Names of folders are personal, so it is audited.
-    ///
-    /// # Errors
-    /// Those of `mailbox_list`.
     pub async fn mailbox_sizes(&self, account: &AccountSelector) -> Result<MailboxTree, StoreError> {
         let permit = self.admit("mailbox_sizes", logged(Support, Account(account)).or_owner()).await?;
         permit.finish(self.administration.mailbox_list(account).await)

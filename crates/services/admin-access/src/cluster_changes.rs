@@ -9,9 +9,6 @@ use topology::{Command, codec};
 use crate::guard::log_result;
 
 /// Awaits the submission of an encoded command, and logs the command with its result.
-///
-/// # Errors
-/// Those of the submission.
 pub async fn audit_cluster_change(
     actor: &Actor,
     command: Bytes,

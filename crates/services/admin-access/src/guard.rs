@@ -199,7 +199,10 @@ impl Permit<'_> {
 
     /// Logs the start now, and the outcome when the stream ends.
     pub(crate) fn follow<T: Progress>(mut self, result: Outcomes<T>) -> Outcomes<T> {
-        let Some(entry) = self.entry.take_if(|_| result.is_ok()) else {
+        if result.is_err() {
+            return self.finish(result);
+        }
+        let Some(entry) = self.entry.take() else {
             return self.finish(result);
         };
         entry.log_start();
@@ -211,7 +214,9 @@ impl Permit<'_> {
                 Err(error) => Some(error.to_string()),
             });
             // A transport stops reading at an error.
-            if let Some(entry) = entry.take_if(|_| !matches!(item, Some(Ok(_)))) {
+            if !matches!(item, Some(Ok(_)))
+                && let Some(entry) = entry.take()
+            {
                 entry.finish_with(&failure.as_ref().map_or(Ok(()), Err));
             }
             Some((item?, (items, entry, failure)))
@@ -224,7 +229,9 @@ impl Permit<'_> {
         mut self,
         result: Result<Vec<ScriptDiagnostic>, StoreError>,
     ) -> Result<Vec<ScriptDiagnostic>, StoreError> {
-        if let Some(entry) = self.entry.take_if(|_| result.as_ref().is_ok_and(|errors| !errors.is_empty())) {
+        if result.as_ref().is_ok_and(|errors| !errors.is_empty())
+            && let Some(entry) = self.entry.take()
+        {
             entry.finish(Outcome::Failed, Some(&"the script has errors"));
         }
         self.finish(result)
@@ -293,9 +300,10 @@ impl Permit<'_> {
         self,
         mut result: Result<DeletedMail, StoreError>,
     ) -> Result<DeletedMail, StoreError> {
-        if let Some(mail) = result.as_mut().ok().filter(|_| {
-            *self.authority != Authority::SITE_ADMIN && !matches!(self.authority, Authority::Owner(_))
-        }) {
+        if let Ok(mail) = &mut result
+            && *self.authority != Authority::SITE_ADMIN
+            && !matches!(self.authority, Authority::Owner(_))
+        {
             mail.hide_headers();
         }
         self.finish(result)

@@ -13,9 +13,6 @@ use crate::policy::{Need, Target};
 #[async_trait]
 pub trait TokenStore: Send + Sync {
     /// Commits a command, and returns once this node knows its effect.
-    ///
-    /// # Errors
-    /// If the topology's group is unavailable.
     async fn submit(&self, command: Command) -> Result<Result<(), Rejection>, StoreError>;
 }
 
@@ -36,9 +33,6 @@ impl From<StoreError> for TokenError {
 
 impl Guard {
     /// Adds a token that descends from the caller's. Its domains must exist, or their first customer would inherit it.
-    ///
-    /// # Errors
-    /// If it is denied or refused.
     pub async fn token_issue(
         &self,
         store: &dyn TokenStore,

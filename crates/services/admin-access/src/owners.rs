@@ -34,7 +34,7 @@ pub struct TicketUse {
 /// Why a ticket may not make a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum TicketRefusal {
-    /// Its login has ended.
+    /// The ticket's login has ended.
     Ended,
     /// The identity source does not confirm the login now. The ticket can still read.
     Unconfirmed,

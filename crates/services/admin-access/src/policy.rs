@@ -61,7 +61,7 @@ pub(crate) struct Call<'a> {
     pub(crate) is_self_service: bool,
     /// Whether all aliases of the target must be allowed too.
     pub(crate) needs_aliases: bool,
-    /// Whether it is logged even if it is allowed.
+    /// Whether the call is logged even if it is allowed.
     pub(crate) is_audited: bool,
     pub(crate) detail: Option<String>,
 }
@@ -161,7 +161,7 @@ fn grants(role: AdminRole, need: Need) -> bool {
 }
 
 fn require(is_allowed: bool) -> Result<(), StoreError> {
-    is_allowed.then_some(()).ok_or(StoreError::Unauthorized)
+    is_allowed.ok_or(StoreError::Unauthorized)
 }
 
 impl Policy {

@@ -6,7 +6,7 @@ use utoipa::ToSchema;
 
 /// Maximum number of accounts that a removal names.
 const FAILURES_MAX: usize = 1000;
-/// Maximum number of lines in its preview.
+/// Maximum number of lines in a removal's preview.
 const MATCHES_MAX: usize = 50;
 
 /// Everything in an account that outlives its password.
@@ -26,11 +26,11 @@ pub struct Inventory {
     pub scheduled_messages: Option<u64>,
     /// The account's own sending limit, 0 for none; `null` if the site's applies.
     pub recipients_per_hour: Option<u32>,
-    /// When it was last secured.
+    /// When the account was last secured.
     pub secured: Option<String>,
 }
 
-/// One of those things.
+/// One thing in an account that outlives its password.
 #[derive(Serialize, ToSchema)]
 pub struct InventoryItem {
     /// `app_password`, `forward`, `vacation`, `active_script`, `imapsieve_script`, `imapsieve_events`, `grant`, `urlauth_key`, `identity`,
@@ -38,7 +38,7 @@ pub struct InventoryItem {
     pub kind: String,
     /// The name of the app password, script or identity, or the subject of the vacation reply.
     pub name: Option<String>,
-    /// The mailbox that it concerns.
+    /// The mailbox that the item concerns.
     pub mailbox: Option<String>,
     /// Who gets mail or access.
     pub targets: Vec<String>,
@@ -83,11 +83,11 @@ pub struct HistoryItem {
     pub kind: String,
     /// The first occurrence.
     pub time: String,
-    /// The last one.
+    /// The last occurrence.
     pub until: String,
     /// The number of messages, recipients or occurrences.
     pub count: u64,
-    /// Who did it.
+    /// Who caused the item.
     pub actor: Actor,
     /// The mailbox, by its name then.
     pub mailbox: Option<String>,
@@ -99,13 +99,13 @@ pub struct HistoryItem {
     pub size_bytes: Option<u32>,
     /// The envelope sender; only for the owner and site administrators.
     pub sender: Option<String>,
-    /// The first recipient of a redirect; likewise.
+    /// The first recipient of a redirect; only for the owner and site administrators.
     pub recipient: Option<String>,
     /// The ID in the reply of LMTP.
     pub transaction: Option<String>,
     /// The Sieve script.
     pub script: Option<String>,
-    /// The line of its rule.
+    /// The line of the script's rule.
     pub line: Option<u32>,
     /// The reason of a refusal, or what a setting was changed to.
     pub detail: Option<String>,
@@ -133,7 +133,7 @@ pub struct Actor {
 pub struct Removal {
     /// The accounts that were visited.
     pub searched: u64,
-    /// Those that had such messages.
+    /// The accounts that had matching messages.
     pub accounts: u64,
     /// The messages that match, were removed or were restored.
     pub messages: u64,
@@ -141,13 +141,13 @@ pub struct Removal {
     pub gone: u64,
     /// The number of failures. Unless it is 0, the work is not complete.
     pub failed: u64,
-    /// The first 1,000 of them.
+    /// The first 1,000 failures.
     pub failures: Vec<RemovalFailure>,
     /// The matching messages that their owners had deleted. A removal keeps an undelete from restoring them, until it is undone.
     pub withheld: u64,
     /// In a count that may evict: the size of the oldest deleted mail that would be lost, at least.
     pub evicted_bytes: u64,
-    /// The same for a quota of messages.
+    /// In a count that may evict: the number of the oldest deleted messages that a quota of messages would drop, at least.
     pub evicted_messages: u64,
     /// In a count: the first 50 sorts of matching messages. With a condition on a header, they cover 100 in each account.
     pub matches: Vec<RemovalMatch>,
@@ -156,22 +156,22 @@ pub struct Removal {
 /// Matching messages that look alike.
 #[derive(Serialize, ToSchema)]
 pub struct RemovalMatch {
-    /// Their mailbox.
+    /// The messages' mailbox.
     pub mailbox: String,
-    /// Empty without a condition on a header, and except for site administrators.
+    /// The sender. Empty without a condition on a header, and except for site administrators.
     pub sender: String,
-    /// Likewise.
+    /// The subject. Empty without a condition on a header, and except for site administrators.
     pub subject: String,
-    /// Their number.
+    /// The number of these messages.
     pub messages: u64,
 }
 
 /// An account that is not done.
 #[derive(Serialize, ToSchema)]
 pub struct RemovalFailure {
-    /// Its address; `null` if accounts could not be listed.
+    /// The account's address; `null` if accounts could not be listed.
     pub account: Option<String>,
-    /// Why.
+    /// Why the account failed.
     pub reason: String,
 }
 
@@ -189,7 +189,9 @@ impl Removal {
             self.add_match(found);
         }
         self.failed += u64::from(step.failure.is_some());
-        if let Some(reason) = step.failure.filter(|_| self.failures.len() < FAILURES_MAX) {
+        if let Some(reason) = step.failure
+            && self.failures.len() < FAILURES_MAX
+        {
             self.failures.push(RemovalFailure { account: given(step.address), reason });
         }
     }

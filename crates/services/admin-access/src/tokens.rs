@@ -13,7 +13,7 @@ const PREFIX: &str = "facteur_";
 pub enum TokenFault {
     /// No token has it. It may have been revoked.
     Unknown,
-    /// Its token has expired.
+    /// The secret's token has expired.
     Expired,
 }
 
@@ -37,17 +37,11 @@ pub fn subject_hash(issuer: &str, subject: &str) -> ApiTokenHash {
 }
 
 /// Returns the token that has this secret. The lookup is by hash, so its timing tells nothing about any secret.
-///
-/// # Errors
-/// The reason why the secret is refused.
 pub fn find<'a>(topology: &'a Topology, secret: &str, now: Timestamp) -> Result<&'a ApiToken, TokenFault> {
     with_hash(topology, hash(secret), now)
 }
 
 /// Returns the token that is stored under this hash.
-///
-/// # Errors
-/// The reason why there is no valid one.
 pub fn with_hash(topology: &Topology, hash: ApiTokenHash, now: Timestamp) -> Result<&ApiToken, TokenFault> {
     match topology.api_tokens.get(&hash) {
         Some(token) if now < token.expires => Ok(token),

@@ -73,8 +73,7 @@ impl LoginGuard {
     }
 
     pub(crate) fn failed(&self, claimant: &Claimant) {
-        let mut limiter = self.limiter.lock();
-        limiter.record_failure(&claimant.user, claimant.origin, self.origin.elapsed());
+        self.limiter.lock().record_failure(&claimant.user, claimant.origin, self.origin.elapsed());
     }
 
     /// Counts a rejected access token. As with passwords, repeating the same token counts once.
@@ -85,27 +84,24 @@ impl LoginGuard {
     }
 
     pub(crate) fn aborted(&self, claimant: &Claimant) {
-        let mut limiter = self.limiter.lock();
-        limiter.record_abort(&claimant.user, claimant.origin, self.origin.elapsed());
+        self.limiter.lock().record_abort(&claimant.user, claimant.origin, self.origin.elapsed());
     }
 
     pub(crate) fn succeeded(&self, claimant: &Claimant) {
-        let mut limiter = self.limiter.lock();
-        limiter.record_success(&claimant.user, claimant.origin, self.origin.elapsed());
+        self.limiter.lock().record_success(&claimant.user, claimant.origin, self.origin.elapsed());
     }
 
     /// Records the client address of a session that another leader admitted.
     pub(crate) fn record_known_address(&self, user: &Address, peer: &str) {
         if let Ok(address) = peer.parse() {
-            let mut limiter = self.limiter.lock();
-            limiter.record_known_network(user, address, self.origin.elapsed());
+            self.limiter.lock().record_known_network(user, address, self.origin.elapsed());
         }
     }
 
     /// Returns the cached verdict of an identical check.
     pub(crate) fn recall(&self, check: &PasswordCheck) -> Option<Verdict> {
-        let right = self.right.as_ref();
-        right
+        self.right
+            .as_ref()
             .and_then(|right| right.lock().get(check, self.origin.elapsed()))
             .or_else(|| self.wrong.lock().get(check))
     }

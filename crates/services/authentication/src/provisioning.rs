@@ -197,10 +197,10 @@ impl Provisioner {
 
     /// Sets the quota of a locally led account to the source's value. A failure does not reject the user.
     async fn sync_quota(&self, account: &Account, profile: &UserProfile) {
-        let source_quota = profile.quota_bytes;
-        let Some(bytes) = source_quota.filter(|_| sasl::are_at_source(&account.credentials)) else {
+        if !sasl::are_at_source(&account.credentials) {
             return;
-        };
+        }
+        let Some(bytes) = profile.quota_bytes else { return };
         let storage_bytes = Some(bytes).filter(|bytes| *bytes > 0);
         if account.limits.storage_bytes == storage_bytes {
             return;
@@ -325,9 +325,6 @@ impl Provisioner {
     }
 
     /// Returns what the source determines for a locally led account.
-    ///
-    /// # Errors
-    /// If the source or storage is unavailable.
     pub async fn source_values(&self, account: AccountId) -> Result<SourceValues, StoreError> {
         let account = self.store.read_account(account, tables::account).await?;
         if !sasl::are_at_source(&account.credentials) {
@@ -406,9 +403,6 @@ impl Provisioner {
     }
 
     /// Returns the address record of a recipient that an identity source knows, creating the account if needed.
-    ///
-    /// # Errors
-    /// If the source or storage is unavailable.
     pub fn provision_for_delivery<'a>(
         &'a self,
         address: &'a Address,

@@ -18,9 +18,6 @@ use crate::provisioning::has_address;
 impl Authenticator {
     /// Returns what the sources say about the owner of a locally led account, who uses self-service from this address.
     /// `login_name` is the name that they have given with their password.
-    ///
-    /// # Errors
-    /// If the source or storage is unavailable.
     pub fn source_login(
         &self,
         account: AccountId,

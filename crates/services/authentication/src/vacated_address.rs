@@ -21,7 +21,7 @@ const CHANGE_DURATION_MAX: Duration = Duration::from_hours(1);
 pub(crate) enum Evidence {
     /// The source has just been asked, as for every login.
     Current,
-    /// It is a cached lookup or an access token, which may be older than a change in the source.
+    /// The evidence is a cached lookup or an access token, which may be older than a change in the source.
     MayBeStale,
 }
 
@@ -69,9 +69,6 @@ impl Provisioner {
     }
 
     /// Returns whether the source may still give a former address of a locally led account to its owner.
-    ///
-    /// # Errors
-    /// If the source or storage is unavailable.
     pub fn source_keeps_address<'a>(
         &'a self,
         account: AccountId,

@@ -93,14 +93,11 @@ fn forwarded(targets: &BoundTargets) -> Option<Access<'static>> {
     (!addresses.is_empty()).then(|| Access::Forward(addresses.join(", ")))
 }
 
-/// Stores those notices.
+/// Stores the notices of new app passwords and forwards.
 pub struct AccessNotices(pub(crate) OwnerNotifier);
 
 impl AccessNotices {
     /// Stores the notice of a request in INBOX, once, past filters, forwards and the quota.
-    ///
-    /// # Errors
-    /// If it could not be stored.
     pub fn store(
         &self,
         account: AccountId,

@@ -49,9 +49,9 @@ pub struct Decision {
 /// Why a recipient rejects a message.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum RefusalReason {
-    /// A script does, with this ASCII text for the sender.
+    /// A script rejects the message, with this ASCII text for the sender.
     Script(String),
-    /// It has returned to a team address that it has passed.
+    /// The message has returned to a team address that it has passed.
     Loop,
 }
 
@@ -108,7 +108,7 @@ pub struct SharedKeep {
     pub keep: Keep,
     /// The bytes to store, unless they are those of the original message.
     pub content: Option<Bytes>,
-    /// Whether it is a copy of outgoing mail (RFC 8580), which is stored only if that is queued.
+    /// Whether the message is a copy of outgoing mail (RFC 8580), which is stored only if that is queued.
     pub is_fcc: bool,
     /// The action, if it is in a script of the account.
     pub source: Option<ScriptLine>,

@@ -74,10 +74,7 @@ impl ImapSieve {
         })
     }
 
-    /// Returns those of an account's mailboxes to which no script of the site applies; `None` if the site has no IMAPSIEVE script.
-    ///
-    /// # Errors
-    /// If the account cannot be read.
+    /// Returns the mailboxes of an account to which no script of the site applies; `None` if the site has no IMAPSIEVE script.
     pub async fn unscripted(
         &self,
         account: AccountId,

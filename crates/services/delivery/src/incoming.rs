@@ -36,13 +36,13 @@ pub struct Incoming<'a> {
     pub(crate) detail_names: Vec<MailboxName>,
     /// The blob id and size of the content.
     pub content: StoredBlob,
-    /// What its copies in one account have in common: its transaction, or its key if it may overlap.
+    /// What the message's copies in one account have in common: its transaction, or its key if it may overlap.
     pub(crate) identity: [u8; 16],
     /// Whether a team address or a forward may bring it to the account in another transaction too.
     pub(crate) may_overlap: bool,
     /// Set if the account passes it on.
     pub(crate) passing: Option<&'a Passing>,
-    /// Its envelope.
+    /// The message's envelope.
     pub envelope: &'a DeliveryEnvelope,
 }
 
@@ -110,17 +110,11 @@ impl Incoming<'_> {
     }
 
     /// Returns the account.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     pub async fn account(&self) -> Result<Account, StoreError> {
         self.query(tables::account).await
     }
 
     /// Returns the recipient address.
-    ///
-    /// # Errors
-    /// If the tables cannot be read.
     pub async fn recipient(&self) -> Result<String, StoreError> {
         match self.envelope.recipient.as_str() {
             // A caller that names only the account leaves it empty.
@@ -130,26 +124,17 @@ impl Incoming<'_> {
     }
 
     /// Returns the account's mailboxes, in time linear in their number.
-    ///
-    /// # Errors
-    /// If the tables cannot be read.
     pub async fn mailboxes(&self) -> Result<MailboxTree, StoreError> {
         self.query(|rows| read::mailbox_tree(rows).map_err(StoreError::from)).await
     }
 
     /// Returns whether the account has an unexpired tracking record with this key.
-    ///
-    /// # Errors
-    /// If the tables cannot be read.
     pub async fn is_remembered(&self, memory: TrackingKey) -> Result<bool, StoreError> {
         let now = self.store.steady_now();
         self.query(move |rows| read::is_tracked(rows, memory, now).map_err(StoreError::from)).await
     }
 
     /// Turns bytes into the content of outgoing mail. Large content is stored first.
-    ///
-    /// # Errors
-    /// If it cannot be stored.
     pub async fn own_content(&self, bytes: Bytes) -> Result<DeliveryContent, StoreError> {
         let size = bytes.len() as u64;
         if size <= INLINE_MESSAGE_BYTES_MAX {
@@ -170,9 +155,6 @@ impl Incoming<'_> {
     }
 
     /// Returns a byte range of the message, truncated at its end.
-    ///
-    /// # Errors
-    /// If the content cannot be read.
     pub async fn bytes(&self, offset: u32, length: u32) -> Result<Bytes, StoreError> {
         let Some(bytes) = &self.bytes else {
             let group = self.store.group_of(self.account);

@@ -36,9 +36,6 @@ pub(crate) struct OwnerNotifier {
 impl OwnerNotifier {
     /// Stores a notice in INBOX regardless of quota, unless the owner already got it. That is recorded in the account,
     /// so any leader may try. Returns whether the notice was stored now.
-    ///
-    /// # Errors
-    /// If it could not be stored.
     pub(crate) async fn notify_owner(
         &self,
         account: AccountId,

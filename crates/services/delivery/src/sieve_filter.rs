@@ -281,7 +281,10 @@ impl SieveFilter {
         while let Some(script) = open.pop() {
             for (location, name) in script.includes() {
                 let is_new = *location == Location::Personal && seen.insert(name.clone());
-                let Some(stored) = ScriptName::parse(name).filter(|_| is_new) else {
+                if !is_new {
+                    continue;
+                }
+                let Some(stored) = ScriptName::parse(name) else {
                     continue;
                 };
                 if seen.len() > self.options.run.includes_max {

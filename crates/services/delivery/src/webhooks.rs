@@ -53,7 +53,7 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from
 pub struct WebhookOptions {
     /// The receiver.
     pub receiver: Arc<dyn Receiver>,
-    /// Whether it is told the sender and subject of new messages.
+    /// Whether the receiver is told the sender and subject of new messages.
     pub includes_headers: bool,
 }
 
@@ -80,7 +80,7 @@ struct Progress {
     rejected: Option<(EventNumber, Timestamp)>,
     /// The dropped events that the metric has counted.
     counted_lost: u64,
-    /// When it was last read or changed.
+    /// When this progress was last read or changed.
     updated: Timestamp,
 }
 

@@ -32,10 +32,6 @@ pub struct TrainingEndpoints {
 
 impl TrainingEndpoints {
     /// Returns the endpoints of the controller at `url`.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the URL is invalid.
     pub fn of(url: &str) -> Result<Self, HttpError> {
         let endpoint = |path: &str| Endpoint::within_site(&format!("{}/{path}", url.trim_end_matches('/')));
         Ok(Self { spam: endpoint("learnspam")?, ham: endpoint("learnham")?, auth: endpoint("auth")? })
@@ -80,10 +76,6 @@ impl Rspamd {
     }
 
     /// Checks that the controller accepts the password for training.
-    ///
-    /// # Errors
-    ///
-    /// Returns the cause.
     pub async fn probe(&self) -> Result<(), String> {
         let response = self.send(&self.endpoints.auth, Request::new(Bytes::new())).await?;
         let fields = String::from_utf8_lossy(&response).replace(char::is_whitespace, "");

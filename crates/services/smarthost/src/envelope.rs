@@ -167,9 +167,9 @@ fn xtext(text: &str) -> String {
 /// Why an address cannot be used in a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum AddressError {
-    /// It is not a valid address.
+    /// The text is not a valid address.
     Syntax,
-    /// It needs SMTPUTF8.
+    /// The address needs SMTPUTF8.
     International,
 }
 

@@ -70,15 +70,15 @@ pub trait Connection: Send {
 
 /// A message to send.
 pub struct Message<'a> {
-    /// Its envelope.
+    /// The message's envelope.
     pub mail: &'a OutgoingMail,
-    /// Its size in bytes, or a slight overestimate.
+    /// The message's size in bytes, or a slight overestimate.
     pub size: u64,
-    /// Whether its header needs SMTPUTF8 (RFC 6531).
+    /// Whether the message's header needs SMTPUTF8 (RFC 6531).
     pub is_international: bool,
     /// The current time, for computing the remaining DELIVERBY time.
     pub now: Timestamp,
-    /// Its content, with CRLF line endings.
+    /// The message's content, with CRLF line endings.
     pub content: BoxStream<Result<Bytes, StoreError>>,
 }
 
@@ -87,7 +87,7 @@ pub struct Message<'a> {
 pub enum RecipientResult {
     /// The smarthost accepted the message.
     Accepted {
-        /// Whether it supports DSN, and so knows which notifications the sender requested (RFC 3461).
+        /// Whether the smarthost supports DSN, and so knows which notifications the sender requested (RFC 3461).
         reports: bool,
     },
     /// A temporary failure.
@@ -130,7 +130,7 @@ impl Refusal {
         Self { status: status.to_owned(), reply: None, stage: RefusalStage::Local }
     }
 
-    /// Returns whether it is about an address or its mailbox (RFC 3463 §3.2 and §3.3), and not about the server or this client.
+    /// Returns whether the refusal is about an address or its mailbox (RFC 3463 §3.2 and §3.3), and not about the server or this client.
     #[must_use]
     pub fn blames_address(&self) -> bool {
         match self.status.split('.').nth(1) {

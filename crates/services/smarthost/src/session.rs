@@ -74,15 +74,16 @@ impl SmtpSession {
         let user = credentials.user.as_str();
         let password = credentials.password.expose();
         let encoded = |bytes: &[u8]| STANDARD.encode(bytes);
-        let plain = plain_message(user, password).filter(|_| offers("PLAIN"));
-        let commands = match plain {
-            Some(message) => vec![Secret::new(format!("AUTH PLAIN {}", encoded(message.expose())))],
-            None if offers("LOGIN") => vec![
+        let commands = match plain_message(user, password) {
+            Some(message) if offers("PLAIN") => {
+                vec![Secret::new(format!("AUTH PLAIN {}", encoded(message.expose())))]
+            }
+            _ if offers("LOGIN") => vec![
                 Secret::new("AUTH LOGIN".to_owned()),
                 Secret::new(encoded(user.as_bytes())),
                 Secret::new(encoded(password.as_bytes())),
             ],
-            None => return Err(SmarthostError::NotOffered("AUTH PLAIN or AUTH LOGIN")),
+            _ => return Err(SmarthostError::NotOffered("AUTH PLAIN or AUTH LOGIN")),
         };
         for command in &commands {
             let reply = self.request(command.expose()).await?;

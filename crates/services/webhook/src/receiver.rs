@@ -43,7 +43,7 @@ pub enum WebhookError {
     /// The response is another one than 2xx.
     #[error("the receiver responded with {0}")]
     Status(StatusCode),
-    /// Likewise, and the receiver asks for a pause.
+    /// The response is not 2xx, and the receiver asks for a pause.
     #[error("the receiver responded with {0}, and asks to retry after {1:?}")]
     RetryAfter(StatusCode, Duration),
 }

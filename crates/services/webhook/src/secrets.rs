@@ -23,7 +23,7 @@ impl Secrets {
             .filter(|text| !text.contains('\0'))
             .ok_or("the file is not in UTF-8")?;
         let key = |line: &str| {
-            let key = BASE64_STANDARD.decode(line.strip_prefix(PREFIX).unwrap_or(line)).ok();
+            let key = BASE64_STANDARD.decode(line.trim_prefix(PREFIX)).ok();
             let key = key.filter(|key| KEY_BYTES.contains(&key.len()));
             key.map(|key| hmac::Key::new(hmac::HMAC_SHA256, &key)).ok_or("a secret must be 24 to 64 bytes in base64, on one line; create one with `openssl rand -base64 32`")
         };

@@ -108,8 +108,10 @@ impl Certificates {
         let Some((server, host)) = &in_use.mail else {
             return Reload::Unchanged;
         };
-        let authority = authority.filter(|_| self.inner.given.is_none());
-        let renewed = authority.map(|local| self.mail_certificate(local, host));
+        let renewed = match authority {
+            Some(local) if self.inner.given.is_none() => Some(self.mail_certificate(local, host)),
+            Some(_) | None => None,
+        };
         let taken = match renewed {
             Some(Ok(stored)) => server.reload_from(&[stored.files]),
             Some(Err(error)) => server.reload_if_changed().and(Err(error)),

@@ -69,8 +69,10 @@ impl Crypt {
 
     /// Parses the traditional DES format: thirteen characters with no prefix.
     pub(super) fn parse_des(text: &str) -> Result<Self, AuthError> {
-        let salt = text.get(..2).filter(|_| text.len() == 13 && is_in_alphabet(text));
-        let salt = salt.ok_or(AuthError::MalformedHash)?;
+        if text.len() != 13 || !is_in_alphabet(text) {
+            return Err(AuthError::MalformedHash);
+        }
+        let salt = text.get(..2).ok_or(AuthError::MalformedHash)?;
         let bits = salt.bytes().rev().filter_map(|letter| ALPHABET.iter().position(|one| *one == letter));
         let salt = bits.fold(0, |salt, bits| (salt << 6) | u16::try_from(bits).unwrap_or(0));
         Ok(Self::Des(salt, text.chars().skip(2).collect()))
@@ -163,7 +165,7 @@ fn check_yescrypt(rest: &str) -> Result<(), AuthError> {
     }
     let is_usual = Params::new(Mode::Rw, n, r, p).is_ok_and(|usual| usual == parameters);
     let valid = is_usual && is_in_alphabet(salt) && hash.len() == 43 && is_in_alphabet(hash);
-    valid.then_some(()).ok_or(AuthError::MalformedHash)
+    valid.ok_or(AuthError::MalformedHash)
 }
 
 pub(super) fn yescrypt_memory_kib(parameters: &Params) -> u64 {

@@ -170,8 +170,8 @@ impl Scheme {
             }
             Self::Crypt(crypt) => crypt.verify(password),
             Self::Plain { password: known, is_truncated } => {
-                let counted = bytes.get(..known.len()).filter(|_| *is_truncated);
-                is(known.as_bytes(), counted.unwrap_or(bytes))
+                let counted = if *is_truncated { bytes.get(..known.len()).unwrap_or(bytes) } else { bytes };
+                is(known.as_bytes(), counted)
             }
             Self::Digest { function, hash, salt } => is(hash, &function.hash(&[bytes, salt])),
             Self::Ntlm(hash) => {

@@ -72,7 +72,9 @@ impl PendingLogin<'_> {
         if !self.claims.is_entitled && self.predates_securing(account.id).await? {
             return Ok(SaslOutcome::Failure(LoginFailure::AccessToken(AccessTokenFault::Inactive)));
         }
-        if let Some(name) = self.claims.login_name.as_ref().filter(|_| !self.claims.is_entitled) {
+        if !self.claims.is_entitled
+            && let Some(name) = &self.claims.login_name
+        {
             let provisioner = &self.authenticator.provisioner;
             if Box::pin(provisioner.is_secured_against_source(account)).await? {
                 tracing::info!(account = %account.id, login_name = %name, "refused a source's password for a secured account that has its own");

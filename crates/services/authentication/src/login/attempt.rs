@@ -71,7 +71,9 @@ impl Attempt {
     async fn count_failure(&self, store: &AccountStore, failure: LoginFailure) -> Result<(), StoreError> {
         let findings = self.findings.lock().clone();
         let reason = if findings.is_locked { "locked by the identity source" } else { reason(failure) };
-        if let Some(account) = self.account.filter(|_| findings.owner.is_none()) {
+        if findings.owner.is_none()
+            && let Some(account) = self.account
+        {
             return count_failed_login(store, account, self.item(reason)).await;
         }
         // A throttled client must not cause lookups.
@@ -123,9 +125,6 @@ impl Attempt {
 }
 
 /// Counts a failed login to an account that this node leads. The account's state is the first reason, if it is one.
-///
-/// # Errors
-/// If the account cannot be read.
 pub async fn count_failed_login(
     store: &AccountStore,
     account: AccountId,

@@ -54,7 +54,7 @@ pub(super) struct LoginExchange {
     pub(super) authenticated: Option<Timestamp>,
     /// The backend that verifies the password, for a passthrough user.
     backend: Option<BackendServer>,
-    /// The same backend, while its verdict is pending.
+    /// The user's backend, while its verdict is pending.
     pub(super) referred: Option<BackendServer>,
     pub(super) progress: Progress,
     findings: Arc<Mutex<Findings>>,
@@ -214,7 +214,9 @@ impl LoginExchange {
         };
         // The source may map the name to a different account than the one that has this address.
         let own = self.found.as_ref().filter(is_same_user);
-        if let Some(own) = own.filter(|_| self.backend.is_none()) {
+        if self.backend.is_none()
+            && let Some(own) = own
+        {
             let apps = AppVerifier::all(&own.app_passwords);
             self.exchange.allow_app_passwords(apps.map_err(|error| StoreError::Internal(error.to_string()))?);
         }
@@ -332,7 +334,9 @@ impl LoginExchange {
             // The password authenticates the account that it was checked against, by whichever name that was found.
             let own = found
                 .ok_or(StoreError::unavailable("the account disappeared during password verification"))?;
-            if let Some(password) = upgrade.filter(|_| own.account.state == AccountState::Active) {
+            if own.account.state == AccountState::Active
+                && let Some(password) = upgrade
+            {
                 self.upgrade(&own, password).await;
             }
             return Ok(Ok((own.account.address.clone(), Some(own))));

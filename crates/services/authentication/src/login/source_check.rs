@@ -37,7 +37,7 @@ pub(super) fn check_profile(
     has_bound: bool,
 ) -> Result<(), LoginFailure> {
     let restrictions = &profile.restrictions;
-    let bind_only_by = restrictions.bind_only_by.as_ref().filter(|_| !has_bound);
+    let bind_only_by = if has_bound { None } else { restrictions.bind_only_by.as_ref() };
     if let Some(field) = restrictions.locked_by.as_ref().or(bind_only_by) {
         tracing::info!(user = %profile.address, field, "refused a login that the identity source forbids");
         return Err(refusal(request));

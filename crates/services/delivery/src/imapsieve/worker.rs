@@ -34,7 +34,8 @@ const DEQUEUE_BATCH_MESSAGES: u64 = 1_000;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 /// Number of attempts after which an unreadable message is skipped.
 const ATTEMPTS_MAX: u32 = 32;
-/// Likewise for an offloaded one, after about 25 seconds: the account's later events wait meanwhile.
+/// Number of attempts after which an unreadable offloaded message is skipped. They take about 25 seconds, during which the account's
+/// later events wait.
 const OFFLOADED_ATTEMPTS_MAX: u32 = 8;
 
 impl ImapSieve {

@@ -64,7 +64,10 @@ impl Inbound {
         decision: &mut Decision,
         inline_blobs: &[InlineBlob],
     ) -> Result<(), StoreError> {
-        let Some(passing) = incoming.passing.filter(|_| decision.refusal.is_none()) else {
+        if decision.refusal.is_some() {
+            return Ok(());
+        }
+        let Some(passing) = incoming.passing else {
             return Ok(());
         };
         let is_team = passing.owner.is_team();

@@ -93,32 +93,36 @@ impl Outbox {
             let hold = read::is_outgoing_held(rows)?.then(|| HELD.to_owned());
             let found = read::outgoing_after(rows, after, PAGE_MESSAGES)?;
             let is_full = found.len() == PAGE_MESSAGES && filter.number.is_none();
-            let next = found
-                .last()
-                .filter(|_| is_full)
-                .map(|last| QueueCursor { account, after: Some(last.number) });
-            let matching = found
+            let next = match found.last() {
+                Some(last) if is_full => Some(QueueCursor { account, after: Some(last.number) }),
+                Some(_) | None => None,
+            };
+            let page = found
                 .into_iter()
-                .filter(|outgoing| filter.matches(outgoing) || in_a_labels.matches(outgoing));
-            let page = matching
-                .map(|outgoing| (outgoing.mail.route(), outgoing.awaits_release(), outgoing))
-                .map(|(route, awaits_release, outgoing)| QueuedMail {
-                    account,
-                    address: address.clone(),
-                    number: outgoing.number,
-                    is_scheduled: outgoing.mail.earliest(reached) > reached,
-                    sender: outgoing.mail.sender,
-                    recipients: outgoing.mail.recipients.into_iter().map(|to| to.address).collect(),
-                    created: outgoing.created,
-                    attempts: outgoing.attempts,
-                    due: outgoing.due,
+                .filter(|outgoing| filter.matches(outgoing) || in_a_labels.matches(outgoing))
+                .map(|outgoing| {
                     // Mail that is due is only waiting for a connection.
-                    last_result: hold
-                        .clone()
-                        .or(limited.clone().filter(|_| awaits_release && outgoing.due <= now))
-                        .or(send_error.clone().filter(|_| outgoing.due <= now))
-                        .filter(|_| route == Route::Smarthost)
-                        .or(outgoing.last_result),
+                    let obstacle = if outgoing.mail.route() != Route::Smarthost {
+                        None
+                    } else if hold.is_some() || outgoing.due > now {
+                        hold.clone()
+                    } else if limited.is_some() && outgoing.awaits_release() {
+                        limited.clone()
+                    } else {
+                        send_error.clone()
+                    };
+                    QueuedMail {
+                        account,
+                        address: address.clone(),
+                        number: outgoing.number,
+                        is_scheduled: outgoing.mail.earliest(reached) > reached,
+                        sender: outgoing.mail.sender,
+                        recipients: outgoing.mail.recipients.into_iter().map(|to| to.address).collect(),
+                        created: outgoing.created,
+                        attempts: outgoing.attempts,
+                        due: outgoing.due,
+                        last_result: obstacle.or(outgoing.last_result),
+                    }
                 });
             Ok::<_, StoreError>((page.collect(), next))
         };
@@ -131,9 +135,6 @@ impl Outbox {
     }
 
     /// Drops the held mail of an account that is about to be purged.
-    ///
-    /// # Errors
-    /// When it cannot be committed.
     pub async fn discard_all(&self, account: AccountId) -> Result<(), StoreError> {
         let removal = QueueRemoval { report: false, discard: true };
         let next = |rows: &dyn ReadRows| {
@@ -151,9 +152,6 @@ impl Outbox {
     }
 
     /// Removes what securing an account has left in its queue: reports, and old entries that have no fallback.
-    ///
-    /// # Errors
-    /// When it cannot be committed.
     pub async fn remove_remainder(&self, account: AccountId) -> Result<(), StoreError> {
         let next = |rows: &dyn ReadRows| {
             Ok(read::outgoing_after(rows, None, 1)?.pop().filter(|oldest| oldest.mail.fallback.is_none()))
@@ -175,19 +173,20 @@ impl Outbox {
     }
 
     /// Ends an attempt that an earlier leader has begun, so that the mail can be retried before its claim expires.
-    ///
-    /// # Errors
-    /// When it cannot be committed.
     pub async fn end_lost_attempt(
         &self,
         account: AccountId,
         number: OutgoingNumber,
     ) -> Result<(), StoreError> {
         let claimed = self.entry(account, number).await?;
-        let claimed = claimed.filter(|outgoing| outgoing.attempts > 0 && outgoing.last_result.is_none());
-        let Some(outgoing) = claimed.filter(|_| !self.sending.lock().contains(&(account, number))) else {
+        let Some(outgoing) =
+            claimed.filter(|outgoing| outgoing.attempts > 0 && outgoing.last_result.is_none())
+        else {
             return Ok(());
         };
+        if self.sending.lock().contains(&(account, number)) {
+            return Ok(());
+        }
         tracing::info!(%account, number = number.0, "retrying mail whose attempt was interrupted; it may arrive twice");
         let record = OutgoingCommand::RecordAttempt {
             number,
@@ -210,9 +209,6 @@ impl Outbox {
     }
 
     /// Removes mail from the queue as a permanent failure. An attempt that is in progress may still deliver it.
-    ///
-    /// # Errors
-    /// When it cannot be committed.
     pub fn remove(
         &self,
         account: AccountId,

@@ -22,9 +22,6 @@ use crate::decision::{Decision, Keep, failure_of};
 
 impl Outbox {
     /// Drops the replies and notifications of an account whose sending is switched off. They carry its user's own text.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     pub(crate) async fn drop_forbidden(
         &self,
         account: AccountId,
@@ -58,9 +55,6 @@ impl Outbox {
 
     /// Counts the recipients of a decision's outgoing mail. Returns the reason, worded for the user, if the account may not send
     /// it now.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     pub(crate) async fn admit(
         &self,
         account: AccountId,
@@ -84,9 +78,6 @@ impl Outbox {
     /// Drops the outgoing mail of a decision if there is a `refusal`, no smarthost or no room in the account's queue. Unless a
     /// mailbox of the account gets the message, it is then kept as `usual` says. Local copies need only the room, and a team address has
     /// its own rules.
-    ///
-    /// # Errors
-    /// When the tables cannot be read.
     pub(crate) async fn drop_unsendable(
         &self,
         account: AccountId,

@@ -26,7 +26,7 @@ enum Verdict {
     /// Other mail has just used up the budget.
     Wait,
     Postpone(&'static str),
-    /// It fails with this status code.
+    /// The mail fails with this status code.
     Refuse(&'static str),
 }
 
@@ -123,9 +123,10 @@ impl Outbox {
             return Ok(Verdict::Postpone("held: the backup may show that it was cancelled or sent"));
         }
         let info = self.store.read_account(account, tables::account_info).await?;
-        let sender = EnvelopeAddress::parse(&outgoing.mail.sender);
-        let Some(sender) = sender.filter(|_| info.login_rules.protocols.contains(Protocols::SUBMISSION))
-        else {
+        if !info.login_rules.protocols.contains(Protocols::SUBMISSION) {
+            return Ok(Verdict::Refuse(NOT_ALLOWED));
+        }
+        let Some(sender) = EnvelopeAddress::parse(&outgoing.mail.sender) else {
             return Ok(Verdict::Refuse(NOT_ALLOWED));
         };
         match router.sender_logins(&sender).await {

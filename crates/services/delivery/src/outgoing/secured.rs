@@ -23,9 +23,6 @@ const RECIPIENTS_MAX: usize = 10;
 
 impl Outbox {
     /// Stores one summary in INBOX of the submissions that the last securing has ended, if there are any. It may be repeated.
-    ///
-    /// # Errors
-    /// If it could not be stored.
     pub fn report_secured(&self, account: AccountId) -> BoxFuture<'_, Result<(), StoreError>> {
         Box::pin(async move {
             let found = self.store.read_messages(account, u64::MAX, |rows| {
@@ -76,6 +73,8 @@ fn summary(ended: &[SubmissionRecord]) -> String {
 fn first(mut items: impl Iterator<Item = String>, count: usize) -> Vec<String> {
     let mut shown: Vec<_> = items.by_ref().take(count).collect();
     let others = items.count();
-    shown.extend((others > 0).then(|| format!("and {others} more")));
+    if others > 0 {
+        shown.push(format!("and {others} more"));
+    }
     shown
 }

@@ -100,7 +100,7 @@ impl Stall {
     pub(super) fn duration(&self, now: Timestamp) -> Duration {
         let failing = self.accounts.values().filter(|failing| failing.last.counts(now));
         let is_widespread = failing.clone().count() >= ACCOUNTS_MIN;
-        let failing_since = failing.map(|failing| failing.since).min().filter(|_| is_widespread);
+        let failing_since = if is_widespread { failing.map(|failing| failing.since).min() } else { None };
         let since = failing_since.into_iter().chain(self.unreachable_since(now)).min();
         Duration::from_millis(since.map_or(0, |since| now.0.saturating_sub(since.0)))
     }

@@ -13,7 +13,7 @@ pub(super) enum RecipientStatus {
     Deferred(Refusal),
     /// Permanently rejected.
     Refused(Refusal),
-    /// Its queue lifetime has passed.
+    /// The mail's queue lifetime has passed.
     Expired(Refusal),
 }
 

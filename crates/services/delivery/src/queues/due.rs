@@ -15,9 +15,9 @@ use super::AccountQueue;
 /// number of the node's accounts bounds it.
 #[derive(Default)]
 pub struct QueuesDue {
-    /// Those that entries have named.
+    /// Accounts to whose queue an applied log entry has added work.
     pub(super) accounts: Hints<BTreeSet<AccountId>>,
-    /// Those that a scan has found.
+    /// Queues that a scan has found.
     pub(super) scanned: Hints<BTreeSet<AccountQueue>>,
 }
 

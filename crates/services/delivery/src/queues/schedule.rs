@@ -46,7 +46,7 @@ pub(crate) enum SenderPool {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct QueueStatus {
     pub(crate) pool: SenderPool,
-    /// When it is next due.
+    /// When the queue is next due.
     pub(crate) due: Timestamp,
     /// The number of queued messages, and when the oldest was queued.
     pub(crate) waiting: u32,

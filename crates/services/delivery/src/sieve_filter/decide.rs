@@ -189,10 +189,11 @@ impl<'a> DecisionBuilder<'a> {
 
     /// Returns the line to record a failure for. Only deliveries record one: FILTER also runs scripts that are not stored.
     fn source(&self, origin: &Origin) -> Option<ScriptLine> {
-        let script = own_script(self.scripts, self.context, origin.script, origin.included.as_ref());
-        let script = script.filter(|_| self.context.trigger.is_none())?;
-        let line = origin.line();
-        Some(ScriptLine { script, line })
+        if self.context.trigger.is_some() {
+            return None;
+        }
+        let script = own_script(self.scripts, self.context, origin.script, origin.included.as_ref())?;
+        Some(ScriptLine { script, line: origin.line() })
     }
 
     /// Logs that an action cannot be performed, and records the first such failure for the user's script.

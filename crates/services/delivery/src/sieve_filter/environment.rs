@@ -38,7 +38,7 @@ pub(super) const TIME_ZONE_ENTRY: &str = "/private/vendor/facteur/time-zone";
 pub struct ScriptEnvironment {
     /// The message.
     pub message: Bytes,
-    /// Its envelope.
+    /// The message's envelope.
     pub envelope: Envelope,
     /// The addresses of the account, the primary one first.
     pub addresses: Vec<String>,
@@ -79,11 +79,11 @@ pub struct ScriptEnvironment {
 /// A mailbox as scripts see it.
 #[derive(Clone, Debug)]
 pub struct KnownMailbox {
-    /// Its name.
+    /// The mailbox's name.
     pub name: MailboxName,
-    /// Its id, if it is in a store.
+    /// The mailbox's id, if it is in a store.
     pub id: Option<MailboxId>,
-    /// Its special uses.
+    /// The mailbox's special uses.
     pub special_use: SpecialUse,
 }
 

@@ -10,7 +10,7 @@ use sieve::{Options, RunOptions, Script};
 
 use super::NamedScript;
 
-/// Its name in logs.
+/// The script's name in logs.
 const NAME: &str = "(forward and vacation)";
 /// The address of the redirect that stands for all targets.
 const TARGETS: &str = "targets@forward.invalid";

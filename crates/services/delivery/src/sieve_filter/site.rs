@@ -48,7 +48,7 @@ pub struct NamedScript {
     pub name: String,
     /// The script.
     pub script: Arc<Script>,
-    /// Whether it is the user's script rather than a site script.
+    /// Whether this is the user's script rather than a site script.
     pub is_own: bool,
 }
 
@@ -278,7 +278,7 @@ fn has_extension(path: &Path, expected: &str) -> bool {
 /// Returns the name of the list in a file, if it is a list file.
 fn list_name(path: &Path) -> Option<&str> {
     let is_list = path.parent() == Some(Path::new(LISTS)) && has_extension(path, LIST_EXTENSION);
-    path.file_stem()?.to_str().filter(|_| is_list)
+    if is_list { path.file_stem()?.to_str() } else { None }
 }
 
 /// Returns whether scripts are loaded from this path.

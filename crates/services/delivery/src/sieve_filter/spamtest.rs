@@ -40,8 +40,10 @@ impl ScannerHeaders {
 
 /// Returns the text of the first field of this name.
 fn field(message: &[u8], name: &str) -> Option<String> {
-    let mut named = fields_named(message, name).filter(|_| !name.is_empty());
-    named.next().map(|field| field.text())
+    if name.is_empty() {
+        return None;
+    }
+    fields_named(message, name).next().map(|field| field.text())
 }
 
 /// Parses a score as rspamd and SpamAssassin write it: `default: False [3.40 / 15.00]`, `No, score=3.4 required=5.0`,

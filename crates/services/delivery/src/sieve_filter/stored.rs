@@ -38,7 +38,7 @@ pub(super) const SYSTEM_FLAGS: [(&str, SystemFlag); 5] = [
 pub enum ScriptTrigger {
     /// A client added or changed it.
     Changed(ImapEvent),
-    /// Its owner is refiltering it. Holds its current flags.
+    /// The owner is refiltering the message. Holds its current flags.
     Refiltered(Vec<String>),
 }
 

@@ -28,10 +28,10 @@ impl SieveFilter {
         let mut replies = false;
         while let Some((location, name)) = open.pop() {
             let is_personal = location == Location::Personal;
-            let Some(name) = ScriptName::parse(&name).filter(|_| seen.insert((is_personal, name.clone())))
-            else {
+            if !seen.insert((is_personal, name.clone())) {
                 continue;
-            };
+            }
+            let Some(name) = ScriptName::parse(&name) else { continue };
             let script = if is_personal {
                 match owner.query(move |rows| Ok(read::script(rows, &name)?)).await? {
                     Some(content) => self.compile(owner.store, content).await?.ok(),

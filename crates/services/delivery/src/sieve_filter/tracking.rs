@@ -25,9 +25,6 @@ impl TrackingLookup {
     }
 
     /// Returns whether a record exists, with the same result on every call. Blocks.
-    ///
-    /// # Errors
-    /// If the tables cannot be read.
     pub(super) fn contains(&mut self, key: TrackingKey) -> Result<bool, StoreError> {
         if let Some(cached) = self.results.get(&key) {
             return Ok(*cached);

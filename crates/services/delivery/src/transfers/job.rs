@@ -21,7 +21,8 @@ use crate::sieve_filter::NO_ACCESS;
 
 /// Number of attempts after which a transfer fails if no replica has its content.
 const CONTENT_ATTEMPTS_MAX: u32 = 32;
-/// Likewise for offloaded content, after about 20 seconds. It gets only one while later transfers of the account wait for it.
+/// Number of attempts, in about 20 seconds, after which a transfer fails if its offloaded content cannot be read. The transfer gets
+/// only one while later transfers of the account wait for it.
 const OFFLOADED_ATTEMPTS_MAX: u32 = 8;
 
 /// Number of blobs of one transfer that are copied concurrently.

@@ -58,7 +58,10 @@ impl Webhooks {
 
     /// Returns the sender and subject of a new message, if it can be read and neither it nor its account was removed.
     pub(super) async fn headers(&self, queue: AccountQueue, event: &WebhookEvent) -> Option<Headers> {
-        let mailbox = event.mailbox.as_ref().filter(|_| event.kind == EventKind::MessageNew)?.id;
+        if event.kind != EventKind::MessageNew {
+            return None;
+        }
+        let mailbox = event.mailbox.as_ref()?.id;
         let uids = event.uids.clone();
         let records =
             self.store.read_account(queue.account, move |rows| match tables::account(rows)?.state {
