@@ -346,7 +346,7 @@ def site(release: str, tmp_path: Path) -> tuple[Path, dict[str, Any]]:
 def site_settings(root: Path) -> dict[str, Any]:
     """The settings with which the release ran."""
     settings = {"encryption.keys_file": root / "encryption.key", "undelete.retention": "3650d"}
-    settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     settings |= {"storage.engine": "fjall" if (root / "fjall").exists() else "sled"}
     if (root / "bucket").exists():
         settings |= {"offload.destination": root / "bucket"}
@@ -382,7 +382,7 @@ def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dic
 
 def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: tuple[Path, dict[str, Any]]) -> None:
     root, expected = site
-    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     if "forwarding" in expected:
         # A forward is restored only if there is a smarthost. Nothing listens there, so its mail stays queued.
         settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}"}
@@ -433,7 +433,7 @@ def test_jmap_client_starts_again_after_a_restore(facteur: Path, site: tuple[Pat
     root, expected = site
     kept, state = expected["jmap"]
     port = free_port()
-    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}", "jmap.http": f"127.0.0.1:{port}"}
     with Server(facteur, root / "new", settings).running() as server:
         server.run("restore", "--all", "--from", expected["cluster"])
@@ -474,7 +474,7 @@ def test_account_stays_secured_after_a_restore(facteur: Path, site: tuple[Path, 
     """A restore brings back neither the history nor removed mail."""
     root, expected = site
     support = expected["support"]
-    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}"}
     settings |= {"history.retention": "3650d", "undelete.retention": "3650d"}
     with Server(facteur, root / "new", settings).running() as server:
@@ -507,7 +507,7 @@ def test_restore_queues_a_scheduled_message_for_the_same_time(facteur: Path, sit
     root, expected = site
     (submission,) = expected["scheduled"]
     port = free_port()
-    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     settings |= {"submission.smarthost": f"127.0.0.1:{free_port()}", "jmap.http": f"127.0.0.1:{port}"}
     with Server(facteur, root / "new", settings).running() as server:
         server.run("restore", "--all", "--from", expected["cluster"])
@@ -539,7 +539,7 @@ def test_backup_of_format_2_without_its_last_groups_fails(facteur: Path, site: t
     root, expected = site
     for group in ["15", "16"]:
         shutil.rmtree(root / "backup/clusters" / expected["cluster"] / "groups" / group)
-    settings = {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings = {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     with Server(facteur, root / "new", settings).running() as server:
         for command in [["backup", "verify"], ["restore", "--all"]]:
             for options, finding in [([], "may be missing"), (["--groups", "16"], "group 16 is missing")]:
@@ -555,7 +555,7 @@ def test_domains_appear_and_only_upgraded_sites_share_between_them(
 ) -> None:
     root, expected = site
     settings = {"encryption.keys_file": root / "encryption.key"}
-    settings |= {"backup.place": root / "backup", "backup.key_file": root / "backup.key"}
+    settings |= {"backup.destination": root / "backup", "backup.key_file": root / "backup.key"}
     with Server(facteur, root / ("data" if is_upgraded else "new"), settings).running() as server:
         if not is_upgraded:
             server.run("restore", "--all", "--from", expected["cluster"])

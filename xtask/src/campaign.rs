@@ -9,6 +9,8 @@ use crate::{fuzz, suites, upgrade};
 
 /// The commit of the last release.
 const LAST_RELEASE: &str = "5fb263c2";
+/// The commit of the release before it, whose feature level is below the floor.
+const RELEASE_BEFORE_LAST: &str = "ddd9cac0";
 const PARTS: [&str; 5] = ["seeds", "system", "deploy", "fuzz", "upgrade"];
 
 /// Runs the chosen parts, or all. A failure does not stop the later ones.
@@ -32,6 +34,7 @@ pub fn run(root: &Path, chosen: &[&str]) -> Result<()> {
     }
     if is_chosen("upgrade") {
         outcomes.push(Outcome::of_task("upgrade", || upgrade::from(root, LAST_RELEASE)));
+        outcomes.push(Outcome::of_task("floor", || upgrade::below_floor(root, LAST_RELEASE, RELEASE_BEFORE_LAST)));
     }
     summarise(outcomes)
 }

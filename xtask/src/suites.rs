@@ -269,7 +269,7 @@ fn install_runner(root: &Path) -> Result<()> {
     run::require_tool(root, "cargo-nextest").or_else(|_| run::run(root, "bash", &[".ci/install", "--runner"]))
 }
 
-fn pytest(root: &Path, selection: &[&str], ignored: &[&str]) -> Result<Command> {
+pub fn pytest(root: &Path, selection: &[&str], ignored: &[&str]) -> Result<Command> {
     let [server, _] = test_build::servers(root)?;
     let mut command = run::command(root, PYTHON, &["-m", "pytest", "-rfE", "--durations=8"])?;
     command.args(ignored.iter().map(|path| format!("--ignore={path}")));

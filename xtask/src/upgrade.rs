@@ -1,6 +1,6 @@
 //! `cargo xtask upgrade`: a rolling upgrade from a released version to this one and back, under load.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -15,9 +15,31 @@ const TESTS: [&str; 5] = [
     "upgrade::two_sites::clients_keep_their_state_and_the_second_site_all_mail",
 ];
 
-/// Builds another revision in its own directory, which later calls reuse, and runs the tests with that binary as the old
-/// version and this one as the new.
+/// Runs the tests with another revision's binary as the old version, and this one as the new.
 pub fn from(root: &Path, revision: &str) -> Result<()> {
+    let old = build(root, revision)?;
+    let [this, _] = test_build::servers(root)?;
+    // The runner fails if it finds no test, so each gets a run of its own.
+    for name in TESTS {
+        let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
+        test.args(["--test", "cluster", "--ignore-default-filter", "--", "--exact", name]);
+        test.env("FACTEUR_BINARY", &old);
+        test.env("FACTEUR_NEXT_BINARY", &this).env("DEFAULT_ENGINE", "1");
+        run::finish(test)?;
+    }
+    Ok(())
+}
+
+/// Runs this version beside the last release and the one before it, in a cluster whose feature level is below the floor.
+pub fn below_floor(root: &Path, last: &str, before_last: &str) -> Result<()> {
+    let mut tests = suites::pytest(root, &["-m", "old_programs", "tests/deploy/test_floor.py"], &[])?;
+    tests.env("FACTEUR_LAST_BINARY", build(root, last)?);
+    tests.env("FACTEUR_BEFORE_LAST_BINARY", build(root, before_last)?);
+    run::finish(tests)
+}
+
+/// Builds another revision in its own directory, which later calls reuse, and returns its binary.
+fn build(root: &Path, revision: &str) -> Result<PathBuf> {
     let commit = run::output(root, "git", &["rev-parse", "--verify", &format!("{revision}^{{commit}}")])?;
     let directory = run::target(root).join("upgrade").join(commit.trim());
     let source = directory.join("source");
@@ -34,14 +56,5 @@ pub fn from(root: &Path, revision: &str) -> Result<()> {
         &build,
         &[("CARGO_TARGET_DIR", &built.to_string_lossy()), ("CARGO_INCREMENTAL", "0")],
     )?;
-    let [this, _] = test_build::servers(root)?;
-    // The runner fails if it finds no test, so each gets a run of its own.
-    for name in TESTS {
-        let mut test = suites::nextest(root, &test_build::packages(["cluster-tests"]), 1)?;
-        test.args(["--test", "cluster", "--ignore-default-filter", "--", "--exact", name]);
-        test.env("FACTEUR_BINARY", built.join("debug/facteur"));
-        test.env("FACTEUR_NEXT_BINARY", &this).env("DEFAULT_ENGINE", "1");
-        run::finish(test)?;
-    }
-    Ok(())
+    Ok(built.join("debug/facteur"))
 }

@@ -105,9 +105,9 @@ pub fn read_required_secret(option: &str, file: &Path) -> Result<Secret<String>,
     }
 }
 
-/// Returns the prefix for an error about a file: the setting as the operator wrote it, and the path.
-pub fn file_context(settings: &Settings, key: &str, file: &Path) -> String {
-    format!("settings: `{}` ({})", settings.written_key(key), file.display())
+/// Returns the prefix for an error about a file: the setting, and the path.
+pub fn file_context(key: &str, file: &Path) -> String {
+    format!("settings: `{key}` ({})", file.display())
 }
 
 #[cfg(test)]

@@ -149,7 +149,7 @@ mod tests {
                 let below = find(used).expect("invariant: every crate named is in the table");
                 let beside = matches!(
                     (row.name, *used),
-                    (_, "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption")
+                    (_, "proto-convert" | "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption")
                         | (
                             _,
                             "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"

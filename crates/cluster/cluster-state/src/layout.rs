@@ -101,8 +101,7 @@ impl ClusterState {
             let report = self.leader(*id).and_then(|(node, _)| self.reports.get(&node)?.layout.as_ref());
             report.is_some_and(|report| report.group_bytes_max > 0)
         };
-        self.topology.records_layout()
-            && self.topology.groups.keys().all(measures)
+        self.topology.groups.keys().all(measures)
             && !SplitPlanner::new(&self.topology, &self.observed()).is_measured()
     }
 
@@ -173,7 +172,7 @@ impl ClusterState {
         let topology = &self.topology;
         if step.begun || !step.is_optional() {
             None
-        } else if step.reason == ReplicaChange::BALANCE && topology.records_layout() {
+        } else if step.reason == ReplicaChange::BALANCE {
             topology.hold_on_balancing(observed).or_else(|| topology.hold_by_voters(step.group, observed))
         } else {
             topology.layout.is_paused.then_some(Hold::Paused)

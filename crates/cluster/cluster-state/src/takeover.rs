@@ -62,7 +62,7 @@ impl ClusterState {
 
     /// Without a new UIDVALIDITY, only a skip keeps UIDs unique, so the loss must have a known bound.
     fn check_keeps_caches(&self, request: &TakeoverRequest, plan: &TakeoverPlan) -> Result<(), Refusal> {
-        let cause = if self.topology.feature_level < FeatureLevel::KEPT_CACHES {
+        let cause = if self.topology.feature_level < FeatureLevel::FLOOR {
             "below feature level 16"
         } else if request.accepts_risk {
             "with --accept-risk, which can lose changes from before the recovery point"
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn keeping_caches_needs_a_recovery_point() {
-        let (topology, reports) = simulation::three_nodes(FeatureLevel::KEPT_CACHES, Some(0));
+        let (topology, reports) = simulation::three_nodes(FeatureLevel::FLOOR, Some(0));
         let cluster = ClusterState::new(topology, reports);
         let check = |recovery_point| {
             let plan = TakeoverPlan { recovery_point, ..TakeoverPlan::default() };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mailstore::GroupId;
 use mailstore::ids::{NodeId, ReplicaId};
 use rpc::{MemberView, ReplicaReport};
-use topology::{FeatureLevel, Group};
+use topology::Group;
 
 use crate::state::ClusterState;
 
@@ -38,13 +38,11 @@ impl ClusterState {
     /// Returns the state of a group's replica on a node.
     #[must_use]
     pub fn voter(&self, group: GroupId, replica: ReplicaId, node: NodeId) -> Voter {
-        // Earlier versions count missing bodies only on new replicas, and group 0 has none.
-        let level = self.topology.nodes.get(&node).map(|node| node.feature_level_max);
-        let counts_bodies = level >= Some(FeatureLevel::BODY_COUNTS) && group != GroupId(0);
         match self.replica(node, replica).map(|report| report.missing_blobs) {
             Some(Some(0)) => Voter::Complete,
             Some(Some(missing)) => Voter::LacksBodies(missing),
-            Some(None) if !counts_bodies => Voter::Complete,
+            // Group 0 has no bodies.
+            Some(None) if group == GroupId(0) => Voter::Complete,
             Some(None) | None => Voter::Behind,
         }
     }

@@ -6,10 +6,10 @@
 //! applied.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use mailstore::{DecodeError, Entry, codec};
+use tokio::sync::watch;
 use topology::FeatureLevel;
 
 /// The formats that a release reads, and those that it writes at each feature level.
@@ -57,14 +57,14 @@ impl FormatVersion for CurrentFormatVersion {
 #[derive(Clone)]
 pub struct Formats {
     version: Arc<dyn FormatVersion>,
-    level: Arc<AtomicU32>,
+    level: watch::Sender<FeatureLevel>,
 }
 
 impl Formats {
     /// Returns the formats of a release. Until a level is known, only formats that every release supports are written.
     #[must_use]
     pub fn new(version: Arc<dyn FormatVersion>) -> Self {
-        Self { version, level: Arc::default() }
+        Self { version, level: watch::Sender::default() }
     }
 
     /// Returns the highest feature level that this node supports.
@@ -76,13 +76,19 @@ impl Formats {
     /// Records the cluster's feature level, which never decreases. The caller must persist it on this node first, so
     /// that an earlier release started here by mistake detects it immediately.
     pub fn raise(&self, level: FeatureLevel) {
-        self.level.fetch_max(level.0, Ordering::Relaxed);
+        self.level.send_modify(|known| *known = level.max(*known));
     }
 
     /// Returns the feature level that every node is known to support.
     #[must_use]
     pub fn level(&self) -> FeatureLevel {
-        FeatureLevel(self.level.load(Ordering::Relaxed))
+        *self.level.borrow()
+    }
+
+    /// Completes once the feature level is at least `level`. Cancel-safe.
+    pub async fn reach(&self, level: FeatureLevel) {
+        let is_reached = self.level.subscribe().wait_for(|known| *known >= level).await.is_ok();
+        debug_assert!(is_reached, "`self` keeps the channel open");
     }
 
     pub(crate) fn encode_entry(&self, entry: &Entry) -> Bytes {

@@ -84,7 +84,6 @@ pub struct Group<M: Machine> {
     campaign_changed: Notify,
     preferred: Mutex<Option<ReplicaId>>,
     substitutes: Mutex<Vec<ReplicaId>>,
-    formats: crate::Formats,
     yielded: lease_read::Yielded,
     uptime: Uptime,
     silence: Arc<Mutex<HeartbeatPause>>,

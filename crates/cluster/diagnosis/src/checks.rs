@@ -13,7 +13,7 @@ pub(crate) mod load;
 mod nodes;
 mod offload;
 mod placement;
-pub(crate) mod processes;
+mod processes;
 pub(crate) mod redundancy;
 mod services;
 pub(crate) mod sites;
@@ -26,10 +26,11 @@ use crate::verdict::Diagnosis;
 
 /// Returns all problems, most severe first.
 pub(crate) fn problems(cluster: &Diagnosis) -> Vec<Problem> {
-    let rules: [fn(&Diagnosis) -> Vec<Problem>; 31] = [
+    let rules: [fn(&Diagnosis) -> Vec<Problem>; 32] = [
         isolation::other_cluster,
         isolation::rejected_certificate,
         isolation::minority,
+        nodes::below_floor,
         links::broken,
         consistency::disagreements,
         nodes::leaderless_groups,

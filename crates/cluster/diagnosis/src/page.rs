@@ -25,11 +25,7 @@ const UNKNOWN: &str = "-";
 #[must_use]
 pub fn status_page(cluster: &Diagnosis, served_by: &str, now: &str) -> String {
     let topology = &cluster.state.topology;
-    let mood = match (cluster.problems.is_empty(), cluster.unchecked.is_empty()) {
-        (true, true) => "ok",
-        (true, false) => "unknown",
-        (false, _) => "problem",
-    };
+    let mood = if cluster.problems.is_empty() { "ok" } else { "problem" };
     let facts = format!(
         "{}, {}, feature level {}. As seen by {served_by} at {now}.",
         counted(topology.nodes.len(), "storage node"),
@@ -40,8 +36,6 @@ pub fn status_page(cluster: &Diagnosis, served_by: &str, now: &str) -> String {
         let state = cluster.check_state(check).as_str();
         element("li", state, [text(check.label()), element("b", "", [text(state)])])
     });
-    let unchecked = cluster.unchecked.iter();
-    let unchecked = unchecked.map(|what| element("li", "unknown", [text(format!("Not checked: {what}"))]));
     let verdict = [element("h1", "", [text(cluster.verdict())]), element("p", "", [text(facts)])];
     let loss = cluster.state.describe_loss();
     let loss = loss.map(|loss| format!("A loss of site {} would lose {loss}.", topology.sites.primary));
@@ -49,7 +43,7 @@ pub fn status_page(cluster: &Diagnosis, served_by: &str, now: &str) -> String {
     let body = [
         element("header", mood, verdict),
         element("ul", "checks", checks),
-        element("ul", "problems", cluster.problems.iter().map(problem).chain(unchecked)),
+        element("ul", "problems", cluster.problems.iter().map(problem)),
         section("Storage nodes", zones(cluster)),
         section("Proxies", proxies(cluster)),
         section("Groups", groups(cluster)),

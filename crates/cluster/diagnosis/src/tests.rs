@@ -36,13 +36,6 @@ fn third(state: &mut ClusterState) -> &mut NodeReport {
     state.reports.get_mut(&NodeId(3)).expect("a node")
 }
 
-fn set_level(state: &mut ClusterState, level: FeatureLevel) {
-    state.topology.feature_level = level;
-    for node in state.topology.nodes.values_mut() {
-        node.feature_level_max = level;
-    }
-}
-
 #[track_caller]
 fn check(diagnosis: &Diagnosis, expected: &[(&str, &str)]) {
     let found = diagnosis.problems.iter();
@@ -105,16 +98,10 @@ fn waits_of_users_name_the_process_and_the_resource() {
 
 #[test]
 fn voter_that_lacks_bodies_or_has_not_checked_is_a_problem() {
-    let missing = |level, count| {
-        after(|state, _| {
-            set_level(state, level);
-            third(state).replicas[0].missing_blobs = count;
-        })
-    };
-    let (new, show) = (FeatureLevel::DELIVERY_FALLBACKS, "facteur group show 1");
-    check(&missing(new, Some(10)), &[("node-3 lacks 10 message bodies in group 1", show)]);
-    check(&missing(new, None), &[("node-3 is still catching up in group 1", show)]);
-    check(&missing(FeatureLevel::SCRIPTS, None), &[]);
+    let missing = |count| after(|state, _| third(state).replicas[0].missing_blobs = count);
+    let show = "facteur group show 1";
+    check(&missing(Some(10)), &[("node-3 lacks 10 message bodies in group 1", show)]);
+    check(&missing(None), &[("node-3 is still catching up in group 1", show)]);
 }
 
 #[test]
@@ -192,18 +179,20 @@ fn commands_on_kubernetes_name_the_pod() {
 }
 
 #[test]
-fn missing_reports_are_problems_except_during_an_upgrade() {
-    let current = after(|_, processes| processes.truncate(2));
-    let found: Vec<Check> = current.problems.iter().map(|problem| problem.check).collect();
-    assert_eq!((found, current.unchecked), (vec![Check::Proxies, Check::Nodes], Vec::new()));
+fn missing_reports_are_problems() {
+    let diagnosis = after(|_, processes| processes.truncate(2));
+    let found: Vec<Check> = diagnosis.problems.iter().map(|problem| problem.check).collect();
+    assert_eq!(found, [Check::Proxies, Check::Nodes]);
+}
 
-    let earlier = after(|state, processes| {
-        set_level(state, FeatureLevel::DELIVERY_FALLBACKS);
-        processes.clear();
+#[test]
+fn node_that_holds_the_cluster_below_the_floor_is_named() {
+    let diagnosis = after(|state, _| {
+        state.topology.feature_level = FeatureLevel(15);
+        state.topology.nodes.get_mut(&NodeId(3)).expect("a node").feature_level_max = FeatureLevel(15);
     });
-    assert_eq!(earlier.verdict(), "All is well, as far as it could be checked.");
-    assert_eq!(earlier.unchecked.len(), 2);
-    assert_eq!(earlier.check_state(Check::Smarthost), CheckState::Unknown);
+    let text = "this version serves no mail below feature level 16, and the cluster is at level 15, held back by node-3";
+    check(&diagnosis, &[(text, "facteur cluster members")]);
 }
 
 #[test]

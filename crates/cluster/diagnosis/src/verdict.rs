@@ -64,7 +64,6 @@ impl Diagnosis {
     pub fn of(state: ClusterState, processes: Vec<ProcessReport>, now: Timestamp) -> Self {
         let mut diagnosis = Self { state, processes, problems: Vec::new(), unchecked: Vec::new(), now };
         diagnosis.problems = checks::problems(&diagnosis);
-        diagnosis.unchecked = checks::processes::unchecked(&diagnosis);
         diagnosis
     }
 
@@ -72,7 +71,6 @@ impl Diagnosis {
     #[must_use]
     pub fn verdict(&self) -> String {
         match self.problems.len() {
-            0 if !self.unchecked.is_empty() => "All is well, as far as it could be checked.".to_owned(),
             0 if self.state.topology.nodes.len() == 1 => {
                 "All is well. It has a single node, whose disk holds the only copy of the mail.".to_owned()
             }

@@ -85,13 +85,21 @@ impl Controller {
             let this = Arc::new(self);
             let Self { replicas, options, .. } = &*this;
             let mut runner = Runner::new(replicas.jobs());
-            runner.spawn(this.schedule(JobName::Leaders), Leaders::new(&this));
-            runner.spawn(this.schedule(JobName::Splits), Splits::new(&this));
             runner.spawn(this.schedule(JobName::ReplicaChanges), Repairs::new(&this));
-            slots::spawn_mover(&mut runner, replicas, options.interval);
             replicas.spawn_bootstrap(&mut runner);
-            replicas.spawn_measuring(&mut runner, options.rebalances, options.group_bytes_max);
-            runner.run(stop).await;
+            // Below the floor, the controller only bootstraps the cluster and changes replicas.
+            let at_floor = async {
+                if stop.run_until_cancelled(replicas.reach_floor()).await.is_none() {
+                    return;
+                }
+                let mut runner = Runner::new(replicas.jobs());
+                runner.spawn(this.schedule(JobName::Leaders), Leaders::new(&this));
+                runner.spawn(this.schedule(JobName::Splits), Splits::new(&this));
+                slots::spawn_mover(&mut runner, replicas, options.interval);
+                replicas.spawn_measuring(&mut runner, options.rebalances, options.group_bytes_max);
+                runner.run(stop.clone()).await;
+            };
+            tokio::join!(runner.run(stop.clone()), at_floor);
         })
     }
 

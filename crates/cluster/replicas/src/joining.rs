@@ -306,10 +306,10 @@ impl<'a> JoiningNode<'a> {
 
     /// Waits while the cluster would overlook the node's site, and give it voters.
     async fn await_support_for(&self, announcement: &Announcement) {
-        let is_too_old = |known: Arc<Topology>| known.feature_level < FeatureLevel::TAKEOVERS;
+        let is_too_old = |known: Arc<Topology>| known.feature_level < FeatureLevel::FLOOR;
         let mut is_logged = false;
         while announcement.site.is_some() && self.access.known().get().is_some_and(is_too_old) {
-            let reason = "cannot join: `cluster.site` needs `facteur cluster finalize-upgrade`";
+            let reason = "cannot join with `cluster.site` until all storage nodes are upgraded";
             (self.report)(reason);
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!("{reason}");
@@ -361,7 +361,7 @@ impl<'a> JoiningNode<'a> {
 /// Returns whether a node without a topology would bootstrap together with the named one. It may instead belong to
 /// another cluster and have only just started.
 fn bootstraps_with(other: &NodeDescription, name: &str) -> bool {
-    // Older versions do not send members.
+    // A node that has no replicas yet names no members.
     other.members.is_empty() || other.members.iter().any(|member| member == name)
 }
 

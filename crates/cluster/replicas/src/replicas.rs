@@ -14,6 +14,7 @@ mod departure;
 mod disk_reserve;
 mod errors;
 mod fence;
+mod floor;
 mod force_single_voter;
 mod generations;
 mod guard;
@@ -39,6 +40,7 @@ mod usage;
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU64, NonZeroUsize};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use consensus::{
@@ -144,6 +146,8 @@ struct Inner {
     slots: SlotMoveCache,
     settings: shared_settings::SharedSettings,
     step_down: StepDownReasons,
+    /// Whether a recovery or a salvage has dropped all other voters, so that no other version reads this node's entries.
+    is_alone: AtomicBool,
     readiness: Mutex<Option<Readiness>>,
     certificates: OnceLock<CertificateSource>,
     backup_health: Mutex<Option<rpc::BackupHealth>>,
@@ -256,6 +260,7 @@ impl Replicas {
                 slots: SlotMoveCache::default(),
                 settings: shared_settings::SharedSettings::default(),
                 step_down: StepDownReasons::default(),
+                is_alone: AtomicBool::new(false),
                 readiness: Mutex::default(),
                 certificates: OnceLock::new(),
                 backup_health: Mutex::default(),

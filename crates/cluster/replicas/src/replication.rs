@@ -42,6 +42,9 @@ pub trait Replication: Send + Sync + 'static {
     /// Returns the feature level that this node has persisted. It writes no entries in a newer format.
     fn feature_level(&self) -> FeatureLevel;
 
+    /// Completes once that level is at least [`FeatureLevel::FLOOR`]. Before, the mail groups refuse all reads and proposals. Cancel-safe.
+    async fn reach_floor(&self);
+
     /// Returns the feature level of the newest topology seen, if any, even if not persisted yet. For queries, which
     /// write nothing.
     fn known_feature_level(&self) -> Option<FeatureLevel>;

@@ -157,7 +157,8 @@ impl StoredContent {
         Self { inner: Arc::new(inner) }
     }
 
-    /// Lets the store pack chunks as well as the feature level allows, and returns how it does.
+    /// Lets the store pack chunks as well as the feature level allows, and returns how it does. A follower below the floor stores
+    /// bodies too, which the version that it is rolled back to must read.
     fn packing(&self) -> Packing {
         if self.inner.formats.level() >= FeatureLevel::PACKED_CHUNKS {
             self.inner.store.decode_base64();

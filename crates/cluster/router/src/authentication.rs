@@ -122,7 +122,7 @@ impl ExchangeParams {
         attempts: &mut Attempts,
     ) -> Result<Option<(AccountId, Box<dyn SaslExchange>)>, StoreError> {
         let users = router.returning_users();
-        let Some((users, account)) = users.and_then(|users| Some((users, users.account_of(request)?))) else {
+        let Some(account) = users.account_of(request) else {
             return Ok(None);
         };
         attempts.login_step = Some(LoginStep::BeginExchange);
@@ -198,9 +198,8 @@ impl SaslExchange for RetryingExchange {
         }
         match outcome {
             SaslOutcome::Success { login, additional } => {
-                let users = self.params.router.returning_users();
-                if let Some(users) = users.filter(|_| self.params.account == Some(login.account)) {
-                    users.remember(&self.params.request, &login);
+                if self.params.account == Some(login.account) {
+                    self.params.router.returning_users().remember(&self.params.request, &login);
                 }
                 Ok(SaslOutcome::Success { login, additional: additional.or(final_data) })
             }

@@ -25,7 +25,7 @@ impl Router {
     /// Has a node run a share of a restore. The call is not retried.
     ///
     /// # Errors
-    /// If the node is unavailable, or of an older version.
+    /// If the node is unavailable.
     pub async fn restore_share(
         &self,
         node: &str,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::{Outage, StoreError};
-use topology::{Awaited, BackupState, FeatureLevel, Topology};
+use topology::{Awaited, BackupState, Topology};
 
 pub(crate) const AWAITED: StoreError = StoreError::Unavailable(Outage::AccountsAwaited);
 
@@ -66,8 +66,7 @@ impl Deferral {
         let state = &topology.backup;
         let awaited = if state.may_lack_accounts() { state.awaited.clone() } else { Awaited::nothing() };
         // Nothing is known of a predecessor's domains before its restore has begun.
-        let lists_domains = topology.feature_level >= FeatureLevel::AUTOMATIC_CATCH_UP
-            && (state.forks.is_empty() || state.job.is_enabled())
+        let lists_domains = (state.forks.is_empty() || state.job.is_enabled())
             && (state.predecessor.is_none() || !state.restores.is_empty());
         let is_listed =
             !state.may_lack_accounts() || (lists_domains && awaited.domains.len() <= Awaited::DOMAINS_MAX);

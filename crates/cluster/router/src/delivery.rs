@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, stream};
 use mailstore::ports::Overlap;
-use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
+use mailstore::ports::content::{INLINE_MESSAGE_BYTES_MAX, Packing};
 use mailstore::ports::{
     BlobUpload, BoxStream, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, DeliveryUpload, Packer, Piece,
     Recipient,
@@ -61,7 +61,7 @@ impl Router {
         let upload = GroupUploads {
             router: self.clone(),
             recipients: recipients.iter().cloned().zip(groups).collect(),
-            packer: self.packer(),
+            packer: Packer::new(Some(Packing::DecodedBase64)),
             uploads,
         };
         upload.check()?;

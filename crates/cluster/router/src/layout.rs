@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use mailstore::ports::content::{Packer, Packing};
 use mailstore::{GroupId, Slot};
-use topology::{FeatureLevel, SlotMap, Topology};
+use topology::{SlotMap, Topology};
 
 use crate::deferral::Deferral;
 
@@ -18,10 +17,8 @@ pub struct Layout {
     /// Slots with a newer owner learned from a redirect, and the epoch of that redirect.
     redirects: BTreeMap<Slot, u64>,
     replicas: BTreeMap<GroupId, Vec<String>>,
-    /// Whether the feature level lets nodes accept packed chunks.
-    accepts_packed: bool,
-    /// Whether it lets proxies resume logins.
-    resumes_logins: bool,
+    /// Why no call is routed, while the feature level is below the floor.
+    pub(crate) below_floor: Option<String>,
     /// Whether one of the nodes that the cluster was bootstrapped with has never joined it.
     awaits_initial_node: bool,
     /// The groups that may lack address records since a takeover.
@@ -70,8 +67,7 @@ impl Layout {
             replicas: replicas.collect(),
             slots,
             redirects: BTreeMap::new(),
-            accepts_packed: false,
-            resumes_logins: false,
+            below_floor: None,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -88,8 +84,7 @@ impl Layout {
             slots: SlotMap::even(1),
             redirects: BTreeMap::new(),
             replicas: BTreeMap::new(),
-            accepts_packed: false,
-            resumes_logins: false,
+            below_floor: None,
             awaits_initial_node: false,
             incomplete: BTreeSet::new(),
             lost: BTreeSet::new(),
@@ -123,8 +118,7 @@ impl Layout {
             epoch: topology.epoch.0,
             replicas: replicas.collect(),
             slots: topology.slots.clone(),
-            accepts_packed: topology.feature_level >= FeatureLevel::PACKED_CHUNKS,
-            resumes_logins: topology.feature_level >= FeatureLevel::RESUMED_LOGINS,
+            below_floor: topology.below_floor(),
             awaits_initial_node: topology.awaited_nodes().next().is_some(),
             incomplete: &topology.sites.reconciliation.incomplete | &topology.sites.reconciliation.lost,
             lost: topology.sites.reconciliation.lost.clone(),
@@ -149,15 +143,6 @@ impl Layout {
         for (slot, epoch) in &earlier.redirects {
             self.learn(*slot, earlier.slots.group_of(*slot), *epoch);
         }
-    }
-
-    /// Returns what prepares an upload's content for the nodes.
-    pub(crate) fn packer(&self) -> Packer {
-        Packer::new(self.accepts_packed.then_some(Packing::DecodedBase64))
-    }
-
-    pub(crate) fn resumes_logins(&self) -> bool {
-        self.resumes_logins
     }
 
     /// Returns whether an account may have an address of this slot without its record.

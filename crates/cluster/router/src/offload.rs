@@ -10,7 +10,7 @@ use mailstore::ids::SLOT_COUNT;
 use mailstore::ports::BoxStream;
 use mailstore::ports::offload::{BucketAccess, OffloadProgress, OffloadTask};
 use mailstore::{GroupId, ReachedLimit, Slot, StoreError};
-use topology::{Command, Epoch, FeatureLevel, MoveOutcome, OffloadPhase, RecallStep, SlotMove, Topology};
+use topology::{Command, Epoch, MoveOutcome, OffloadPhase, RecallStep, SlotMove, Topology};
 
 use crate::router::Router;
 use crate::topology_access::TopologyAccess;
@@ -56,12 +56,9 @@ impl Router {
     /// [`ReachedLimit::Offloading`] after a wait of some seconds, and the cause if further waiting is futile.
     pub async fn await_room(&self, group: GroupId) -> Result<(), StoreError> {
         let known = self.topology.as_ref().and_then(|topology| topology.known().get());
-        // Older nodes do not make room by themselves.
         let is_offloading = known.is_some_and(|known| {
             let claim = &known.bucket_claim;
-            known.feature_level >= FeatureLevel::PACK_REWRITES
-                && claim.found.is_some()
-                && claim.phase == OffloadPhase::Offloading
+            claim.found.is_some() && claim.phase == OffloadPhase::Offloading
         });
         if !is_offloading {
             return Ok(());
@@ -105,9 +102,6 @@ impl Job {
         // The others work while a node is down.
         let needs_all = matches!(task, OffloadTask::Recall | OffloadTask::Resume | OffloadTask::TakeOver);
         let known = self.known_to_nodes(Epoch(1), needs_all).await?;
-        if known.feature_level < FeatureLevel::OFFLOADING {
-            return Err(StoreError::unavailable("offloading needs `facteur cluster finalize-upgrade`"));
-        }
         match task {
             OffloadTask::Run => self.in_groups(task, known.slots.groups()).await.map(drop),
             OffloadTask::Verify => self.verify(known.epoch).await,

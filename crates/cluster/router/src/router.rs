@@ -302,9 +302,8 @@ impl Router {
         &self.inner.read_ahead
     }
 
-    /// Returns `None` while a node may not understand a resumed login.
-    pub(crate) fn returning_users(&self) -> Option<&ReturningUsers> {
-        self.routes().layout.resumes_logins().then_some(&self.inner.returning_users)
+    pub(crate) fn returning_users(&self) -> &ReturningUsers {
+        &self.inner.returning_users
     }
 
     /// Returns the nodes that have a replica of any group, except that of this process.
@@ -369,10 +368,6 @@ impl Router {
     /// Returns a random fraction in `[0, 1)` for backoff jitter.
     pub(crate) fn jitter(&self) -> f64 {
         f64::from(u32::from_le_bytes(self.random())) / (f64::from(u32::MAX) + 1.0)
-    }
-
-    pub(crate) fn packer(&self) -> mailstore::ports::Packer {
-        self.routes().layout.packer()
     }
 
     /// Returns whether a node of `cluster.nodes` has never joined.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use mailstore::ports::content::Packing;
 use mailstore::ports::{BlobUpload, Caller, Packer, Piece, StorageNode, StoredBlob};
 use mailstore::{AccountId, GroupId, StoreError};
 use parking_lot::Mutex;
@@ -60,7 +61,7 @@ impl SpooledUpload {
         let mut begun = Self {
             spooled: router.log_refusal(target.account(), spooled)?,
             candidates: router.candidates(target.group(&router)),
-            packer: router.packer(),
+            packer: Packer::new(Some(Packing::DecodedBase64)),
             router,
             target,
             size,

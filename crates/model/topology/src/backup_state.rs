@@ -232,12 +232,6 @@ mod tests {
     }
 
     #[test]
-    fn waiting_for_another_predecessor_needs_level_16() {
-        let command = crate::Command::Backup(BackupStep::ReplacePredecessor(ClusterId([2; 16])));
-        assert_eq!(command.feature_level(), crate::FeatureLevel(16));
-    }
-
-    #[test]
     fn a_node_that_has_missed_a_claim_cannot_yield_it() {
         let mut state = BackupState::default();
         state.step(BackupStep::Yield(Timestamp(0)), Takeover(7));

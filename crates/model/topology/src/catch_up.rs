@@ -37,7 +37,7 @@ pub struct Awaited {
     /// The addresses that an abandoned history has taken from their holders, who must get no more of their mail. More than
     /// [`RELEASED_MAX`](Self::RELEASED_MAX) stand for all.
     pub released: BTreeSet<Address>,
-    /// The accounts whose catch-up has failed; `None` if any may have changes to merge. It needs feature level 15.
+    /// The accounts whose catch-up has failed; `None` if any may have changes to merge.
     pub accounts: Option<BTreeSet<AccountId>>,
 }
 

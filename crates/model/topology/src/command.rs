@@ -9,7 +9,6 @@ use mailstore::time::Timestamp;
 use crate::api_tokens::{ApiToken, ApiTokenHash};
 use crate::backup_state::BackupStep;
 use crate::bucket_claim::{ClaimToken, RecallStep};
-use crate::catch_up::{Awaited, CatchUpStep};
 use crate::feature_level::FeatureLevel;
 use crate::layout::LayoutStep;
 use crate::model::{ChangeReason, DiskId, Epoch, NodeState, Topology};
@@ -121,63 +120,91 @@ pub enum Command {
     Layout(LayoutStep),
 }
 
+/// What the leader of the topology must know about a command before it proposes that.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Properties {
+    /// The feature level from which it may be proposed. Below the floor, that is only what removes a dead node or site, or fences
+    /// outdated data.
+    pub level: FeatureLevel,
+    /// How it is treated if another process submits it.
+    pub admission: Admission,
+}
+
+/// How the leader of the topology treats a command that another process submits.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Admission {
+    /// The command is committed at once.
+    Direct,
+    /// The command withdraws access, so the reply also waits for the second site.
+    Revoking,
+    /// The command can endanger a quorum, so it is first checked against the nodes' reports.
+    Checked,
+    /// The command is refused: only the controller or a recovery proposes it.
+    Internal,
+}
+
 impl Command {
-    /// Returns the feature level from which every storage node supports the command.
+    /// Returns the command's row. A new command does not compile until it has one.
     #[must_use]
     #[deny(clippy::wildcard_enum_match_arm)]
-    pub fn feature_level(&self) -> FeatureLevel {
-        match self {
-            Self::AdmitNode(_) => FeatureLevel::NODE_BLOCKING,
-            Self::SetLacksScram(_) => FeatureLevel::OPTIONAL_SCRAM,
-            Self::MarkDomainsIndexed => FeatureLevel::TENANTS,
-            Self::RevokeDomain(_) | Self::MarkDomainsLinked => FeatureLevel::CUSTOMER_BORDERS,
-            Self::WatchUse(_) => FeatureLevel::LAST_USE,
-            Self::IssueApiToken(..) => FeatureLevel::ISSUED_TOKENS,
-            Self::RenewBucketClaim { .. }
-            | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel) => {
-                FeatureLevel::OFFLOADING
-            }
-            Self::ReplaceDisk(_) => FeatureLevel::DISK_REPLACEMENT,
-            Self::ChangeSites(SiteChange::AddWith(..))
-            | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
-            | Self::Reconcile(_, ReconciliationStep::Duplicate(..) | ReconciliationStep::LostDomains(_)) => {
-                FeatureLevel::STANDBY_SETS
-            }
-            Self::TakeOver(_) | Self::MarkRolledBack | Self::Reconcile(..) => FeatureLevel::TAKEOVERS,
-            Self::ChangeSites(_) | Self::ChangeStandbys(..) => FeatureLevel::SECOND_SITE,
-            Self::Backup(
-                BackupStep::FindPredecessor(_)
-                | BackupStep::ForgetPredecessor
-                | BackupStep::HoldRestoredMail(_),
-            ) => FeatureLevel::PREDECESSOR_CHECKS,
-            Self::Backup(BackupStep::ReplacePredecessor(_)) => FeatureLevel::CHANGED_PREDECESSOR,
-            Self::Backup(BackupStep::CatchUp(CatchUpStep::Narrow(Awaited { accounts: Some(_), .. }))) => {
-                FeatureLevel::CATCH_UP_BY_ACCOUNT
-            }
-            Self::Backup(BackupStep::CatchUp(_)) => FeatureLevel::AUTOMATIC_CATCH_UP,
-            Self::Backup(_) => FeatureLevel::BACKUP_FORKS,
-            Self::Layout(LayoutStep::RetireTarget(_)) => FeatureLevel::UNATTENDED_SPLITS,
-            Self::Layout(_) => FeatureLevel::PLACEMENT,
-            Self::AddApiToken(_) | Self::RevokeApiToken(_) => FeatureLevel::REST_API,
+    pub fn properties(&self) -> Properties {
+        use Admission::{Checked, Direct, Internal, Revoking};
+        const ANY: FeatureLevel = FeatureLevel(0);
+        const FLOOR: FeatureLevel = FeatureLevel::FLOOR;
+        let (level, admission) = match self {
             Self::Bootstrap(_)
+            | Self::Begin
             | Self::Announce(_)
-            | Self::SetNodeState(..)
+            | Self::RaiseFeatureLevel(_)
+            | Self::SetVoters(_)
+            | Self::SetBalancing(false)
+            | Self::AbandonSlotMove(_)
+            | Self::SetNodeState(_, NodeState::Active | NodeState::Cordoned) => (ANY, Direct),
+            Self::SetNodeState(_, NodeState::Drained | NodeState::Leaving | NodeState::Lost)
             | Self::ForgetNode(_)
             | Self::BeginChange { .. }
-            | Self::FinishChange(_)
+            | Self::SetBalancing(true) => (ANY, Checked),
+            Self::FinishChange(_)
             | Self::AbandonChange(_)
-            | Self::CreateGroup { .. }
             | Self::MarkGroupInitialized(_)
-            | Self::SetBalancing(_)
-            | Self::SetVoters(_)
+            | Self::ForceSingleNode(_) => (ANY, Internal),
+            Self::MarkRolledBack => (FeatureLevel::TAKEOVERS, Direct),
+            Self::ChangeSites(SiteChange::Remove(_) | SiteChange::Finish(_)) => {
+                (FeatureLevel::SECOND_SITE, Checked)
+            }
+            Self::ChangeStandbys(_, StandbyChange::Add(_) | StandbyChange::Drop(_)) => {
+                (FeatureLevel::SECOND_SITE, Internal)
+            }
+            Self::AdmitNode(_)
+            | Self::SetLacksScram(_)
+            | Self::MarkDomainsIndexed
+            | Self::MarkDomainsLinked
+            | Self::WatchUse(_)
+            | Self::AddApiToken(_)
+            | Self::IssueApiToken(..)
+            | Self::Recall(RecallStep::Begin | RecallStep::Finish(_) | RecallStep::Cancel)
+            | Self::Reconcile(..)
+            | Self::Backup(_)
+            | Self::Layout(LayoutStep::Unpin(_) | LayoutStep::SetPaused(_)) => (FLOOR, Direct),
+            Self::RevokeDomain(_) | Self::RevokeApiToken(_) => (FLOOR, Revoking),
+            Self::ReplaceDisk(_)
+            | Self::CreateGroup { .. }
             | Self::BeginSlotMove { .. }
-            | Self::FinishSlotMove(_)
-            | Self::AbandonSlotMove(_)
+            | Self::ChangeSites(SiteChange::Add(_) | SiteChange::AddWith(..) | SiteChange::SwitchOver(_))
+            | Self::Layout(LayoutStep::PinLeader(..)) => (FLOOR, Checked),
+            Self::FinishSlotMove(_)
             | Self::CloseSlotMove(_)
-            | Self::RaiseFeatureLevel(_)
-            | Self::Begin
-            | Self::ForceSingleNode(_) => FeatureLevel::default(),
-        }
+            | Self::RenewBucketClaim { .. }
+            | Self::TakeOver(_)
+            | Self::ChangeStandbys(_, StandbyChange::MarkFilled(_) | StandbyChange::Promote)
+            | Self::Layout(
+                LayoutStep::PreferLeader(..)
+                | LayoutStep::BeginSplit(_)
+                | LayoutStep::EndSplit(_)
+                | LayoutStep::RetireTarget(_),
+            ) => (FLOOR, Internal),
+        };
+        Properties { level, admission }
     }
 }
 
@@ -198,7 +225,7 @@ pub struct Announcement {
     pub feature_level_max: FeatureLevel,
     /// Its version.
     pub version: String,
-    /// Its previous node id, or `None` for a new node. Sent from [`FeatureLevel::RETURNING_NODES`] on, so that a node
+    /// Its previous node id, or `None` for a new node. Sent from [`FeatureLevel::FLOOR`] on, so that a node
     /// that was removed in the meantime is rejected instead of treated as new.
     pub returning: Option<NodeId>,
 }

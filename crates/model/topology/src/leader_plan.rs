@@ -30,9 +30,6 @@ impl From<LeaderChange> for Command {
 /// Returns the records to change, at most one for each group. Each change assumes that the earlier ones are made.
 #[must_use]
 pub fn plan_leaders(topology: &Topology, observed: &NodeLiveness) -> Vec<LeaderChange> {
-    if !topology.records_layout() {
-        return Vec::new();
-    }
     let mut planner = LeaderPlanner::new(topology, observed);
     let mut movable = BTreeMap::new();
     for (id, group) in &topology.groups {

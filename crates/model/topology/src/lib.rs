@@ -45,7 +45,7 @@ pub use apply::apply;
 pub use backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, PredecessorCluster};
 pub use bucket_claim::{BucketClaim, ClaimToken, OffloadPhase, RecallStep};
 pub use catch_up::{Awaited, CatchUpJob, CatchUpStep};
-pub use command::{Announcement, Command, CommandApplied, Rejection};
+pub use command::{Admission, Announcement, Command, CommandApplied, Properties, Rejection};
 pub use feature_level::FeatureLevel;
 pub use hold::Hold;
 pub use layout::{LayoutState, LayoutStep};

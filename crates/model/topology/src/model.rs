@@ -292,6 +292,30 @@ impl Topology {
         let lowest = present.map(|node| node.feature_level_max).min();
         lowest.unwrap_or(self.feature_level)
     }
+
+    /// Says why no mail is served, if the feature level is below [`FeatureLevel::FLOOR`], and names the nodes that hold it back.
+    #[must_use]
+    pub fn below_floor(&self) -> Option<String> {
+        let floor = FeatureLevel::FLOOR;
+        if self.feature_level >= floor {
+            return None;
+        }
+        let behind: Vec<_> = self
+            .nodes
+            .values()
+            .filter(|node| node.state != NodeState::Lost && node.feature_level_max < floor)
+            .map(|node| node.name.as_str())
+            .collect();
+        let cause = if behind.is_empty() {
+            "which is being raised".to_owned()
+        } else {
+            format!("held back by {}", behind.join(", "))
+        };
+        Some(format!(
+            "this version serves no mail below feature level {}, and the cluster is at level {}, {cause}",
+            floor.0, self.feature_level.0
+        ))
+    }
 }
 
 impl NodeState {

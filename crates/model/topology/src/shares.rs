@@ -74,13 +74,10 @@ pub struct Shares {
 }
 
 impl Shares {
-    /// Computes the shares. Returns `None` if the feature level or the reports do not allow it; replicas are then counted instead.
+    /// Computes the shares. Returns `None` if the reports do not allow it; replicas are then counted instead.
     /// A node that has not reported counts with the mean capacity.
     #[must_use]
     pub fn new(topology: &Topology, disks: &BTreeMap<NodeId, DiskSpace>) -> Option<Self> {
-        if !topology.records_layout() {
-            return None;
-        }
         let capacities = disks.iter().map(|(node, disk)| Some((*node, disk.usage?.capacity_bytes)));
         let capacities: BTreeMap<NodeId, u64> = capacities.collect::<Option<_>>()?;
         let mean = sum(capacities.values().copied()).checked_div(capacities.len() as u64)?;

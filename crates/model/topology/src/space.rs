@@ -89,7 +89,7 @@ impl SpaceBudget {
         };
         let mut stored = BTreeMap::new();
         // One ratio for the whole cluster keeps a group's size the same wherever it moves.
-        let usages = disks.values().filter_map(|disk| disk.usage).filter(|_| topology.records_layout());
+        let usages = disks.values().filter_map(|disk| disk.usage);
         let live: u64 = usages.clone().map(|usage| usage.live_bytes).sum();
         let bodies: u64 = usages.map(|usage| usage.body_bytes).sum();
         for (node, disk) in disks {

@@ -111,7 +111,7 @@ impl<'a> SplitPlanner<'a> {
     /// Returns the size above which a group splits; `None` if splits are off.
     #[must_use]
     pub fn limit(&self, bytes_max: u64) -> Option<u64> {
-        if bytes_max == 0 || !self.topology.records_layout() {
+        if bytes_max == 0 {
             return None;
         }
         // A sum that lacks a group would be too low, and groups are never merged again.

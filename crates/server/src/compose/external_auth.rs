@@ -24,7 +24,7 @@ pub fn issuer(settings: &Settings) -> Result<Option<Arc<Issuers>>, Failure> {
         return Ok(None);
     };
     let oauth = &settings.oauth;
-    let context = crate::options::file_context(settings, "oauth.ca_file", &oauth.ca_file);
+    let context = crate::options::file_context("oauth.ca_file", &oauth.ca_file);
     let client = HttpClient {
         tls: MailClient::pinning_file(&oauth.ca_file, Clock::system()).or_exit(Exit::Config, context)?,
         response_bytes_max: oauth.response_bytes_max.as_usize(),
@@ -67,7 +67,7 @@ pub fn external_verifiers(
 ) -> Result<ExternalVerifiers, Failure> {
     let file = settings.tls.client_ca_file.as_deref();
     let certificates = file.map(|file| {
-        let context = crate::options::file_context(settings, "tls.client_ca_file", file);
+        let context = crate::options::file_context("tls.client_ca_file", file);
         let authorities = ClientCas::load(file, Clock::system()).or_exit(Exit::Config, context)?;
         let name = settings.auth.certificate_name;
         Ok::<_, Failure>(Arc::new(ClientCertificateVerifier { authorities, name }) as _)

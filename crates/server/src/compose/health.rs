@@ -90,6 +90,9 @@ impl ClusterView {
     }
 
     fn state(&self) -> State {
+        if let Some(reason) = self.known.get().and_then(|known| known.below_floor()) {
+            return State::Bad(reason);
+        }
         match self.replicas.get() {
             Some(replicas) => match replicas.readiness() {
                 // A node with a full disk cannot catch up, and must not block the rolling restart that gives it a

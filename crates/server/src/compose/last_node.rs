@@ -59,8 +59,6 @@ pub fn start<'a>(
     witnessed: &'a Witnessed,
 ) -> LocalBoxFuture<'a, Result<(Storage, ForcedLosses, Takeover), Failure>> {
     Box::pin(async move {
-        // Reads wait for a feature level, and the file that has it may be lost. Every version supports this one.
-        context.formats.raise(topology::FeatureLevel(1));
         let is_copy = policy == GapPolicy::Skip;
         let clients = Clients::new(&context.settings, None)?;
         let storage = Storage::open_with(context, &clients, placement, is_copy).await?;

@@ -29,7 +29,7 @@ pub fn rspamd(settings: &Settings) -> Result<Option<RspamdFilter>, Failure> {
     };
     let rspamd = &settings.rspamd;
     let authorities = &rspamd.ca_file;
-    let context = crate::options::file_context(settings, "rspamd.ca_file", authorities);
+    let context = crate::options::file_context("rspamd.ca_file", authorities);
     let tls = MailClient::pinning_file(authorities, Clock::system()).or_exit(Exit::Config, context)?;
     let password = rspamd.password_file.as_deref().map(password).transpose()?;
     let client = Rspamd::new(training_endpoints, tls, password, rspamd.timeout);

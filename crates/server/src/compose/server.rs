@@ -15,6 +15,7 @@ use rpc::ReplaceableServices;
 use settings::Role;
 use storage_node::LocalTopology;
 use tokio_util::sync::CancellationToken;
+use topology::FeatureLevel;
 
 use super::addresses::Addresses;
 use super::certificate_check::CertificateCheck;
@@ -239,8 +240,10 @@ impl Server {
         self.tasks.shut_down(timeout).await;
         if let Some(storage) = self.storage {
             let remaining = timeout.saturating_sub(cancelled.elapsed()).max(BACKUP_FLUSH_TIME_MIN);
-            progress.enter("backing up the last changes", Sign::Timeout(remaining));
-            storage.node.flush_backups(remaining).await;
+            if self.context.formats.level() >= FeatureLevel::FLOOR {
+                progress.enter("backing up the last changes", Sign::Timeout(remaining));
+                storage.node.flush_backups(remaining).await;
+            }
             progress.enter(CLOSING_STORAGE, Sign::Disk);
             storage.close().await;
         }

@@ -68,7 +68,7 @@ impl Tables {
 /// Fails if even empty tables cannot be created, or if the old ones can neither be read nor rebuilt.
 pub(super) fn open(context: &ProcessContext, log: &Log, placement: &Placement) -> Result<Tables, Failure> {
     let settings = &context.settings;
-    let setting = format!("settings: `{}`", settings.written_key("storage.kv_shards"));
+    let setting = "settings: `storage.kv_shards`";
     let shards = options::partitions(settings).or_exit(Exit::Config, setting)?;
     let stored = TableFormat::of(context.data.path()).or_exit(Exit::Io, TABLES)?;
     let engine = match (settings.storage.engine, stored) {

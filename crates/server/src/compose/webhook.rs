@@ -44,7 +44,7 @@ pub fn receiver(settings: &Settings) -> Result<Option<ConfiguredReceiver>, Failu
     let Some((endpoint, secret_file)) = endpoint.zip(settings.webhook.secret_file.clone()) else {
         return Ok(None);
     };
-    let context = options::file_context(settings, "webhook.ca_file", &settings.webhook.ca_file);
+    let context = options::file_context("webhook.ca_file", &settings.webhook.ca_file);
     let tls = MailClient::pinning_file(&settings.webhook.ca_file, Clock::system())
         .or_exit(Exit::Config, context)?;
     let secrets = secrets(&secret_file, std::fs::read(&secret_file))

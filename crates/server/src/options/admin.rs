@@ -34,7 +34,7 @@ fn console(settings: &Settings, host: &str) -> Result<ConsoleOptions, Failure> {
     let console = &settings.console;
     let name = console.name.as_ref().or(settings.autoconfig.display_name.as_ref());
     let logo = console.logo_file.as_deref().map(|file| {
-        let context = super::file_context(settings, "console.logo_file", file);
+        let context = super::file_context("console.logo_file", file);
         let bytes = read_logo(file).or_exit(Exit::Config, &context)?;
         Logo::new(&bytes).map_err(|cause| Failure::new(Exit::Config, format!("{context}: {cause}")))
     });
@@ -106,7 +106,7 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     if let Some(file) = console.logo_file.as_deref().filter(|_| is_served)
         && let Ok(Err(cause)) = read_logo(file).map(|bytes| Logo::new(&bytes))
     {
-        problems.push(format!("{}: {cause}", super::file_context(settings, "console.logo_file", file)));
+        problems.push(format!("{}: {cause}", super::file_context("console.logo_file", file)));
     }
     problems
 }

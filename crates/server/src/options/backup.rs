@@ -18,7 +18,7 @@ use super::{destination, read_secret};
 pub fn backups(settings: &Settings) -> Result<Option<BackupOptions>, Failure> {
     let backup = &settings.backup;
     let [own, _] = settings.destinations();
-    let Some(location) = destination::location(settings, &own, backup.s3_stall_timeout)? else {
+    let Some(location) = destination::location(&own, backup.s3_stall_timeout)? else {
         return Ok(None);
     };
     let key = backup.key_file.as_ref().map(|file| key(file)).transpose()?;

@@ -15,7 +15,6 @@ const INSTANCE_METADATA: &str = "http://169.254.169.254";
 
 /// Returns the location, if one is configured.
 pub(super) fn location(
-    settings: &Settings,
     of: &DestinationSettings<'_>,
     stall_timeout: Duration,
 ) -> Result<Option<Location>, Failure> {
@@ -23,8 +22,7 @@ pub(super) fn location(
         return Ok(of.destination.map(|path| Location::Directory(PathBuf::from(path))));
     };
     let (key, file) = of.s3_ca_file;
-    let authority =
-        file.map(|file| fs::read(file).or_exit(Exit::Config, super::file_context(settings, key, file)));
+    let authority = file.map(|file| fs::read(file).or_exit(Exit::Config, super::file_context(key, file)));
     Ok(Some(Location::S3(Box::new(S3Location {
         bucket: bucket.to_owned(),
         prefix: prefix.to_owned(),
@@ -110,7 +108,6 @@ pub(super) fn problems(settings: &Settings) -> Vec<String> {
         let is_valid =
             |path: &&str| of.bucket().map_or(path.starts_with('/'), |(bucket, _)| !bucket.is_empty());
         if let Some(location) = of.destination.filter(|path| !is_valid(path)) {
-            let key = settings.written_key(key);
             let section = of.section;
             problems.push(format!(
                 "settings: `{key}`: `{location}` is neither an absolute path, such as /mnt/{section}, nor s3://bucket/path"
@@ -214,8 +211,6 @@ mod tests {
             let problems = problems(&settings_of(&[("backup.destination", location)]));
             assert_eq!(problems.len(), 1, "{location}");
         }
-        let by_alias = problems(&settings_of(&[("backup.place", "backups")]));
-        assert!(by_alias[0].contains("`backup.place`"), "{by_alias:?}");
         let problems = problems(&settings_of(&[("backup.s3_endpoint", "minio:9000")]));
         assert!(problems[0].contains("s3_endpoint"), "{problems:?}");
     }

@@ -25,7 +25,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Fails if a configured file is unusable or the access key is missing.
 pub fn location(settings: &Settings) -> Result<Option<Location>, Failure> {
     let [_, own] = settings.destinations();
-    destination::location(settings, &own, STALL_TIMEOUT)
+    destination::location(&own, STALL_TIMEOUT)
 }
 
 /// Returns the options, if a destination is configured.

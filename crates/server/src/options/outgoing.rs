@@ -44,7 +44,7 @@ pub fn smarthost(settings: &Settings, host: &str) -> Result<Option<SmtpClient>, 
     };
     let tls_client = || {
         let file = &submission.ca_file;
-        let context = super::file_context(settings, "submission.ca_file", file);
+        let context = super::file_context("submission.ca_file", file);
         MailClient::pinning_file(file, Clock::system()).or_exit(Exit::Config, context)
     };
     let password = submission.password_file.as_ref();

@@ -49,7 +49,7 @@ pub fn backends(settings: &Settings) -> Result<Option<BackendOptions>, Failure> 
         return Ok(None);
     }
     let file = passthrough.master_password_file.as_ref();
-    let key = settings.written_key("passthrough.master_password_file");
+    let key = "passthrough.master_password_file";
     let password = file.map(|file| read_secret(key, file));
     let master = passthrough.master_user.clone().zip(password.transpose()?);
     Ok(Some(BackendOptions {
@@ -99,7 +99,7 @@ pub fn mail(settings: &Settings, host: &str) -> Result<Option<BackendMailOptions
 
 fn tls_client(settings: &Settings) -> Result<MailClient, Failure> {
     let file = &settings.passthrough.ca_file;
-    let context = super::file_context(settings, "passthrough.ca_file", file);
+    let context = super::file_context("passthrough.ca_file", file);
     MailClient::pinning_file(file, Clock::system()).or_exit(Exit::Config, context)
 }
 
@@ -111,7 +111,6 @@ pub fn problems(settings: &Settings) -> Vec<String> {
     let backends = backends.map(|home| ("passthrough.default_backends", &home.value));
     let wrong = servers.chain(backends).filter(|(_, name)| BackendServer::parse(name).is_none());
     let wrong = wrong.map(|(key, name)| {
-        let key = settings.written_key(key);
         format!("settings: `{key}`: `{name}` is not a host name; ports have separate settings")
     });
     wrong.collect()

@@ -57,7 +57,7 @@ fn ldap(settings: &Settings) -> Result<LdapOptions, Failure> {
         Ok::<_, Failure>(LdapLogin { dn, password })
     });
     let authorities = &ldap.ca_file;
-    let context = super::file_context(settings, "ldap.ca_file", authorities);
+    let context = super::file_context("ldap.ca_file", authorities);
     let tls = uses_tls(settings).then(|| MailClient::pinning_file(authorities, Clock::system()));
     Ok(LdapOptions {
         urls: ldap.urls.clone(),

@@ -44,10 +44,7 @@ impl Membership {
     pub async fn run(&self, stop: CancellationToken) -> Result<(), StartError> {
         self.node.backups.connect(&self.access);
         let mut runner = self.node.runner();
-        self.spawn_reconciliation(&mut runner);
-        self.node.backups.spawn_comparison(&mut runner, &self.replicas);
         self.replicas.spawn_erasure(&mut runner);
-        self.spawn_domain_index(&mut runner);
         let work = async {
             tokio::select! {
                 () = self.replicas.follow_topology(stop.clone()) => Ok(()),
@@ -55,11 +52,22 @@ impl Membership {
                 () = self.apply_urgent_changes() => Ok(()),
                 () = self.report_missing_scram() => Ok(()),
                 () = runner.run(stop.clone()) => Ok(()),
+                () = self.run_mail_jobs(stop.clone()) => Ok(()),
                 refused = self.announce() => refused,
             }
         };
         // Each task is cancel-safe: whatever is not durable yet is redone at the next start.
         Box::pin(stop.run_until_cancelled(work)).await.unwrap_or(Ok(()))
+    }
+
+    /// Waits for the floor of the feature level, and then runs the jobs that need both the topology and the mail.
+    async fn run_mail_jobs(&self, stop: CancellationToken) {
+        self.replicas.stand_by_until_floor().await;
+        let mut runner = self.node.runner();
+        self.spawn_reconciliation(&mut runner);
+        self.node.backups.spawn_comparison(&mut runner, &self.replicas);
+        self.spawn_domain_index(&mut runner);
+        runner.run(stop).await;
     }
 
     /// Reconciles the replicas with each new topology.
@@ -125,9 +133,7 @@ impl Membership {
         loop {
             self.node.authenticator.wait_for_missing_scram().await;
             let known = self.replicas.topology_cache().get();
-            if known.is_some_and(|known| {
-                !known.lacks_scram && known.feature_level >= FeatureLevel::OPTIONAL_SCRAM
-            }) {
+            if known.is_some_and(|known| !known.lacks_scram) {
                 match self.access.submit(&Command::SetLacksScram(true)).await {
                     Ok(_) => tracing::info!(
                         "a password has no SCRAM verifier; SCRAM is no longer advertised unless `imap.announce_scram` is set"
@@ -168,7 +174,7 @@ impl Membership {
             let attempt = jobs.watch(JobName::Announcement, Box::pin(self.announce_once())).await?;
             jobs.record(JobName::Announcement, attempt.clone().map(drop));
             if let Ok(Some(since)) = attempt {
-                self.follow_members(since).await;
+                tokio::join!(self.follow_members(since), self.raise_to_floor());
                 // The other tasks keep running.
                 return std::future::pending().await;
             }
@@ -195,7 +201,34 @@ impl Membership {
 
     /// Returns whether every node understands an announcement that carries the returning node's id.
     fn can_announce_node_id(&self) -> bool {
-        self.replicas.feature_level() >= FeatureLevel::RETURNING_NODES
+        self.replicas.feature_level() >= FeatureLevel::FLOOR
+    }
+
+    /// Raises an older cluster to the floor as soon as all nodes support that. A higher level would prevent a rollback to the last release,
+    /// and is left to the operator.
+    async fn raise_to_floor(&self) {
+        let floor = FeatureLevel::FLOOR;
+        let mut known = self.replicas.topology_cache().follow();
+        loop {
+            let is_possible = |topology: &Topology| topology.feature_level_possible() >= floor;
+            let newest = known.wait_for(|newest| newest.as_deref().is_some_and(is_possible)).await;
+            let level = newest.ok().and_then(|newest| Some(newest.as_ref()?.feature_level));
+            let Some(from) = level.filter(|level| *level < floor) else { return };
+            match self.access.submit(&Command::RaiseFeatureLevel(floor)).await {
+                Ok(Ok(_)) => {
+                    tracing::info!(
+                        from = from.0,
+                        to = floor.0,
+                        "raised the feature level, which all nodes support"
+                    );
+                    return;
+                }
+                // A node has just been rolled back, or the operator has raised the level further.
+                Ok(Err(rejection)) => tracing::info!(%rejection, "did not raise the feature level"),
+                Err(error) => tracing::warn!(%error, "failed to raise the feature level; will retry"),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Asks all peers whether this node was removed. Returns whether any responded.

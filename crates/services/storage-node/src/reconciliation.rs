@@ -18,7 +18,7 @@ use mailstore_engine::read;
 use replicas::GroupFailures;
 use replicas::Replication;
 use tokio::time::timeout;
-use topology::{Command, Duplicate, FeatureLevel, NodeState, ReconciliationStep, Topology};
+use topology::{Command, Duplicate, NodeState, ReconciliationStep, Topology};
 
 use crate::membership::Membership;
 
@@ -109,7 +109,7 @@ impl Membership {
             checks.try_buffer_unordered(CONCURRENT_ACCOUNTS).boxed().try_collect().await?;
         let domains: BTreeSet<_> =
             domains.into_iter().flatten().take(topology::Reconciliation::NAMES_MAX).collect();
-        if !domains.is_empty() && topology.feature_level >= FeatureLevel::STANDBY_SETS {
+        if !domains.is_empty() {
             self.record(group, ReconciliationStep::LostDomains(domains)).await?;
         }
         self.record(group, left.check()).await
@@ -177,15 +177,8 @@ impl Membership {
         if let Some(Duplicate { holder, .. }) = &duplicate {
             tracing::warn!(%account, %holder, "two accounts have the same address since the takeover; its record stays with the holder");
         }
-        if topology.feature_level >= FeatureLevel::STANDBY_SETS {
-            self.record(
-                topology.slots.group_of(account.slot()),
-                ReconciliationStep::Duplicate(account, duplicate),
-            )
-            .await
-        } else {
-            Ok(())
-        }
+        let group = topology.slots.group_of(account.slot());
+        self.record(group, ReconciliationStep::Duplicate(account, duplicate)).await
     }
 
     /// Others read a shared account, whose owner may never log in.

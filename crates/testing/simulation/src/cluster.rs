@@ -117,8 +117,9 @@ fn configure_machines(world: &mut World, options: &ClusterOptions, bucket: Optio
             && !options.has_jmap
             && !options.has_splits
         {
-            // A fixed level, so that a recorded seed still replays its upgrade when a release adds a level.
-            machine.options.feature_level = FeatureLevel::CUSTOMER_BORDERS;
+            // The operator finalizes an upgrade from the last release. In every other run, the nodes first raise the level themselves.
+            machine.options.feature_level =
+                FeatureLevel(FeatureLevel::FLOOR.0 - u32::from(options.seed % 2 == 1));
         }
         if has_operator && options.seed % 4 == 3 {
             machine.options.node_gone_after = NODE_GONE_AFTER;

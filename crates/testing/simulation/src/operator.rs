@@ -87,9 +87,7 @@ impl ClusterRun {
         {
             self.submit(millis(random, 0, 1200), Command::SetNodeState(node, state));
         }
-        if topology.records_layout() {
-            self.steer_layout(random, topology, node);
-        }
+        self.steer_layout(random, topology, node);
     }
 
     /// Sometimes pins a leader to the node, unpins a group, or pauses the layout for a while.
@@ -160,11 +158,10 @@ impl ClusterRun {
         }
         self.operator.dead.retain(|id| !is_out(id));
         if self.operator.last_removal.is_none_or(|last| last.elapsed() >= REMOVAL_INTERVAL) {
-            let may_replace = topology.feature_level >= FeatureLevel::CUSTOMER_BORDERS;
             for (id, node) in &topology.nodes {
                 let command = match node.state {
                     // Some are pods, which ask by themselves.
-                    NodeState::Active if self.operator.dead.contains(id) && id.0 % 2 == 0 && may_replace => {
+                    NodeState::Active if self.operator.dead.contains(id) && id.0 % 2 == 0 => {
                         Command::ReplaceDisk(*id)
                     }
                     _ if self.operator.dead.contains(id) => Command::SetNodeState(*id, NodeState::Lost),

@@ -17,7 +17,7 @@ fn refusal(snapshot: &ClusterState, disruption: Disruption<'_>) -> String {
 
 #[test]
 fn voter_is_needed_while_another_is_incomplete_or_lost() {
-    let with = |missing| snapshot(FeatureLevel::DELIVERY_FALLBACKS, missing);
+    let with = |missing| snapshot(FeatureLevel::NEWEST, missing);
     let mut lost = with(Some(0));
     lost.topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Lost;
     let mut hung = with(Some(0));
@@ -38,7 +38,7 @@ fn voter_is_needed_while_another_is_incomplete_or_lost() {
 
 #[test]
 fn only_voter_can_be_drained_or_moved_but_not_replaced() {
-    let (mut cluster, only) = (snapshot(FeatureLevel::DELIVERY_FALLBACKS, Some(0)), NodeId(1));
+    let (mut cluster, only) = (snapshot(FeatureLevel::NEWEST, Some(0)), NodeId(1));
     let group = cluster.topology.groups.get_mut(&GroupId(1)).expect("a group");
     group.replicas.retain(|_, node| *node == only);
     leader(&mut cluster).members.truncate(1);

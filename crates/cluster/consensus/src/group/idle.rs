@@ -7,7 +7,6 @@ use futures::future::BoxFuture;
 use mailstore::GroupId;
 use openraft::LinearizerOption;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Group;
@@ -257,9 +256,6 @@ impl<M: Machine> Monitored for Group<M> {
 
     fn succession_offset(&self) -> u32 {
         // All voters must agree on their ranks, or two would campaign at once.
-        if self.formats.level() < FeatureLevel::PLACEMENT {
-            return self.id.0;
-        }
         // The groups that one node leads often have IDs a fixed distance apart, and so the same remainder.
         u32::try_from(xxh3_64(&self.id.0.to_le_bytes()) >> 32).unwrap_or(0)
     }

@@ -105,7 +105,6 @@ impl<M: Machine> Group<M> {
             campaign_changed: Notify::new(),
             preferred: Mutex::new(None),
             substitutes: Mutex::default(),
-            formats: parts.formats.clone(),
             yielded: super::lease_read::Yielded::default(),
             stop: CancellationToken::new(),
             task_guards: opened.task_guards,

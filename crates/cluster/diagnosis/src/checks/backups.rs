@@ -15,6 +15,8 @@ use crate::{ClusterState, format_groups};
 const IF_NOT_REVERTED: &str = "If this cluster is only a copy, stop it or leave it as it is. If the other one is, `facteur backup claim` discards \
     what that has saved.";
 const DEFERRED: &str = "users without an account cannot log in and mail to unknown addresses is deferred";
+/// Until a restore begins, any domain may be the predecessor's.
+const OUTSIDE_DEFERRED: &str = "the MTA's lookups of outside domains fail temporarily too, so nobody can send";
 const CATCH_UP: &str = "facteur backup catch-up";
 const FOLLOW: &str = "Wait, or follow its progress.";
 const LIST_FAILURES: &str = "List the failures, and remove their causes. The cluster keeps trying.";
@@ -173,7 +175,7 @@ fn predecessor(state: &BackupState) -> Option<Problem> {
             ),
         ),
     };
-    let text = format!("{DEFERRED}, because this new cluster {cause}");
+    let text = format!("{DEFERRED}, because this new cluster {cause}; {OUTSIDE_DEFERRED}");
     Some(Problem::new(Check::Backups, &text, fix))
 }
 

@@ -18,8 +18,8 @@ pub(super) fn leftovers(cluster: &Diagnosis) -> Vec<Problem> {
     let text = "tokens, aliases, grants or removed accounts name a domain that does not exist, and its next customer would inherit them";
     let more = if names.len() > NAMED_MAX { " and others" } else { "" };
     let shown = names.get(..NAMED_MAX).unwrap_or(&names).join(", ");
-    let advice = "Add each domain. If it is no longer in use, then end its leftovers with `facteur domain remove`, after \
-                  `facteur cluster finalize-upgrade`. The report follows within a minute.";
+    let advice = "Add each domain. If it is no longer in use, then end its leftovers with `facteur domain remove`. \
+                  The report follows within a minute.";
     let fix = Fix::new(advice, format!("facteur domain add {first}"));
     vec![Problem::new(Check::Nodes, text, fix).in_detail(&format!("{text}: {shown}{more}"))]
 }

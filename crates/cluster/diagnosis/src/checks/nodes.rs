@@ -14,6 +14,14 @@ use crate::problem::{Check, Problem};
 use crate::verdict::Diagnosis;
 use crate::wording::span;
 
+pub(super) fn below_floor(cluster: &Diagnosis) -> Vec<Problem> {
+    let advice = "Stop all processes, and start each with this version. Declare a node that will not return lost, with \
+                  `facteur node replace`. To upgrade without an outage, roll back, and go through version 0.6.0.";
+    let problem =
+        |text: String| Problem::new(Check::Nodes, &text, Fix::new(advice, "facteur cluster members"));
+    cluster.state.topology.below_floor().map(problem).into_iter().collect()
+}
+
 pub(super) fn leaderless_groups(cluster: &Diagnosis) -> Vec<Problem> {
     let state = &cluster.state;
     let groups = &cluster.state.topology.groups;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use host::size::human;
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
-use topology::{FeatureLevel, Hold, NodeState, Share, SplitPlanner, Topology};
+use topology::{Hold, NodeState, Share, SplitPlanner, Topology};
 
 use crate::fix::{Fix, word};
 use crate::problem::{Check, Problem};
@@ -68,10 +68,6 @@ pub(super) fn relief_of(state: &ClusterState, nodes: &[NodeId]) -> Fix {
     let topology = &state.topology;
     if helps(&|_| {}) {
         return starting(state, "Other nodes have the space.");
-    }
-    if !topology.records_layout() && helps(&|topology| topology.feature_level = FeatureLevel::PLACEMENT) {
-        let advice = "Other nodes have the space. Finalize the upgrade, then run `facteur layout apply`.";
-        return Fix::new(advice, "facteur cluster finalize-upgrade");
     }
     let mut closed = topology
         .nodes
@@ -172,7 +168,7 @@ fn large_groups(state: &ClusterState) -> Option<Problem> {
         Some(Problem::new(Check::Disks, &format!("{}: {text}", format_groups(&groups)?), fix))
     };
     // Only the controller's settings count.
-    state.leader(GroupId(0)).filter(|_| topology.records_layout())?;
+    state.leader(GroupId(0))?;
     let Some(limit) = state.split_limit() else {
         let advice = "Set `cluster.group_bytes_max = \"500GiB\"` and `cluster.rebalance = true` on all storage nodes, and restart \
                       them one at a time. Large groups then split by themselves.";

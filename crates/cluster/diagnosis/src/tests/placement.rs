@@ -67,11 +67,10 @@ fn set_limit(state: &mut ClusterState, rebalances: bool) {
 
 #[test]
 fn another_node_is_advised_only_if_no_existing_space_would_do() {
-    let cases: [(Change, &str); 6] = [
+    let cases: [(Change, &str); 5] = [
         (|_| {}, "layout apply"),
         (|state| state.topology.balancing = true, "layout watch"),
         (|state| state.topology.layout.is_paused = true, "layout resume"),
-        (|state| state.topology.feature_level = FeatureLevel::EMAIL_EDITS, "cluster finalize-upgrade"),
         (
             |state| {
                 _ = state.topology.nodes.entry(NodeId(4)).and_modify(|node| node.state = NodeState::Cordoned)

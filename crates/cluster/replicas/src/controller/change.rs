@@ -198,10 +198,6 @@ fn next_step(
         if let Some(successor) = successor(view, &staying.map(|replica| replica.0).collect(), preferred) {
             return Step::TransferLeader(ReplicaId(successor));
         }
-        // A leader of an earlier version would go on serving reads after it has removed itself.
-        if view.membership.is_none() {
-            wanted.extend(&voters);
-        }
     }
     if voters != wanted || view.changing {
         // One joint change, which two survivors of three can finish alone. Promoting first would make four voters,

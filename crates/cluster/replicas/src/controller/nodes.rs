@@ -12,7 +12,7 @@ use rpc::{DiskView, GroupControl};
 use tokio::time::Instant;
 use topology::{NodeLiveness, Topology};
 
-use crate::replicas::{Replicas, TOPOLOGY};
+use crate::replicas::Replicas;
 
 /// Interval between probes. A node counts as gone after ten minutes by default.
 const PROBE_INTERVAL: Duration = Duration::from_secs(3);
@@ -53,10 +53,8 @@ impl LivenessTracker {
         for (node, response) in join_all(asked).await {
             let last_seen = self.last_seen.entry(node).or_insert(now);
             if let Ok(Ok(disk)) = response {
-                if let Some(disk) = disk {
-                    observe_node(&mut observed, node, disk.spare_bytes, disk.groups, disk.layout.as_ref());
-                    observed.current_standbys.extend(disk.current_standbys);
-                }
+                observe_node(&mut observed, node, disk.spare_bytes, disk.groups, disk.layout.as_ref());
+                observed.current_standbys.extend(disk.current_standbys);
                 *last_seen = now;
             } else {
                 observed.unreachable.insert(node, now - *last_seen);
@@ -68,20 +66,9 @@ impl LivenessTracker {
     }
 }
 
-/// Returns the disk space of a node that is up, or `None` if its version does not report it.
-async fn probe(replicas: &Replicas, node: NodeId, needs_room: bool) -> Result<Option<DiskView>, StoreError> {
-    let control = replicas.control_of(node);
-    let control = control.ok_or(StoreError::unavailable("the node has no address"))?;
-    match control.disk_space(needs_room).await {
-        Err(StoreError::Internal(_)) => {}
-        Err(error) => return Err(error),
-        Ok(disk) => return Ok(Some(disk)),
-    }
-    match control.group_status(TOPOLOGY).await {
-        // `NotLeader` from a node without a replica of this group also proves that it is up.
-        Ok(_) | Err(StoreError::NotLeader { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+async fn probe(replicas: &Replicas, node: NodeId, needs_room: bool) -> Result<DiskView, StoreError> {
+    let control = replicas.control_of(node).ok_or(StoreError::unavailable("the node has no address"))?;
+    control.disk_space(needs_room).await
 }
 
 impl Replicas {

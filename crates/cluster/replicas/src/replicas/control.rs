@@ -194,7 +194,7 @@ impl GroupControl for Replicas {
     async fn group_history(&self, id: GroupId) -> Result<bytes::Bytes, StoreError> {
         let history = self.any_group(id)?.confirmed_history().await;
         history.map_err(|error| match self.store_error(&error) {
-            // The caller would take it for the answer of an earlier version.
+            // Version 0.6.0 takes an internal error for a history that agrees with its own.
             StoreError::Internal(reason) => StoreError::Unavailable(reason.into()),
             error => error,
         })

@@ -108,12 +108,8 @@ impl Replicas {
         let mut members = own.members;
         members.extend(assigned.groups.get(&id).iter().flat_map(|group| &group.replicas));
         let GroupLeader { control, view } = self.find_leader(id, &members).await?;
-        match within(control.group_history(id)).await {
-            Ok(history) => group.check_history(history).map_err(|error| self.store_error(&error))?,
-            // An earlier version records none.
-            Err(StoreError::Internal(_)) => {}
-            Err(error) => return Err(error),
-        }
+        let history = within(control.group_history(id)).await?;
+        group.check_history(history).map_err(|error| self.store_error(&error))?;
         // A former leader may never have heard of this replica.
         if view.term < own.term || view.members.iter().any(|member| member.replica == replica.0) {
             return Ok(Some("Raft still counts it"));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use consensus::{Error, GapPolicy, LogGap, NodeId, ReplicaId, Role, SnapshotError, TopologyMachine};
 use futures::future::BoxFuture;
@@ -62,6 +63,7 @@ impl Replicas {
             let forced = self.inner.groups.force_single_voter(replica, takeover.0).await;
             forced.map_err(|source| StartError::Replica { group, source })?;
         }
+        self.inner.is_alone.store(true, Ordering::Relaxed);
         self.lift_quarantine().await?;
         self.inner.generations.supersede(takeover.0).await?;
         Ok(losses)

@@ -14,7 +14,7 @@ use std::time::Duration;
 use consensus::{Blocking, GroupsContext, NodeId};
 use disk::Disk;
 use futures::future::join_all;
-use mailstore::{GroupId, StoreError};
+use mailstore::GroupId;
 use parking_lot::Mutex;
 use prost::Message;
 use rpc::Generation;
@@ -129,13 +129,8 @@ impl Generations {
         let generation = Generation { run, batch: self.batches_at_start };
         let diverged = &self.state.lock().diverged.clone();
         let asked = self.peers.links().into_iter().map(|(node, link)| async move {
-            match within(link.control.report_generation(self.this, generation, true, diverged.clone())).await
-            {
-                Ok(is_outdated) => Some((node, is_outdated)),
-                // An earlier version remembers nothing.
-                Err(StoreError::Internal(_)) => Some((node, false)),
-                Err(_) => None,
-            }
+            let report = link.control.report_generation(self.this, generation, true, diverged.clone());
+            Some((node, within(report).await.ok()?))
         });
         let answers: Vec<(NodeId, bool)> = join_all(asked).await.into_iter().flatten().collect();
         if let Some((witness, _)) = answers.iter().find(|(_, is_outdated)| *is_outdated) {
@@ -192,7 +187,7 @@ impl Generations {
         let diverged = &self.state.lock().diverged.clone();
         let reports = links.into_iter().map(|(node, link)| async move {
             let report = link.control.report_generation(self.this, generation, false, diverged.clone());
-            if let Ok(Ok(_) | Err(StoreError::Internal(_))) = timeout(REPORT_INTERVAL, report).await {
+            if let Ok(Ok(_)) = timeout(REPORT_INTERVAL, report).await {
                 let mut state = self.state.lock();
                 if state.diverged == *diverged {
                     state.reported.insert(node, generation);

@@ -6,7 +6,7 @@ use cluster_state::{ClusterState, Counting, Refusal};
 use mailstore::{ReachedLimit, StoreError};
 use rpc::{ClusterAdmin, NodeReport};
 use tokio::time::Instant;
-use topology::{Command, CommandApplied, LayoutStep, NodeState, Rejection, Topology};
+use topology::{Admission, Command, CommandApplied, Rejection, Topology};
 
 use super::{Replicas, Reporter, TOPOLOGY};
 
@@ -27,59 +27,17 @@ impl Replicas {
         command: &Command,
         force: bool,
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
-        match command {
-            Command::SetNodeState(_, NodeState::Drained | NodeState::Leaving | NodeState::Lost)
-            | Command::ReplaceDisk(_)
-            | Command::ForgetNode(_)
-            | Command::CreateGroup { .. }
-            | Command::BeginChange { .. }
-            | Command::SetBalancing(true)
-            | Command::ChangeSites(_)
-            | Command::Layout(LayoutStep::PinLeader(..))
-            | Command::BeginSlotMove { .. } => {}
-            Command::FinishChange(_)
-            | Command::AbandonChange(_)
-            | Command::MarkGroupInitialized(_)
-            | Command::FinishSlotMove(_)
-            | Command::CloseSlotMove(_)
-            | Command::RenewBucketClaim { .. }
-            | Command::TakeOver(_)
-            | Command::ChangeStandbys(..)
-            | Command::Layout(
-                LayoutStep::PreferLeader(..)
-                | LayoutStep::BeginSplit(_)
-                | LayoutStep::EndSplit(_)
-                | LayoutStep::RetireTarget(_),
-            )
-            | Command::ForceSingleNode(_) => return Err(refused(&Refusal::Internal)),
-            Command::SetNodeState(_, NodeState::Active | NodeState::Cordoned)
-            | Command::SetBalancing(false)
-            | Command::Bootstrap(_)
-            | Command::Begin
-            | Command::Announce(_)
-            | Command::SetVoters(_)
-            | Command::AbandonSlotMove(_)
-            | Command::RaiseFeatureLevel(_)
-            | Command::AdmitNode(_)
-            | Command::SetLacksScram(_)
-            | Command::MarkDomainsIndexed
-            | Command::MarkDomainsLinked
-            | Command::WatchUse(_)
-            | Command::MarkRolledBack
-            | Command::Reconcile(..)
-            | Command::Backup(_)
-            | Command::Layout(LayoutStep::Unpin(_) | LayoutStep::SetPaused(_))
-            | Command::IssueApiToken(..)
-            | Command::Recall(_)
-            | Command::AddApiToken(_) => return self.change_topology(command).await,
-            Command::RevokeDomain(_) | Command::RevokeApiToken(_) => {
+        match command.properties().admission {
+            Admission::Direct => self.change_topology(command).await,
+            Admission::Revoking => {
                 let reply = self.change_topology(command).await?;
-                // It holds either way, unless this site is lost first.
+                // The revocation holds either way, unless this site is lost first.
                 self.standby_barrier(TOPOLOGY).await;
-                return Ok(reply);
+                Ok(reply)
             }
+            Admission::Checked => self.change_topology_checked(command, force).await,
+            Admission::Internal => Err(refused(&Refusal::Internal)),
         }
-        self.change_topology_checked(command, force).await
     }
 
     async fn change_topology_checked(

@@ -37,7 +37,9 @@ impl Replicas {
     /// Tells the other nodes whether this one declines leadership.
     pub(super) fn publish_step_down(&self) {
         let StepDownReasons { stopping, disk_at_reserve } = &self.inner.step_down;
-        let declines = stopping.load(Ordering::Relaxed) || disk_at_reserve.load(Ordering::Relaxed);
+        let declines = stopping.load(Ordering::Relaxed)
+            || disk_at_reserve.load(Ordering::Relaxed)
+            || self.is_below_floor();
         self.inner.groups.decline_leadership(declines);
     }
 
@@ -55,10 +57,7 @@ impl Replicas {
 
 fn prefer<M: Machine>(group: &Group<M>, preferred: Option<ReplicaId>, topology: &Topology) {
     // While its voters change, the controller may transfer a group's leadership itself.
-    let settled = topology
-        .groups
-        .get(&group.id())
-        .filter(|placed| placed.change.is_none() && topology.records_layout());
+    let settled = topology.groups.get(&group.id()).filter(|placed| placed.change.is_none());
     let voters = settled.into_iter().flat_map(|placed| &placed.replicas);
     let others = voters.filter(|(replica, node)| Some(**replica) != preferred && topology.may_lead(**node));
     group.set_substitutes(&others.map(|(replica, _)| *replica).collect::<Vec<_>>());

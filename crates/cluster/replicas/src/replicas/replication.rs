@@ -95,6 +95,10 @@ impl Replication for Replicas {
         self.inner.formats.level()
     }
 
+    async fn reach_floor(&self) {
+        self.inner.formats.reach(FeatureLevel::FLOOR).await;
+    }
+
     fn departures(&self) -> tokio::sync::watch::Receiver<crate::Departures> {
         self.slot_work().departures()
     }
@@ -135,14 +139,7 @@ impl Replication for Replicas {
     async fn read_barrier(&self, group: GroupId) -> Result<(), StoreError> {
         self.inner.content.pacer().note_query();
         self.check_serves(group).await?;
-        let barrier = self.group(group)?.read_barrier().await;
-        barrier.map_err(|error| self.store_error(&error))?;
-        // Otherwise the first requests to a new site would get the features of the first release.
-        if self.feature_level() == FeatureLevel::default() {
-            Err(StoreError::unavailable("the cluster is still forming"))
-        } else {
-            Ok(())
-        }
+        self.group(group)?.read_barrier().await.map_err(|error| self.store_error(&error))
     }
 
     async fn query_rows(

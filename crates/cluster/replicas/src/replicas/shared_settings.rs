@@ -7,7 +7,6 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use mailstore::StoreError;
 use mailstore::ids::NodeId;
 use parking_lot::Mutex;
 use rpc::{SettingDigest, SettingsMismatch};
@@ -98,15 +97,11 @@ impl Replicas {
         }
     }
 
-    /// Returns the settings of the nodes that respond. Those of a version without the call are empty.
+    /// Returns the settings of the nodes that respond.
     async fn settings_of(&self, nodes: Vec<NodeId>) -> BTreeMap<NodeId, Vec<SettingDigest>> {
         let requests = nodes.into_iter().map(|node| async move {
             let control = self.control_of(node)?;
-            match within(control.shared_settings()).await {
-                Ok(digests) => Some((node, digests)),
-                Err(StoreError::Internal(_)) => Some((node, Vec::new())),
-                Err(_) => None,
-            }
+            Some((node, within(control.shared_settings()).await.ok()?))
         });
         join_all(requests).await.into_iter().flatten().collect()
     }

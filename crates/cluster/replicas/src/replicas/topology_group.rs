@@ -97,7 +97,7 @@ impl Replicas {
         term: Option<u64>,
         command: &Command,
     ) -> Result<Result<CommandApplied, Rejection>, StoreError> {
-        if command.feature_level() > self.inner.formats.level() {
+        if !self.all_nodes_support(command.properties().level) {
             return Err(StoreError::unavailable("not every storage node supports this change yet"));
         }
         let committed = group.propose_in(term, codec::encode_command(command)).await;

@@ -113,7 +113,7 @@ struct Measuring {
 impl Job for Measuring {
     async fn round(&mut self) -> Round {
         let replicas = &self.replicas;
-        let Some(topology) = replicas.inner.known.get().filter(|known| known.records_layout()) else {
+        let Some(topology) = replicas.inner.known.get() else {
             return Ok(POLL_INTERVAL);
         };
         if self.counted_in.replace(topology.epoch) != Some(topology.epoch) {

@@ -1,7 +1,7 @@
 //! Copies accounts and address records to the target group, driven by its leader.
 //!
 //! Each call compares the slots in both groups and copies the differences, so a pass needs no state from earlier passes
-//! or earlier leaders. From [`FeatureLevel::UNATTENDED_SPLITS`] on, a subject may change during its copy, and the next pass
+//! or earlier leaders. A subject may change during its copy, and the next pass
 //! sends only the rows that the source has noted as changed.
 
 use std::collections::BTreeMap;
@@ -17,10 +17,8 @@ use mailstore_engine::read;
 use mailstore_engine::rows::into_chunks;
 use rpc::{CopyProgress, SlotMove, SubjectRows};
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use super::pass_fence::{PassFence, PassPermit};
-use crate::Replication;
 use crate::replicas::Replicas;
 
 /// Time budget of one call.
@@ -39,7 +37,6 @@ struct Pass<'a> {
     slots: &'a SlotMove,
     /// Whether the source is frozen.
     is_urgent: bool,
-    follows_changes: bool,
     until: Instant,
 }
 
@@ -88,7 +85,6 @@ impl Replicas {
             permit: &permit,
             slots,
             is_urgent: urgent,
-            follows_changes: self.feature_level() >= FeatureLevel::UNATTENDED_SPLITS,
             until: Instant::now() + COPY_TIME_MAX,
         };
         let copies = stream::iter(work).map(|(subject, base)| pass.copy_subject(subject, base));
@@ -96,8 +92,7 @@ impl Replicas {
         let mut progress = CopyProgress::default();
         for outcome in outcomes {
             match outcome? {
-                Outcome::Copied(pieces) if pass.follows_changes => progress.copied += u64::from(pieces),
-                Outcome::Copied(_) => progress.copied += 1,
+                Outcome::Copied(pieces) => progress.copied += u64::from(pieces),
                 Outcome::Unfinished => progress.remaining += 1,
             }
         }
@@ -162,7 +157,7 @@ impl Pass<'_> {
             if cursor.next_piece == 0 {
                 cursor.source_index = index;
                 cursor.base = cursor.base.filter(|_| read.amends);
-                if base.is_some() && !read.amends && self.follows_changes {
+                if base.is_some() && !read.amends {
                     tracing::debug!(
                         ?subject,
                         "the source does not know what has changed; copying all rows again"
@@ -170,7 +165,7 @@ impl Pass<'_> {
                 }
             }
             let has_changed = index != cursor.source_index;
-            if read.amends != cursor.base.is_some() || (has_changed && !self.follows_changes) {
+            if read.amends != cursor.base.is_some() {
                 return Ok(Outcome::Unfinished);
             }
             is_exact &= !(has_changed && self.is_urgent);
@@ -181,7 +176,7 @@ impl Pass<'_> {
             if is_last {
                 return Ok(Outcome::Copied(cursor.next_piece));
             }
-            if self.follows_changes && Instant::now() >= self.until {
+            if Instant::now() >= self.until {
                 cursors.lock().insert(key, cursor);
                 return Ok(Outcome::Unfinished);
             }
@@ -195,13 +190,13 @@ impl Pass<'_> {
             next_piece: 0,
             after: None,
             source_index: 0,
-            base: base.filter(|_| self.follows_changes),
+            base,
         }
     }
 
     async fn read(&self, subject: &Subject, cursor: &Cursor) -> Result<SubjectRows, StoreError> {
         let from = self.slots.from;
-        let moving = self.follows_changes.then_some(self.slots.moving);
+        let moving = Some(self.slots.moving);
         let read = self.replicas.at_slot_leader(from, |source| async move {
             source.subject_rows(from, subject.clone(), cursor.after.clone(), moving, cursor.base).await
         });
@@ -234,7 +229,7 @@ impl Pass<'_> {
                 last: read.is_last && number == count,
                 rows,
                 amends: cursor.base.map(|base| Amendment { base, removed: std::mem::take(&mut removed) }),
-                is_ordered: self.replicas.feature_level() >= FeatureLevel::ORDERED_COPIES,
+                is_ordered: true,
             };
             // The first chunk of a whole copy only gets `SlotStep` when the slot is not arriving.
             let may_be_overtaken = cursor.next_piece > 0 || cursor.base.is_some();

@@ -17,9 +17,8 @@ use mailstore_engine::rows::{MemoryRows, Rows};
 use parking_lot::Mutex;
 use rpc::{GroupView, SlotMove};
 use tokio::time::Instant;
-use topology::{FeatureLevel, MoveOutcome};
+use topology::MoveOutcome;
 
-use crate::Replication;
 use crate::replicas::{Replicas, voters_of};
 use crate::rounds::{GroupFailures, WaitReasons, awaited_replica};
 
@@ -225,8 +224,7 @@ impl<L: SlotLedger> SlotMover<L> {
         let mut attempts = self.attempts.lock();
         let passes = &mut attempts.entry(slots.moving).or_default().busy_passes;
         *passes = passes.saturating_add(1);
-        // Before, the last pass would copy whole accounts.
-        *passes < BUSY_PASSES_MAX || self.replicas.feature_level() < FeatureLevel::UNATTENDED_SPLITS
+        *passes < BUSY_PASSES_MAX
     }
 
     /// Returns whether this move has frozen the source.

@@ -29,7 +29,7 @@ pub trait ContentPeer: Send + Sync + 'static {
     /// Downloads those of the blobs that the node has and that are small.
     ///
     /// # Errors
-    /// When the node is unreachable, or its version does not have this call.
+    /// When the node is unreachable.
     async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError>;
 }
 

@@ -160,7 +160,6 @@ impl ReplicatedUpload {
             local: Some(LocalUpload::begin(&content, group, size)),
             followers: Fanout::begin(followers, group, size),
             size: 0,
-            // Followers accept packed chunks from the same feature level on.
             packer: Packer::new(Some(content.packing()).filter(|packing| *packing == Packing::DecodedBase64)),
             content,
             group,

@@ -135,6 +135,10 @@ impl<'a> LeaderSearch<'a> {
     }
 
     async fn begin_pass(&mut self) -> Result<SearchPass, StoreError> {
+        // Older nodes would misread the call. The wait is short unless one of them holds the level back.
+        while let Some(reason) = self.router.routes().layout.below_floor.clone() {
+            self.router.pause(self.attempts).await.map_err(|_| StoreError::Unavailable(reason.into()))?;
+        }
         let group = self.router.group_at(self.destination);
         let gate = self.router.inner.gates.of(group);
         Ok(SearchPass {

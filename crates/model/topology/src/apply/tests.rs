@@ -192,6 +192,26 @@ fn blocking_requires_its_feature_level() {
 }
 
 #[test]
+fn nodes_hold_a_cluster_below_the_floor_until_they_are_upgraded_or_lost() {
+    let mut topology = bootstrapped(1);
+    for number in [2, 3] {
+        apply_ok(&mut topology, Command::Announce(announcement(number, "")));
+    }
+    let mut topology = topology.expect("bootstrapped");
+    topology.feature_level = FeatureLevel(15);
+    for node in [NodeId(2), NodeId(3)] {
+        topology.nodes.get_mut(&node).expect("a node").feature_level_max = FeatureLevel(15);
+    }
+    let cause = |topology: &Topology| Some(topology.below_floor()?.split_once("at level 15, ")?.1.to_owned());
+    assert_eq!(cause(&topology).as_deref(), Some("held back by node-2, node-3"));
+    topology.nodes.get_mut(&NodeId(2)).expect("a node").feature_level_max = FeatureLevel::FLOOR;
+    topology.nodes.get_mut(&NodeId(3)).expect("a node").state = NodeState::Lost;
+    assert_eq!(cause(&topology).as_deref(), Some("which is being raised"));
+    topology.feature_level = FeatureLevel::FLOOR;
+    assert_eq!(topology.below_floor(), None);
+}
+
+#[test]
 fn feature_level_is_monotonic_and_supported_by_all() {
     let mut topology = bootstrapped(4);
     let newest = FeatureLevel::NEWEST.0;

@@ -49,7 +49,7 @@ fn converge(topology: &mut Option<Topology>, observed: &NodeLiveness) {
 /// Returns twelve groups on nodes 1 to 3. Nodes 4 to 6 are in a site that has not been added. The feature level is 12.
 fn six_nodes() -> Option<Topology> {
     let mut topology = bootstrapped(11);
-    topology.as_mut().expect("founded").feature_level = FeatureLevel::VERSION_0_2;
+    topology.as_mut().expect("founded").feature_level = FeatureLevel::SECOND_SITE;
     for number in 2..=6 {
         apply_ok(&mut topology, announce(number, if number > 3 { SECOND } else { DEFAULT_SITE }));
     }

@@ -266,12 +266,7 @@ fn layout_steps_round_trip() {
         LayoutStep::EndSplit(GroupId(3)),
         LayoutStep::RetireTarget(GroupId(3)),
     ] {
-        let level = match step {
-            LayoutStep::RetireTarget(_) => FeatureLevel::UNATTENDED_SPLITS,
-            _ => FeatureLevel::PLACEMENT,
-        };
         let command = Command::Layout(step);
-        assert_eq!(command.feature_level(), level);
         assert_eq!(decode_command(encode_command(&command)), Ok(command));
     }
 }

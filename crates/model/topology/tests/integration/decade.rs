@@ -10,10 +10,10 @@ const ZONES: [&str; 3] = ["a", "b", "c"];
 const NODES_MAX: usize = 120;
 const MONTHS: u64 = 120;
 
-/// Returns the first promise that the planners of a feature level break.
-fn run(seed: u64, level: FeatureLevel) -> Result<(), String> {
+/// Returns the first promise that the planners break.
+fn run(seed: u64) -> Result<(), String> {
     let zones = if seed.is_multiple_of(2) { ZONES } else { [""; 3] };
-    let mut model = Model::new(seed, level, 16, &zones.map(|zone| (zone, 200 * GB)));
+    let mut model = Model::new(seed, FeatureLevel::NEWEST, 16, &zones.map(|zone| (zone, 200 * GB)));
     model.group_bytes_max = 500 * GB;
     model.deliver(100 * GB);
     let mut bystanders = 0;
@@ -124,12 +124,6 @@ fn any_node(model: &mut Model) -> NodeId {
 fn cluster_grows_from_3_nodes_to_120() {
     let seeds = std::env::var("FACTEUR_SEEDS").map_or(1, |seeds| seeds.parse().expect("a number"));
     for seed in 0..seeds {
-        assert_eq!(run(seed, FeatureLevel::NEWEST), Ok(()), "seed {seed}");
+        assert_eq!(run(seed), Ok(()), "seed {seed}");
     }
-}
-
-#[test]
-fn planner_that_counts_replicas_fills_a_disk() {
-    let broken = run(0, FeatureLevel::EMAIL_EDITS).expect_err("a broken promise");
-    assert!(broken.starts_with("a disk is full"), "{broken}");
 }

@@ -22,15 +22,9 @@ fn led_by(model: &Model, node: u64) -> Vec<GroupId> {
 #[test]
 fn drain_moves_only_the_leaders_of_its_node() {
     for (nodes, groups) in [(24, 128), (6, 24)] {
-        let bystanders = |level| {
-            let mut model = cluster(level, nodes, groups);
-            (1..=nodes as u64).map(|node| model.bystanders_of_drain(NodeId(node))).sum::<usize>()
-        };
-        assert_eq!(bystanders(FeatureLevel::NEWEST), 0);
-        assert!(
-            bystanders(FeatureLevel::EMAIL_EDITS) > groups as usize,
-            "earlier versions need their own result"
-        );
+        let mut model = cluster(FeatureLevel::NEWEST, nodes, groups);
+        let bystanders: usize = (1..=nodes as u64).map(|node| model.bystanders_of_drain(NodeId(node))).sum();
+        assert_eq!(bystanders, 0);
     }
 }
 
@@ -44,12 +38,12 @@ fn leaders_of_a_drained_node_spread_over_the_other_voters() {
 }
 
 #[test]
-fn finalizing_records_the_leaders_where_they_are() {
-    let mut model = cluster(FeatureLevel::EMAIL_EDITS, 6, 24);
+fn reaching_the_floor_records_the_leaders_where_they_are() {
+    let mut model = cluster(FeatureLevel(FeatureLevel::PLACEMENT.0 - 1), 6, 24);
     let before = model.leaders();
     assert_eq!(model.topology().layout, Default::default());
     assert_eq!(model.try_apply(Command::Layout(LayoutStep::SetPaused(true))), Err(Rejection::FeatureLevel));
-    model.apply(Command::RaiseFeatureLevel(FeatureLevel::PLACEMENT));
+    model.apply(Command::RaiseFeatureLevel(FeatureLevel::FLOOR));
     model.settle();
     assert_eq!(model.topology().layout.leaders.len(), 25);
     assert_eq!(model.leaders(), before);

@@ -37,7 +37,6 @@ fn pin_all(model: &mut Model) {
 #[test]
 fn unequal_disks_fill_together() {
     assert!(fill(&mut Model::new(1, FeatureLevel::NEWEST, 32, &UNEQUAL)) >= 85);
-    assert!(fill(&mut Model::new(1, FeatureLevel::EMAIL_EDITS, 32, &UNEQUAL)) < 30);
 }
 
 #[test]

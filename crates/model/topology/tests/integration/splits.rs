@@ -36,14 +36,12 @@ fn very_large_group_yields_several_and_each_byte_moves_once() {
 }
 
 #[test]
-fn nothing_splits_without_a_limit_or_below_the_feature_level() {
-    for (level, limit) in [(FeatureLevel::NEWEST, 0), (FeatureLevel::EMAIL_EDITS, GB)] {
-        let mut model = Model::new(1, level, 1, &[("", 100 * GB); 3]);
-        model.group_bytes_max = limit;
-        model.deliver(50 * GB);
-        model.settle();
-        assert_eq!(model.topology().groups.len(), 2);
-    }
+fn nothing_splits_without_a_limit() {
+    let mut model = Model::new(1, FeatureLevel::NEWEST, 1, &[("", 100 * GB); 3]);
+    model.group_bytes_max = 0;
+    model.deliver(50 * GB);
+    model.settle();
+    assert_eq!(model.topology().groups.len(), 2);
 }
 
 #[test]

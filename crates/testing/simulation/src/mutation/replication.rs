@@ -161,6 +161,10 @@ impl Replication for MutatedReplication {
         self.inner.feature_level()
     }
 
+    async fn reach_floor(&self) {
+        self.inner.reach_floor().await;
+    }
+
     fn known_feature_level(&self) -> Option<FeatureLevel> {
         self.inner.known_feature_level()
     }

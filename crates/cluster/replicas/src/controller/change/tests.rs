@@ -71,7 +71,7 @@ fn view(text: &str) -> GroupView {
         replica: text[..1].parse().expect("a digit"),
         members: members.collect(),
         changing: text.ends_with("joint"),
-        membership: (!text.ends_with("old")).then_some(MembershipId { term: 1, index: 1 }),
+        membership: Some(MembershipId { term: 1, index: 1 }),
         ..GroupView::default()
     }
 }
@@ -91,7 +91,6 @@ fn each_state_has_its_step() {
         ("123 -1 +4", "123 learner 4", "", "", transfer(3)),
         ("123 -1 +4", "1234", "", "", transfer(4)),
         ("1 -1 +2", "1 learner 2", "", "", voters("2")),
-        ("1 -1 +2", "1 learner 2 old", "", "", voters("12")),
         // A change is abandoned only before Raft has begun it.
         ("123 -3 +4", "123 learner 4", "4", "", remove(4)),
         ("123 -3 +4", "123", "", "4", Step::Abandon),
@@ -103,7 +102,7 @@ fn each_state_has_its_step() {
         // What an earlier version has left.
         ("123 -3 +4 abandoned", "124", "4", "", add(3)),
         ("123 -3 +4 abandoned", "124", "4", "3", voters("12")),
-        ("1 -1 +2 abandoned", "2 old", "2", "1", add(1)),
+        ("1 -1 +2 abandoned", "2", "2", "1", add(1)),
         ("123", "124", "", "4", add(3)),
         ("123", "124 learner 3", "", "4", voters("123")),
         ("123", "123 learner 4", "", "", remove(4)),

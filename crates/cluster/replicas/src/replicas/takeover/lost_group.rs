@@ -18,6 +18,7 @@ impl Replicas {
 
     /// Fails unless a group may serve. An empty one would deny that its accounts exist.
     pub(crate) async fn check_serves(&self, group: GroupId) -> Result<(), StoreError> {
+        self.check_floor()?;
         self.confirm_history(group).await?;
         if self.is_lost(group) {
             Err(StoreError::unavailable("the group is being restored from the backup"))
