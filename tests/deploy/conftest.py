@@ -10,15 +10,16 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Registers the marker for long tests."""
+    """Registers the markers of the tests that CI leaves out."""
     config.addinivalue_line("markers", "long: too slow for CI; run by `cargo xtask campaign deploy`")
+    config.addinivalue_line("markers", "old_programs: needs released binaries; run by `cargo xtask campaign upgrade`")
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Deselects long tests unless markers were selected."""
+    """Deselects those tests unless markers were selected."""
     if config.option.markexpr:
         return
-    long = [item for item in items if item.get_closest_marker("long")]
+    long = [item for item in items if item.get_closest_marker("long") or item.get_closest_marker("old_programs")]
     if long:
         config.hook.pytest_deselected(items=long)
         items[:] = [item for item in items if item not in long]

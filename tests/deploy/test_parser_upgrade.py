@@ -7,6 +7,7 @@
 
 import base64
 import imaplib
+import shutil
 import signal
 import socket
 import ssl
@@ -16,6 +17,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+
+import pytest
 
 USER, PASSWORD = "anna@example.org", "correct horse 1"
 WAIT_SECONDS_MAX = 60
@@ -98,10 +101,13 @@ def store(program: Path, data: Path) -> None:
             time.sleep(0.1)
 
 
-def test_derived_data_is_rebuilt(repository: Path, facteur: Path, tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_tables", [True, False])
+def test_derived_data_is_rebuilt(repository: Path, facteur: Path, has_tables: bool, tmp_path: Path) -> None:
     archive = repository / "tests/released/parser/ed42646.tar.xz"
     subprocess.run(["tar", "--extract", "--file", archive, "--directory", tmp_path], check=True)
     data = tmp_path / "old"
+    if not has_tables:
+        shutil.rmtree(data / "tables")
     with session(facteur, data) as client:
         client.login(USER, PASSWORD)
         assert observe(client) == {
@@ -111,9 +117,6 @@ def test_derived_data_is_rebuilt(repository: Path, facteur: Path, tmp_path: Path
             "THREAD": b"(1 2)",
             "PREVIEW": [(b"1 (PREVIEW {5}", "Café".encode()), b'3 (PREVIEW "Hello")'],
         }
-        # The contents of a virtual mailbox are replicated, so they change only when no older node can be left.
-        assert client.select("Minutes") == ("OK", [b"1"])
-        subprocess.run([facteur, "cluster", "finalize-upgrade", "--data-dir", data], check=True)
         end = time.monotonic() + WAIT_SECONDS_MAX
         while client.select("Minutes") != ("OK", [b"2"]):
             assert time.monotonic() < end, "the saved search was not evaluated again"

@@ -11,6 +11,8 @@ It is like `302eee72.tar.xz`, in format 6, with a JMAP index and a signature. `t
 version 0.3.0, in format 7. It adds a secured account with a sending limit, a history and a removal that can be undone.
 `tests/released/640d03e6.tar.xz` is version 0.4.0, in format 8. It adds an account that has scheduled a message.
 `tests/released/ddd9cac0.tar.xz` is version 0.5.0, in format 9. It adds a shared mailbox with pages of summaries.
+`tests/released/5fb263c2.tar.xz` is version 0.6.0, in format 10. It adds snapshots, and an account with members.
+`test_floor.py` opens a cluster of version 0.5.0.
 """
 
 import base64
@@ -43,6 +45,9 @@ STOLEN_PASSWORD = "mine again at last"
 # The account that has scheduled a message. Only its submission is in `expected.json`.
 LATER = "later@example.org"
 LATER_PASSWORD = "send it next year"
+# The account with members, which has no password. Only a digest of its message is in `expected.json`.
+DESK = "desk@example.org"
+FLOOR = 16
 STATUS = "(MESSAGES UIDNEXT UIDVALIDITY UNSEEN HIGHESTMODSEQ SIZE MAILBOXID)"
 START_TIME_MAX = 60
 TEST_TIME_MAX = 3600
@@ -56,6 +61,7 @@ LEVELS = {
     "489e196d": 13,
     "640d03e6": 14,
     "ddd9cac0": 15,
+    "5fb263c2": 16,
 }
 JMAP_RELEASES = [release for release, level in LEVELS.items() if level >= 12]
 SUPPORT_RELEASES = [release for release, level in LEVELS.items() if level >= 13]
@@ -159,7 +165,7 @@ def check_mail(port: int, old: dict[str, Any], *, restored: bool = False) -> Non
         return re.sub(r"(UIDNEXT|HIGHESTMODSEQ|MAILBOXID) \S+", "", status) if restored else status
 
     for user in old["accounts"]:
-        if user in (STOLEN, LATER):
+        if user in (STOLEN, LATER, DESK):
             continue
         client = login(port, user)
         assert sorted(line.decode() for line in client.list()[1]) == old[user]["tree"]
@@ -197,6 +203,18 @@ def check_forwarding(server: Server, expected: dict[str, Any]) -> None:
     for kind, shown in expected.get("forwarding", {}).items():
         added = {} if kind == "vacation" else {"pending": [], "inactive": []}
         assert json.loads(server.run(kind, "show", shown.get("address", ANNA), "-o", "json")) == shown | added
+
+
+def check_members(server: Server, expected: dict[str, Any]) -> None:
+    """Checks the members of an account, and that each reads its answered message, if the release had them."""
+    if "members" not in expected:
+        return
+    assert json.loads(server.run("member", "list", DESK, "-o", "json")) == expected["members"]["list"]
+    for member in expected["members"]["list"]:
+        with login(server.port, member["address"]) as client:
+            assert client.select(f'"Other Users/{DESK}/INBOX"', readonly=True)[1] == [b"1"]
+            flags, *_, digest = message(client, "1")
+            assert "\\Answered" in flags and digest == expected["members"]["mail"]
 
 
 def envelopes_digest(server: Server, mailbox: str) -> str:
@@ -356,19 +374,25 @@ def site_settings(root: Path) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("archive", ["13232bd", "302eee72-sled"])
-def test_data_directory_opens_unchanged(facteur: Path, archive: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("has_tables", [True, False])
+def test_data_directory_opens_unchanged(facteur: Path, archive: str, has_tables: bool, tmp_path: Path) -> None:
     extract(archive, tmp_path)
+    if not has_tables:
+        shutil.rmtree(tmp_path / "old/tables")
     with Server(facteur, tmp_path / "old", {}).running() as server:
         check_mail(server.port, json.loads((tmp_path / "old.json").read_text()))
 
 
-@pytest.mark.parametrize("finalized", [False, True])
-def test_site_opens_unchanged(facteur: Path, release: str, site: tuple[Path, dict[str, Any]], finalized: bool) -> None:
+@pytest.mark.parametrize("state", ["as it is", "finalized, without tables"])
+def test_site_opens_unchanged(facteur: Path, site: tuple[Path, dict[str, Any]], state: str) -> None:
     root, expected = site
+    if state != "as it is":
+        shutil.rmtree(root / "data/tables")
     with Server(facteur, root / "data", site_settings(root)).running() as server:
-        if finalized:
-            report = server.run("cluster", "finalize-upgrade")
-            assert f"Raised the feature level from {LEVELS[release]} to " in report
+        assert json.loads(server.run("cluster", "status", "-o", "json"))["feature_level"] == FLOOR
+        if state != "as it is":
+            assert f"Raised the feature level from {FLOOR} to " in server.run("cluster", "finalize-upgrade")
+        check_members(server, expected)
         for kind, listed in expected.get("tenants", {}).items():
             added = {"hosted": True} if kind == "domain" else {}
             assert json.loads(server.run(kind, "list", "-o", "json")) == [item | added for item in listed]
@@ -390,6 +414,7 @@ def test_backup_restores_into_a_new_cluster(facteur: Path, release: str, site: t
         report = server.run("restore", "--all", "--from", expected["cluster"], "-o", "json")
         assert ("not checked: whether a run has been lost" in report) == (release == "ed42646")
         check_forwarding(server, expected)
+        check_members(server, expected)
         check_mail(server.port, expected["mail"], restored=True)
         check_extras(server, expected["extras"])
 

@@ -34,7 +34,9 @@ pub fn run(root: &Path, chosen: &[&str]) -> Result<()> {
     }
     if is_chosen("upgrade") {
         outcomes.push(Outcome::of_task("upgrade", || upgrade::from(root, LAST_RELEASE)));
-        outcomes.push(Outcome::of_task("floor", || upgrade::below_floor(root, LAST_RELEASE, RELEASE_BEFORE_LAST)));
+        outcomes.push(Outcome::of_task("floor", || {
+            upgrade::below_floor(root, LAST_RELEASE, RELEASE_BEFORE_LAST)
+        }));
     }
     summarise(outcomes)
 }

@@ -149,12 +149,19 @@ mod tests {
                 let below = find(used).expect("invariant: every crate named is in the table");
                 let beside = matches!(
                     (row.name, *used),
-                    (_, "proto-convert" | "disk" | "tls" | "imap-wire" | "logins" | "line-protocol" | "encryption")
-                        | (
-                            _,
-                            "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
-                        )
-                        | ("data-dir", "host")
+                    (
+                        _,
+                        "proto-convert"
+                            | "disk"
+                            | "tls"
+                            | "imap-wire"
+                            | "logins"
+                            | "line-protocol"
+                            | "encryption"
+                    ) | (
+                        _,
+                        "trace-context" | "audit" | "log-lines" | "throttle" | "bulkhead" | "http-server"
+                    ) | ("data-dir", "host")
                         | ("topology" | "mailstore-engine", "mailstore")
                         | ("sieve", "mail-message")
                         | (_, "account-store")

@@ -16,7 +16,8 @@ const IF_NOT_REVERTED: &str = "If this cluster is only a copy, stop it or leave 
     what that has saved.";
 const DEFERRED: &str = "users without an account cannot log in and mail to unknown addresses is deferred";
 /// Until a restore begins, any domain may be the predecessor's.
-const OUTSIDE_DEFERRED: &str = "the MTA's lookups of outside domains fail temporarily too, so nobody can send";
+const OUTSIDE_DEFERRED: &str =
+    "the MTA's lookups of outside domains fail temporarily too, so nobody can send";
 const CATCH_UP: &str = "facteur backup catch-up";
 const FOLLOW: &str = "Wait, or follow its progress.";
 const LIST_FAILURES: &str = "List the failures, and remove their causes. The cluster keeps trying.";
