@@ -4,33 +4,24 @@
 //! unknown kind, a missing field or a violated limit are an error, never a guess. An entry of an unknown kind must stop
 //! the replica that encounters it (see [`DecodeError`]).
 //!
-//! The encoding is protobuf, so that older and newer versions interoperate. The generated types and the field
-//! conversions are hidden: they are public only for the row layout in `mailstore-engine`.
+//! The encoding is protobuf, so that older and newer versions interoperate. `proto_convert` describes the notation
+//! of the conversions. They and the generated types are public only for the row layout in `mailstore-engine`.
 
 mod account;
 mod annotation;
-mod backend;
-mod border;
 mod delivery;
 mod domain;
-mod email_edit;
-mod email_index;
+mod emails;
 mod entry;
 #[doc(hidden)]
 pub mod field;
-mod filter;
 mod forwarding;
-mod imapsieve_event;
 mod import;
 mod login;
 mod mailbox;
-#[doc(hidden)]
-pub mod members;
-mod message_command;
 mod offload;
 mod outgoing;
 mod policy;
-mod queries;
 mod reply;
 mod rights;
 mod script;
@@ -39,16 +30,9 @@ mod session;
 mod slots;
 mod status;
 mod support;
-mod table;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
-pub mod tracked_import;
-#[doc(hidden)]
-pub mod transfer;
-mod undelete;
-mod urlauth;
-mod virtual_mailbox;
+mod transfer;
 mod webhook;
 
 use bytes::{Buf, Bytes};
@@ -73,14 +57,17 @@ use crate::query;
 use crate::reply::Reply;
 use crate::rights::AccountAccess;
 use crate::script::ScriptList;
-use crate::search::{SearchProgram, SearchResult, ThreadMember, ThreadProgram};
+use crate::search::{SearchProgram, SearchResult, ThreadProgram};
 use crate::slots::{SlotCommand, SlotSet};
 use crate::transfer::TransferState;
 use crate::uid_set::UidSet;
 use crate::urlauth::{UrlAuth, UrlAuthMessage};
 
 #[doc(hidden)]
-pub use field::required;
+pub use import::UidRuns;
+pub use search::{decode_threads, encode_threads};
+
+proto_convert::declare_wire!(pub);
 
 /// The generated types.
 #[doc(hidden)]
@@ -103,15 +90,26 @@ pub const ENTRY_FORMAT: u32 = 1;
 /// The result of applying a command, as recorded under the request id and sent to the proxy.
 pub type Outcome = Result<Reply, Rejection>;
 
-fn decode<P, T>(bytes: impl Buf) -> Result<T, DecodeError>
-where
-    P: prost::Message + Default,
-    T: TryFrom<P, Error = DecodeError>,
-{
+fn parse<P: prost::Message + Default>(bytes: impl Buf) -> Result<P, DecodeError> {
     if bytes.remaining() > ENCODED_BYTES_MAX {
         return Err(DecodeError::TooLarge);
     }
-    P::decode(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))?.try_into()
+    P::decode(bytes).map_err(|error| DecodeError::Malformed(error.to_string()))
+}
+
+/// Encodes a log entry.
+#[must_use]
+pub fn encode_entry(entry: &Entry) -> Bytes {
+    Wire::<proto::Entry>::to_wire(entry).encode_to_vec().into()
+}
+
+/// Decodes a log entry, which must have the format [`ENTRY_FORMAT`].
+pub fn decode_entry(bytes: impl Buf) -> Result<Entry, DecodeError> {
+    let entry: proto::Entry = parse(bytes)?;
+    if entry.format != ENTRY_FORMAT {
+        return Err(DecodeError::Format(entry.format));
+    }
+    Entry::from_wire(entry)
 }
 
 /// Generates the public encode and decode functions for each listed type.
@@ -120,21 +118,17 @@ macro_rules! forms {
         #[doc = concat!("Encodes ", $what, ".")]
         #[must_use]
         pub fn $encode(value: &$type) -> Bytes {
-            proto::$proto::from(value).encode_to_vec().into()
+            Wire::<proto::$proto>::to_wire(value).encode_to_vec().into()
         }
 
         #[doc = concat!("Decodes ", $what, ".")]
-        ///
-        /// # Errors
-        /// If the bytes are not a valid encoding; see [`DecodeError`].
         pub fn $decode(bytes: impl Buf) -> Result<$type, DecodeError> {
-            decode::<proto::$proto, _>(bytes)
+            Wire::from_wire(parse::<proto::$proto>(bytes)?)
         }
     )*};
 }
 
 forms! {
-    encode_entry decode_entry "a log entry" Entry => Entry;
     encode_subject decode_subject "the subject of an entry" Subject => Subject;
     encode_command decode_command "a command" Command => Command;
     encode_transfer_state decode_transfer_state "the state of a transfer"
@@ -193,43 +187,36 @@ forms! {
 /// Encodes a new password. The buffer is zeroised when the last reference is dropped.
 #[must_use]
 pub fn encode_secret_change(value: &ports::SecretChange) -> Bytes {
-    let encoded = proto::SecretChange::from(value).encode_to_vec();
+    let encoded = Wire::<proto::SecretChange>::to_wire(value).encode_to_vec();
     Bytes::from_owner(Zeroizing::new(encoded))
 }
 
 /// Decodes a new password.
-///
-/// # Errors
-/// If the bytes are not a valid encoding; see [`DecodeError`].
 pub fn decode_secret_change(bytes: impl Buf) -> Result<ports::SecretChange, DecodeError> {
-    decode::<proto::SecretChange, _>(bytes)
+    Wire::from_wire(parse::<proto::SecretChange>(bytes)?)
 }
 
 /// Generates the public encode and decode functions for lists.
 macro_rules! lists {
-    ($($encode:ident $decode:ident $what:literal $type:ty => $proto:ident;)*) => {$(
+    ($($encode:ident $decode:ident $what:literal $type:ty => $proto:ident.$field:ident;)*) => {$(
         #[doc = concat!("Encodes ", $what, ".")]
         #[must_use]
         pub fn $encode(values: &[$type]) -> Bytes {
-            proto::$proto::from(values).encode_to_vec().into()
+            proto::$proto { $field: values.iter().map(Wire::to_wire).collect() }.encode_to_vec().into()
         }
 
         #[doc = concat!("Decodes ", $what, ".")]
-        ///
-        /// # Errors
-        /// If the bytes are not a valid encoding; see [`DecodeError`].
         pub fn $decode(bytes: impl Buf) -> Result<Vec<$type>, DecodeError> {
-            decode::<proto::$proto, _>(bytes)
+            Wire::from_wire(parse::<proto::$proto>(bytes)?.$field)
         }
     )*};
 }
 
 lists! {
-    encode_threads decode_threads "the list of threads" ThreadMember => Threads;
     encode_fetched_messages decode_fetched_messages "a batch of messages"
-        query::FetchedMessage => MessageAnswers;
-    encode_annotations decode_annotations "annotations" Annotation => Annotations;
-    encode_content_ranges decode_content_ranges "ranges of content" query::ContentRange => ContentRanges;
+        query::FetchedMessage => MessageAnswers.answers;
+    encode_annotations decode_annotations "annotations" Annotation => Annotations.annotations;
+    encode_content_ranges decode_content_ranges "ranges of content" query::ContentRange => ContentRanges.ranges;
     encode_session_infos decode_session_infos "registered sessions"
-        ports::SessionInfo => SessionInfos;
+        ports::SessionInfo => SessionInfos.sessions;
 }

@@ -59,12 +59,6 @@ pub enum DecodeError {
     TooLarge,
 }
 
-impl From<!> for DecodeError {
-    fn from(never: !) -> Self {
-        match never {}
-    }
-}
-
 /// Declares the trait `Wire` with the given visibility, its implementations for containers, and the common formats.
 ///
 /// Each crate declares the trait for itself. The orphan rule would forbid `rpc` to implement a shared trait for the types of

@@ -26,7 +26,7 @@ pub(super) fn run(work: &mut Workspace<'_>, command: &ForwardingCommand) -> Resu
     if forwarding == Forwarding::default() {
         work.delete(key::FORWARDING.to_vec());
     } else {
-        work.put(key::FORWARDING.to_vec(), row::write(&proto::Forwarding::from(&forwarding)));
+        work.put(key::FORWARDING.to_vec(), row::encode::<proto::Forwarding>(&forwarding));
     }
     Ok(())
 }

@@ -42,7 +42,7 @@ fn enqueue(
     let stays_over_quota = queue.is_over_quota && adds_quota_exceed;
     for event in events {
         let number = next_number(&mut queue, event.time);
-        let bytes = row::write(&proto::WebhookEvent::from(&WebhookEvent { number, ..event }));
+        let bytes = row::encode::<proto::WebhookEvent>(&WebhookEvent { number, ..event });
         queue.waiting = queue.waiting.saturating_add(1);
         queue.bytes = queue.bytes.saturating_add(bytes.len() as u64);
         work.put(key::webhook_event(number), bytes);
@@ -106,5 +106,5 @@ fn remove_oldest(
 }
 
 fn put_queue(work: &mut Workspace<'_>, queue: &EventQueue) {
-    work.put(key::WEBHOOK_QUEUE.to_vec(), row::write(&proto::WebhookQueue::from(queue)));
+    work.put(key::WEBHOOK_QUEUE.to_vec(), row::encode::<proto::WebhookQueue>(queue));
 }

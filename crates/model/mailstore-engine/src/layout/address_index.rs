@@ -4,7 +4,7 @@
 //! deleted when it is empty, so there are never more leaves than entries.
 
 use mailstore::account_lists::NamedAccount;
-use mailstore::codec::proto;
+use mailstore::codec::{Wire, proto};
 use mailstore::error::{DecodeError, TableError};
 
 use super::key;
@@ -159,17 +159,11 @@ impl Node {
     fn load(rows: &dyn ReadRows, number: u64) -> Result<Self, TableError> {
         let bytes = rows.get(&key::address_node(number))?;
         let row: proto::AddressNodeRow = read(&bytes.ok_or(DecodeError::Missing("address node"))?)?;
-        Ok(Self {
-            entries: row.entries.into_iter().map(TryInto::try_into).collect::<Result<_, DecodeError>>()?,
-            children: row.children,
-        })
+        Ok(Self { entries: Wire::from_wire(row.entries)?, children: row.children })
     }
 
     fn store(&self, rows: &mut dyn Rows, number: u64) {
-        let row = proto::AddressNodeRow {
-            entries: self.entries.iter().map(Into::into).collect(),
-            children: self.children.clone(),
-        };
+        let row = proto::AddressNodeRow { entries: self.entries.to_wire(), children: self.children.clone() };
         rows.put(key::address_node(number), write(&row));
     }
 

@@ -6,14 +6,13 @@ use bytes::Bytes;
 
 use super::row::{read, write};
 use mailstore::address::Address;
-use mailstore::codec::field::{addresses, texts};
-use mailstore::codec::proto;
+use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
 
 pub(crate) fn encode(aliases: &BTreeSet<Address>) -> Bytes {
-    write(&proto::AliasesRow { addresses: texts(aliases) })
+    write(&proto::AliasesRow { addresses: aliases.to_wire() })
 }
 
 pub(crate) fn decode(bytes: &Bytes) -> Result<BTreeSet<Address>, DecodeError> {
-    addresses(&read::<proto::AliasesRow>(bytes)?.addresses)
+    Wire::from_wire(read::<proto::AliasesRow>(bytes)?.addresses)
 }

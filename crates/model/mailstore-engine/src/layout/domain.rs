@@ -1,35 +1,37 @@
 //! Rows of a domain.
 
 use bytes::Bytes;
+use proto_convert::messages;
 
-use super::row::{read, write};
+use super::row;
 use mailstore::account_lists::Survey;
-use mailstore::codec::{proto, required};
+use mailstore::codec::{Required, Wire, proto};
 use mailstore::domain::Domain;
 use mailstore::error::DecodeError;
 use mailstore::links::Link;
 use mailstore::time::Timestamp;
 
+messages! {
+    DomainRow => DomainRow { domain as Required, index, creation };
+    MemberRow => MemberRow { storage_bytes, is_team => team, name, changed };
+    LinkRow => LinkRow { link as Required, changed };
+}
+
 /// A domain, and the entry that last changed it.
 pub(crate) struct DomainRow {
     pub(crate) domain: Domain,
     pub(crate) index: u64,
-    /// The attempt that created it, if a command did.
+    /// The attempt that created the domain, if a command did.
     pub(crate) creation: Option<u64>,
 }
 
 impl DomainRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::DomainRow {
-            domain: Some((&self.domain).into()),
-            index: self.index,
-            creation: self.creation,
-        })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::DomainRow = read(bytes)?;
-        Ok(Self { domain: required(row.domain, "domain")?, index: row.index, creation: row.creation })
+        row::decode(bytes)
     }
 }
 
@@ -45,22 +47,11 @@ pub(crate) struct MemberRow {
 
 impl MemberRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::MemberRow {
-            storage_bytes: self.storage_bytes,
-            team: self.is_team,
-            name: self.name.clone(),
-            changed: self.changed.0,
-        })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::MemberRow = read(bytes)?;
-        Ok(Self {
-            storage_bytes: row.storage_bytes,
-            is_team: row.team,
-            name: row.name,
-            changed: Timestamp(row.changed),
-        })
+        row::decode(bytes)
     }
 }
 
@@ -72,19 +63,18 @@ pub(crate) struct LinkRow {
 
 impl LinkRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::LinkRow { link: Some((&self.link).into()), changed: self.changed.0 })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::LinkRow = read(bytes)?;
-        Ok(Self { link: required(row.link, "link")?, changed: Timestamp(row.changed) })
+        row::decode(bytes)
     }
 }
 
 pub(crate) fn encode_survey(survey: &Survey) -> Bytes {
-    write(&proto::Survey::from(survey))
+    row::encode::<proto::Survey>(survey)
 }
 
 pub(crate) fn decode_survey(bytes: &Bytes) -> Result<Survey, DecodeError> {
-    read::<proto::Survey>(bytes)?.try_into()
+    row::decode::<proto::Survey, _>(bytes)
 }

@@ -12,7 +12,7 @@ use mailstore::time::{InternalDate, Timestamp};
 use mailstore::uid_set::UidSet;
 
 const VERSION: u8 = 1;
-/// The version of a row in which some message has joined a thread, from feature level 13 on.
+/// The version of a row in which some message has joined a thread.
 const THREADED_VERSION: u8 = 2;
 const RECORD_BYTES: usize = 56;
 const INVALID: DecodeError = DecodeError::Invalid("fixed row");

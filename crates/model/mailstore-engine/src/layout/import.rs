@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use proto_convert::{Format, decode, encode, messages};
 
 use super::key::UID_MAP_UIDS;
-use super::row::{read, write};
-use mailstore::codec::tracked_import::{decode_runs, encode_runs};
-use mailstore::codec::{field, proto, required};
+use super::row::{self, read, write};
+use mailstore::codec::field::Fixed;
+use mailstore::codec::{UidRuns, Wire, proto};
 use mailstore::error::{DecodeError, Rejection};
 use mailstore::ids::{ModSeq, Uid, UidValidity};
 use mailstore::import::Uidl;
@@ -40,7 +41,7 @@ struct UidSpan {
     source: Option<UidValidity>,
     /// The first source UID.
     first: Uid,
-    /// The first local UID: equal to it, or greater.
+    /// The first local UID: equal to the first source UID, or greater.
     local: Uid,
     /// At least 1.
     count: u32,
@@ -163,45 +164,24 @@ impl ImportReservations {
         span.count = u32::try_from(count).map_err(|_| Rejection::UidsExhausted)?;
         Ok(())
     }
+}
 
-    pub(super) fn encode(&self) -> Option<proto::Imports> {
-        let spans = self.spans.iter().map(|span| proto::ImportSpan {
-            source: span.source.map(UidValidity::get),
-            first: span.first.get(),
-            here: span.local.get(),
-            count: span.count,
-        });
-        (*self != Self::default()).then(|| proto::Imports {
-            source: self.source.map(UidValidity::get),
-            left_at: self.last_import_modseq.0,
-            spans: spans.collect(),
-            owner: self.owner.map(|owner| owner.to_vec().into()),
-            reserved: self.reserved.map(Uid::get),
-        })
+messages! {
+    ImportReservations => Imports { source, last_import_modseq => left_at, spans, owner as Option<Fixed>, reserved };
+}
+
+impl Wire<proto::ImportSpan> for UidSpan {
+    fn to_wire(&self) -> proto::ImportSpan {
+        let Self { source, first, local, count } = self;
+        encode!(ImportSpan { source, first, local => here, count })
     }
 
-    pub(super) fn decode(imports: Option<proto::Imports>) -> Result<Self, DecodeError> {
-        let imports = imports.unwrap_or_default();
-        let source_of = |source: Option<u32>| source.map(field::uid_validity).transpose();
-        let span = |span: &proto::ImportSpan| {
-            let ends = span.here.checked_add(span.count).is_some();
-            if !ends || span.count == 0 || span.here < span.first {
-                return Err(INVALID);
-            }
-            Ok(UidSpan {
-                source: source_of(span.source)?,
-                first: field::uid(span.first)?,
-                local: field::uid(span.here)?,
-                count: span.count,
-            })
-        };
-        Ok(Self {
-            source: source_of(imports.source)?,
-            last_import_modseq: ModSeq(imports.left_at),
-            spans: imports.spans.iter().map(span).collect::<Result<_, _>>()?,
-            owner: imports.owner.as_deref().map(OriginKey::try_from).transpose().map_err(|_| INVALID)?,
-            reserved: field::optional_uid(imports.reserved)?,
-        })
+    fn from_wire(wire: proto::ImportSpan) -> Result<Self, DecodeError> {
+        if wire.here.checked_add(wire.count).is_none() || wire.count == 0 || wire.here < wire.first {
+            return Err(INVALID);
+        }
+        decode!(wire => ImportSpan { source, first, local => here, count });
+        Ok(Self { source, first, local, count })
     }
 }
 
@@ -215,32 +195,31 @@ fn shift(uids: &UidSet, from: Uid, to: Uid, count: u32, shifted: &mut UidSet) {
 }
 
 pub(crate) fn encode_origin(origin: &ImportOrigin) -> Bytes {
-    write(&proto::ImportOrigin::from(origin))
+    row::encode::<proto::ImportOrigin>(origin)
 }
 
 pub(crate) fn decode_origin(row: &Bytes) -> Result<ImportOrigin, DecodeError> {
-    read::<proto::ImportOrigin>(row)?.try_into()
+    row::decode::<proto::ImportOrigin, _>(row)
 }
 
+type RowRuns = UidRuns<{ UID_MAP_UIDS as usize }>;
+
 pub(crate) fn encode_uid_map(map: &UidMap) -> Bytes {
-    write(&proto::UidMapRow { uids: encode_runs(map) })
+    write(&proto::UidMapRow { uids: RowRuns::encode(map) })
 }
 
 pub(crate) fn decode_uid_map(row: &Bytes) -> Result<UidMap, DecodeError> {
-    decode_runs(&read::<proto::UidMapRow>(row)?.uids, UID_MAP_UIDS as usize)
+    RowRuns::decode(read::<proto::UidMapRow>(row)?.uids, "uids")
 }
 
 /// Encodes a row of POP3 unique-ids.
 pub(crate) fn encode_uidls(uidls: &BTreeMap<Uid, Uidl>) -> Bytes {
-    let messages =
-        uidls.iter().map(|(uid, uidl)| proto::NamedMessage { uid: uid.get(), uidl: Some(uidl.into()) });
-    write(&proto::UidlsRow { messages: messages.collect() })
+    write(&proto::UidlsRow { messages: uidls.to_wire() })
 }
 
 /// Decodes a row of POP3 unique-ids.
 pub(crate) fn decode_uidls(row: &Bytes) -> Result<BTreeMap<Uid, Uidl>, DecodeError> {
-    let messages = read::<proto::UidlsRow>(row)?.messages.into_iter();
-    messages.map(|message| Ok((field::uid(message.uid)?, required(message.uidl, "uidl")?))).collect()
+    Wire::from_wire(read::<proto::UidlsRow>(row)?.messages)
 }
 
 #[cfg(test)]
@@ -292,7 +271,7 @@ mod tests {
         assert_eq!(local(&imports, 1), Some(13 + IMPORT_UIDS_RESERVED));
         imports.source = UidValidity::new(7);
         assert_eq!(local(&imports, 9), Some(12));
-        assert_eq!(ImportReservations::decode(imports.encode()), Ok(imports));
+        assert_eq!(ImportReservations::from_wire(imports.to_wire()), Ok(imports));
     }
 
     #[test]

@@ -1,20 +1,24 @@
 //! Rows of login rules and app passwords.
 
 use bytes::Bytes;
+use proto_convert::messages;
 
-use super::row::{read, write};
-use mailstore::codec::field::{all, each};
-use mailstore::codec::proto;
+use super::row::{self, read, write};
+use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::login::{AppPassword, LoginRules};
 use mailstore::time::Timestamp;
 
+messages! {
+    AppPasswords => AppPasswordsRow { last, passwords };
+}
+
 pub(crate) fn encode_rules(rules: &LoginRules) -> Bytes {
-    write(&proto::LoginRules::from(rules))
+    row::encode::<proto::LoginRules>(rules)
 }
 
 pub(crate) fn decode_rules(bytes: &Bytes) -> Result<LoginRules, DecodeError> {
-    read::<proto::LoginRules>(bytes)?.try_into()
+    row::decode::<proto::LoginRules, _>(bytes)
 }
 
 /// The app passwords of an account.
@@ -27,19 +31,18 @@ pub(crate) struct AppPasswords {
 
 impl AppPasswords {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::AppPasswordsRow { last: self.last, passwords: all(&self.passwords) })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::AppPasswordsRow = read(bytes)?;
-        Ok(Self { last: row.last, passwords: each(row.passwords)? })
+        row::decode(bytes)
     }
 }
 
 /// When an account was last used.
 #[derive(Default)]
 pub(crate) struct LastUse {
-    /// The last login of its owner.
+    /// The last login of the account's owner.
     pub(crate) login: Option<Timestamp>,
     /// The last other use.
     pub(crate) other: Option<Timestamp>,

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 
-use super::row::{read, write};
-use mailstore::codec::field::optional;
-use mailstore::codec::proto;
+use super::row::{self, read, write};
+use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::offload::{Pack, PackCounters, PackId, PackState};
 use mailstore::time::Timestamp;
@@ -13,7 +12,7 @@ pub(crate) fn encode(state: &PackState, since: Timestamp, is_damaged: bool) -> B
     write(&proto::PackRow {
         since: since.0,
         contents: match state {
-            PackState::Live(contents) => Some(contents.into()),
+            PackState::Live(contents) => Some(contents.to_wire()),
             PackState::Pending | PackState::Retired => None,
         },
         is_retired: *state == PackState::Retired,
@@ -23,7 +22,7 @@ pub(crate) fn encode(state: &PackState, since: Timestamp, is_damaged: bool) -> B
 
 pub(crate) fn decode(id: PackId, bytes: &Bytes) -> Result<Pack, DecodeError> {
     let row: proto::PackRow = read(bytes)?;
-    let state = match (optional(row.contents)?, row.is_retired) {
+    let state = match (Option::from_wire(row.contents)?, row.is_retired) {
         (None, false) => PackState::Pending,
         (Some(contents), false) => PackState::Live(contents),
         (None, true) => PackState::Retired,
@@ -34,14 +33,9 @@ pub(crate) fn decode(id: PackId, bytes: &Bytes) -> Result<Pack, DecodeError> {
 }
 
 pub(crate) fn encode_counters(counters: PackCounters) -> Bytes {
-    write(&proto::PackCountersRow {
-        newest: counters.newest,
-        version: counters.version,
-        is_purged: counters.is_purged,
-    })
+    row::encode::<proto::PackCountersRow>(&counters)
 }
 
 pub(crate) fn decode_counters(bytes: &Bytes) -> Result<PackCounters, DecodeError> {
-    let row: proto::PackCountersRow = read(bytes)?;
-    Ok(PackCounters { newest: row.newest, version: row.version, is_purged: row.is_purged })
+    row::decode::<proto::PackCountersRow, _>(bytes)
 }

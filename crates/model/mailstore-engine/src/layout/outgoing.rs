@@ -3,7 +3,8 @@
 use bytes::Bytes;
 
 use super::row::{read, write};
-use mailstore::codec::{proto, required};
+use mailstore::codec::field::required;
+use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::outgoing::{Outgoing, OutgoingMail, OutgoingNumber};
 use mailstore::time::Timestamp;
@@ -11,7 +12,7 @@ use mailstore::time::Timestamp;
 pub(crate) fn encode(outgoing: &Outgoing) -> Bytes {
     write(&proto::OutgoingRow {
         number: outgoing.number.0,
-        mail: Some((&outgoing.mail).into()),
+        mail: Some(outgoing.mail.to_wire()),
         created: outgoing.created.0,
         attempts: outgoing.attempts,
         due: outgoing.due.0,

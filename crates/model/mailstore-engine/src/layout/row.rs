@@ -3,15 +3,15 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use mailstore::support::Safeguards;
 use prost::Message;
+use proto_convert::messages;
 
 use super::import::ImportReservations;
 use mailstore::account::{Account, AccountState, Credentials, QuotaLimits, QuotaUsage, Restoration};
 use mailstore::address::{Address, AddressRecord};
 use mailstore::backend::BackendAssignment;
 use mailstore::border::AccountMarks;
-use mailstore::codec::field::optional;
-use mailstore::codec::proto;
-use mailstore::codec::{self, Outcome, required};
+use mailstore::codec::field::{NoneIfDefault, Percent};
+use mailstore::codec::{Outcome, Required, Wire, proto};
 use mailstore::domain::DomainPolicy;
 use mailstore::error::DecodeError;
 use mailstore::ids::{AccountId, MailboxId, ModSeq, RequestId, UidValidity};
@@ -37,6 +37,46 @@ pub(crate) fn read<P: Message + Default>(bytes: &Bytes) -> Result<P, DecodeError
         Some(other) => Err(DecodeError::Format(u32::from(*other))),
         None => Err(DecodeError::Missing("row")),
     }
+}
+
+/// Encodes a value as a row that holds the message `P`.
+pub(crate) fn encode<P: Message>(value: &impl Wire<P>) -> Bytes {
+    write(&value.to_wire())
+}
+
+/// Decodes a row that holds the message `P`.
+pub(crate) fn decode<P: Message + Default, T: Wire<P>>(bytes: &Bytes) -> Result<T, DecodeError> {
+    T::from_wire(read(bytes)?)
+}
+
+messages! {
+    Counters [Self {
+        index, log_time, modseq, uid_validity, next_mailbox, mailboxes, subscriptions, special_uses, usage,
+        overdraft: QuotaUsage { storage_bytes: overdraft_bytes, messages: overdraft_messages }, expunged_records,
+        expunged_oldest, requests_oldest, requests_floor, requests_newest, transfers, transfer_newest, annotation_bytes,
+        sharing_notices, sharers, grants, tracking_records, tracking_next_expiry, outgoing, outgoing_released,
+        quota_warned, has_imapsieve_script, imapsieve_events, outgoing_at_takeover, removed_at,
+    }] => CountersRow {
+        index, log_time, modseq, uid_validity, next_mailbox, mailboxes, subscriptions, special_uses, usage as Required,
+        overdraft_bytes, overdraft_messages, expunged_records, expunged_oldest, requests_oldest, requests_floor,
+        requests_newest, transfers, transfer_newest, annotation_bytes, sharing_notices, sharers, grants,
+        tracking_records => memories, tracking_next_expiry => memory_next, outgoing, outgoing_released,
+        quota_warned as Percent, has_imapsieve_script => has_occasion_script, imapsieve_events => occasions,
+        outgoing_at_takeover, removed_at,
+    };
+    Profile [Self {
+        id, address, state, credentials, credentials_version, limits, created, suspended, backend, restoration,
+        domain_policy, marks, unsettled_address,
+        safeguards: Safeguards { secured, secured_version, access_changed, recipients_per_hour },
+    }] => ProfileRow {
+        id, address, state as Required, credentials, credentials_version, limits as Required, created, suspended,
+        backend => home, restoration, domain_policy as NoneIfDefault, marks, unsettled_address, secured,
+        secured_version, access_changed, recipients_per_hour,
+    };
+    MailboxRow => MailboxRow { mailbox as Required, log_rows, log_ranges, imports as NoneIfDefault };
+    NameRow => NameRow { mailbox, subscribed };
+    AddressRow => AddressRow { record as Required, index, log_time };
+    RequestRow => RequestRow { sequence, created, outcome as Required };
 }
 
 /// The account fields that nearly every entry changes.
@@ -72,7 +112,7 @@ pub(crate) struct Counters {
     pub(crate) grants: u32,
     /// The number of Sieve tracking records.
     pub(crate) tracking_records: u32,
-    /// A lower bound on their earliest expiry time.
+    /// A lower bound on the earliest expiry time of the tracking records.
     pub(crate) tracking_next_expiry: Option<Timestamp>,
     /// The length of the outgoing queue.
     pub(crate) outgoing: u32,
@@ -84,83 +124,19 @@ pub(crate) struct Counters {
     pub(crate) has_imapsieve_script: bool,
     /// The number of pending IMAPSIEVE events.
     pub(crate) imapsieve_events: u32,
-    /// The highest number of outgoing mail at the last takeover, from feature level 13 on.
+    /// The highest number of outgoing mail at the last takeover.
     pub(crate) outgoing_at_takeover: u64,
-    /// When the account was removed, from feature level 13 on.
+    /// When the account was removed. Old rows lack the time.
     pub(crate) removed_at: Option<Timestamp>,
 }
 
 impl Counters {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::CountersRow {
-            index: self.index,
-            log_time: self.log_time.0,
-            modseq: self.modseq.0,
-            uid_validity: self.uid_validity.get(),
-            next_mailbox: self.next_mailbox,
-            mailboxes: self.mailboxes,
-            subscriptions: self.subscriptions,
-            special_uses: u32::from(self.special_uses.0),
-            usage: Some((&self.usage).into()),
-            overdraft_bytes: self.overdraft.storage_bytes,
-            overdraft_messages: self.overdraft.messages,
-            expunged_records: self.expunged_records,
-            expunged_oldest: self.expunged_oldest.map(|time| time.0),
-            requests_oldest: self.requests_oldest,
-            requests_floor: self.requests_floor,
-            requests_newest: self.requests_newest,
-            transfers: self.transfers,
-            transfer_newest: self.transfer_newest.0,
-            annotation_bytes: self.annotation_bytes,
-            sharing_notices: self.sharing_notices,
-            sharers: self.sharers,
-            grants: self.grants,
-            memories: self.tracking_records,
-            memory_next: self.tracking_next_expiry.map(|time| time.0),
-            outgoing: self.outgoing,
-            outgoing_released: self.outgoing_released.map(|time| time.0),
-            quota_warned: u32::from(self.quota_warned),
-            has_occasion_script: self.has_imapsieve_script,
-            occasions: self.imapsieve_events,
-            outgoing_at_takeover: self.outgoing_at_takeover,
-            removed_at: self.removed_at.map(|time| time.0),
-        })
+        encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::CountersRow = read(bytes)?;
-        Ok(Self {
-            index: row.index,
-            log_time: Timestamp(row.log_time),
-            modseq: ModSeq(row.modseq),
-            uid_validity: codec::field::uid_validity(row.uid_validity)?,
-            next_mailbox: row.next_mailbox,
-            mailboxes: row.mailboxes,
-            subscriptions: row.subscriptions,
-            special_uses: codec::field::special_use(row.special_uses)?,
-            usage: required(row.usage, "usage")?,
-            overdraft: QuotaUsage { storage_bytes: row.overdraft_bytes, messages: row.overdraft_messages },
-            expunged_records: row.expunged_records,
-            expunged_oldest: row.expunged_oldest.map(Timestamp),
-            requests_oldest: row.requests_oldest,
-            requests_floor: row.requests_floor,
-            requests_newest: row.requests_newest,
-            transfers: row.transfers,
-            transfer_newest: TransferNumber(row.transfer_newest),
-            annotation_bytes: row.annotation_bytes,
-            sharing_notices: row.sharing_notices,
-            sharers: row.sharers,
-            grants: row.grants,
-            tracking_records: row.memories,
-            tracking_next_expiry: row.memory_next.map(Timestamp),
-            outgoing: row.outgoing,
-            outgoing_released: row.outgoing_released.map(Timestamp),
-            quota_warned: codec::field::percent(row.quota_warned)?,
-            has_imapsieve_script: row.has_occasion_script,
-            imapsieve_events: row.occasions,
-            outgoing_at_takeover: row.outgoing_at_takeover,
-            removed_at: row.removed_at.map(Timestamp),
-        })
+        decode(bytes)
     }
 }
 
@@ -206,52 +182,11 @@ impl Profile {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::ProfileRow {
-            id: codec::field::bytes_of(&self.id.0),
-            address: self.address.as_str().to_owned(),
-            state: Some((&self.state).into()),
-            credentials: self.credentials.0.clone(),
-            credentials_version: self.credentials_version,
-            limits: Some((&self.limits).into()),
-            created: self.created.0,
-            suspended: self.suspended,
-            home: self.backend.as_ref().map(Into::into),
-            restoration: self.restoration.as_ref().map(Into::into),
-            domain_policy: Some(&self.domain_policy)
-                .filter(|policy| **policy != DomainPolicy::default())
-                .map(Into::into),
-            marks: self.marks.0,
-            secured: self.safeguards.secured.map(|time| time.0),
-            secured_version: self.safeguards.secured_version,
-            access_changed: self.safeguards.access_changed.map(|time| time.0),
-            recipients_per_hour: self.safeguards.recipients_per_hour,
-            unsettled_address: self.unsettled_address.as_ref().map(Address::to_string),
-        })
+        encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::ProfileRow = read(bytes)?;
-        Ok(Self {
-            id: codec::field::account_id(&row.id)?,
-            address: codec::field::address(&row.address)?,
-            state: required(row.state, "state")?,
-            credentials: Credentials(row.credentials),
-            credentials_version: row.credentials_version,
-            limits: required(row.limits, "limits")?,
-            created: Timestamp(row.created),
-            suspended: row.suspended,
-            backend: optional(row.home)?,
-            restoration: optional(row.restoration)?,
-            domain_policy: optional(row.domain_policy)?.unwrap_or_default(),
-            safeguards: Safeguards {
-                secured: row.secured.map(Timestamp),
-                secured_version: row.secured_version,
-                access_changed: row.access_changed.map(Timestamp),
-                recipients_per_hour: row.recipients_per_hour,
-            },
-            marks: AccountMarks(row.marks),
-            unsettled_address: row.unsettled_address.as_deref().map(codec::field::address).transpose()?,
-        })
+        decode(bytes)
     }
 
     /// Returns the public representation of the account.
@@ -290,22 +225,11 @@ impl MailboxRow {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::MailboxRow {
-            mailbox: Some((&self.mailbox).into()),
-            log_rows: self.log_rows,
-            log_ranges: self.log_ranges,
-            imports: self.imports.encode(),
-        })
+        encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::MailboxRow = read(bytes)?;
-        Ok(Self {
-            mailbox: required(row.mailbox, "mailbox")?,
-            log_rows: row.log_rows,
-            log_ranges: row.log_ranges,
-            imports: ImportReservations::decode(row.imports)?,
-        })
+        decode(bytes)
     }
 }
 
@@ -318,12 +242,11 @@ pub(crate) struct NameRow {
 
 impl NameRow {
     pub(crate) fn encode(self) -> Bytes {
-        write(&proto::NameRow { mailbox: self.mailbox.map(|id| id.0), subscribed: self.subscribed })
+        encode(&self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::NameRow = read(bytes)?;
-        Ok(Self { mailbox: row.mailbox.map(MailboxId), subscribed: row.subscribed })
+        decode(bytes)
     }
 }
 
@@ -337,20 +260,11 @@ pub(crate) struct AddressRow {
 
 impl AddressRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::AddressRow {
-            record: Some((&self.record).into()),
-            index: self.index,
-            log_time: self.log_time.0,
-        })
+        encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::AddressRow = read(bytes)?;
-        Ok(Self {
-            record: required(row.record, "record")?,
-            index: row.index,
-            log_time: Timestamp(row.log_time),
-        })
+        decode(bytes)
     }
 }
 
@@ -369,19 +283,10 @@ impl RequestRow {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::RequestRow {
-            sequence: self.sequence,
-            created: self.created.0,
-            outcome: Some((&self.outcome).into()),
-        })
+        encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::RequestRow = read(bytes)?;
-        Ok(Self {
-            sequence: row.sequence,
-            created: Timestamp(row.created),
-            outcome: required(row.outcome, "outcome")?,
-        })
+        decode(bytes)
     }
 }

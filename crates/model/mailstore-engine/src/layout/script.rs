@@ -2,15 +2,15 @@
 
 use bytes::Bytes;
 
-use super::row::{read, write};
+use super::row;
 use mailstore::codec::proto;
 use mailstore::error::DecodeError;
 use mailstore::script::ScriptList;
 
 pub(crate) fn encode(list: &ScriptList) -> Bytes {
-    write(&proto::ScriptList::from(list))
+    row::encode::<proto::ScriptList>(list)
 }
 
 pub(crate) fn decode(bytes: &Bytes) -> Result<ScriptList, DecodeError> {
-    read::<proto::ScriptList>(bytes)?.try_into()
+    row::decode::<proto::ScriptList, _>(bytes)
 }

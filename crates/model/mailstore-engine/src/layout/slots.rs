@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::row::{read, write};
+use super::row::{self, read, write};
 use mailstore::codec::proto;
 use mailstore::error::DecodeError;
 use mailstore::ids::GroupId;
@@ -40,26 +40,11 @@ pub(crate) fn decode_state(bytes: &Bytes) -> Result<SlotState, DecodeError> {
 }
 
 pub(crate) fn encode_arrival(arrival: &InstallProgress) -> Bytes {
-    write(&proto::ArrivalRow {
-        moving: arrival.move_id.0,
-        copy: arrival.copy,
-        source_index: arrival.source_index,
-        next_piece: arrival.next_piece,
-        complete: arrival.complete,
-        index: arrival.index,
-    })
+    row::encode::<proto::ArrivalRow>(arrival)
 }
 
 pub(crate) fn decode_arrival(bytes: &Bytes) -> Result<InstallProgress, DecodeError> {
-    let row: proto::ArrivalRow = read(bytes)?;
-    Ok(InstallProgress {
-        move_id: MoveId(row.moving),
-        copy: row.copy,
-        source_index: row.source_index,
-        next_piece: row.next_piece,
-        complete: row.complete,
-        index: row.index,
-    })
+    row::decode::<proto::ArrivalRow, _>(bytes)
 }
 
 pub(crate) fn encode_index(index: u64) -> Bytes {

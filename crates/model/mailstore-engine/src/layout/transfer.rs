@@ -2,40 +2,23 @@
 
 use bytes::Bytes;
 
-use super::row::{read, write};
-use mailstore::codec::{self, proto, required};
+use super::row::{self, write};
+use mailstore::codec::{Wire, proto};
 use mailstore::error::DecodeError;
-use mailstore::ids::MailboxId;
 use mailstore::transfer::{Transfer, TransferNumber, TransferOutcome};
 
 pub(crate) fn encode(transfer: &Transfer) -> Bytes {
-    write(&proto::TransferRow {
-        number: transfer.number.0,
-        leaves: codec::transfer::leaves(transfer.kind),
-        mailbox: transfer.mailbox.0,
-        to: codec::field::bytes_of(&transfer.to.0),
-        parcel: Some((&transfer.payload).into()),
-        fallback: transfer.fallback.as_ref().map(Into::into),
-    })
+    row::encode::<proto::TransferRow>(transfer)
 }
 
 pub(crate) fn decode(bytes: &Bytes) -> Result<Transfer, DecodeError> {
-    let row: proto::TransferRow = read(bytes)?;
-    Ok(Transfer {
-        number: TransferNumber(row.number),
-        kind: codec::transfer::kind(row.leaves),
-        mailbox: MailboxId(row.mailbox),
-        to: codec::field::account_id(&row.to)?,
-        payload: required(row.parcel, "parcel")?,
-        fallback: codec::field::optional(row.fallback)?,
-    })
+    row::decode::<proto::TransferRow, _>(bytes)
 }
 
 pub(crate) fn encode_outcome(number: TransferNumber, outcome: &TransferOutcome) -> Bytes {
-    write(&proto::TransferOutcomeRow { number: number.0, outcome: Some(outcome.into()) })
+    write(&proto::TransferOutcomeRow { number: number.0, outcome: Some(outcome.to_wire()) })
 }
 
 pub(crate) fn decode_outcome(bytes: &Bytes) -> Result<(TransferNumber, TransferOutcome), DecodeError> {
-    let row: proto::TransferOutcomeRow = read(bytes)?;
-    Ok((TransferNumber(row.number), required(row.outcome, "outcome")?))
+    row::decode::<proto::TransferOutcomeRow, _>(bytes)
 }

@@ -1,16 +1,21 @@
 //! Rows of deleted mailboxes that can be restored.
 
 use bytes::Bytes;
+use proto_convert::messages;
 
 use super::key;
-use super::row::{read, write};
-use mailstore::codec::{field, proto, required};
+use super::row;
+use mailstore::codec::{Required, Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::ids::MailboxId;
 use mailstore::mailbox::SpecialUse;
 use mailstore::name::MailboxName;
 use mailstore::time::Timestamp;
 use mailstore::uid_set::UidSet;
+
+messages! {
+    DeletedMailboxRow => DeletedMailboxRow { id, name, special_use, subscribed, deleted, messages as Required, restored };
+}
 
 /// The properties of a mailbox at the time of its deletion.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,27 +37,10 @@ impl DeletedMailboxRow {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::DeletedMailboxRow {
-            id: self.id.0,
-            name: self.name.as_str().to_owned(),
-            special_use: u32::from(self.special_use.0),
-            subscribed: self.subscribed,
-            deleted: self.deleted.0,
-            messages: Some((&self.messages).into()),
-            restored: self.restored.map(|id| id.0),
-        })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::DeletedMailboxRow = read(bytes)?;
-        Ok(Self {
-            id: MailboxId(row.id),
-            name: field::name(&row.name)?,
-            special_use: field::special_use(row.special_use)?,
-            subscribed: row.subscribed,
-            deleted: Timestamp(row.deleted),
-            messages: required(row.messages, "messages")?,
-            restored: row.restored.map(MailboxId),
-        })
+        row::decode(bytes)
     }
 }

@@ -3,17 +3,24 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use proto_convert::messages;
 
 use super::block::Presence;
 use super::packing::{Reader, Writer};
-use super::row::{read, write};
-use mailstore::codec::{proto, required};
+use super::row;
+use mailstore::codec::{Required, Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::ids::{MailboxId, ModSeq, Uid};
 use mailstore::virtual_mailbox::SavedSearch;
 
 const VERSION: u8 = 1;
 const INVALID: DecodeError = DecodeError::Invalid("source reference row");
+
+messages! {
+    VirtualMailboxRow => VirtualMailboxRow {
+        search as Required, refreshed_at => looked, pruned_at => tidied, sources, parser_version,
+    };
+}
 
 /// The location of a message: its mailbox and UID.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -38,24 +45,11 @@ pub(crate) struct VirtualMailboxRow {
 
 impl VirtualMailboxRow {
     pub(crate) fn encode(&self) -> Bytes {
-        write(&proto::VirtualMailboxRow {
-            search: Some((&self.search).into()),
-            looked: self.refreshed_at.0,
-            tidied: self.pruned_at.0,
-            sources: self.sources.iter().map(|mailbox| mailbox.0).collect(),
-            parser_version: self.parser_version,
-        })
+        row::encode(self)
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::VirtualMailboxRow = read(bytes)?;
-        Ok(Self {
-            search: required(row.search, "search")?,
-            refreshed_at: ModSeq(row.looked),
-            pruned_at: ModSeq(row.tidied),
-            sources: row.sources.into_iter().map(MailboxId).collect(),
-            parser_version: row.parser_version,
-        })
+        row::decode(bytes)
     }
 }
 

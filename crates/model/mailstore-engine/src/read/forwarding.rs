@@ -14,7 +14,7 @@ use mailstore::target::BoundTargets;
 /// If the tables cannot be read.
 pub fn forwarding(rows: &dyn ReadRows) -> Result<Forwarding, ReadError> {
     match rows.get(key::FORWARDING)? {
-        Some(bytes) => Ok(row::read::<proto::Forwarding>(&bytes)?.try_into()?),
+        Some(bytes) => Ok(row::decode::<proto::Forwarding, _>(&bytes)?),
         None => Ok(Forwarding::default()),
     }
 }

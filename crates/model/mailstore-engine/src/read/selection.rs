@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use proto_convert::messages;
 
 use super::account::profile_and_counters;
 use super::changes::{changes, mailbox, mailboxes, scan};
@@ -10,7 +11,8 @@ use super::{ReadError, deleted_mailbox_rows, messages, origins, with_records};
 use crate::layout::{key, row};
 use crate::rows::ReadRows;
 use mailstore::account::QuotaUsage;
-use mailstore::codec::{proto, required};
+use mailstore::codec::field::NoneIfDefault;
+use mailstore::codec::{Required, Wire, proto};
 use mailstore::error::DecodeError;
 use mailstore::flags::{FlagBits, SystemFlag};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -47,31 +49,19 @@ pub struct Removal {
     pub inherited: Vec<InheritedFlags>,
 }
 
+messages! {
+    Removal => RemovalRow {
+        time, rank, is_hidden, uids as Required, marked as NoneIfDefault, withheld as NoneIfDefault, inherited,
+    };
+}
+
 impl Removal {
     pub(crate) fn encode(&self) -> Bytes {
-        let optional = |uids: &UidSet| (!uids.is_empty()).then(|| uids.into());
-        row::write(&proto::RemovalRow {
-            time: self.time.0,
-            rank: self.rank,
-            is_hidden: self.is_hidden,
-            uids: Some((&self.uids).into()),
-            marked: optional(&self.marked),
-            withheld: optional(&self.withheld),
-            inherited: self.inherited.iter().map(Into::into).collect(),
-        })
+        row::encode(self)
     }
 
     fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
-        let row: proto::RemovalRow = row::read(bytes)?;
-        Ok(Self {
-            time: Timestamp(row.time),
-            rank: row.rank,
-            is_hidden: row.is_hidden,
-            uids: required(row.uids, "uids")?,
-            marked: row.marked.unwrap_or_default().try_into()?,
-            withheld: row.withheld.unwrap_or_default().try_into()?,
-            inherited: row.inherited.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-        })
+        row::decode(bytes)
     }
 }
 

@@ -13,7 +13,7 @@ use mailstore::webhook::{EventNumber, EventQueue, WebhookEvent};
 /// If the tables cannot be read.
 pub fn event_queue(rows: &dyn ReadRows) -> Result<EventQueue, ReadError> {
     match rows.get(key::WEBHOOK_QUEUE)? {
-        Some(bytes) => Ok(row::read::<proto::WebhookQueue>(&bytes)?.into()),
+        Some(bytes) => Ok(row::decode::<proto::WebhookQueue, _>(&bytes)?),
         None => Ok(EventQueue::default()),
     }
 }
@@ -50,6 +50,6 @@ pub(crate) fn each_event(
     visit: &mut dyn FnMut(WebhookEvent, usize) -> bool,
 ) -> Result<(), ReadError> {
     scan(rows, &key::webhook_events_after(after), &mut |_, bytes| {
-        Ok(visit(row::read::<proto::WebhookEvent>(bytes)?.try_into()?, bytes.len()))
+        Ok(visit(row::decode::<proto::WebhookEvent, _>(bytes)?, bytes.len()))
     })
 }

@@ -1,257 +1,232 @@
 //! Log entries and commands.
 
-use super::account::{account_kind, address_kind, removal};
-use super::domain::domain_id;
-use super::field::{account_id, address, all, bytes_of, each, name, optional, required};
-use super::imapsieve_event::imapsieve_command;
-use super::message_command::{copy_command, message_kind, move_command};
-use super::outgoing::outgoing_kind;
-use super::table::messages;
-use super::transfer::transfer_kind;
-use super::{ENTRY_FORMAT, proto};
-use crate::account::Credentials;
+use proto_convert::{decode, encode, messages, oneofs};
+
+use super::field::required;
+use super::outgoing::{decode_settlement, encode_requeue, encode_salvage};
+use super::{Boxed, ENTRY_FORMAT, Required, Wire, proto};
+use crate::account::QuotaUsage;
 use crate::command::{
     AccountCommand, AddressCommand, Command, Entry, InlineBlob, MailboxCommand, MessageCommand, Subject,
 };
 use crate::error::DecodeError;
-use crate::ids::{AccountId, RequestId};
+use crate::flags::FlagOperation;
+use crate::ids::RequestId;
 use crate::imapsieve_event::ImapSieveCommand;
 use crate::numbering::NumberingCommand;
-use crate::outgoing::{OutgoingCommand, OutgoingNumber};
+use crate::outgoing::OutgoingCommand;
 use crate::slots::RowsCommand;
-use crate::time::Timestamp;
-use crate::transfer::TransferCommand;
+use crate::transfer::{TransferCommand, TransferId};
 use proto::command::Kind;
-
-impl From<&Entry> for proto::Entry {
-    fn from(entry: &Entry) -> Self {
-        Self {
-            format: ENTRY_FORMAT,
-            subject: Some((&entry.subject).into()),
-            request: entry.request.as_ref().map(proto::RequestId::from),
-            time: entry.time.0,
-            command: Some((&entry.command).into()),
-            enclosed: all(&entry.inline_blobs),
-            policy: entry.policy.as_ref().map(proto::EntryPolicy::from),
-        }
-    }
-}
-
-impl TryFrom<proto::Entry> for Entry {
-    type Error = DecodeError;
-
-    fn try_from(entry: proto::Entry) -> Result<Self, DecodeError> {
-        if entry.format != ENTRY_FORMAT {
-            return Err(DecodeError::Format(entry.format));
-        }
-        Ok(Self {
-            subject: required(entry.subject, "subject")?,
-            request: optional(entry.request)?,
-            time: Timestamp(entry.time),
-            command: required(entry.command, "command")?,
-            inline_blobs: each(entry.enclosed)?,
-            policy: optional(entry.policy)?,
-        })
-    }
-}
+use proto::occasion_change::Kind as Change;
 
 messages! {
+    // `decode_entry` checks the format.
+    Entry => Entry {
+        subject as Required, request, time, command as Required, inline_blobs => enclosed, policy;
+        format: ENTRY_FORMAT
+    };
     InlineBlob => Enclosure { blob, size, packed, summary_version, summary };
     RequestId => RequestId { session, sequence, created };
 }
 
-impl From<&Subject> for proto::Subject {
-    fn from(subject: &Subject) -> Self {
-        use proto::subject::Kind;
-        let kind = match subject {
-            Subject::Account(id) => Kind::Account(bytes_of(&id.0)),
-            Subject::Address(address) => Kind::Address(address.as_str().to_owned()),
-            Subject::Domain(id) => Kind::Domain(bytes_of(&id.0)),
-            Subject::Header => Kind::Header(proto::Unit {}),
+/// The context of an IMAPSIEVE trigger is a field next to the command that it wraps.
+impl Wire<proto::Command> for Command {
+    fn to_wire(&self) -> proto::Command {
+        let witness = match self {
+            Self::ImapSieveEvent(ImapSieveCommand::Trigger(context, _)) => Some(context.to_wire()),
+            _ => None,
         };
-        Self { kind: Some(kind) }
+        proto::Command { kind: self.to_wire(), witness }
     }
-}
 
-impl TryFrom<proto::Subject> for Subject {
-    type Error = DecodeError;
-
-    fn try_from(subject: proto::Subject) -> Result<Self, DecodeError> {
-        use proto::subject::Kind;
-        match subject.kind.ok_or(DecodeError::Unknown("subject"))? {
-            Kind::Account(id) => account_id(&id).map(Self::Account),
-            Kind::Address(text) => address(&text).map(Self::Address),
-            Kind::Domain(id) => domain_id(&id).map(Self::Domain),
-            Kind::Header(_) => Ok(Self::Header),
-        }
-    }
-}
-
-impl From<&Command> for proto::Command {
-    fn from(command: &Command) -> Self {
-        let kind = match command {
-            Command::Address(command) => address_kind(command),
-            Command::Domain(command) => Kind::Domain(command.into()),
-            Command::Account(command) => account_kind(command),
-            Command::Mailbox(command) => mailbox_kind(command),
-            Command::Message(command) => message_kind(command),
-            Command::Emails(command) => Kind::EditEmails((&**command).into()),
-            Command::Transfer(command) => transfer_kind(command),
-            Command::Script(command) => Kind::ChangeScript(command.into()),
-            Command::Outgoing(command) => outgoing_kind(command),
-            Command::ImapSieveEvent(command) => return imapsieve_command(command),
-            Command::Import(command) => Kind::Import(command.into()),
-            Command::Undelete(command) => Kind::ChangeDeleted(command.into()),
-            Command::Slots(command) => Kind::Slots(command.into()),
-            Command::Rows(RowsCommand::Install(piece)) => Kind::InstallRows(piece.into()),
-            Command::Rows(RowsCommand::Remove) => Kind::RemoveRows(proto::Unit {}),
-        };
-        Self { kind: Some(kind), witness: None }
-    }
-}
-
-fn mailbox_kind(command: &MailboxCommand) -> Kind {
-    match command {
-        MailboxCommand::Create { name, special_use } => Kind::MailboxCreate(proto::NewMailbox {
-            name: name.as_str().to_owned(),
-            special_use: u32::from(special_use.0),
-        }),
-        MailboxCommand::Delete { name } => Kind::MailboxDelete(name.as_str().to_owned()),
-        MailboxCommand::Rename { from, to } => Kind::MailboxRename(proto::MailboxRename {
-            from: from.as_str().to_owned(),
-            to: to.as_str().to_owned(),
-        }),
-        MailboxCommand::MoveInbox { to } => Kind::MailboxMoveInbox(to.as_str().to_owned()),
-        MailboxCommand::Subscribe { name, subscribed } => Kind::MailboxSubscribe(proto::MailboxSubscribe {
-            name: name.as_str().to_owned(),
-            subscribed: *subscribed,
-        }),
-        MailboxCommand::Annotate(annotate) => Kind::Annotate(annotate.into()),
-        MailboxCommand::Grant(change) => Kind::ChangeGrant(change.into()),
-        MailboxCommand::ChangeAccessKey(change) => Kind::ChangeAccessKey(change.into()),
-    }
-}
-
-impl TryFrom<proto::Command> for Command {
-    type Error = DecodeError;
-
-    fn try_from(command: proto::Command) -> Result<Self, DecodeError> {
-        let plain = Self::try_from(command.kind.ok_or(DecodeError::Unknown("command"))?)?;
-        Ok(match optional(command.witness)? {
+    fn from_wire(wire: proto::Command) -> Result<Self, DecodeError> {
+        let plain = Self::from_wire(wire.kind)?;
+        Ok(match Option::from_wire(wire.witness)? {
             Some(context) => Self::ImapSieveEvent(ImapSieveCommand::Trigger(context, Box::new(plain))),
             None => plain,
         })
     }
 }
 
-impl TryFrom<Kind> for Command {
-    type Error = DecodeError;
+oneofs! {
+    Subject => subject::Kind in Subject.kind, "subject" {
+        Account(id) => Account(id),
+        Address(address) => Address(address),
+        Domain(id) => Domain(id),
+        Header => Header,
+    };
+    Command => command::Kind, "command" {
+        Address(AddressCommand::Reserve { account }) => AddressReserve(account),
+        Address(AddressCommand::Activate { account }) => AddressActivate(account),
+        Address(AddressCommand::ActivateAlias { account }) => AddressActivateAlias(account),
+        Address(AddressCommand::Release { account }) => AddressRelease(account),
+        Address(AddressCommand::TakeOver { from, account }) => AddressTakeOver(AddressTakeOver { from, account }),
+        Domain(command) => Domain(command),
 
-    fn try_from(kind: Kind) -> Result<Self, DecodeError> {
-        let at = |id: &[u8], command: fn(AccountId) -> AddressCommand| {
-            account_id(id).map(command).map(Self::Address)
-        };
-        let numbering = |command| Self::Account(AccountCommand::Numbering(command));
-        Ok(match kind {
-            Kind::AddressReserve(id) => at(&id, |account| AddressCommand::Reserve { account })?,
-            Kind::AddressActivate(id) => at(&id, |account| AddressCommand::Activate { account })?,
-            Kind::AddressActivateAlias(id) => at(&id, |account| AddressCommand::ActivateAlias { account })?,
-            Kind::AddressRelease(id) => at(&id, |account| AddressCommand::Release { account })?,
-            Kind::AccountCreate(account) => Self::Account(AccountCommand::Create(account.try_into()?)),
-            Kind::AccountSetCredentials(to) => Self::Account(AccountCommand::SetCredentials(Credentials(to))),
-            Kind::AccountUpgradeCredentials(upgrade) => Self::Account(upgrade.into()),
-            Kind::AccountSetSuspended(suspended) => Self::Account(AccountCommand::SetSuspended(suspended)),
-            Kind::AccountSetAddress(text) => Self::Account(AccountCommand::SetAddress(address(&text)?)),
-            Kind::AccountAddAlias(text) => Self::Account(AccountCommand::AddAlias(address(&text)?)),
-            Kind::AccountRemoveAlias(text) => Self::Account(AccountCommand::RemoveAlias(address(&text)?)),
-            Kind::AccountSetLimits(limits) => Self::Account(AccountCommand::SetLimits(limits.into())),
-            Kind::AccountChangeLimits(to) => Self::Account(AccountCommand::ChangeLimits(to.try_into()?)),
-            Kind::AccountSwapStorageLimit(swap) => Self::Account(swap.into()),
-            Kind::AccountRemovePurgeAfter(time) => Self::Account(removal(Timestamp(time))),
-            Kind::AccountRenewMailboxes(_) => Self::Account(AccountCommand::RenewUidValidity),
-            Kind::AccountRestore(_) => Self::Account(AccountCommand::Restore),
-            Kind::AccountChangeHome(to) => Self::Account(AccountCommand::ChangeBackend(to.try_into()?)),
-            Kind::AccountPurge(_) => Self::Account(AccountCommand::Purge),
-            Kind::AccountChangeLogin(to) => Self::Account(AccountCommand::ChangeLogin(to.try_into()?)),
-            Kind::AccountNoteRestoration(to) => Self::Account(AccountCommand::SetRestoration(to.try_into()?)),
-            Kind::AccountAddBodyKey(key) => Self::Account(AccountCommand::AddBodyKey(key.try_into()?)),
-            Kind::AccountSetDomainPolicy(set) => Self::Account(set.try_into()?),
-            Kind::AccountPack(command) => Self::Account(AccountCommand::Pack(command.try_into()?)),
-            Kind::AccountSkipAhead(_) => numbering(NumberingCommand::SkipAhead),
-            Kind::AccountTakeOver(_) => numbering(NumberingCommand::TakeOver),
-            Kind::AccountRenumber(_) => numbering(NumberingCommand::Renumber),
-            Kind::AccountKeepCaches(_) => numbering(NumberingCommand::KeepCaches),
-            Kind::AccountRaiseModseqs(messages_max) => {
-                numbering(NumberingCommand::RaiseModSeqs { messages_max })
-            }
-            Kind::AccountFinishRestoration(finish) => Self::Account(finish.try_into()?),
-            Kind::AccountDiscard(lost) => numbering(lost.try_into()?),
-            Kind::AccountRestoreIds(ids) => numbering(ids.try_into()?),
-            Kind::AccountForwarding(to) => Self::Account(AccountCommand::Forwarding(to.try_into()?)),
-            Kind::AccountMembers(to) => Self::Account(AccountCommand::Members(to.try_into()?)),
-            Kind::AccountUpdateIndex(update) => {
-                Self::Account(AccountCommand::UpdateIndex(Box::new(update.try_into()?)))
-            }
-            Kind::AccountSupport(command) => Self::Account(AccountCommand::Support(command.try_into()?)),
-            Kind::AccountWebhook(command) => Self::Account(AccountCommand::Webhook(command.try_into()?)),
-            Kind::AccountBorder(command) => Self::Account(AccountCommand::Border(command.try_into()?)),
-            Kind::AddressTakeOver(command) => Self::Address(command.try_into()?),
-            Kind::AccountDropShares(id) => Self::Account(AccountCommand::DropShares(account_id(&id)?)),
-            Kind::Domain(command) => Self::Domain(command.try_into()?),
-            Kind::MailboxCreate(mailbox) => Self::Mailbox(mailbox.try_into()?),
-            Kind::MailboxDelete(text) => Self::Mailbox(MailboxCommand::Delete { name: name(&text)? }),
-            Kind::MailboxRename(rename) => Self::Mailbox(rename.try_into()?),
-            Kind::MailboxMoveInbox(to) => Self::Mailbox(MailboxCommand::MoveInbox { to: name(&to)? }),
-            Kind::MailboxSubscribe(change) => Self::Mailbox(change.try_into()?),
-            Kind::Annotate(annotate) => Self::Mailbox(MailboxCommand::Annotate(annotate.try_into()?)),
-            Kind::ChangeGrant(change) => Self::Mailbox(MailboxCommand::Grant(change.try_into()?)),
-            Kind::NoteSharing(notice) => Self::Transfer(TransferCommand::RecordSharing(notice.try_into()?)),
-            Kind::SharingNoted(acknowledged) => Self::Transfer(acknowledged.try_into()?),
-            Kind::ForgetGrantee(id) => Self::Transfer(TransferCommand::RemoveGrantee(account_id(&id)?)),
-            Kind::ChangeAccessKey(to) => Self::Mailbox(MailboxCommand::ChangeAccessKey(to.try_into()?)),
-            Kind::Append(append) => Self::Message(append.try_into()?),
-            Kind::Store(store) => Self::Message(store.try_into()?),
-            Kind::Replace(replace) => Self::Message(replace.try_into()?),
-            Kind::Deliver(deliver) => Self::Message(MessageCommand::Deliver(deliver.try_into()?)),
-            Kind::Copy(copy) => Self::Message(copy_command(copy)?),
-            Kind::Move(copy) => Self::Message(move_command(copy)?),
-            Kind::Expunge(expunge) => Self::Message(expunge.try_into()?),
-            Kind::Expire(expire) => Self::Message(MessageCommand::Expire(expire.into())),
-            Kind::ClaimRecent(claim) => Self::Message(claim.try_into()?),
-            Kind::PinUidls(pin) => Self::Message(pin.try_into()?),
-            Kind::Gather(result) => Self::Message(MessageCommand::RefreshVirtual(result.try_into()?)),
-            Kind::EditEmails(command) => Self::Emails(Box::new(command.try_into()?)),
-            Kind::BeginTransfer(new) => Self::Transfer(new.try_into()?),
-            Kind::ReceiveTransfer(receive) => Self::Transfer(receive.try_into()?),
-            Kind::RefuseTransfer(refuse) => Self::Transfer(refuse.try_into()?),
-            Kind::SettleTransfer(settle) => Self::Transfer(settle.try_into()?),
-            Kind::ChangeScript(change) => Self::Script(change.try_into()?),
-            Kind::NoteAttempt(note) => Self::Outgoing(note.into()),
-            Kind::SettleOutgoing(settle) => Self::Outgoing(settle.try_into()?),
-            Kind::ChangeOccasion(change) => Self::ImapSieveEvent(change.try_into()?),
-            Kind::ChangeSubmission(change) => Self::Outgoing(OutgoingCommand::Submission(Box::new(change))),
-            Kind::RetryOutgoing(number) => Self::Outgoing(OutgoingCommand::Retry(OutgoingNumber(number))),
-            Kind::Import(command) => Self::Import(command.try_into()?),
-            Kind::ChangeDeleted(change) => Self::Undelete(change.try_into()?),
-            Kind::Slots(command) => Self::Slots(command.try_into()?),
-            Kind::InstallRows(piece) => Self::Rows(RowsCommand::Install(piece.try_into()?)),
-            Kind::RemoveRows(_) => Self::Rows(RowsCommand::Remove),
-        })
+        Account(AccountCommand::Create(account)) => AccountCreate(account),
+        Account(AccountCommand::SetCredentials(credentials)) => AccountSetCredentials(credentials),
+        Account(AccountCommand::UpgradeCredentials { credentials, version })
+            => AccountUpgradeCredentials(UpgradeCredentials { credentials, version }),
+        Account(AccountCommand::SetSuspended(is_suspended)) => AccountSetSuspended(is_suspended),
+        Account(AccountCommand::SetAddress(address)) => AccountSetAddress(address),
+        Account(AccountCommand::AddAlias(alias)) => AccountAddAlias(alias),
+        Account(AccountCommand::RemoveAlias(alias)) => AccountRemoveAlias(alias),
+        Account(AccountCommand::SetLimits(limits)) => AccountSetLimits(limits),
+        Account(AccountCommand::ChangeLimits(change)) => AccountChangeLimits(change),
+        Account(AccountCommand::SwapStorageLimit { expected, new })
+            => AccountSwapStorageLimit(StorageLimitSwap { expected, new }),
+        Account(AccountCommand::Remove { purge_after }) => AccountRemovePurgeAfter(purge_after),
+        Account(AccountCommand::Restore) => AccountRestore,
+        Account(AccountCommand::Purge) => AccountPurge,
+        Account(AccountCommand::RenewUidValidity) => AccountRenewMailboxes,
+        Account(AccountCommand::ChangeBackend(change)) => AccountChangeHome(change),
+        Account(AccountCommand::ChangeLogin(change)) => AccountChangeLogin(change),
+        Account(AccountCommand::SetRestoration(restoration)) => AccountNoteRestoration(restoration),
+        Account(AccountCommand::FinishRestoration(restoration, lease))
+            => AccountFinishRestoration(FinishRestoration { restoration as Required, lease }),
+        Account(AccountCommand::AddBodyKey(key)) => AccountAddBodyKey(key),
+        Account(AccountCommand::SetDomainPolicy(domain, policy))
+            => AccountSetDomainPolicy(SetDomainPolicy { domain, policy as Required }),
+        Account(AccountCommand::Pack(command)) => AccountPack(command),
+        Account(AccountCommand::Forwarding(command)) => AccountForwarding(command),
+        Account(AccountCommand::Members(command)) => AccountMembers(command),
+        Account(AccountCommand::UpdateIndex(update)) => AccountUpdateIndex(update as Boxed),
+        Account(AccountCommand::Support(command)) => AccountSupport(command),
+        Account(AccountCommand::Webhook(command)) => AccountWebhook(command),
+        Account(AccountCommand::Border(command)) => AccountBorder(command),
+        Account(AccountCommand::DropShares(user)) => AccountDropShares(user),
+
+        Account(AccountCommand::Numbering(NumberingCommand::SkipAhead)) => AccountSkipAhead,
+        Account(AccountCommand::Numbering(NumberingCommand::TakeOver)) => AccountTakeOver,
+        Account(AccountCommand::Numbering(NumberingCommand::Renumber)) => AccountRenumber,
+        Account(AccountCommand::Numbering(NumberingCommand::KeepCaches)) => AccountKeepCaches,
+        Account(AccountCommand::Numbering(NumberingCommand::RaiseModSeqs { messages_max }))
+            => AccountRaiseModseqs(messages_max),
+        Account(AccountCommand::Numbering(NumberingCommand::Discard { saved_since, blobs }))
+            => AccountDiscard(Discard { saved_since, blobs }),
+        Account(AccountCommand::Numbering(NumberingCommand::RestoreIds { next, mailboxes, empty }))
+            => AccountRestoreIds(RestoreIds { next => next_mailbox, mailboxes, empty }),
+
+        Mailbox(MailboxCommand::Create { name, special_use }) => MailboxCreate(NewMailbox { name, special_use }),
+        Mailbox(MailboxCommand::Delete { name }) => MailboxDelete(name),
+        Mailbox(MailboxCommand::Rename { from, to }) => MailboxRename(MailboxRename { from, to }),
+        Mailbox(MailboxCommand::MoveInbox { to }) => MailboxMoveInbox(to),
+        Mailbox(MailboxCommand::Subscribe { name, subscribed }) => MailboxSubscribe(MailboxSubscribe { name, subscribed }),
+        Mailbox(MailboxCommand::Annotate(annotate)) => Annotate(annotate),
+        Mailbox(MailboxCommand::Grant(change)) => ChangeGrant(change),
+        Mailbox(MailboxCommand::ChangeAccessKey(change)) => ChangeAccessKey(change),
+
+        Message(MessageCommand::Append { mailbox, messages, create }) => Append(Append { mailbox, messages, create }),
+        Message(MessageCommand::Deliver(delivery)) => Deliver(delivery),
+        Message(MessageCommand::Replace { mailbox, uid, target, message })
+            => Replace(Replace { mailbox, uid, target, message as Required }),
+        Message(MessageCommand::Copy {
+            mailbox, uids, target, trash_allowance: QuotaUsage { storage_bytes, messages }, requires_all,
+        }) => Copy(Copy {
+            mailbox, uids as Required, target, storage_bytes => trash_allowance_bytes,
+            messages => trash_allowance_messages, requires_all,
+        }),
+        Message(MessageCommand::Move { mailbox, uids, target }) => Move(Copy {
+            mailbox, uids as Required, target;
+            trash_allowance_bytes: 0, trash_allowance_messages: 0, requires_all: false
+        }),
+        Message(MessageCommand::Expunge { mailbox, uids }) => Expunge(Expunge { mailbox, uids }),
+        Message(MessageCommand::Expire(expire)) => Expire(expire),
+        Message(MessageCommand::ClaimRecent { mailbox, below }) => ClaimRecent(ClaimRecent { mailbox, below }),
+        Message(MessageCommand::PinUidls { mailbox, uidls }) => PinUidls(PinUidls { mailbox, uidls => messages }),
+        Message(MessageCommand::RefreshVirtual(result)) => Gather(result),
+        Emails(command) => EditEmails(command as Boxed),
+
+        Transfer(TransferCommand::Begin(new)) => BeginTransfer(new),
+        Transfer(TransferCommand::Receive { transfer: TransferId { from, number }, payload })
+            => ReceiveTransfer(ReceiveTransfer { from, number, payload => parcel as Required }),
+        Transfer(TransferCommand::Refuse { transfer: TransferId { from, number }, reason })
+            => RefuseTransfer(RefuseTransfer { from, number, reason }),
+        Transfer(TransferCommand::Settle { number, outcome, undelete })
+            => SettleTransfer(SettleTransfer { number, outcome as Required, undelete }),
+        Transfer(TransferCommand::RecordSharing(notice)) => NoteSharing(notice),
+        Transfer(TransferCommand::SharingAcknowledged { account, number })
+            => SharingNoted(SharingNoted { account => to, number }),
+        Transfer(TransferCommand::RemoveGrantee(account)) => ForgetGrantee(account),
+
+        Outgoing(OutgoingCommand::RecordAttempt { number, attempts, due, last_result })
+            => NoteAttempt(NoteAttempt { number, attempts, due, last_result => answer }),
+        Outgoing(OutgoingCommand::Submission(change)) => ChangeSubmission(change as Boxed),
+        Outgoing(OutgoingCommand::Retry(number)) => RetryOutgoing(number),
+
+        Script(command) => ChangeScript(command),
+        Import(command) => Import(command),
+        Undelete(command) => ChangeDeleted(command),
+        Slots(command) => Slots(command),
+        Rows(RowsCommand::Install(piece)) => InstallRows(piece),
+        Rows(RowsCommand::Remove) => RemoveRows,
+    }
+    to_wire {
+        Self::Message(MessageCommand::Store { mailbox, uids, operation, flags, unchanged_since }) => {
+            let (number, rights) = encode_flag_operation(*operation);
+            Kind::Store(encode!(Store {
+                mailbox, uids as Required, flags as Required, unchanged_since; operation: number.into(), within: rights
+            }))
+        }
+        Self::Outgoing(OutgoingCommand::Settle { number, recipients, report, failures }) => {
+            Kind::SettleOutgoing(encode!(SettleOutgoing {
+                number, recipients, report as Option<Boxed>, failures; is_requeue: false, salvaged: None
+            }))
+        }
+        Self::Outgoing(OutgoingCommand::Requeue { number, mail }) => Kind::SettleOutgoing(encode_requeue(*number, mail)),
+        Self::Outgoing(OutgoingCommand::Salvage { origin, mail }) => Kind::SettleOutgoing(encode_salvage(origin, mail)),
+        Self::ImapSieveEvent(ImapSieveCommand::Trigger(_, command)) => Self::to_wire(command),
+        Self::ImapSieveEvent(ImapSieveCommand::Settle { number, uids }) => {
+            occasion(Change::Settle(encode!(SettleOccasion { number, uids as Required })))
+        }
+        Self::ImapSieveEvent(ImapSieveCommand::ScriptDecision(decision)) => occasion(Change::Review(encode!(decision as Boxed))),
+    }
+    from_wire {
+        Kind::Store(store) => Self::Message(decode_store(store)?),
+        Kind::SettleOutgoing(settle) => Self::Outgoing(decode_settlement(settle)?),
+        Kind::ChangeOccasion(change) => Self::ImapSieveEvent(decode_occasion(change)?),
+    };
+}
+
+fn occasion(change: Change) -> Kind {
+    Kind::ChangeOccasion(proto::OccasionChange { kind: Some(change) })
+}
+
+fn decode_occasion(wire: proto::OccasionChange) -> Result<ImapSieveCommand, DecodeError> {
+    Ok(match wire.kind.ok_or(DecodeError::Unknown("IMAPSIEVE command"))? {
+        Change::Settle(settle) => {
+            decode!(settle => SettleOccasion { number, uids as Required });
+            ImapSieveCommand::Settle { number, uids }
+        }
+        Change::Review(review) => ImapSieveCommand::ScriptDecision(Box::new(Wire::from_wire(review)?)),
+    })
+}
+
+/// Returns the operation, and the rights that limit it.
+fn encode_flag_operation(operation: FlagOperation) -> (proto::FlagOperation, u32) {
+    match operation {
+        FlagOperation::Replace => (proto::FlagOperation::Replace, 0),
+        FlagOperation::Add => (proto::FlagOperation::Add, 0),
+        FlagOperation::Remove => (proto::FlagOperation::Remove, 0),
+        FlagOperation::ReplaceWithin(rights) => (proto::FlagOperation::ReplaceWithin, rights.to_wire()),
     }
 }
 
-impl TryFrom<proto::MailboxRename> for MailboxCommand {
-    type Error = DecodeError;
-
-    fn try_from(rename: proto::MailboxRename) -> Result<Self, DecodeError> {
-        Ok(Self::Rename { from: name(&rename.from)?, to: name(&rename.to)? })
-    }
-}
-
-impl TryFrom<proto::MailboxSubscribe> for MailboxCommand {
-    type Error = DecodeError;
-
-    fn try_from(change: proto::MailboxSubscribe) -> Result<Self, DecodeError> {
-        Ok(Self::Subscribe { name: name(&change.name)?, subscribed: change.subscribed })
-    }
+fn decode_store(store: proto::Store) -> Result<MessageCommand, DecodeError> {
+    Ok(MessageCommand::Store {
+        mailbox: Wire::from_wire(store.mailbox)?,
+        operation: match store.operation() {
+            proto::FlagOperation::Unspecified => return Err(DecodeError::Unknown("flag operation")),
+            proto::FlagOperation::Replace => FlagOperation::Replace,
+            proto::FlagOperation::Add => FlagOperation::Add,
+            proto::FlagOperation::Remove => FlagOperation::Remove,
+            proto::FlagOperation::ReplaceWithin => {
+                FlagOperation::ReplaceWithin(Wire::from_wire(store.within)?)
+            }
+        },
+        uids: required(store.uids, "uids")?,
+        flags: required(store.flags, "flags")?,
+        unchanged_since: Wire::from_wire(store.unchanged_since)?,
+    })
 }

@@ -1,179 +1,94 @@
 //! Team addresses, forwards and vacation replies.
 
-use super::field::{account_id, address, bytes_of, required};
-use super::proto;
-use super::proto::forwarding_command::Kind;
-use super::proto::target::Binding as WireBinding;
-use super::table::messages;
+use proto_convert::{messages, oneofs};
+
+use super::{Boxed, Required, Wire, proto};
+use crate::address::Address;
 use crate::error::DecodeError;
 use crate::forwarding::{
     Forward, Forwarding, ForwardingCommand, TargetChange, Vacation, VacationState, VacationSwap,
 };
 use crate::target::{Binding, BoundTargets, Target};
+use proto::forwarding_command::Kind;
 
 messages! {
-    Forwarding => Forwarding { forward as Required, vacation as Optional };
+    Forwarding => Forwarding { forward as Required, vacation };
     Vacation => Vacation { subject, text, start, end };
-    VacationState => VacationState { enabled as Optional, saved };
+    VacationState => VacationState { enabled, saved };
+    VacationSwap => VacationSwap { expected as Required, new as Required };
+    Target => Target { address, binding };
+    (Target, Target) [(from, to)] => Rebinding { from as Required, to as Required };
 }
 
-impl From<&Forward<Target>> for proto::Forward {
-    fn from(forward: &Forward<Target>) -> Self {
-        Self {
-            targets: unbound(&forward.targets),
-            bound: bound(&forward.targets),
-            keeps_copy: forward.keeps_copy,
+oneofs! {
+    Binding => target::Binding, "binding of a target" {
+        Unbound => Unbound,
+        Elsewhere => Elsewhere,
+        Pending => Pending,
+        Orphaned => Orphaned,
+        Lapsed => Lapsed,
+        Account => Account(TargetAccount { id, detail }),
+    };
+    ForwardingCommand => forwarding_command::Kind in ForwardingCommand.kind, "forwarding command" {
+        SetForward(forward) => SetForward(forward),
+        SetVacation(Some(vacation)) => SetVacation(vacation),
+        SetVacation(None) => EndVacation,
+        SwapVacation(swap) => SwapVacation(swap as Boxed),
+        ChangeTargets(change) => ChangeTargets(change),
+        ChangeForward => ChangeForward(ForwardChange { change => targets as Required, keeps_copy }),
+        Rebind(pairs) => Rebind(Rebindings { pairs }),
+        MarkAsTarget => MarkAsTarget,
+    }
+    to_wire {
+        Self::MakeTeam { creates, targets, is_from_source } => {
+            let (targets, bound) = split(targets);
+            Kind::MakeTeam(proto::Team { creates: creates.to_wire(), targets, bound, from_source: *is_from_source })
         }
     }
+    from_wire {
+        Kind::MakeTeam(team) => Self::MakeTeam {
+            creates: Wire::from_wire(team.creates)?,
+            targets: join(team.targets, team.bound)?,
+            is_from_source: team.from_source,
+        },
+    };
 }
 
-impl TryFrom<proto::Forward> for Forward<Target> {
-    type Error = DecodeError;
+impl Wire<proto::Forward> for Forward<Target> {
+    fn to_wire(&self) -> proto::Forward {
+        let (targets, bound) = split(&self.targets);
+        proto::Forward { targets, bound, keeps_copy: self.keeps_copy }
+    }
 
-    fn try_from(forward: proto::Forward) -> Result<Self, DecodeError> {
-        Ok(Self { targets: targets(&forward.targets, forward.bound)?, keeps_copy: forward.keeps_copy })
+    fn from_wire(wire: proto::Forward) -> Result<Self, DecodeError> {
+        Ok(Self { targets: join(wire.targets, wire.bound)?, keeps_copy: wire.keeps_copy })
     }
 }
 
-impl From<&Target> for proto::Target {
-    fn from(target: &Target) -> Self {
-        let binding = match &target.binding {
-            Binding::Unbound => WireBinding::Unbound(proto::Unit {}),
-            Binding::Elsewhere => WireBinding::Elsewhere(proto::Unit {}),
-            Binding::Pending => WireBinding::Pending(proto::Unit {}),
-            Binding::Orphaned => WireBinding::Orphaned(proto::Unit {}),
-            Binding::Lapsed => WireBinding::Lapsed(proto::Unit {}),
-            Binding::Account { id, detail } => {
-                WireBinding::Account(proto::TargetAccount { id: bytes_of(&id.0), detail: detail.clone() })
-            }
-        };
-        Self { address: target.address.to_string(), binding: Some(binding) }
+impl Wire<proto::TargetChange> for TargetChange<Target> {
+    fn to_wire(&self) -> proto::TargetChange {
+        let (added, added_bound) = split(&self.added);
+        let (removed, removed_bound) = split(&self.removed);
+        proto::TargetChange { replaces: self.replaces, added, removed, added_bound, removed_bound }
     }
-}
 
-impl TryFrom<proto::Target> for Target {
-    type Error = DecodeError;
-
-    fn try_from(target: proto::Target) -> Result<Self, DecodeError> {
-        Ok(Self {
-            address: address(&target.address)?,
-            binding: match target.binding.ok_or(DecodeError::Unknown("binding of a target"))? {
-                WireBinding::Unbound(_) => Binding::Unbound,
-                WireBinding::Elsewhere(_) => Binding::Elsewhere,
-                WireBinding::Pending(_) => Binding::Pending,
-                WireBinding::Orphaned(_) => Binding::Orphaned,
-                WireBinding::Lapsed(_) => Binding::Lapsed,
-                WireBinding::Account(account) => {
-                    Binding::Account { id: account_id(&account.id)?, detail: account.detail }
-                }
-            },
-        })
-    }
-}
-
-/// Returns the targets that are written as plain addresses, which every version reads.
-fn unbound(targets: &BoundTargets) -> Vec<String> {
-    let unbound = targets.iter().filter(|target| target.binding == Binding::Unbound);
-    unbound.map(|target| target.address.to_string()).collect()
-}
-
-fn bound(targets: &BoundTargets) -> Vec<proto::Target> {
-    let bound = targets.iter().filter(|target| target.binding != Binding::Unbound);
-    bound.map(Into::into).collect()
-}
-
-fn targets(unbound: &[String], bound: Vec<proto::Target>) -> Result<BoundTargets, DecodeError> {
-    let unbound = unbound.iter().map(|text| address(text).map(Target::from));
-    unbound.chain(bound.into_iter().map(Target::try_from)).collect()
-}
-
-impl From<&TargetChange<Target>> for proto::TargetChange {
-    fn from(change: &TargetChange<Target>) -> Self {
-        Self {
-            replaces: change.replaces,
-            added: unbound(&change.added),
-            removed: unbound(&change.removed),
-            added_bound: bound(&change.added),
-            removed_bound: bound(&change.removed),
-        }
-    }
-}
-
-impl TryFrom<proto::TargetChange> for TargetChange<Target> {
-    type Error = DecodeError;
-
-    fn try_from(wire: proto::TargetChange) -> Result<Self, DecodeError> {
+    fn from_wire(wire: proto::TargetChange) -> Result<Self, DecodeError> {
         Ok(Self {
             replaces: wire.replaces,
-            added: targets(&wire.added, wire.added_bound)?,
-            removed: targets(&wire.removed, wire.removed_bound)?,
+            added: join(wire.added, wire.added_bound)?,
+            removed: join(wire.removed, wire.removed_bound)?,
         })
     }
 }
 
-impl From<&ForwardingCommand> for proto::ForwardingCommand {
-    fn from(command: &ForwardingCommand) -> Self {
-        let kind = match command {
-            ForwardingCommand::SetForward(forward) => Kind::SetForward(forward.into()),
-            ForwardingCommand::SetVacation(Some(vacation)) => Kind::SetVacation(vacation.into()),
-            ForwardingCommand::SetVacation(None) => Kind::EndVacation(proto::Unit {}),
-            ForwardingCommand::SwapVacation(swap) => Kind::SwapVacation(proto::VacationSwap {
-                expected: Some((&swap.expected).into()),
-                new: Some((&swap.new).into()),
-            }),
-            ForwardingCommand::MakeTeam { creates, targets, is_from_source } => Kind::MakeTeam(proto::Team {
-                creates: creates.as_ref().map(ToString::to_string),
-                targets: unbound(targets),
-                bound: bound(targets),
-                from_source: *is_from_source,
-            }),
-            ForwardingCommand::ChangeTargets(change) => Kind::ChangeTargets(change.into()),
-            ForwardingCommand::ChangeForward { change, keeps_copy } => {
-                Kind::ChangeForward(proto::ForwardChange {
-                    targets: Some(change.into()),
-                    keeps_copy: *keeps_copy,
-                })
-            }
-            ForwardingCommand::Rebind(pairs) => {
-                let pairs = pairs
-                    .iter()
-                    .map(|(from, to)| proto::Rebinding { from: Some(from.into()), to: Some(to.into()) });
-                Kind::Rebind(proto::Rebindings { pairs: pairs.collect() })
-            }
-            ForwardingCommand::MarkAsTarget => Kind::MarkAsTarget(proto::Unit {}),
-        };
-        Self { kind: Some(kind) }
-    }
+/// Returns the unbound targets as plain addresses, which every version reads, and the bound targets.
+fn split(targets: &BoundTargets) -> (Vec<String>, Vec<proto::Target>) {
+    let unbound = targets.iter().filter(|target| target.binding == Binding::Unbound);
+    let bound = targets.iter().filter(|target| target.binding != Binding::Unbound);
+    (unbound.map(|target| target.address.to_wire()).collect(), bound.map(Wire::to_wire).collect())
 }
 
-impl TryFrom<proto::ForwardingCommand> for ForwardingCommand {
-    type Error = DecodeError;
-
-    fn try_from(command: proto::ForwardingCommand) -> Result<Self, DecodeError> {
-        Ok(match command.kind.ok_or(DecodeError::Unknown("forwarding command"))? {
-            Kind::SetForward(forward) => Self::SetForward(forward.try_into()?),
-            Kind::SetVacation(vacation) => Self::SetVacation(Some(vacation.try_into()?)),
-            Kind::EndVacation(_) => Self::SetVacation(None),
-            Kind::SwapVacation(swap) => Self::SwapVacation(Box::new(VacationSwap {
-                expected: required(swap.expected, "expected")?,
-                new: required(swap.new, "new")?,
-            })),
-            Kind::MakeTeam(team) => Self::MakeTeam {
-                creates: team.creates.as_deref().map(address).transpose()?,
-                targets: targets(&team.targets, team.bound)?,
-                is_from_source: team.from_source,
-            },
-            Kind::ChangeTargets(change) => Self::ChangeTargets(change.try_into()?),
-            Kind::ChangeForward(wire) => Self::ChangeForward {
-                change: super::required(wire.targets, "targets")?,
-                keeps_copy: wire.keeps_copy,
-            },
-            Kind::Rebind(all) => {
-                let pair =
-                    |pair: proto::Rebinding| Ok((required(pair.from, "from")?, required(pair.to, "to")?));
-                Self::Rebind(all.pairs.into_iter().map(pair).collect::<Result<_, DecodeError>>()?)
-            }
-            Kind::MarkAsTarget(_) => Self::MarkAsTarget,
-        })
-    }
+fn join(unbound: Vec<String>, bound: Vec<proto::Target>) -> Result<BoundTargets, DecodeError> {
+    let unbound = unbound.into_iter().map(|text| Address::from_wire(text).map(Target::from));
+    unbound.chain(bound.into_iter().map(Target::from_wire)).collect()
 }

@@ -1,97 +1,74 @@
 //! Import commands and replies.
 
-use super::field::{all, each, required, uid};
-use super::proto;
-use super::table::messages;
+use proto_convert::{Format, messages, oneofs};
+
+use super::{Required, Wire, proto};
 use crate::error::DecodeError;
 use crate::flags::NamedFlags;
-use crate::ids::{MailboxId, Uid};
+use crate::ids::Uid;
+use crate::import::tracked::{ImportOrigin, ImportStep, TrackedImport, UidMap, UidRun};
 use crate::import::{ImportCommand, ImportReply, ImportedMailbox, ImportedMessage, Uidl};
+use crate::limits::IMPORT_MESSAGES_MAX;
 use crate::script::Script;
-
-impl From<&ImportCommand> for proto::ImportCommand {
-    fn from(command: &ImportCommand) -> Self {
-        use proto::import_command::Kind;
-        let kind = match command {
-            ImportCommand::Mailbox(mailbox) => Kind::Mailbox(mailbox.into()),
-            ImportCommand::Messages { mailbox, messages } => {
-                Kind::Messages(proto::ImportedMessages { mailbox: mailbox.0, messages: all(messages) })
-            }
-            ImportCommand::Changes { mailbox, flags, gone } => Kind::Changes(proto::ImportedChanges {
-                mailbox: mailbox.0,
-                flags: all(flags),
-                gone: Some(gone.into()),
-            }),
-            ImportCommand::Script(script) => Kind::Script(script.into()),
-            ImportCommand::WithheldScript(script) => Kind::WithheldScript(script.into()),
-            ImportCommand::Tracked(import) => Kind::Tracked(import.into()),
-        };
-        Self { kind: Some(kind) }
-    }
-}
-
-impl TryFrom<proto::ImportCommand> for ImportCommand {
-    type Error = DecodeError;
-
-    fn try_from(command: proto::ImportCommand) -> Result<Self, DecodeError> {
-        use proto::import_command::Kind;
-        Ok(match command.kind.ok_or(DecodeError::Unknown("import"))? {
-            Kind::Mailbox(mailbox) => Self::Mailbox(mailbox.try_into()?),
-            Kind::Messages(messages) => {
-                Self::Messages { mailbox: MailboxId(messages.mailbox), messages: each(messages.messages)? }
-            }
-            Kind::Changes(changes) => Self::Changes {
-                mailbox: MailboxId(changes.mailbox),
-                flags: each(changes.flags)?,
-                gone: required(changes.gone, "gone")?,
-            },
-            Kind::Script(script) => Self::Script(script.try_into()?),
-            Kind::WithheldScript(script) => Self::WithheldScript(script.try_into()?),
-            Kind::Tracked(import) => Self::Tracked(import.try_into()?),
-        })
-    }
-}
+use crate::undelete::SelfServicePolicy;
 
 messages! {
-    ImportedMailbox => ImportedMailbox {
-        name, special_use, subscribed, uid_validity, uid_next, highest_modseq,
-    };
-    ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl as Optional, joined_thread };
+    ImportedMailbox => ImportedMailbox { name, special_use, subscribed, uid_validity, uid_next, highest_modseq };
+    ImportedMessage => ImportedMessage { message as Required, uid, saved, uidl, joined_thread };
+    (Uid, NamedFlags) [(uid, flags)] => ImportedFlags { uid, flags as Required };
+    (Uid, Uidl) [(uid, uidl)] => NamedMessage { uid, uidl as Required };
     Script => ImportedScript { name, content };
     ImportReply => Imported {
-        mailbox, uid_validity, preserves_uids => keeps_numbers, uid_next, imported as Required,
-        keywords_dropped,
+        mailbox, uid_validity, preserves_uids => keeps_numbers, uid_next, imported as Required, keywords_dropped,
+    };
+    TrackedImport => TrackedImport { step, origin as Required, force, undelete };
+    ImportOrigin => ImportOrigin { source, mailbox, uid_validity };
+    SelfServicePolicy => ImportUndelete { mailbox => shown_in, purge };
+    UidRun => UidRun { source, local, count };
+}
+
+oneofs! {
+    ImportCommand => import_command::Kind in ImportCommand.kind, "import" {
+        Mailbox(mailbox) => Mailbox(mailbox),
+        Messages => Messages(ImportedMessages { mailbox, messages }),
+        Changes => Changes(ImportedChanges { mailbox, flags, gone as Required }),
+        Script(script) => Script(script),
+        WithheldScript(script) => WithheldScript(script),
+        Tracked(import) => Tracked(import),
+    };
+    ImportStep<ImportedMessage> => tracked_import::Step, "import step" {
+        Open(mailbox) => Open(mailbox),
+        Messages => Messages(ImportedMessages { mailbox, messages }),
+        Link => Link(ImportLink { mailbox, uids as UidRuns<IMPORT_MESSAGES_MAX> }),
+        Changes => Changes(ImportedChanges { mailbox, flags, gone as Required }),
+        Finish => Finish(ImportFinish { mailbox, uid_next, highest_modseq }),
+        Unlink => Unlink(ImportUnlink { mailbox, uids as Required }),
+        Retire { mailbox } => Retire(mailbox),
     };
 }
 
-impl From<&(Uid, NamedFlags)> for proto::ImportedFlags {
-    fn from(message: &(Uid, NamedFlags)) -> Self {
-        let (uid, flags) = message;
-        Self { uid: uid.get(), flags: Some(flags.into()) }
+/// A map of at most `MAX` UIDs, as runs.
+pub struct UidRuns<const MAX: usize>;
+
+impl<const MAX: usize> Format<UidMap, Vec<proto::UidRun>> for UidRuns<MAX> {
+    fn encode(map: &UidMap) -> Vec<proto::UidRun> {
+        UidRun::of(map).to_wire()
+    }
+
+    fn decode(runs: Vec<proto::UidRun>, _: &'static str) -> Result<UidMap, DecodeError> {
+        UidRun::expand(Vec::<UidRun>::from_wire(runs)?, MAX)
     }
 }
 
-impl TryFrom<proto::ImportedFlags> for (Uid, NamedFlags) {
-    type Error = DecodeError;
-
-    fn try_from(message: proto::ImportedFlags) -> Result<Self, DecodeError> {
-        Ok((uid(message.uid)?, required(message.flags, "flags")?))
+impl Wire<proto::Uidl> for Uidl {
+    fn to_wire(&self) -> proto::Uidl {
+        proto::Uidl { text: self.as_str().to_owned(), place: self.position(), pinned: self.is_pinned() }
     }
-}
 
-impl From<&Uidl> for proto::Uidl {
-    fn from(uidl: &Uidl) -> Self {
-        Self { text: uidl.as_str().to_owned(), place: uidl.position(), pinned: uidl.is_pinned() }
-    }
-}
-
-impl TryFrom<proto::Uidl> for Uidl {
-    type Error = DecodeError;
-
-    fn try_from(uidl: proto::Uidl) -> Result<Self, DecodeError> {
-        let named = Self::parse(&uidl.text).ok_or(DecodeError::Invalid("UIDL"))?;
-        let named = if uidl.pinned { named.pinned() } else { named };
-        Ok(match uidl.place {
+    fn from_wire(wire: proto::Uidl) -> Result<Self, DecodeError> {
+        let named = Self::parse(&wire.text).ok_or(DecodeError::Invalid("UIDL"))?;
+        let named = if wire.pinned { named.pinned() } else { named };
+        Ok(match wire.place {
             Some(place) => named.at(place),
             None => named,
         })

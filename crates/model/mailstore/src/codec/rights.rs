@@ -1,116 +1,81 @@
-//! Mailbox rights and sharing notices.
+//! Mailbox rights, sharing notices and URLAUTH.
 
-use super::domain::domain_name;
-use super::field::{account_id, address, all, bytes_of, each, name, required};
-use super::proto;
-use super::table::messages;
+use bytes::Bytes;
+use proto_convert::{decode, encode, messages, oneofs, scalars};
+
+use super::{Required, Wire, proto};
 use crate::error::DecodeError;
 use crate::rights::{AccountAccess, Grant, GrantChange, Grantee, MailboxAccess, Rights, SharingNotice};
+use crate::urlauth::{AccessKeyChange, UrlAuth, UrlAuthAudience, UrlAuthMessage};
 
-pub(crate) fn rights(bits: u32) -> Result<Rights, DecodeError> {
-    u16::try_from(bits)
-        .ok()
-        .map(Rights)
-        .filter(|rights| Rights::ALL.contains(*rights))
-        .ok_or(DecodeError::Unknown("right"))
+messages! {
+    SharingNotice => SharingNotice { account => from, number, shares, member_of };
+    AccountAccess => Access { owner, mailboxes };
+    MailboxAccess => MailboxAccess { mailbox as Required, rights, grants };
+    UrlAuth => Link { mailbox, uid_validity, uid, expires, audience, text };
+    UrlAuthMessage => LinkedMessage { mailbox, message as Required };
 }
 
-fn bits(rights: Rights) -> u32 {
-    u32::from(rights.0)
+scalars! {
+    Rights => u32, |rights| rights.0.into(), |wire| {
+        u16::try_from(wire).ok().map(Self).filter(|rights| Self::ALL.contains(*rights)).ok_or(DecodeError::Unknown("right"))
+    };
+}
+
+oneofs! {
+    UrlAuthAudience => link::Audience, "audience" {
+        AnyAuthenticated => Everybody,
+        User(account) => User(account),
+        Submission => Submission,
+    };
+    AccessKeyChange => access_key_change::Kind in AccessKeyChange.kind, "access key change" {
+        Ensure => Provide(NewAccessKey { key, mailbox }),
+        Replace => Replace(NewAccessKey { key, mailbox }),
+        RemoveAll => RemoveAll,
+    };
+}
+
+impl Wire<proto::Grant> for Grant {
+    fn to_wire(&self) -> proto::Grant {
+        let (account, address) = encode_grantee(&self.to);
+        proto::Grant { account, address, rights: self.rights.to_wire(), denied: self.denied.to_wire() }
+    }
+
+    fn from_wire(wire: proto::Grant) -> Result<Self, DecodeError> {
+        decode!(wire => Grant { account, address, rights, denied });
+        Ok(Self { to: decode_grantee(account, address)?, rights, denied })
+    }
+}
+
+impl Wire<proto::GrantChange> for GrantChange {
+    fn to_wire(&self) -> proto::GrantChange {
+        let Self { mailbox, to, denied, removed, added } = self;
+        let (account, address) = &encode_grantee(to);
+        encode!(GrantChange { mailbox, account, address, denied, removed, added })
+    }
+
+    fn from_wire(wire: proto::GrantChange) -> Result<Self, DecodeError> {
+        decode!(wire => GrantChange { mailbox, account, address, denied, removed, added });
+        Ok(Self { mailbox, to: decode_grantee(account, address)?, denied, removed, added })
+    }
 }
 
 /// Stands in for the account of a domain grantee. Earlier versions reject it, whereas they would read an empty one as `anyone`.
 const DOMAIN: &[u8] = b"*";
 
 /// Returns the grantee's account and address, both empty for `anyone`.
-fn named(to: &Grantee) -> (bytes::Bytes, String) {
+fn encode_grantee(to: &Grantee) -> (Bytes, String) {
     match to {
         Grantee::Anyone => Default::default(),
-        Grantee::Domain(domain) => (bytes_of(DOMAIN), domain.to_string()),
-        Grantee::Account { account, address } => (bytes_of(&account.0), address.as_str().to_owned()),
+        Grantee::Domain(domain) => (Bytes::from_static(DOMAIN), domain.to_wire()),
+        Grantee::Account { account, address } => (account.to_wire(), address.to_wire()),
     }
 }
 
-fn grantee(account: &[u8], text: &str) -> Result<Grantee, DecodeError> {
-    if account.is_empty() {
-        return Ok(Grantee::Anyone);
-    }
-    if account == DOMAIN {
-        return domain_name(text).map(Grantee::Domain);
-    }
-    Ok(Grantee::Account { account: account_id(account)?, address: address(text)? })
-}
-
-impl From<&Grant> for proto::Grant {
-    fn from(grant: &Grant) -> Self {
-        let (account, address) = named(&grant.to);
-        Self { account, address, rights: bits(grant.rights), denied: bits(grant.denied) }
-    }
-}
-
-impl TryFrom<proto::Grant> for Grant {
-    type Error = DecodeError;
-
-    fn try_from(grant: proto::Grant) -> Result<Self, DecodeError> {
-        Ok(Self {
-            to: grantee(&grant.account, &grant.address)?,
-            rights: rights(grant.rights)?,
-            denied: rights(grant.denied)?,
-        })
-    }
-}
-
-impl From<&GrantChange> for proto::GrantChange {
-    fn from(change: &GrantChange) -> Self {
-        let (account, address) = named(&change.to);
-        Self {
-            mailbox: change.mailbox.as_str().to_owned(),
-            account,
-            address,
-            denied: change.denied,
-            removed: bits(change.removed),
-            added: bits(change.added),
-        }
-    }
-}
-
-impl TryFrom<proto::GrantChange> for GrantChange {
-    type Error = DecodeError;
-
-    fn try_from(change: proto::GrantChange) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: name(&change.mailbox)?,
-            to: grantee(&change.account, &change.address)?,
-            denied: change.denied,
-            removed: rights(change.removed)?,
-            added: rights(change.added)?,
-        })
-    }
-}
-
-messages! {
-    SharingNotice => SharingNotice { account => from, number, shares, member_of };
-    AccountAccess => Access { owner, mailboxes as Repeated };
-}
-
-impl From<&MailboxAccess> for proto::MailboxAccess {
-    fn from(access: &MailboxAccess) -> Self {
-        Self {
-            mailbox: Some((&access.mailbox).into()),
-            rights: bits(access.rights),
-            grants: all(&access.grants),
-        }
-    }
-}
-
-impl TryFrom<proto::MailboxAccess> for MailboxAccess {
-    type Error = DecodeError;
-
-    fn try_from(access: proto::MailboxAccess) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: required(access.mailbox, "mailbox")?,
-            rights: rights(access.rights)?,
-            grants: each(access.grants)?,
-        })
-    }
+fn decode_grantee(account: Bytes, address: String) -> Result<Grantee, DecodeError> {
+    Ok(match &account[..] {
+        [] => Grantee::Anyone,
+        DOMAIN => Grantee::Domain(Wire::from_wire(address)?),
+        _ => Grantee::Account { account: Wire::from_wire(account)?, address: Wire::from_wire(address)? },
+    })
 }

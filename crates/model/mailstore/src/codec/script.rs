@@ -1,140 +1,84 @@
-//! Sieve scripts.
+//! Sieve scripts, and their runs for FILTER and IMAPSIEVE.
 
-use super::field::{bytes_of, fixed, required};
-use super::proto;
+use proto_convert::{messages, oneofs};
+
+use super::field::Milliseconds;
+use super::{Required, Wire, proto};
 use crate::error::DecodeError;
-use crate::script::{
-    FailedScript, ScriptCommand, ScriptFailure, ScriptList, ScriptName, TrackingKey, TrackingRecord,
+use crate::filter::{FilterProgram, FilterResult, FilterSelection, FilteredMessage};
+use crate::flags::FlagBits;
+use crate::imapsieve_event::{
+    ImapSieveCause, ImapSieveContext, ImapSieveEvent, MessageDisposition, ScriptDecision,
 };
-use crate::time::Timestamp;
+use crate::script::{FailedScript, ScriptCommand, ScriptFailure, ScriptList, ScriptName, TrackingRecord};
 
-/// Decodes the name of a script.
-pub(super) fn script_name(text: &str) -> Result<ScriptName, DecodeError> {
-    ScriptName::parse(text).filter(|name| name.as_str() == text).ok_or(DecodeError::Invalid("script name"))
+messages! {
+    TrackingRecord => Memory { key, until, was_known };
+    ScriptFailure => ScriptFailure { time, line, cause };
+    FailedScript => FailedScript { name, failure as Required };
+    FilterProgram => FilterProgram { filter, mailbox, uids as Required, spent as Milliseconds };
+    FilterResult => FilterResult { diagnostics => flaws, filtered, stopped_at, spent as Milliseconds };
+    FilteredMessage => FilteredMessage { uid, fault };
+    ImapSieveContext => Witness { user, has_site_script };
+    ImapSieveEvent => OccasionRow { number, mailbox, uids as Required, user, cause };
+    ScriptDecision => Review {
+        imapsieve_event => occasion, mailbox, uid, disposition => fate, delivery as Required, context => witness as Required,
+    };
 }
 
-impl From<&ScriptCommand> for proto::ScriptChange {
-    fn from(command: &ScriptCommand) -> Self {
-        use proto::script_change::Kind;
-        let text = |name: &ScriptName| name.as_str().to_owned();
-        Self {
-            kind: Some(match command {
-                ScriptCommand::Put { name, content, replace } => Kind::Put(proto::NewScript {
-                    name: text(name),
-                    content: content.clone(),
-                    replace: *replace,
-                }),
-                ScriptCommand::Delete { name } => Kind::Delete(text(name)),
-                ScriptCommand::Rename { from, to } => {
-                    Kind::Rename(proto::ScriptRename { from: text(from), to: text(to) })
-                }
-                ScriptCommand::Activate(Some(name)) => Kind::Activate(text(name)),
-                ScriptCommand::Activate(None) => Kind::Deactivate(proto::Unit {}),
-            }),
-        }
-    }
+oneofs! {
+    ScriptCommand => script_change::Kind in ScriptChange.kind, "script command" {
+        Put => Put(NewScript { name, content, replace }),
+        Delete { name } => Delete(name),
+        Rename => Rename(ScriptRename { from, to }),
+        Activate(Some(name)) => Activate(name),
+        Activate(None) => Deactivate,
+    };
+    FilterSelection => filter_program::Filter, "filter" {
+        Delivery => Delivery,
+        Personal(name) => Personal(name),
+        Global(name) => Global(name),
+        Script(script) => Script(script),
+    };
+    ImapSieveCause => occasion_row::Cause, "cause" {
+        Append => Append,
+        Copy => Copy,
+        Flags(FlagBits(bits)) => Flags(bits),
+    };
+    MessageDisposition => review::Fate, "fate" {
+        Kept => Kept,
+        Flagged(flags, unchanged_since) => Flagged(NewFlags { flags as Required, unchanged_since }),
+        Deleted => Deleted,
+    };
 }
 
-impl TryFrom<proto::ScriptChange> for ScriptCommand {
-    type Error = DecodeError;
-
-    fn try_from(change: proto::ScriptChange) -> Result<Self, DecodeError> {
-        use proto::script_change::Kind;
-        Ok(match change.kind.ok_or(DecodeError::Unknown("script command"))? {
-            Kind::Put(new) => {
-                Self::Put { name: script_name(&new.name)?, content: new.content, replace: new.replace }
-            }
-            Kind::Delete(name) => Self::Delete { name: script_name(&name)? },
-            Kind::Rename(rename) => {
-                Self::Rename { from: script_name(&rename.from)?, to: script_name(&rename.to)? }
-            }
-            Kind::Activate(name) => Self::Activate(Some(script_name(&name)?)),
-            Kind::Deactivate(_) => Self::Activate(None),
-        })
-    }
-}
-
-impl From<&TrackingRecord> for proto::Memory {
-    fn from(tracking: &TrackingRecord) -> Self {
-        Self { key: bytes_of(&tracking.key.0), until: tracking.until.0, was_known: tracking.was_known }
-    }
-}
-
-impl TryFrom<proto::Memory> for TrackingRecord {
-    type Error = DecodeError;
-
-    fn try_from(tracking: proto::Memory) -> Result<Self, DecodeError> {
-        Ok(Self {
-            key: TrackingKey(fixed(&tracking.key, "memory")?),
-            until: Timestamp(tracking.until),
-            was_known: tracking.was_known,
-        })
-    }
-}
-
-impl From<&ScriptList> for proto::ScriptList {
-    fn from(list: &ScriptList) -> Self {
-        let scripts = list.sizes.iter().map(|(name, size)| proto::ListedScript {
-            name: name.as_str().to_owned(),
+impl Wire<proto::ScriptList> for ScriptList {
+    fn to_wire(&self) -> proto::ScriptList {
+        let scripts = self.sizes.iter().map(|(name, size)| proto::ListedScript {
+            name: name.to_wire(),
             size: *size,
-            failure: list.failures.get(name).map(Into::into),
-            id: list.ids.get(name).copied(),
-            is_withheld: list.withheld.contains(name),
+            failure: self.failures.get(name).map(Wire::to_wire),
+            id: self.ids.get(name).copied(),
+            is_withheld: self.withheld.contains(name),
         });
-        Self { scripts: scripts.collect(), active: list.active.as_ref().map(|name| name.as_str().to_owned()) }
+        proto::ScriptList { scripts: scripts.collect(), active: self.active.to_wire() }
     }
-}
 
-impl TryFrom<proto::ScriptList> for ScriptList {
-    type Error = DecodeError;
-
-    fn try_from(list: proto::ScriptList) -> Result<Self, DecodeError> {
-        let scripts = list.scripts.iter();
-        let sizes = scripts.map(|script| Ok((script_name(&script.name)?, script.size)));
-        let sizes = sizes.collect::<Result<_, DecodeError>>()?;
-        let ids = list
-            .scripts
-            .iter()
-            .filter_map(|script| Some((ScriptName::parse(&script.name)?, script.id?)))
-            .collect();
-        let withheld = list.scripts.iter().filter(|script| script.is_withheld);
-        let withheld = withheld.map(|script| script_name(&script.name)).collect::<Result<_, _>>()?;
-        let failed = list.scripts.into_iter().filter_map(|script| {
-            let failure = ScriptFailure::from(script.failure?);
-            Some(script_name(&script.name).map(|name| (name, failure)))
-        });
-        Ok(Self {
-            sizes,
-            ids,
-            withheld,
-            active: list.active.as_deref().map(script_name).transpose()?,
-            failures: failed.collect::<Result<_, DecodeError>>()?,
-        })
-    }
-}
-
-impl From<&ScriptFailure> for proto::ScriptFailure {
-    fn from(failure: &ScriptFailure) -> Self {
-        Self { time: failure.time.0, line: failure.line, cause: failure.cause.clone() }
-    }
-}
-
-impl From<proto::ScriptFailure> for ScriptFailure {
-    fn from(failure: proto::ScriptFailure) -> Self {
-        Self { time: Timestamp(failure.time), line: failure.line, cause: failure.cause }
-    }
-}
-
-impl From<&FailedScript> for proto::FailedScript {
-    fn from(failed: &FailedScript) -> Self {
-        Self { name: failed.name.as_str().to_owned(), failure: Some((&failed.failure).into()) }
-    }
-}
-
-impl TryFrom<proto::FailedScript> for FailedScript {
-    type Error = DecodeError;
-
-    fn try_from(failed: proto::FailedScript) -> Result<Self, DecodeError> {
-        Ok(Self { name: script_name(&failed.name)?, failure: required(failed.failure, "failure")? })
+    fn from_wire(wire: proto::ScriptList) -> Result<Self, DecodeError> {
+        let mut list = Self { active: Wire::from_wire(wire.active)?, ..Self::default() };
+        for script in wire.scripts {
+            let name = ScriptName::from_wire(script.name)?;
+            if let Some(id) = script.id {
+                list.ids.insert(name.clone(), id);
+            }
+            if let Some(failure) = script.failure {
+                list.failures.insert(name.clone(), Wire::from_wire(failure)?);
+            }
+            if script.is_withheld {
+                list.withheld.insert(name.clone());
+            }
+            list.sizes.insert(name, script.size);
+        }
+        Ok(list)
     }
 }

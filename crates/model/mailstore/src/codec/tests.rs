@@ -8,6 +8,7 @@ mod scripts;
 mod undelete;
 mod values;
 
+use std::assert_matches;
 use std::fmt::Debug;
 use std::net::IpAddr;
 
@@ -355,7 +356,7 @@ fn decoded_causes_are_printable_and_bounded() {
 
 #[test]
 fn an_entry_of_unknown_kind_or_format_is_an_error() {
-    let mut unknown = proto::Entry::from(&entry());
+    let mut unknown: proto::Entry = entry().to_wire();
     unknown.format = ENTRY_FORMAT + 1;
     let decoded = decode_entry(Bytes::from(unknown.encode_to_vec()));
     assert_eq!(decoded, Err(DecodeError::Format(ENTRY_FORMAT + 1)));
@@ -371,15 +372,18 @@ fn an_entry_of_unknown_kind_or_format_is_an_error() {
 fn huge_uid_range_is_rejected_cheaply() {
     // A set of four billion UIDs takes six bytes; the states for them are missing.
     let changes = proto::MessageStates {
-        uids: Some((&UidSet::range(crate::Uid::MIN, crate::Uid::MAX)).into()),
+        uids: Some(UidSet::range(crate::Uid::MIN, crate::Uid::MAX).to_wire()),
         ..proto::MessageStates::default()
     };
-    assert_eq!(mailbox::states(Some(changes)), Err(DecodeError::Invalid("message states")));
+    assert_eq!(
+        Vec::<crate::message::MessageState>::from_wire(changes),
+        Err(DecodeError::Invalid("message states"))
+    );
 }
 
 #[test]
 fn uid_sets_have_one_encoding() {
-    let set = |deltas: &[u32]| UidSet::try_from(proto::UidSet { deltas: deltas.to_vec() });
+    let set = |deltas: &[u32]| UidSet::from_wire(proto::UidSet { deltas: deltas.to_vec() });
     assert!(set(&[1, 0, 2, 0]).is_ok());
     for wrong in [&[0, 1][..], &[1], &[1, 0, 1, 0], &[u32::MAX, 1], &[5, 0, u32::MAX, 0]] {
         assert_eq!(set(wrong), Err(DecodeError::Invalid("uid set")), "{wrong:?}");
@@ -400,7 +404,7 @@ fn overly_nested_search_is_rejected() {
         order: Vec::new(),
         relevancy: false,
     });
-    assert!(matches!(decode_search_program(bytes), Err(DecodeError::Malformed(_))));
+    assert_matches!(decode_search_program(bytes), Err(DecodeError::Malformed(_)));
 }
 
 /// Entries stay in logs as long as a group lags, and are sent between versions, so their encoding is fixed.
@@ -480,7 +484,7 @@ fn errors_that_released_peers_recognise_by_text_keep_that_text() {
     ];
     for (error, kind) in cases {
         let sent = proto::StoreError { kind: Some(kind) };
-        assert_eq!(proto::StoreError::from(&error), sent);
-        assert_eq!(StoreError::try_from(sent), Ok(error));
+        assert_eq!(sent, error.to_wire());
+        assert_eq!(StoreError::from_wire(sent), Ok(error));
     }
 }

@@ -28,7 +28,9 @@ pub fn script_list() -> impl Strategy<Value = ScriptList> {
     (scripts, option::of(script_name())).prop_map(|(scripts, active)| {
         let mut list = ScriptList { active, ..ScriptList::default() };
         for (name, (size, failure, is_withheld)) in scripts {
-            list.withheld.extend(is_withheld.then(|| name.clone()));
+            if is_withheld {
+                list.withheld.insert(name.clone());
+            }
             list.failures.extend(failure.map(|failure| (name.clone(), failure)));
             list.sizes.insert(name, size);
         }
