@@ -1,172 +1,75 @@
 //! The encoding of the cluster's relation to its backup.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, ClusterId, GroupId, NodeId, Takeover};
+use proto_convert::{formats, messages, oneofs, scalars};
 
-use super::proto::backup_step::Step;
-use super::{DecodeError, proto};
+use super::{DecodeError, UnlessDefault, Wire, proto};
 use crate::backup_state::{BackupState, BackupStep, Fork, ForkPoint, Forks, PredecessorCluster};
 use crate::catch_up::{Awaited, CatchUpJob, CatchUpStep};
 
-const INVALID: DecodeError = DecodeError::Field("backup state");
-
-/// Returns `None` for the default, so that the topology is then encoded as by earlier versions.
-pub(super) fn write(state: &BackupState) -> Option<proto::BackupState> {
-    (*state != BackupState::default()).then(|| proto::BackupState {
-        forks: state.forks.iter().map(|(takeover, forks)| write_forks(*takeover, forks)).collect(),
-        restores: state.restores.iter().map(write_cluster).collect(),
-        claim: state.claim.0,
-        settled: state.settled.0,
-        has_yielded: state.has_yielded,
-        is_unforced: state.is_unforced,
-        job: (state.job != CatchUpJob::default()).then(|| write_job(state.job)),
-        awaited: (state.awaited != Awaited::default()).then(|| write_awaited(&state.awaited)),
-        predecessor: state.predecessor.map(|predecessor| match predecessor {
-            PredecessorCluster::Unknown => Bytes::new(),
-            PredecessorCluster::Found(cluster) => write_cluster(&cluster),
-        }),
-        restored_mail_until: state.restored_mail_until.map_or(0, |time| time.0),
-    })
-}
-
-pub(super) fn read(wire: &proto::BackupState) -> Result<BackupState, DecodeError> {
-    Ok(BackupState {
-        forks: wire.forks.iter().map(|forks| (Takeover(forks.takeover), read_forks(forks))).collect(),
-        restores: wire.restores.iter().map(read_cluster).collect::<Result<_, _>>()?,
-        claim: Timestamp(wire.claim),
-        settled: Takeover(wire.settled),
-        has_yielded: wire.has_yielded,
-        is_unforced: wire.is_unforced,
-        job: wire.job.map(read_job).unwrap_or_default(),
-        awaited: wire.awaited.as_ref().map(read_awaited).unwrap_or_default(),
-        predecessor: wire.predecessor.as_ref().map(|cluster| {
-            read_cluster(cluster).map_or(PredecessorCluster::Unknown, PredecessorCluster::Found)
-        }),
-        restored_mail_until: (wire.restored_mail_until > 0).then_some(Timestamp(wire.restored_mail_until)),
-    })
-}
-
-pub(super) fn write_step(step: &BackupStep) -> proto::BackupStep {
-    let step = match step {
-        BackupStep::Abandon(takeover, forks) => Step::Abandon(write_forks(*takeover, forks)),
-        BackupStep::Advance(takeover, forks) => Step::Advance(write_forks(*takeover, forks)),
-        BackupStep::Close(takeover, groups) => {
-            let forks = groups.iter().map(|group| (*group, Fork::Behind(ForkPoint::default())));
-            Step::Close(write_forks(*takeover, &forks.collect()))
-        }
-        BackupStep::BeginRestore(cluster) => Step::BeginRestore(write_cluster(cluster)),
-        BackupStep::FinishRestore(cluster) => Step::FinishRestore(write_cluster(cluster)),
-        BackupStep::Finish(takeover) => Step::Finish(takeover.0),
-        BackupStep::GiveUp => Step::GiveUp(true),
-        BackupStep::MarkUnforced => Step::MarkUnforced(true),
-        BackupStep::Yield(claim) => Step::YieldClaim(claim.0),
-        BackupStep::Claim(claim) => Step::Claim(claim.0),
-        BackupStep::FindPredecessor(cluster) => Step::FindPredecessor(write_cluster(cluster)),
-        BackupStep::ReplacePredecessor(cluster) => Step::ReplacePredecessor(write_cluster(cluster)),
-        BackupStep::ForgetPredecessor => Step::ForgetPredecessor(true),
-        BackupStep::HoldRestoredMail(until) => Step::HoldRestoredMail(until.0),
-        BackupStep::CatchUp(step) => match step.clone() {
-            CatchUpStep::Enable => Step::EnableJob(true),
-            CatchUpStep::Request(pass) => Step::RequestPass(pass),
-            CatchUpStep::Begin(pass) => Step::BeginPass(pass),
-            CatchUpStep::End { pass, has_failed, conflicts } => {
-                Step::EndPass(proto::CatchUpJob { ended: pass, has_failed, conflicts, ..Default::default() })
-            }
-            CatchUpStep::See(pass) => Step::SeePass(pass),
-            CatchUpStep::Await(more) => Step::AwaitDomains(write_awaited(&more)),
-            CatchUpStep::Narrow(awaited) => Step::Narrow(write_awaited(&awaited)),
-        },
+messages! {
+    BackupState => BackupState {
+        forks, restores, claim, settled, has_yielded, is_unforced, job as UnlessDefault, awaited as UnlessDefault, predecessor,
+        restored_mail_until as ZeroIfNone,
     };
-    proto::BackupStep { step: Some(step) }
+    (Takeover, Forks) [(takeover, groups)] => Forks { takeover, groups };
+    CatchUpJob => CatchUpJob { begun, ended, requested, seen, has_failed, conflicts };
 }
 
-pub(super) fn read_step(wire: proto::BackupStep) -> Result<BackupStep, DecodeError> {
-    Ok(match wire.step.ok_or(INVALID)? {
-        Step::Abandon(forks) => BackupStep::Abandon(Takeover(forks.takeover), read_forks(&forks)),
-        Step::Advance(forks) => BackupStep::Advance(Takeover(forks.takeover), read_forks(&forks)),
-        Step::Close(forks) => {
-            BackupStep::Close(Takeover(forks.takeover), read_forks(&forks).into_keys().collect())
-        }
-        Step::BeginRestore(cluster) => BackupStep::BeginRestore(read_cluster(&cluster)?),
-        Step::FinishRestore(cluster) => BackupStep::FinishRestore(read_cluster(&cluster)?),
-        Step::Finish(takeover) => BackupStep::Finish(Takeover(takeover)),
-        Step::GiveUp(_) => BackupStep::GiveUp,
-        Step::MarkUnforced(_) => BackupStep::MarkUnforced,
-        Step::YieldClaim(claim) => BackupStep::Yield(Timestamp(claim)),
-        Step::Claim(claim) => BackupStep::Claim(Timestamp(claim)),
-        Step::FindPredecessor(cluster) => BackupStep::FindPredecessor(read_cluster(&cluster)?),
-        Step::ReplacePredecessor(cluster) => BackupStep::ReplacePredecessor(read_cluster(&cluster)?),
-        Step::ForgetPredecessor(_) => BackupStep::ForgetPredecessor,
-        Step::HoldRestoredMail(until) => BackupStep::HoldRestoredMail(Timestamp(until)),
-        Step::EnableJob(_) => BackupStep::CatchUp(CatchUpStep::Enable),
-        Step::RequestPass(pass) => BackupStep::CatchUp(CatchUpStep::Request(pass)),
-        Step::BeginPass(pass) => BackupStep::CatchUp(CatchUpStep::Begin(pass)),
-        Step::EndPass(job) => BackupStep::CatchUp(CatchUpStep::End {
-            pass: job.ended,
-            has_failed: job.has_failed,
-            conflicts: job.conflicts,
-        }),
-        Step::SeePass(pass) => BackupStep::CatchUp(CatchUpStep::See(pass)),
-        Step::AwaitDomains(more) => BackupStep::CatchUp(CatchUpStep::Await(read_awaited(&more))),
-        Step::Narrow(awaited) => BackupStep::CatchUp(CatchUpStep::Narrow(read_awaited(&awaited))),
-    })
+oneofs! {
+    BackupStep => backup_step::Step in BackupStep.step, "backup step" {
+        Abandon(takeover, groups) => Abandon(Forks { takeover, groups }),
+        Advance(takeover, groups) => Advance(Forks { takeover, groups }),
+        Close(takeover, groups) => Close(Forks { takeover, groups as OnlyGroups }),
+        BeginRestore(cluster) => BeginRestore(cluster),
+        FinishRestore(cluster) => FinishRestore(cluster),
+        Finish(takeover) => Finish(takeover),
+        GiveUp => GiveUp = true,
+        MarkUnforced => MarkUnforced = true,
+        Yield(claim) => YieldClaim(claim),
+        Claim(claim) => Claim(claim),
+        FindPredecessor(cluster) => FindPredecessor(cluster),
+        ReplacePredecessor(cluster) => ReplacePredecessor(cluster),
+        ForgetPredecessor => ForgetPredecessor = true,
+        HoldRestoredMail(until) => HoldRestoredMail(until),
+        CatchUp(CatchUpStep::Enable) => EnableJob = true,
+        CatchUp(CatchUpStep::Request(pass)) => RequestPass(pass),
+        CatchUp(CatchUpStep::Begin(pass)) => BeginPass(pass),
+        CatchUp(CatchUpStep::End { pass, has_failed, conflicts })
+            => EndPass(CatchUpJob { pass => ended, has_failed, conflicts; begun: 0, requested: 0, seen: 0 }),
+        CatchUp(CatchUpStep::See(pass)) => SeePass(pass),
+        CatchUp(CatchUpStep::Await(more)) => AwaitDomains(more),
+        CatchUp(CatchUpStep::Narrow(awaited)) => Narrow(awaited),
+    };
 }
 
-fn write_job(job: CatchUpJob) -> proto::CatchUpJob {
-    proto::CatchUpJob {
-        begun: job.begun,
-        ended: job.ended,
-        requested: job.requested,
-        seen: job.seen,
-        has_failed: job.has_failed,
-        conflicts: job.conflicts,
-    }
+scalars! {
+    PredecessorCluster => Bytes,
+        |predecessor| match predecessor {
+            Self::Unknown => Bytes::new(),
+            Self::Found(cluster) => cluster.to_wire(),
+        },
+        |wire| Ok(ClusterId::from_wire(wire).map_or(Self::Unknown, Self::Found));
 }
 
-fn read_job(wire: proto::CatchUpJob) -> CatchUpJob {
-    CatchUpJob {
-        begun: wire.begun,
-        ended: wire.ended,
-        requested: wire.requested,
-        seen: wire.seen,
-        has_failed: wire.has_failed,
-        conflicts: wire.conflicts,
-    }
+formats! {
+    /// An optional time in a field that is not optional.
+    ZeroIfNone: Option<Timestamp> => u64, |time| time.map_or(0, |time| time.0), |wire| Ok((wire > 0).then_some(Timestamp(wire)));
+    /// Groups, as forks without a position.
+    OnlyGroups: BTreeSet<GroupId> => Vec<proto::Fork>,
+        |groups| groups.iter().map(|group| proto::Fork { group: group.0, ..Default::default() }).collect(),
+        |wire| Ok(wire.iter().map(|fork| GroupId(fork.group)).collect());
 }
 
-fn write_awaited(awaited: &Awaited) -> proto::Awaited {
-    proto::Awaited {
-        lists_addresses: awaited.addresses.is_some(),
-        addresses: awaited.addresses.iter().flatten().map(|address| address.as_str().to_owned()).collect(),
-        domains: awaited.domains.iter().map(|name| name.as_str().to_owned()).collect(),
-        released: awaited.released.iter().map(ToString::to_string).collect(),
-        lists_accounts: awaited.accounts.is_some(),
-        accounts: awaited
-            .accounts
-            .iter()
-            .flatten()
-            .map(|account| Bytes::copy_from_slice(&account.0))
-            .collect(),
-    }
-}
-
-/// A name that cannot be parsed is one that no lookup asks for, and must not make the topology unreadable.
-fn read_awaited(wire: &proto::Awaited) -> Awaited {
-    let addresses = wire.addresses.iter().filter_map(|text| Address::parse(text));
-    let accounts = wire.accounts.iter().map(|id| id[..].try_into().ok().map(AccountId));
-    Awaited {
-        addresses: wire.lists_addresses.then(|| addresses.collect()),
-        accounts: wire.lists_accounts.then(|| accounts.collect()).flatten(),
-        domains: wire.domains.iter().filter_map(|text| DomainName::parse(text)).collect(),
-        released: wire.released.iter().filter_map(|text| Address::parse(text)).collect(),
-    }
-}
-
-fn write_forks(takeover: Takeover, forks: &Forks) -> proto::Forks {
-    let groups = forks.iter().map(|(group, fork)| {
+impl Wire<proto::Fork> for (GroupId, Fork) {
+    fn to_wire(&self) -> proto::Fork {
+        let (group, fork) = self;
         let ForkPoint { term, index } = fork.point().unwrap_or_default();
         proto::Fork {
             group: group.0,
@@ -178,27 +81,40 @@ fn write_forks(takeover: Takeover, forks: &Forks) -> proto::Forks {
             index,
             has_accounts: matches!(fork, Fork::HasAccounts(_)),
         }
-    });
-    proto::Forks { takeover: takeover.0, groups: groups.collect() }
-}
+    }
 
-fn read_forks(wire: &proto::Forks) -> Forks {
-    let groups = wire.groups.iter().map(|wire| {
+    fn from_wire(wire: proto::Fork) -> Result<Self, DecodeError> {
         let point = ForkPoint { term: wire.term, index: wire.index };
         let fork = match wire.uncompared_on {
             Some(node) => Fork::Uncompared(NodeId(node)),
             None if wire.has_accounts => Fork::HasAccounts(point),
             None => Fork::Behind(point),
         };
-        (GroupId(wire.group), fork)
-    });
-    groups.collect()
+        Ok((GroupId(wire.group), fork))
+    }
 }
 
-fn write_cluster(cluster: &ClusterId) -> Bytes {
-    Bytes::copy_from_slice(&cluster.0)
-}
+/// A name that cannot be parsed is one that no lookup asks for, and must not make the topology unreadable.
+impl Wire<proto::Awaited> for Awaited {
+    fn to_wire(&self) -> proto::Awaited {
+        proto::Awaited {
+            lists_addresses: self.addresses.is_some(),
+            addresses: self.addresses.iter().flatten().map(|address| address.as_str().to_owned()).collect(),
+            domains: self.domains.to_wire(),
+            released: self.released.iter().map(ToString::to_string).collect(),
+            lists_accounts: self.accounts.is_some(),
+            accounts: self.accounts.iter().flatten().map(Wire::to_wire).collect(),
+        }
+    }
 
-fn read_cluster(bytes: &Bytes) -> Result<ClusterId, DecodeError> {
-    bytes[..].try_into().map(ClusterId).map_err(|_| INVALID)
+    fn from_wire(wire: proto::Awaited) -> Result<Self, DecodeError> {
+        let addresses = wire.addresses.iter().filter_map(|text| Address::parse(text));
+        let accounts = wire.accounts.iter().map(|id| id[..].try_into().ok().map(AccountId));
+        Ok(Self {
+            addresses: wire.lists_addresses.then(|| addresses.collect()),
+            accounts: if wire.lists_accounts { accounts.collect() } else { None },
+            domains: wire.domains.iter().filter_map(|text| DomainName::parse(text)).collect(),
+            released: wire.released.iter().filter_map(|text| Address::parse(text)).collect(),
+        })
+    }
 }
