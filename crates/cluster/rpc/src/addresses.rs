@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use mailstore::StoreError;
+use proto_convert::messages;
 
 use crate::call::{CallError, Channel, Context, Service};
 use crate::generated::node as proto;
 use crate::status::decoded;
 use crate::transport::{Access, AddressBook, Dialer, Services};
-use crate::wire::{Wire, messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 /// Timeout for a node's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -50,7 +51,7 @@ async fn exchange(
     if let Some(node) = context.peer.storage_node() {
         book.learn(node, &request.address);
     }
-    Ok(book.known().into_iter().collect::<Vec<_>>().into_wire())
+    Ok(book.known().into_iter().collect::<Vec<_>>().to_wire())
 }
 
 messages! {

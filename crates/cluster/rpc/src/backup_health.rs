@@ -1,7 +1,9 @@
 //! The state of a node's backups, as reported to peers and administrators.
 
+use proto_convert::messages;
+
 use crate::generated::node as proto;
-use crate::wire::messages;
+use crate::wire::Wire;
 
 /// The state of a node's backups. The default is that of a node without a backup destination.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

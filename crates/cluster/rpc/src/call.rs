@@ -31,7 +31,9 @@ pub(crate) use exclusive::ExclusiveChannel;
 pub use server::PerActor;
 pub(crate) use server::{CallError, Context, PortSource, Service};
 pub(crate) use shared_stream::{SharedRoutes, SharedStream, serve_shared_stream};
-pub(crate) use table::{Collected, Items, ResponseFormat, admin_service, calls, invoke, own, rebind, source};
+pub(crate) use table::{
+    Collected, Items, ResponseFormat, admin_service, calls, invoke, own, rebind, request, source,
+};
 
 /// Maximum size of a received message, unless a channel or service sets another.
 const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;

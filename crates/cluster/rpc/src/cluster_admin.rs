@@ -6,12 +6,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use mailstore::ids::{NodeId, ReplicaId};
 use mailstore::{GroupId, StoreError};
+use proto_convert::messages;
 
 use crate::call::{Channel, calls};
 use crate::control::{CertificateView, MemberView};
 use crate::generated::node as proto;
 use crate::transport::{Dialer, Services};
-use crate::wire::{Seconds, messages, wrappers};
+use crate::wire::{Seconds, Wire, wrappers};
 
 /// Timeout for a response. Includes the wait for unresponsive nodes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -7,15 +7,16 @@ use bytes::Bytes;
 use futures::StreamExt;
 use mailstore::ports::{self, BoxStream};
 use mailstore::{BlobId, GroupId, StoreError};
+use proto_convert::{decode, enums, messages};
 use tonic::{Code, Status};
 
-use crate::call::{CallError, Channel, Context, Items, Service, Streamed, Upload};
+use crate::call::{CallError, Channel, Context, Items, Service, Streamed, Upload, request};
 use crate::generated::raft::replicate_piece::Piece;
 use crate::generated::raft::{self as proto, content};
 use crate::multiplexer::{Multiplexer, NumberedResponse, serve_multiplexed};
 use crate::status::{status, store_error};
 use crate::transport::{Access, Dialer, Services};
-use crate::wire::{Wire, decode, encode, messages};
+use crate::wire::Wire;
 
 /// Content up to this size is sent in one gRPC message.
 const WHOLE_BYTES_MAX: u64 = 64 * 1024;
@@ -116,7 +117,7 @@ impl ContentClient {
         let mode = if size <= WHOLE_BYTES_MAX {
             Mode::Whole(Box::new(Whole { client: self.clone(), group, pieces: Vec::new() }))
         } else {
-            let start = Piece::Start(encode!(ReplicateStart { group, size }));
+            let start = Piece::Start(request!(ReplicateStart { group, size }));
             Mode::Chunked(self.channel.upload(content::REPLICATE, piece(start)))
         };
         Replication { mode }
@@ -131,13 +132,13 @@ impl ContentClient {
         &self,
         request: ContentRequest,
     ) -> Result<BoxStream<Result<ContentPiece, StoreError>>, StoreError> {
-        let request = request.into_wire();
+        let request = request.to_wire();
         Ok(Items::decode(self.channel.call(content::FETCH, request).await?))
     }
 
     /// Calls [`ContentHandler::load_batch`] on the peer.
     pub async fn fetch_batch(&self, group: GroupId, blobs: Vec<BlobId>) -> Result<Vec<Bytes>, StoreError> {
-        let request = encode!(FetchBatchRequest { group, blobs });
+        let request = request!(FetchBatchRequest { group, blobs });
         Ok(self.channel.call(content::FETCH_BATCH, request).await?.contents)
     }
 }
@@ -171,7 +172,7 @@ impl Replication {
     pub async fn finish(self, blob: BlobId) -> Result<(), StoreError> {
         match self.mode {
             Mode::Whole(whole) => whole.finish(blob).await,
-            Mode::Chunked(chunks) => chunks.finish(piece(Piece::End(blob.into_wire()))).await.map(drop),
+            Mode::Chunked(chunks) => chunks.finish(piece(Piece::End(blob.to_wire()))).await.map(drop),
         }
     }
 }
@@ -234,23 +235,8 @@ fn piece(piece: Piece) -> proto::ReplicatePiece {
     proto::ReplicatePiece { piece: Some(piece) }
 }
 
-impl Wire<i32> for FetchPurpose {
-    fn into_wire(self) -> i32 {
-        let purpose = match self {
-            Self::Urgent => proto::FetchPurpose::Unspecified,
-            Self::Refill => proto::FetchPurpose::Refill,
-            Self::Move => proto::FetchPurpose::Move,
-        };
-        purpose.into()
-    }
-
-    fn from_wire(wire: i32) -> Result<Self, mailstore::DecodeError> {
-        Ok(match proto::FetchPurpose::try_from(wire) {
-            Ok(proto::FetchPurpose::Unspecified) | Err(_) => Self::Urgent,
-            Ok(proto::FetchPurpose::Refill) => Self::Refill,
-            Ok(proto::FetchPurpose::Move) => Self::Move,
-        })
-    }
+enums! {
+    FetchPurpose => FetchPurpose { Urgent => Unspecified, Refill, Move };
 }
 
 messages! {

@@ -7,13 +7,14 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::ids::ReplicaId;
 use mailstore::{GroupId, NodeId, StoreError};
+use proto_convert::messages;
 
 use crate::call::{Channel, calls};
 use crate::generated::node as proto;
 use crate::shared_settings::SettingDigest;
 use crate::standby::{LogEnd, RecoveryPoint, VoterPoll};
 use crate::transport::{Dialer, Services};
-use crate::wire::{Required, Seconds, messages};
+use crate::wire::{Required, Seconds, Wire};
 
 /// Timeout for a response. A voter change waits for a quorum of both configurations, and for content.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use mailstore::GroupId;
+use proto_convert::messages;
 
 use crate::generated::node as proto;
-use crate::wire::{Seconds, messages};
+use crate::wire::{Seconds, Wire};
 
 /// A node's part of the planners' input.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

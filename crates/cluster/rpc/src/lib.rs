@@ -8,7 +8,7 @@
 //! decides which role may call what.
 //!
 //! Each call is one row of a `calls!` table, which yields the client's method and the server's route with its access
-//! rule. Each conversion is one entry of a `messages!` table, or one `Wire` implementation.
+//! rule. Each conversion is one row of a table of `proto_convert`, or one `Wire` implementation.
 //!
 //! The crate deliberately neither interprets messages nor locates leaders. Start reading at `control.rs`, a small
 //! service, then `call/table.rs` and `wire.rs`.

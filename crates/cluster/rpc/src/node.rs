@@ -20,12 +20,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use mailstore::ports::{Caller, StorageNode};
 use mailstore::{AccountId, DecodeError, SessionId};
+use proto_convert::{decode, encode, messages};
 
 use crate::call::{Channel, Context, ExclusiveChannel, SharedStream, serve_shared_stream};
 use crate::generated::node as proto;
 use crate::multiplexer::Multiplexer;
 use crate::transport::{Dialer, Services};
-use crate::wire::{Wire, decode, encode, messages, required_fields, wrappers};
+use crate::wire::{Wire, required_fields, wrappers};
 use subscriptions::Subscriptions;
 
 /// Timeout for a call. A caller with a longer deadline retries.
@@ -156,9 +157,9 @@ impl Context {
 }
 
 impl Wire<proto::Caller> for Claim {
-    fn into_wire(self) -> proto::Caller {
+    fn to_wire(&self) -> proto::Caller {
         let Self { actor, owner, session, token, program } = self;
-        let actor = (actor != owner).then_some(actor);
+        let actor = &(actor != owner).then_some(*actor);
         encode!(Caller { owner => account, actor, session, token, program })
     }
 

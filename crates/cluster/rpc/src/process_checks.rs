@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use mailstore::{GroupId, StoreError};
+use proto_convert::messages;
 
 use crate::call::{Channel, calls};
 use crate::control::CertificateView;
 use crate::generated::node as proto;
 use crate::transport::{Dialer, Services};
-use crate::wire::{Required, Seconds, messages, wrappers};
+use crate::wire::{Required, Seconds, Wire, wrappers};
 
 /// Timeout for a response. Includes the wait for unresponsive nodes.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use mailstore::GroupId;
+use proto_convert::{enums, messages};
 use tonic::{Code, Status};
 
 use crate::call::{CallError, Channel, Context, Service, Streamed};
@@ -13,6 +14,7 @@ use crate::generated::raft::raft_answer::Outcome;
 use crate::generated::raft::{self as proto, raft};
 use crate::multiplexer::{Multiplexer, NumberedResponse, serve_multiplexed};
 use crate::transport::{Access, Dialer, Services};
+use crate::wire::Wire;
 
 /// Maximum size of a Raft message: one batch of entries and its framing.
 const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -110,14 +112,7 @@ impl RaftClient {
 
     /// Sends a call once, without retries, and awaits the response.
     pub async fn call(&self, call: RaftCall, deadline: Duration) -> Result<Bytes, RaftFailure> {
-        let kind = call.kind;
-        let request = proto::RaftRequest {
-            group: call.group.0,
-            kind: proto::Kind::from(call.kind).into(),
-            payload: call.payload,
-            target: call.target,
-        };
-        let response = tokio::time::timeout(deadline, self.send(kind, request)).await;
+        let response = tokio::time::timeout(deadline, self.send(call.kind, call.to_wire())).await;
         response.unwrap_or(Err(RaftFailure::Timeout))
     }
 
@@ -180,44 +175,12 @@ fn failure(status: &Status) -> RaftFailure {
     }
 }
 
-impl From<RaftKind> for proto::Kind {
-    fn from(kind: RaftKind) -> Self {
-        match kind {
-            RaftKind::AppendEntries => Self::AppendEntries,
-            RaftKind::Vote => Self::Vote,
-            RaftKind::TransferLeader => Self::TransferLeader,
-            RaftKind::Snapshot => Self::Snapshot,
-            RaftKind::Ping => Self::Ping,
-        }
-    }
+messages! {
+    RaftCall => RaftRequest { group, target, kind, payload };
 }
 
-impl TryFrom<proto::Kind> for RaftKind {
-    type Error = Status;
-
-    fn try_from(kind: proto::Kind) -> Result<Self, Status> {
-        match kind {
-            proto::Kind::Unspecified => Err(Status::unimplemented("unknown kind of Raft message")),
-            proto::Kind::AppendEntries => Ok(Self::AppendEntries),
-            proto::Kind::Vote => Ok(Self::Vote),
-            proto::Kind::TransferLeader => Ok(Self::TransferLeader),
-            proto::Kind::Snapshot => Ok(Self::Snapshot),
-            proto::Kind::Ping => Ok(Self::Ping),
-        }
-    }
-}
-
-impl TryFrom<proto::RaftRequest> for RaftCall {
-    type Error = Status;
-
-    fn try_from(message: proto::RaftRequest) -> Result<Self, Status> {
-        Ok(Self {
-            group: GroupId(message.group),
-            target: message.target,
-            kind: message.kind().try_into()?,
-            payload: message.payload,
-        })
-    }
+enums! {
+    RaftKind => Kind, "kind of Raft message" { AppendEntries, Vote, TransferLeader, Snapshot, Ping };
 }
 
 async fn serve_call(
@@ -225,7 +188,7 @@ async fn serve_call(
     _: Context,
     request: proto::RaftRequest,
 ) -> Result<proto::RaftResponse, CallError> {
-    let payload = handler.call(request.try_into()?).await;
+    let payload = handler.call(RaftCall::from_wire(request)?).await;
     let payload = payload.map_err(Status::failed_precondition)?;
     Ok(proto::RaftResponse { payload })
 }
@@ -238,10 +201,10 @@ async fn serve_exchange(
     Ok(serve_multiplexed(&context, calls, move |envelope| {
         let handler = Arc::clone(&handler);
         async move {
-            let response = match envelope.request.unwrap_or_default().try_into() {
+            let response = match RaftCall::from_wire(envelope.request.unwrap_or_default()) {
                 Ok(call) => handler.call(call).await,
                 // Fail only this call, not the others on the stream.
-                Err(status) => Err(Status::message(&status).to_owned()),
+                Err(error) => Err(error.to_string()),
             };
             let outcome = match response {
                 Ok(payload) => Outcome::Payload(payload),

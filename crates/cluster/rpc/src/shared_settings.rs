@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use mailstore::ids::NodeId;
+use proto_convert::messages;
 
 use crate::generated::node as proto;
-use crate::wire::{messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 /// One setting of a storage node.
 #[derive(Clone, PartialEq, Eq, Debug)]

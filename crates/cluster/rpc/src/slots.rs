@@ -8,11 +8,12 @@ use bytes::Bytes;
 use mailstore::command::Subject;
 use mailstore::slots::{MoveId, SlotCommand, SlotSet};
 use mailstore::{GroupId, StoreError};
+use proto_convert::messages;
 
 use crate::call::{Channel, calls};
 use crate::generated::node as proto;
 use crate::transport::{Dialer, Services};
-use crate::wire::{messages, required_fields, wrappers};
+use crate::wire::{Wire, required_fields, wrappers};
 
 /// Timeout for a response. The server splits longer work across calls.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,9 +5,10 @@ use std::time::Duration;
 use mailstore::GroupId;
 use mailstore::ids::ReplicaId;
 use mailstore::time::Timestamp;
+use proto_convert::messages;
 
 use crate::generated::node as proto;
-use crate::wire::{messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 /// A standby has everything that its group acknowledged before this time, including the bodies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -211,7 +211,7 @@ async fn watch(
     request: proto::WatchDirectoryRequest,
 ) -> Result<Streamed<proto::WatchDirectoryResponse>, CallError> {
     let topologies = handler.watch(request.epoch).take_until(context.shutdown());
-    Ok(Streamed::of(topologies.map(Wire::into_wire)))
+    Ok(Streamed::of(topologies.map(|topology| topology.to_wire())))
 }
 
 wrappers! {

@@ -11,15 +11,17 @@ use mailstore::members::Members;
 use mailstore::ports::{AccountAdd, AccountSelector, SecretChange};
 use mailstore::query::AccountInfo;
 use mailstore::time::Timestamp;
+use proto_convert::{Format, formats, messages, oneofs};
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::generated::admin as proto;
-use crate::wire::{Format, OrDefault, Required, Wire, messages, required, required_fields};
+use crate::wire::{OrDefault, Required, Wire, required, required_fields};
 
 messages! {
     AccountAdd => AccountAddRequest {
         address as NewAddress, secret as Required, limits, login_rules as OrDefault, idempotency_key,
     };
+    AccountSelector [account] => Selector { account as Required };
     QuotaLimits => Limits { storage_bytes, messages, mailboxes };
     Restoration => Restoration { of, is_complete => complete, partial_at };
 }
@@ -28,62 +30,20 @@ required_fields! {
     AccountSelector => Selector: "account";
 }
 
-/// An address that is to be assigned to an account.
-pub(super) struct NewAddress;
-
-impl Format<Address, String> for NewAddress {
-    fn encode(address: Address) -> String {
-        address.into_wire()
-    }
-
-    fn decode(text: String, _: &'static str) -> Result<Address, DecodeError> {
-        Address::for_new_account(&text).ok_or(DecodeError::Invalid("address"))
-    }
+formats! {
+    /// An address that is to be assigned to an account.
+    pub(super) NewAddress: Address => String, |address| address.to_wire(),
+        |text| Address::for_new_account(&text).ok_or(DecodeError::Invalid("address"));
+    /// An address that is to become an alias.
+    pub(super) NewAlias: Address => String, |address| address.to_wire(),
+        |text| Address::for_new_alias(&text).ok_or(DecodeError::Invalid("address"));
+    /// The name of an app password that is to be added.
+    pub(super) NewAppPasswordName: AppPasswordName => String, |name| name.to_wire(),
+        |text| AppPasswordName::for_new_password(&text).ok_or(DecodeError::Invalid("app password name"));
 }
 
-/// An address that is to become an alias.
-pub(super) struct NewAlias;
-
-impl Format<Address, String> for NewAlias {
-    fn encode(address: Address) -> String {
-        address.into_wire()
-    }
-
-    fn decode(text: String, _: &'static str) -> Result<Address, DecodeError> {
-        Address::for_new_alias(&text).ok_or(DecodeError::Invalid("address"))
-    }
-}
-
-/// The name of an app password that is to be added.
-pub(super) struct NewAppPasswordName;
-
-impl Format<AppPasswordName, String> for NewAppPasswordName {
-    fn encode(name: AppPasswordName) -> String {
-        name.into_wire()
-    }
-
-    fn decode(text: String, _: &'static str) -> Result<AppPasswordName, DecodeError> {
-        AppPasswordName::for_new_password(&text).ok_or(DecodeError::Invalid("app password name"))
-    }
-}
-
-impl Wire<proto::Selector> for AccountSelector {
-    fn into_wire(self) -> proto::Selector {
-        use proto::selector::Account;
-        let account = match self {
-            Self::Address(address) => Account::Address(address.into_wire()),
-            Self::Id(id) => Account::Id(id.into_wire()),
-        };
-        proto::Selector { account: Some(account) }
-    }
-
-    fn from_wire(wire: proto::Selector) -> Result<Self, DecodeError> {
-        use proto::selector::Account;
-        match wire.account.ok_or(DecodeError::Missing("account"))? {
-            Account::Address(text) => Wire::from_wire(text).map(Self::Address),
-            Account::Id(text) => Wire::from_wire(text).map(Self::Id),
-        }
-    }
+oneofs! {
+    AccountSelector => selector::Account, "kind of selector" { Address(address) => Address(address), Id(id) => Id(id) };
 }
 
 /// Redacts the secret, so that `{:?}` cannot leak a password into a log.
@@ -102,11 +62,11 @@ impl Drop for proto::secret::Secret {
 }
 
 impl Wire<proto::Secret> for SecretChange {
-    fn into_wire(self) -> proto::Secret {
+    fn to_wire(&self) -> proto::Secret {
         use proto::secret::Secret;
         let secret = match self {
-            Self::Password(mut text) => Secret::Password(std::mem::take(&mut *text)),
-            Self::Hash(text) => Secret::Hash(text),
+            Self::Password(text) => Secret::Password(String::clone(text)),
+            Self::Hash(text) => Secret::Hash(text.clone()),
         };
         proto::Secret { secret: Some(secret) }
     }
@@ -123,8 +83,8 @@ impl Wire<proto::Secret> for SecretChange {
 
 /// A generated app password.
 impl Wire<Option<proto::Secret>> for Zeroizing<String> {
-    fn into_wire(self) -> Option<proto::Secret> {
-        Some(SecretChange::Password(self).into_wire())
+    fn to_wire(&self) -> Option<proto::Secret> {
+        Some(SecretChange::Password(self.clone()).to_wire())
     }
 
     fn from_wire(wire: Option<proto::Secret>) -> Result<Self, DecodeError> {
@@ -137,21 +97,20 @@ impl Wire<Option<proto::Secret>> for Zeroizing<String> {
 
 /// Credentials are not sent.
 impl Wire<proto::Account> for AccountInfo {
-    fn into_wire(self) -> proto::Account {
-        let account = self.account;
-        let team = account.is_team();
-        let Forwarding { forward, vacation } = self.forwarding;
+    fn to_wire(&self) -> proto::Account {
+        let account = &self.account;
+        let Forwarding { forward, vacation } = &self.forwarding;
         let (state, purge_after) = match account.state {
             AccountState::Active => (proto::AccountState::Active, None),
             AccountState::Suspended => (proto::AccountState::Suspended, None),
             AccountState::Removed { purge_after } => (proto::AccountState::Removed, Some(purge_after.0)),
         };
         proto::Account {
-            id: account.id.into_wire(),
-            address: account.address.into_wire(),
+            id: account.id.to_wire(),
+            address: account.address.to_wire(),
             state: state.into(),
             purge_after,
-            limits: Some(account.limits.into_wire()),
+            limits: Some(account.limits.to_wire()),
             used_bytes: account.usage.storage_bytes,
             used_messages: account.usage.messages,
             mailboxes: self.mailboxes,
@@ -159,19 +118,19 @@ impl Wire<proto::Account> for AccountInfo {
             secret_version: account.credentials_version,
             modseq: account.modseq.0,
             uid_validity: account.uid_validity.get(),
-            aliases: self.aliases.into_iter().collect::<Vec<_>>().into_wire(),
-            home: account.backend.into_wire(),
-            restoration: account.restoration.into_wire(),
-            login_rules: OrDefault::encode(self.login_rules),
-            app_passwords: self.app_passwords.into_wire(),
+            aliases: self.aliases.to_wire(),
+            home: account.backend.to_wire(),
+            restoration: account.restoration.to_wire(),
+            login_rules: Some(self.login_rules.to_wire()),
+            app_passwords: self.app_passwords.to_wire(),
             suspended_by_domain: self.is_suspended_by_domain,
-            last_login: self.last_login.into_wire(),
-            last_use: self.last_use.into_wire(),
+            last_login: self.last_login.to_wire(),
+            last_use: self.last_use.to_wire(),
             from_source: self.is_from_source,
-            login_names: self.login_names.into_iter().collect::<Vec<_>>().into_wire(),
-            team,
-            forward: (!forward.targets.is_empty()).then(|| forward.into_wire()),
-            vacation: vacation.into_wire(),
+            login_names: self.login_names.to_wire(),
+            team: account.is_team(),
+            forward: (!forward.targets.is_empty()).then(|| forward.to_wire()),
+            vacation: vacation.to_wire(),
         }
     }
 
@@ -194,11 +153,11 @@ impl Wire<proto::Account> for AccountInfo {
         Ok(Self {
             account,
             mailboxes: wire.mailboxes,
-            aliases: Vec::<Address>::from_wire(wire.aliases)?.into_iter().collect(),
-            login_rules: OrDefault::decode(wire.login_rules, "login_rules")?,
+            aliases: Wire::from_wire(wire.aliases)?,
+            login_rules: <OrDefault>::decode(wire.login_rules, "login_rules")?,
             app_passwords: Wire::from_wire(wire.app_passwords)?,
             source_key: None,
-            login_names: Vec::<Address>::from_wire(wire.login_names)?.into_iter().collect(),
+            login_names: Wire::from_wire(wire.login_names)?,
             unsettled_address: None,
             domain_policy: DomainPolicy::default(),
             is_suspended_by_domain: wire.suspended_by_domain,
@@ -207,7 +166,7 @@ impl Wire<proto::Account> for AccountInfo {
             is_from_source: wire.from_source,
             members: Members::new(),
             forwarding: Forwarding {
-                forward: OrDefault::decode(wire.forward, "forward")?,
+                forward: <OrDefault>::decode(wire.forward, "forward")?,
                 vacation: Wire::from_wire(wire.vacation)?,
             },
         })

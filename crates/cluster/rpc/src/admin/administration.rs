@@ -1,9 +1,11 @@
 //! The calls for accounts, mailboxes, sessions and nodes.
 
+use proto_convert::messages;
+
 use super::accounts::{NewAddress, NewAlias, NewAppPasswordName};
 use crate::call::{Collected, Items, admin_service};
 use crate::generated::admin as proto;
-use crate::wire::{OrDefault, Required, Seconds, messages, wrappers};
+use crate::wire::{OrDefault, Required, Seconds, Wire, wrappers};
 
 mailstore::administration_calls!(admin_service {
     via calls;

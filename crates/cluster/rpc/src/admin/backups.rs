@@ -12,6 +12,7 @@ use mailstore::ports::backup::{
 use mailstore::ports::{AccountSelector, BoxStream};
 use mailstore::time::{InternalDate, Timestamp};
 use mailstore::{AccountId, ClusterId, DecodeError, GroupId, NodeId, Outage, StoreError};
+use proto_convert::{decode, formats, messages, oneofs, scalars};
 use tokio::time::Instant;
 
 use super::AdminClient;
@@ -19,9 +20,8 @@ use super::accounts::NewAddress;
 use super::import::TimeZone;
 use crate::call::{Channel, Items, Method, Payload, PerActor, PortSource, calls};
 use crate::generated::admin as proto;
-use crate::generated::admin::verify_backups_step::Step;
 use crate::transport::{Access, Services};
-use crate::wire::{Format, Seconds, Wire, decode, encode, messages};
+use crate::wire::{Seconds, Wire};
 
 /// How long to wait for a starting node, and how often to poll it.
 const STARTUP_WAIT: Duration = Duration::from_mins(1);
@@ -52,7 +52,7 @@ calls! {
 
     client {
         async fn queue_salvaged(&self, account: AccountId, envelope: Bytes, message: Bytes) -> Result<bool, StoreError> {
-            let request = (account, envelope, message).into_wire();
+            let request = (account, envelope, message).to_wire();
             Ok(self.inspections.call(proto::backup::QUEUE_SALVAGED, request).await?.is_queued)
         }
 
@@ -65,7 +65,7 @@ calls! {
             } else {
                 proto::backup::RESTORE
             };
-            Ok(Items::decode(self.backups.call(method, request.into_wire()).await?))
+            Ok(Items::decode(self.backups.call(method, request.to_wire()).await?))
         }
     }
 }
@@ -149,73 +149,39 @@ messages! {
     RestoreOutlook => RestoreOutlook { stage => restores_mail, done, total, remaining => remaining_seconds as Option<Seconds> };
 }
 
-impl Wire<bool> for RestoreStage {
-    fn into_wire(self) -> bool {
-        self == Self::Mail
-    }
-
-    fn from_wire(restores_mail: bool) -> Result<Self, DecodeError> {
-        Ok(if restores_mail { Self::Mail } else { Self::Accounts })
-    }
+oneofs! {
+    VerifyStep => verify_backups_step::Step in VerifyBackupsStep.step, "step" {
+        Read(bytes) => ReadBytes(bytes),
+        Fault(BackupFault::File { name, detail, is_harmless }) => File(DamagedFile { name, detail, is_harmless => harmless }),
+        Fault(BackupFault::Account { address, messages, at }) => Account(DamagedAccount { address, messages, at }),
+    };
 }
 
-/// An optional address in a field that is not optional.
-struct EmptyIfNone;
-
-impl Format<Option<Address>, String> for EmptyIfNone {
-    fn encode(address: Option<Address>) -> String {
-        address.map(Wire::into_wire).unwrap_or_default()
-    }
-
-    fn decode(text: String, _: &'static str) -> Result<Option<Address>, DecodeError> {
-        Wire::from_wire(Some(text).filter(|text| !text.is_empty()))
-    }
+scalars! {
+    RestoreStage => bool, |stage| *stage == Self::Mail, |restores_mail| Ok(if restores_mail { Self::Mail } else { Self::Accounts });
 }
 
-impl Wire<proto::VerifyBackupsStep> for VerifyStep {
-    fn into_wire(self) -> proto::VerifyBackupsStep {
-        let step = match self {
-            Self::Read(bytes) => Step::ReadBytes(bytes),
-            Self::Fault(BackupFault::File { name, detail, is_harmless }) => {
-                Step::File(encode!(DamagedFile { name, detail, is_harmless => harmless }))
-            }
-            Self::Fault(BackupFault::Account { address, messages, at }) => {
-                Step::Account(encode!(DamagedAccount { address, messages, at }))
-            }
-        };
-        proto::VerifyBackupsStep { step: Some(step) }
-    }
-
-    fn from_wire(wire: proto::VerifyBackupsStep) -> Result<Self, DecodeError> {
-        Ok(match wire.step.ok_or(DecodeError::Missing("step"))? {
-            Step::ReadBytes(bytes) => Self::Read(bytes),
-            Step::File(file) => {
-                decode!(file => DamagedFile { name, detail, is_harmless => harmless });
-                Self::Fault(BackupFault::File { name, detail, is_harmless })
-            }
-            Step::Account(account) => {
-                decode!(account => DamagedAccount { address, messages, at });
-                Self::Fault(BackupFault::Account { address, messages, at })
-            }
-        })
-    }
+formats! {
+    /// An optional address in a field that is not optional.
+    EmptyIfNone: Option<Address> => String, |address| address.as_ref().map(Wire::to_wire).unwrap_or_default(),
+        |text| if text.is_empty() { Ok(None) } else { Address::from_wire(text).map(Some) };
 }
 
 /// A dry run is a separate method, so that a version that does not know it cannot restore by mistake.
 impl Wire<proto::RestoreRequest> for RestoreRequest {
-    fn into_wire(self) -> proto::RestoreRequest {
-        let (account, to) = match self.accounts {
-            RestoreSelection::One(account, to) => (Some(account), to),
+    fn to_wire(&self) -> proto::RestoreRequest {
+        let (account, to) = match &self.accounts {
+            RestoreSelection::One(account, to) => (Some(account.to_wire()), to.to_wire()),
             RestoreSelection::Missing => (None, None),
         };
         proto::RestoreRequest {
-            account: account.into_wire(),
-            cluster: self.from.into_wire(),
+            account,
+            cluster: self.from.to_wire(),
             groups: self.groups,
-            to: to.into_wire(),
-            at: self.at.into_wire(),
-            mailbox: self.mailbox.into_wire(),
-            uids: self.uids.into_wire(),
+            to,
+            at: self.at.to_wire(),
+            mailbox: self.mailbox.to_wire(),
+            uids: self.uids.to_wire(),
             original: self.destination == RestoreDestination::Original,
         }
     }

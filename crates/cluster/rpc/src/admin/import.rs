@@ -11,13 +11,14 @@ use mailstore::limits::IMPORT_MESSAGES_MAX;
 use mailstore::ports::{AccountExtras, AccountSelector, Import, MessageWithContent};
 use mailstore::time::InternalDate;
 use mailstore::{DecodeError, MailboxId, StoreError, Uid, UidSet};
+use proto_convert::{Format, decode, formats, messages};
 
 use super::AdminClient;
 use crate::call::{PerActor, PortSource, calls};
 use crate::generated::admin as proto;
 use crate::status::decoded;
 use crate::transport::{Access, Services};
-use crate::wire::{Format, Wire, decode, messages};
+use crate::wire::Wire;
 
 /// System flags and their IMAP names.
 const SYSTEM_FLAGS: [(SystemFlag, &str); 5] = [
@@ -57,7 +58,7 @@ calls! {
             let of_flags = flags.chunks(IMPORT_MESSAGES_MAX).map(|flags| (flags.to_vec(), UidSet::new()));
             let parts: Vec<_> = of_flags.chain([(Vec::new(), gone)]).collect();
             for (flags, gone) in parts {
-                let request = (account.clone(), mailbox, flags, gone).into_wire();
+                let request = (account.clone(), mailbox, flags, gone).to_wire();
                 self.messages.call(proto::import::IMPORT_CHANGES, request).await?;
             }
             Ok(())
@@ -75,7 +76,7 @@ calls! {
         ) -> Result<ImportReply, StoreError> {
             match import.without_messages::<MessageWithContent>() {
                 Ok(import) => {
-                    let request = (account.clone(), import).into_wire();
+                    let request = (account.clone(), import).to_wire();
                     decoded(self.messages.call(proto::import::IMPORT_STEP, request).await?)
                 }
                 Err((origin, mailbox, messages)) => {
@@ -94,12 +95,12 @@ pub(super) fn serve(services: &mut Services, import: PerActor<dyn Import>) {
         .route(proto::import::IMPORT_MESSAGES, Access::Admin, batches::receive)
         .route(proto::import::IMPORT_EXTRAS, Access::Admin, extras::receive)
         .route(proto::import::IMPORT_CHANGES, Access::Admin, |import, _, request| async move {
-            decode!(request => (account, mailbox, flags, gone));
-            Ok(import.import_changes(&account, mailbox, flags, gone).await?.into_wire())
+            let (account, mailbox, flags, gone) = Wire::from_wire(request)?;
+            Ok(import.import_changes(&account, mailbox, flags, gone).await?.to_wire())
         })
         .route(proto::import::IMPORT_STEP, Access::Admin, |import, _, request| async move {
-            decode!(request => (account, step));
-            Ok(import.import_step(&account, step).await?.into_wire())
+            let (account, step) = Wire::from_wire(request)?;
+            Ok(import.import_step(&account, step).await?.to_wire())
         });
 }
 
@@ -120,7 +121,7 @@ messages! {
 /// Flags that cannot be set and invalid keywords, which some servers report, are dropped rather than failing the
 /// message.
 impl Wire<Vec<String>> for NamedFlags {
-    fn into_wire(self) -> Vec<String> {
+    fn to_wire(&self) -> Vec<String> {
         let system = SYSTEM_FLAGS.iter().filter(|(flag, _)| self.system.has(*flag));
         let system = system.map(|(_, name)| (*name).to_owned());
         system.chain(self.keywords.iter().map(ToString::to_string)).collect()
@@ -143,14 +144,14 @@ impl Wire<Vec<String>> for NamedFlags {
 }
 
 impl Wire<Vec<proto::UidRange>> for UidSet {
-    fn into_wire(self) -> Vec<proto::UidRange> {
-        self.ranges().map(Wire::into_wire).collect()
+    fn to_wire(&self) -> Vec<proto::UidRange> {
+        self.ranges().map(|range| range.to_wire()).collect()
     }
 
     fn from_wire(wire: Vec<proto::UidRange>) -> Result<Self, DecodeError> {
         let mut uids = Self::new();
         for range in wire {
-            decode!(range => (first, last));
+            let (first, last) = Wire::from_wire(range)?;
             uids.insert_range(first, last);
         }
         Ok(uids)
@@ -158,16 +159,16 @@ impl Wire<Vec<proto::UidRange>> for UidSet {
 }
 
 impl Wire<proto::MessageToImport> for MessageWithContent {
-    fn into_wire(self) -> proto::MessageToImport {
+    fn to_wire(&self) -> proto::MessageToImport {
         proto::MessageToImport {
-            octets: self.content,
-            flags: self.flags.into_wire(),
+            octets: self.content.clone(),
+            flags: self.flags.to_wire(),
             internal_date: self.internal_date.seconds,
-            zone_minutes: TimeZone::encode(self.internal_date.zone_minutes),
-            saved: self.saved.into_wire(),
-            uid: self.uid.into_wire(),
+            zone_minutes: TimeZone::encode(&self.internal_date.zone_minutes),
+            saved: self.saved.to_wire(),
+            uid: self.uid.to_wire(),
             pop3_place: self.uidl.as_ref().and_then(Uidl::position),
-            uidl: self.uidl.into_wire(),
+            uidl: self.uidl.to_wire(),
         }
     }
 
@@ -184,17 +185,9 @@ impl Wire<proto::MessageToImport> for MessageWithContent {
     }
 }
 
-/// An offset from UTC in minutes.
-pub(super) struct TimeZone;
-
-impl Format<i16, i32> for TimeZone {
-    fn encode(minutes: i16) -> i32 {
-        minutes.into()
-    }
-
-    fn decode(minutes: i32, _: &'static str) -> Result<i16, DecodeError> {
-        minutes.try_into().map_err(|_| DecodeError::Invalid("time zone"))
-    }
+formats! {
+    /// An offset from UTC in minutes.
+    pub(super) TimeZone: i16 => i32, |minutes| (*minutes).into(), |wire| wire.try_into().map_err(|_| DecodeError::Invalid("time zone"));
 }
 
 #[cfg(test)]
@@ -205,7 +198,7 @@ mod tests {
     fn unsettable_flags_are_dropped() {
         let names = ["\\seen", "\\Recent", "$Junk", "\\Forwarded", "no atom", "$JUNK"];
         let flags = NamedFlags::from_wire(names.map(str::to_owned).to_vec()).expect("flags");
-        let names: Vec<String> = flags.into_wire();
+        let names: Vec<String> = flags.to_wire();
         assert_eq!(names, ["\\Seen", "$Junk"]);
     }
 }

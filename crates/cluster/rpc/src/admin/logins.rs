@@ -4,15 +4,16 @@ use mailstore::account::Credentials;
 use mailstore::error::DecodeError;
 use mailstore::login::{AppPassword, LoginRules, ProtocolSwitch, Protocols};
 use mailstore::ports::AccountSelector;
+use proto_convert::{decode, encode};
 
 use crate::generated::admin as proto;
-use crate::wire::{Wire, decode, encode};
+use crate::wire::Wire;
 
 /// `None` means all protocols, including those added by later versions.
 impl Wire<Option<proto::Protocols>> for Protocols {
-    fn into_wire(self) -> Option<proto::Protocols> {
+    fn to_wire(&self) -> Option<proto::Protocols> {
         let names = || self.names().map(str::to_owned).collect();
-        (self != Self::ALL).then(|| proto::Protocols { names: names() })
+        (*self != Self::ALL).then(|| proto::Protocols { names: names() })
     }
 
     fn from_wire(wire: Option<proto::Protocols>) -> Result<Self, DecodeError> {
@@ -24,9 +25,9 @@ impl Wire<Option<proto::Protocols>> for Protocols {
 }
 
 impl Wire<proto::LoginRules> for LoginRules {
-    fn into_wire(self) -> proto::LoginRules {
+    fn to_wire(&self) -> proto::LoginRules {
         proto::LoginRules {
-            protocols: self.protocols.into_wire(),
+            protocols: self.protocols.to_wire(),
             networks: self.networks.iter().map(ToString::to_string).collect(),
         }
     }
@@ -43,7 +44,7 @@ impl Wire<proto::LoginRules> for LoginRules {
 
 /// Credentials are not sent.
 impl Wire<proto::AppPassword> for AppPassword {
-    fn into_wire(self) -> proto::AppPassword {
+    fn to_wire(&self) -> proto::AppPassword {
         let Self { number, name, protocols, credentials: _, created, used } = self;
         encode!(AppPassword { number, name, protocols, created, used })
     }
@@ -56,10 +57,10 @@ impl Wire<proto::AppPassword> for AppPassword {
 }
 
 impl Wire<proto::AccountSwitchProtocolsRequest> for (AccountSelector, ProtocolSwitch) {
-    fn into_wire(self) -> proto::AccountSwitchProtocolsRequest {
+    fn to_wire(&self) -> proto::AccountSwitchProtocolsRequest {
         let [on, off] =
             [self.1.on, self.1.off].map(|protocols| protocols.names().map(str::to_owned).collect());
-        proto::AccountSwitchProtocolsRequest { account: self.0.into_wire(), on, off }
+        proto::AccountSwitchProtocolsRequest { account: self.0.to_wire(), on, off }
     }
 
     fn from_wire(wire: proto::AccountSwitchProtocolsRequest) -> Result<Self, DecodeError> {

@@ -6,6 +6,7 @@ use mailstore::mailbox::{Mailbox, SpecialUse};
 use mailstore::query::{MailboxTree, TreeEntry};
 use mailstore::time::Timestamp;
 use mailstore::{DecodeError, MailboxId, ModSeq, StoreError};
+use proto_convert::scalars;
 
 use crate::call::{Collected, ResponseFormat, Streamed};
 use crate::generated::admin as proto;
@@ -26,28 +27,23 @@ impl ResponseFormat<MailboxTree, Streamed<proto::Mailbox>> for Collected {
     }
 }
 
-impl Wire<Vec<String>> for SpecialUse {
-    fn into_wire(self) -> Vec<String> {
-        let named = Self::NAMES.iter().filter(|(bit, _)| self.contains(*bit));
-        named.map(|(_, name)| (*name).to_owned()).collect()
-    }
-
-    fn from_wire(wire: Vec<String>) -> Result<Self, DecodeError> {
-        wire.iter().try_fold(Self::NONE, |uses, name| {
+scalars! {
+    SpecialUse => Vec<String>,
+        |uses| Self::NAMES.iter().filter(|(bit, _)| uses.contains(*bit)).map(|(_, name)| (*name).to_owned()).collect(),
+        |wire| wire.iter().try_fold(Self::NONE, |uses, name| {
             let bit = Self::named(name).ok_or(DecodeError::Unknown("special use"))?;
             Ok(Self(uses.0 | bit.0))
-        })
-    }
+        });
 }
 
 impl Wire<proto::Mailbox> for TreeEntry {
-    fn into_wire(self) -> proto::Mailbox {
+    fn to_wire(&self) -> proto::Mailbox {
         let named = proto::Mailbox {
-            name: self.name.into_wire(),
+            name: self.name.to_wire(),
             subscribed: self.subscribed,
             ..proto::Mailbox::default()
         };
-        let Some(mailbox) = self.mailbox else {
+        let Some(mailbox) = &self.mailbox else {
             return named;
         };
         proto::Mailbox {
@@ -56,14 +52,14 @@ impl Wire<proto::Mailbox> for TreeEntry {
             messages: mailbox.messages,
             unseen: mailbox.unseen,
             size_bytes: mailbox.size_bytes,
-            special_use: mailbox.special_use.into_wire(),
-            uid_next: mailbox.uid_next.into_wire(),
+            special_use: mailbox.special_use.to_wire(),
+            uid_next: mailbox.uid_next.to_wire(),
             highest_modseq: mailbox.highest_modseq.0,
             expunge_floor: mailbox.expunge_floor.0,
-            first_recent_uid: mailbox.first_recent_uid.into_wire(),
+            first_recent_uid: mailbox.first_recent_uid.to_wire(),
             recent: mailbox.recent,
             deleted: mailbox.deleted,
-            keywords: mailbox.keywords.into_wire(),
+            keywords: mailbox.keywords.to_wire(),
             created: mailbox.created.0,
             is_virtual: mailbox.is_virtual,
             ..named

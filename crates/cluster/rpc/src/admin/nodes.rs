@@ -4,9 +4,10 @@ use mailstore::GroupId;
 use mailstore::error::DecodeError;
 use mailstore::ports::{GroupStatus, LeaderStatus, NodeStatus, SessionInfo, TextIndexStatus};
 use mailstore::time::Timestamp;
+use proto_convert::messages;
 
 use crate::generated::admin as proto;
-use crate::wire::{Wire, messages};
+use crate::wire::Wire;
 
 messages! {
     SessionInfo => Session { session => id, account, address, protocol, peer, proxy, since, backend => home, master };
@@ -16,12 +17,12 @@ messages! {
 }
 
 impl Wire<proto::Node> for NodeStatus {
-    fn into_wire(self) -> proto::Node {
+    fn to_wire(&self) -> proto::Node {
         let groups = self.groups.iter().map(|group| encode_group(&self.node, group));
         proto::Node {
             groups: groups.collect(),
-            name: self.node,
-            version: self.version,
+            name: self.node.clone(),
+            version: self.version.clone(),
             started: self.started.0,
             blob_bytes: self.blob_bytes,
             disk_free_bytes: self.disk_free_bytes,

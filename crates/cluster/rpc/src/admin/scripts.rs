@@ -2,10 +2,11 @@
 
 use mailstore::error::DecodeError;
 use mailstore::script::ScriptFailure;
+use proto_convert::messages;
 
 use crate::call::{Items, admin_service};
 use crate::generated::admin as proto;
-use crate::wire::{Wire, messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 mailstore::script_calls!(admin_service {
     via calls;
@@ -39,12 +40,12 @@ wrappers! {
 }
 
 impl Wire<proto::ScriptListResponse> for ScriptList {
-    fn into_wire(self) -> proto::ScriptListResponse {
+    fn to_wire(&self) -> proto::ScriptListResponse {
         let scripts = self.sizes.iter().map(|(name, size)| proto::Script {
             name: name.to_string(),
             size_bytes: *size,
             active: self.active.as_ref() == Some(name),
-            failure: self.failures.get(name).cloned().into_wire(),
+            failure: self.failures.get(name).map(Wire::to_wire),
         });
         proto::ScriptListResponse { scripts: scripts.collect() }
     }

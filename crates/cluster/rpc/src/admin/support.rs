@@ -1,11 +1,10 @@
 //! The calls of a help desk.
 
-use mailstore::error::DecodeError;
+use proto_convert::{messages, oneofs};
 
 use crate::call::{Items, admin_service};
 use crate::generated::admin as proto;
-use crate::generated::admin::account_scope::Scope;
-use crate::wire::{OrDefault, Required, Wire, messages};
+use crate::wire::{OrDefault, Required, Wire};
 
 mailstore::support_calls!(admin_service {
     via calls;
@@ -20,26 +19,15 @@ mailstore::support_calls!(admin_service {
 });
 
 messages! {
+    AccountScope [scope] => AccountScope { scope as Required };
     AccountPage => SitePage { after, limit };
 }
 
-impl Wire<proto::AccountScope> for AccountScope {
-    fn into_wire(self) -> proto::AccountScope {
-        let scope = match self {
-            Self::Account(account) => Scope::Account(account.into_wire()),
-            Self::Domain(name, page) => Scope::Domain((name, page).into_wire()),
-            Self::Site => Scope::Site(proto::Done {}),
-            Self::SitePage(page) => Scope::SitePage(page.into_wire()),
-        };
-        proto::AccountScope { scope: Some(scope) }
-    }
-
-    fn from_wire(wire: proto::AccountScope) -> Result<Self, DecodeError> {
-        match wire.scope.ok_or(DecodeError::Missing("scope"))? {
-            Scope::Account(account) => Wire::from_wire(account).map(Self::Account),
-            Scope::Domain(domain) => Wire::from_wire(domain).map(|(name, page)| Self::Domain(name, page)),
-            Scope::Site(_) => Ok(Self::Site),
-            Scope::SitePage(page) => Wire::from_wire(page).map(Self::SitePage),
-        }
-    }
+oneofs! {
+    AccountScope => account_scope::Scope, "scope" {
+        Account(account) => Account(account),
+        Domain(name, AccountPage { after, limit }) => Domain(DomainAccountsRequest { name, after, limit }),
+        Site => Site,
+        SitePage(page) => SitePage(page),
+    };
 }

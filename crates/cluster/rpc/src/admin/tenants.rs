@@ -4,11 +4,12 @@ use mailstore::DecodeError;
 use mailstore::domain::Hosting;
 use mailstore::links::Holder;
 use mailstore::members::MemberState;
+use proto_convert::{formats, messages, scalars};
 
 use super::accounts::NewAddress;
 use crate::call::{Collected, Items, admin_service};
 use crate::generated::admin as proto;
-use crate::wire::{Format, OrDefault, Wire, messages, wrappers};
+use crate::wire::{OrDefault, Wire, wrappers};
 
 mailstore::tenant_calls!(admin_service {
     via calls;
@@ -54,48 +55,15 @@ wrappers! {
     DomainSetProgress { accounts: u64 };
 }
 
-impl Wire<Option<String>> for Hosting {
-    fn into_wire(self) -> Option<String> {
-        self.name().map(str::to_owned)
-    }
-
-    fn from_wire(wire: Option<String>) -> Result<Self, DecodeError> {
-        Self::named(wire.as_deref()).ok_or(DecodeError::Unknown("hosting"))
-    }
+scalars! {
+    Hosting => Option<String>, |hosting| hosting.name().map(str::to_owned),
+        |wire| Self::named(wire.as_deref()).ok_or(DecodeError::Unknown("hosting"));
+    MemberState => String, |state| state.as_str().to_owned(), |wire| Ok(Self::named(&wire));
 }
 
-impl Wire<String> for MemberState {
-    fn into_wire(self) -> String {
-        self.as_str().to_owned()
-    }
-
-    fn from_wire(wire: String) -> Result<Self, DecodeError> {
-        Ok(Self::named(&wire))
-    }
-}
-
-/// The name of a domain that is to be created.
-struct NewDomain;
-
-impl Format<DomainName, String> for NewDomain {
-    fn encode(name: DomainName) -> String {
-        name.into_wire()
-    }
-
-    fn decode(text: String, _: &'static str) -> Result<DomainName, DecodeError> {
-        DomainName::for_new_domain(&text).ok_or(DecodeError::Invalid("domain"))
-    }
-}
-
-/// A sum that is capped at 64 bits.
-struct Saturating;
-
-impl Format<u128, u64> for Saturating {
-    fn encode(sum: u128) -> u64 {
-        u64::try_from(sum).unwrap_or(u64::MAX)
-    }
-
-    fn decode(sum: u64, _: &'static str) -> Result<u128, DecodeError> {
-        Ok(sum.into())
-    }
+formats! {
+    /// The name of a domain that is to be created.
+    NewDomain: DomainName => String, |name| name.to_wire(), |text| DomainName::for_new_domain(&text).ok_or(DecodeError::Invalid("domain"));
+    /// A sum that is capped at 64 bits.
+    Saturating: u128 => u64, |sum| u64::try_from(*sum).unwrap_or(u64::MAX), |wire| Ok(wire.into());
 }

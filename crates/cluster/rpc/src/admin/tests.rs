@@ -86,7 +86,7 @@ impl Fixture {
 }
 
 fn assert_round_trip<P, T: Wire<P> + Clone + PartialEq + std::fmt::Debug>(value: &T) {
-    assert_eq!(T::from_wire(value.clone().into_wire()).as_ref(), Ok(value));
+    assert_eq!(T::from_wire(value.to_wire()).as_ref(), Ok(value));
 }
 
 const DEMO: &str = "Address(Address(\"demo@example.org\"))";
@@ -325,7 +325,7 @@ fn invalid_messages_are_rejected() {
     fn check<P, T: Wire<P>>(message: P, expected: DecodeError) {
         assert_eq!(T::from_wire(message).err(), Some(expected));
     }
-    let good = || -> proto::Account { account(AccountState::Active).into_wire() };
+    let good = || -> proto::Account { account(AccountState::Active).to_wire() };
     let change = |change: fn(&mut proto::Account)| {
         let mut message = good();
         change(&mut message);
@@ -358,6 +358,6 @@ fn special_uses_have_names() {
 
 #[test]
 fn debug_output_redacts_secrets() {
-    let secret: proto::Secret = SecretChange::password("hunter2").into_wire();
+    let secret: proto::Secret = SecretChange::password("hunter2").to_wire();
     assert!(!format!("{secret:?}").contains("hunter2"));
 }

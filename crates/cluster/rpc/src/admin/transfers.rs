@@ -1,11 +1,11 @@
 //! Protobuf conversions for transfers of messages to another account.
 
-use mailstore::error::DecodeError;
 use mailstore::ports::{AccountSelector, StartedTransfer, TransferRequest};
 use mailstore::transfer::TransferKind;
+use proto_convert::{formats, messages};
 
 use crate::generated::admin as proto;
-use crate::wire::{Format, Required, messages};
+use crate::wire::{Required, Wire};
 
 messages! {
     (AccountSelector, TransferRequest) [(account, TransferRequest { kind, mailbox, first, last, to, target })]
@@ -16,18 +16,12 @@ messages! {
     StartedTransfer => TransferBeginResponse { number, messages, next => next_uid };
 }
 
-/// Whether a transfer keeps the original messages.
-struct IsCopy;
-
-impl Format<TransferKind, bool> for IsCopy {
-    fn encode(kind: TransferKind) -> bool {
-        match kind {
+formats! {
+    /// Whether a transfer keeps the original messages.
+    IsCopy: TransferKind => bool,
+        |kind| match kind {
             TransferKind::Copy => true,
             TransferKind::Move => false,
-        }
-    }
-
-    fn decode(is_copy: bool, _: &'static str) -> Result<TransferKind, DecodeError> {
-        Ok(if is_copy { TransferKind::Copy } else { TransferKind::Move })
-    }
+        },
+        |is_copy| Ok(if is_copy { TransferKind::Copy } else { TransferKind::Move });
 }

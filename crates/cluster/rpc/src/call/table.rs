@@ -25,7 +25,7 @@ use crate::wire::{Plain, Wire};
 /// | signature | The port's method, without `&self` and `Result` |
 /// | `[names]` | Optional, after the parameters: the names by which the request refers to them |
 /// | `-> T as Format` | Optional: the [`ResponseFormat`] of a streamed result |
-/// | `service::METHOD(..)` | The method, and its request: [fields](crate::wire), or one value for the whole message |
+/// | `service::METHOD(..)` | The method, and its request: [fields](proto_convert), or one value for the whole message |
 /// | `for Lookup` | The [`Access`](crate::transport::Access) rule that the server enforces |
 /// | `via requests` | The client's [`Channel`](super::Channel) field, which determines the connection and the limits |
 ///
@@ -48,7 +48,7 @@ macro_rules! calls {
                 use $crate::{call::ResponseFormat, wire::OrPlain};
                 $crate::call::own!($($parameters)*);
                 $crate::call::rebind!([$($($alias)*)?] from $($parameters)*);
-                let request = $crate::wire::encode!($($request)+);
+                let request = $crate::call::request!($($request)+);
                 let response = self.$channel.call(proto::$service::$method, request).await?;
                 <OrPlain<$($format)?> as ResponseFormat<$result, _>>::receive(response).await
             })+
@@ -61,7 +61,7 @@ macro_rules! calls {
                 proto::$service::$method,
                 $crate::transport::Access::$access,
                 |port, _context, request| async move {
-                    $crate::wire::decode!(request => $($request)+);
+                    $crate::call::request!(request => $($request)+);
                     $crate::call::rebind!([$($($alias)*)?] into $($parameters)*);
                     let result = $crate::call::invoke!(port.$name(), _context; $($parameters)*).await?;
                     Ok(<OrPlain<$($format)?> as ResponseFormat<$result, _>>::respond(result))
@@ -92,6 +92,17 @@ macro_rules! admin_service {
             $(fn $name $parameters [$($alias)*] -> $result $(as $format)? = $service::$method $request for Admin via $channel;)+
         }
     };
+}
+
+/// Builds a request from the variables that a row names. With `wire =>`, binds them instead, or returns the error with `?`.
+macro_rules! request {
+    ($wire:ident => $message:ident $fields:tt) => { proto_convert::decode!($wire => $message $fields); };
+    ($wire:ident => $value:tt) => { let $value = Wire::from_wire($wire)?; };
+    ($message:ident { $($name:ident $(=> $field:ident)? $(as $format:ty)?),* $(,)? }) => {{
+        $(let $name = &$name;)*
+        proto_convert::encode!($message { $($name $(=> $field)? $(as $format)?),* })
+    }};
+    ($value:tt) => { Wire::to_wire(&$value) };
 }
 
 /// Moves values between the parameters and their other names, if a row has any.
@@ -149,7 +160,7 @@ macro_rules! invoke {
     };
 }
 
-pub(crate) use {admin_service, calls, invoke, own, rebind, source};
+pub(crate) use {admin_service, calls, invoke, own, rebind, request, source};
 
 /// How a port's result `T` travels as the response `A`. [`Plain`] is a single message.
 pub(crate) trait ResponseFormat<T, A> {
@@ -160,7 +171,7 @@ pub(crate) trait ResponseFormat<T, A> {
 
 impl<T: Wire<A> + Send + 'static, A> ResponseFormat<T, A> for Plain {
     fn respond(result: T) -> A {
-        result.into_wire()
+        result.to_wire()
     }
 
     fn receive(response: A) -> BoxFuture<'static, Result<T, StoreError>> {
@@ -177,7 +188,7 @@ impl Items {
         T: Wire<M> + 'static,
         M: Send + 'static,
     {
-        Streamed::new(items.map(|item| item.map(T::into_wire).map_err(|error| status(&error))))
+        Streamed::new(items.map(|item| item.map(|item| item.to_wire()).map_err(|error| status(&error))))
     }
 
     pub(crate) fn decode<T: Wire<M>, M: 'static>(messages: Streamed<M>) -> BoxStream<Result<T, StoreError>> {
@@ -207,7 +218,7 @@ pub(crate) struct Collected;
 
 impl<T: Wire<M> + Send + 'static, M: Send + 'static> ResponseFormat<Vec<T>, Streamed<M>> for Collected {
     fn respond(items: Vec<T>) -> Streamed<M> {
-        Streamed::of(futures::stream::iter(items).map(T::into_wire))
+        Streamed::of(futures::stream::iter(items).map(|item| item.to_wire()))
     }
 
     fn receive(messages: Streamed<M>) -> BoxFuture<'static, Result<Vec<T>, StoreError>> {

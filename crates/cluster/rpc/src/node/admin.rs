@@ -22,7 +22,7 @@ use mailstore::reply::Restored;
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::undelete::{DeletedMail, DeletedQuery};
 use mailstore::{AccountId, BlobId, GroupId, MailboxId, Reply, SessionId, StoreError};
-use prost::Message;
+use proto_convert::{decode, encode, messages};
 
 use super::NodeClient;
 use super::chunks::Chunks;
@@ -30,7 +30,7 @@ use crate::call::{CallError, Collected, Context, Items, Service, calls};
 use crate::generated::{admin, node as proto};
 use crate::status::decoded;
 use crate::transport::{Access, Services};
-use crate::wire::{Wire, decode, encode, messages, wrappers};
+use crate::wire::{Wire, embedded, wrappers};
 
 calls! {
     impl NodeAdmin for NodeClient, served by routes;
@@ -89,7 +89,7 @@ calls! {
             id: Option<RequestId>,
             command: Command,
         ) -> Result<Reply, StoreError> {
-            let request = (subject, id, command, Vec::new()).into_wire();
+            let request = (subject, id, command, Vec::new()).to_wire();
             decoded(self.requests.call(proto::node_admin::PROPOSE, request).await?)
         }
 
@@ -100,7 +100,7 @@ calls! {
             command: ImportCommand,
             contents: Vec<Bytes>,
         ) -> Result<Reply, StoreError> {
-            let request = (subject, Some(id), Command::Import(command), contents).into_wire();
+            let request = (subject, Some(id), Command::Import(command), contents).to_wire();
             decoded(self.imports.call(proto::node_admin::PROPOSE, request).await?)
         }
     }
@@ -123,7 +123,7 @@ async fn propose(
         }
         (command, id) => node.propose(subject, id, command).await?,
     };
-    Ok(reply.into_wire())
+    Ok(reply.to_wire())
 }
 
 type Proposal = (Subject, Option<RequestId>, Command, Vec<Bytes>);
@@ -148,22 +148,10 @@ wrappers! {
     TransferStateResponse { encoded_state: Option<Bytes> };
 }
 
-impl Wire<proto::EncodedResponse> for OffloadProgress {
-    fn into_wire(self) -> proto::EncodedResponse {
-        let step: admin::OffloadStep = self.into_wire();
-        proto::EncodedResponse { encoded: step.encode_to_vec().into() }
-    }
-
-    fn from_wire(wire: proto::EncodedResponse) -> Result<Self, DecodeError> {
-        let step = admin::OffloadStep::decode(wire.encoded);
-        Self::from_wire(step.map_err(|error| DecodeError::Malformed(error.to_string()))?)
-    }
-}
-
 impl Wire<proto::EncodedRequest> for (SecretOwner, SecretChange) {
-    fn into_wire(self) -> proto::EncodedRequest {
+    fn to_wire(&self) -> proto::EncodedRequest {
         let (owner, secret) = self;
-        let (account, app_password) = match owner {
+        let (account, app_password) = &match *owner {
             SecretOwner::NewAccount => (None, false),
             SecretOwner::Account(account) => (Some(account), false),
             SecretOwner::AppPassword(account) => (Some(account), true),
@@ -183,8 +171,8 @@ impl Wire<proto::EncodedRequest> for (SecretOwner, SecretChange) {
 }
 
 impl Wire<Bytes> for Restored {
-    fn into_wire(self) -> Bytes {
-        Reply::Restored(self).into_wire()
+    fn to_wire(&self) -> Bytes {
+        Reply::Restored(self.clone()).to_wire()
     }
 
     fn from_wire(wire: Bytes) -> Result<Self, DecodeError> {
@@ -195,42 +183,27 @@ impl Wire<Bytes> for Restored {
     }
 }
 
-/// Values that nodes exchange as an encoded message of the admin API.
-macro_rules! admin_messages {
-    ($($type:ty => $message:ident;)+) => {$(
-        impl Wire<Bytes> for $type {
-            fn into_wire(self) -> Bytes {
-                Wire::<admin::$message>::into_wire(self).encode_to_vec().into()
-            }
-
-            fn from_wire(wire: Bytes) -> Result<Self, DecodeError> {
-                let message = admin::$message::decode(wire);
-                Self::from_wire(message.map_err(|error| DecodeError::Malformed(error.to_string()))?)
-            }
-        }
-    )+};
-}
-
-admin_messages! {
-    (AccountSelector, ExportQuery) => ExportMessagesRequest;
-    (AccountSelector, Option<MailboxId>) => ImportStatusRequest;
-    AclEntry => AclEntry;
-    DeletedMail => DeletedMail;
-    DeletedQuery => DeletedQuery;
-    ExportItem => ExportItem;
-    ImportStatus => ImportStatusResponse;
-    MemberEntry => MemberEntry;
-    Vec<ExportedMessage> => ExportMessagesResponse;
+embedded! {
+    (AccountSelector, ExportQuery) => admin::ExportMessagesRequest;
+    (AccountSelector, Option<MailboxId>) => admin::ImportStatusRequest;
+    AclEntry => admin::AclEntry;
+    DeletedMail => admin::DeletedMail;
+    DeletedQuery => admin::DeletedQuery;
+    ExportItem => admin::ExportItem;
+    ImportStatus => admin::ImportStatusResponse;
+    MemberEntry => admin::MemberEntry;
+    OffloadProgress => admin::OffloadStep;
+    Vec<ExportedMessage> => admin::ExportMessagesResponse;
 }
 
 /// A request of the admin API whose account the router has resolved to an ID.
-impl<T> Wire<proto::EncodedRequest> for (AccountId, T)
+impl<T: Clone> Wire<proto::EncodedRequest> for (AccountId, T)
 where
     (AccountSelector, T): Wire<Bytes>,
 {
-    fn into_wire(self) -> proto::EncodedRequest {
+    fn to_wire(&self) -> proto::EncodedRequest {
         proto::EncodedRequest {
-            encoded: (AccountSelector::Id(self.0), self.1).into_wire(),
+            encoded: (AccountSelector::Id(self.0), self.1.clone()).to_wire(),
             ..proto::EncodedRequest::default()
         }
     }

@@ -8,6 +8,7 @@ use mailstore::command::Command;
 use mailstore::ports::content::INLINE_MESSAGE_BYTES_MAX;
 use mailstore::ports::{Caller, Mail};
 use mailstore::{Reply, RequestId, StoreError};
+use proto_convert::messages;
 use tokio::task::JoinSet;
 use tracing::Instrument;
 
@@ -18,7 +19,7 @@ use crate::generated::node::change_answer::Outcome;
 use crate::multiplexer::{NumberedResponse, serve_multiplexed};
 use crate::status::{decoded, store_error};
 use crate::transport::{Access, Services, current_trace_context, multiplexed_span, record_refusal};
-use crate::wire::{Wire, decode, messages};
+use crate::wire::Wire;
 
 impl NodeClient {
     /// Sends a change on the stream that all sessions share, to be received by [`serve_changes`]. Large changes have a stream of
@@ -30,7 +31,7 @@ impl NodeClient {
         command: Command,
         contents: Vec<Bytes>,
     ) -> Result<Reply, StoreError> {
-        let change: proto::SubmitRequest = (Claim::of(caller), id, command).into_wire();
+        let change: proto::SubmitRequest = (Claim::of(caller), id, command).to_wire();
         let content_bytes: u64 = contents.iter().map(|content| content.len() as u64).sum();
         // A script's content is part of the command.
         let command_bytes = change.encoded_command.len() as u64;
@@ -81,8 +82,8 @@ async fn serve_changes(
                 Some(Err(_)) | None => Err(StoreError::OutcomeUnknown),
             };
             let outcome = match result {
-                Ok(reply) => Outcome::EncodedReply(reply.into_wire()),
-                Err(error) => Outcome::EncodedError(error.into_wire()),
+                Ok(reply) => Outcome::EncodedReply(reply.to_wire()),
+                Err(error) => Outcome::EncodedError(error.to_wire()),
             };
             Ok(proto::ChangeAnswer { number, outcome: Some(outcome) })
         }
@@ -95,7 +96,7 @@ async fn submit_to_node(
     change: proto::SubmitRequest,
     contents: Vec<Bytes>,
 ) -> Result<Reply, CallError> {
-    decode!(change => (claim, id, command));
+    let (claim, id, command) = Wire::from_wire(change)?;
     let caller = Claim::presented_by(claim, presenter);
     Ok(node.submit(&caller, id, command, contents).await?)
 }

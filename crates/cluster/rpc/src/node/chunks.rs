@@ -17,7 +17,7 @@ pub(super) struct Chunks;
 
 impl<T: Wire<Bytes> + 'static> ResponseFormat<T, Streamed<EncodedResponse>> for Chunks {
     fn respond(result: T) -> Streamed<EncodedResponse> {
-        split(result.into_wire())
+        split(result.to_wire())
     }
 
     fn receive(chunks: Streamed<EncodedResponse>) -> BoxFuture<'static, Result<T, StoreError>> {
@@ -31,7 +31,7 @@ fn split(mut encoded: Bytes) -> Streamed<EncodedResponse> {
         chunks.push(encoded.split_to(CHUNK_BYTES));
     }
     chunks.push(encoded);
-    Streamed::of(futures::stream::iter(chunks.into_iter().map(Wire::into_wire)))
+    Streamed::of(futures::stream::iter(chunks.into_iter().map(|encoded| EncodedResponse { encoded })))
 }
 
 async fn reassemble(mut stream: Streamed<EncodedResponse>) -> Result<Bytes, StoreError> {

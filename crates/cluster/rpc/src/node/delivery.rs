@@ -7,12 +7,13 @@ use mailstore::ports::{
     Acceptance, BlobUpload, DeliveryContent, DeliveryEnvelope, DeliveryOutcome, NodeDelivery,
 };
 use mailstore::{AccountId, DecodeError, GroupId, StoreError};
+use proto_convert::messages;
 
 use super::{NodeClient, upload};
 use crate::call::calls;
 use crate::generated::node as proto;
 use crate::generated::node::upload_start::Target;
-use crate::wire::{Wire, messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 calls! {
     impl NodeDelivery for NodeClient, served by routes;
@@ -51,8 +52,8 @@ messages! {
 }
 
 impl Wire<proto::LoginAddressResponse> for Vec<Address> {
-    fn into_wire(self) -> proto::LoginAddressResponse {
-        let mut logins = self.into_iter().map(Wire::into_wire);
+    fn to_wire(&self) -> proto::LoginAddressResponse {
+        let mut logins = self.iter().map(Wire::to_wire);
         proto::LoginAddressResponse { address: logins.next().unwrap_or_default(), others: logins.collect() }
     }
 
@@ -63,17 +64,17 @@ impl Wire<proto::LoginAddressResponse> for Vec<Address> {
 }
 
 impl Wire<proto::DeliverRequest> for (AccountId, Option<String>, DeliveryContent, DeliveryEnvelope) {
-    fn into_wire(self) -> proto::DeliverRequest {
+    fn to_wire(&self) -> proto::DeliverRequest {
         let (account, detail, content, envelope) = self;
         let (encoded_content, octets) = match content {
-            DeliveryContent::Stored(stored) => (stored.into_wire(), None),
-            DeliveryContent::Inline(bytes) => (Bytes::new(), Some(bytes)),
+            DeliveryContent::Stored(stored) => (stored.to_wire(), None),
+            DeliveryContent::Inline(bytes) => (Bytes::new(), Some(bytes.clone())),
         };
         proto::DeliverRequest {
-            account: account.into_wire(),
-            detail,
+            account: account.to_wire(),
+            detail: detail.clone(),
             encoded_content,
-            encoded_envelope: envelope.into_wire(),
+            encoded_envelope: envelope.to_wire(),
             octets,
         }
     }

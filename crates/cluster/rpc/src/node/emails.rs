@@ -7,25 +7,25 @@ use mailstore::emails::query::{
     Comparator, EmailPage, EmailQuery, Filter, KeywordScope, KeywordTest, QueryChanges, SortProperty, Window,
 };
 use mailstore::emails::{
-    CountedMailbox, Counts, Email, EmailCopy, ObjectChanges, ObjectId, ObjectType, Profile, Selection,
-    SendRefusal, Snapshot, State, States, Submission,
+    CountedMailbox, Counts, Email, EmailCopy, ObjectChanges, ObjectType, Profile, Selection, SendRefusal,
+    Snapshot, State, States, Submission,
 };
 use mailstore::forwarding::{Vacation, VacationState, VacationSwap};
 use mailstore::mailbox::SpecialUse;
-use mailstore::message::{EmailId, ThreadId};
+use mailstore::message::EmailId;
 use mailstore::policy::Guard;
 use mailstore::ports::{Caller, Emails, StoredBlob};
-use mailstore::search::SearchProgram;
+use mailstore::search::{SearchKey, SearchProgram};
 use mailstore::support::{SubmissionChange, SubmissionList, SubmissionSelection};
 use mailstore::{DecodeError, ModSeq, Reply, RequestId, UidSet};
-use prost::Message;
+use proto_convert::{formats, messages, oneofs, scalars};
 
 use super::NodeClient;
 use super::chunks::Chunks;
 use crate::call::calls;
 use crate::generated::node as proto;
-use crate::generated::node::{email_comparator::Property, email_filter::Kind};
-use crate::wire::{Required, Wire, messages, required_fields, wrappers};
+use crate::generated::node::email_comparator::Property;
+use crate::wire::{Required, Wire, embedded, required_fields, wrappers};
 
 calls! {
     impl Emails for NodeClient, served by routes;
@@ -112,22 +112,6 @@ required_fields! {
     EditRequest => EmailEditRequest: "edit";
 }
 
-/// Implements [`Wire`] by an expression for each direction.
-macro_rules! conversions {
-    ($($type:ty => $wire:ty, |$value:ident| $into:expr, |$read:ident| $from:expr;)+) => {$(
-        impl Wire<$wire> for $type {
-            fn into_wire(self) -> $wire {
-                let $value = self;
-                $into
-            }
-
-            fn from_wire($read: $wire) -> Result<Self, DecodeError> {
-                $from
-            }
-        }
-    )+};
-}
-
 const SCOPES: [KeywordScope; 3] =
     [KeywordScope::Email, KeywordScope::SomeInThread, KeywordScope::AllInThread];
 const FIELDS: [SortProperty; 6] = [
@@ -139,26 +123,48 @@ const FIELDS: [SortProperty; 6] = [
     SortProperty::Subject,
 ];
 
-conversions! {
+scalars! {
     State => u64, |state| state.0, |wire| Ok(Self(wire));
     SpecialUse => u32, |uses| uses.0.into(), |wire| u8::try_from(wire).map(Self).map_err(|_| DecodeError::Invalid("special use"));
-    EmailId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
-    ThreadId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
-    ObjectId => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| object_id(&wire).map(Self);
-    ObjectType => u32, |of| number(&ObjectType::ALL, &of), |wire| numbered(&Self::ALL, wire);
-    SendRefusal => u32, |refusal| number(&SendRefusal::ALL, &refusal), |wire| numbered(&Self::ALL, wire);
-    KeywordScope => u32, |scope| number(&SCOPES, &scope), |wire| numbered(&SCOPES, wire);
-    Snapshot => Bytes, |value| encoded::<_, proto::EmailSnapshot>(value), |wire| decoded::<_, proto::EmailSnapshot>(wire);
-    SubmissionList => Bytes, |value| encoded::<_, Self>(value), |wire| decoded::<_, Self>(wire);
-    EmailPage => Bytes, |value| encoded::<_, proto::EmailPage>(value), |wire| decoded::<_, proto::EmailPage>(wire);
-    Option<ObjectChanges> => Bytes, |value| encoded::<_, proto::ObjectChangesResponse>(value),
-        |wire| decoded::<_, proto::ObjectChangesResponse>(wire);
-    Option<QueryChanges> => Bytes, |value| encoded::<_, proto::QueryChangesResponse>(value),
-        |wire| decoded::<_, proto::QueryChangesResponse>(wire);
+    ObjectType => u32, |of| number(&ObjectType::ALL, of), |wire| numbered(&Self::ALL, wire);
+    SendRefusal => u32, |refusal| number(&SendRefusal::ALL, refusal), |wire| numbered(&Self::ALL, wire);
+    KeywordScope => u32, |scope| number(&SCOPES, scope), |wire| numbered(&SCOPES, wire);
 }
 
-fn object_id(wire: &[u8]) -> Result<[u8; 12], DecodeError> {
-    wire.try_into().map_err(|_| DecodeError::Invalid("object id"))
+embedded! {
+    Snapshot => proto::EmailSnapshot;
+    SubmissionList => SubmissionList;
+    EmailPage => proto::EmailPage;
+    Option<ObjectChanges> => proto::ObjectChangesResponse;
+    Option<QueryChanges> => proto::QueryChangesResponse;
+}
+
+oneofs! {
+    Filter => email_filter::Kind in EmailFilter.kind, "kind of filter" {
+        All(operands) => All(operands),
+        Any(operands) => Any(operands),
+        None(operands) => None(operands),
+        InMailbox(mailbox) => InMailbox(mailbox),
+        InOtherMailbox(mailboxes) => InOtherMailbox(mailboxes),
+        ReceivedBefore(time) => ReceivedBefore(time),
+        SmallerThan(size) => SmallerThan(size),
+        Keyword(test) => Keyword(test),
+        HasAttachment => HasAttachment = true,
+        Found(key) => EncodedSearch(key as InProgram),
+    };
+}
+
+formats! {
+    /// A search key, as a program without options.
+    InProgram: SearchKey => Bytes,
+        |key| Wire::to_wire(&SearchProgram {
+            key: key.clone(),
+            comparator: Default::default(),
+            within: UidSet::new(),
+            order: Vec::new(),
+            relevancy: false,
+        }),
+        |wire| Ok(SearchProgram::from_wire(wire)?.key);
 }
 
 fn number<T: PartialEq>(all: &[T], value: &T) -> u32 {
@@ -169,19 +175,11 @@ fn numbered<T: Clone>(all: &[T], number: u32) -> Result<T, DecodeError> {
     all.get(number as usize).cloned().ok_or(DecodeError::Unknown("number of a kind"))
 }
 
-fn encoded<T: Wire<P>, P: Message>(value: T) -> Bytes {
-    value.into_wire().encode_to_vec().into()
-}
-
-fn decoded<T: Wire<P>, P: Message + Default>(wire: Bytes) -> Result<T, DecodeError> {
-    T::from_wire(P::decode(wire).map_err(|_| DecodeError::Invalid("response"))?)
-}
-
 impl Wire<proto::EditEmailsResponse> for Result<Edited, SendRefusal> {
-    fn into_wire(self) -> proto::EditEmailsResponse {
+    fn to_wire(&self) -> proto::EditEmailsResponse {
         proto::EditEmailsResponse {
-            refusal: self.as_ref().err().map(|refusal| refusal.into_wire()),
-            encoded_edited: self.map(Wire::into_wire).unwrap_or_default(),
+            refusal: self.as_ref().err().map(Wire::to_wire),
+            encoded_edited: self.as_ref().map(Wire::to_wire).unwrap_or_default(),
         }
     }
 
@@ -194,10 +192,10 @@ impl Wire<proto::EditEmailsResponse> for Result<Edited, SendRefusal> {
 }
 
 impl Wire<Option<Property>> for SortProperty {
-    fn into_wire(self) -> Option<Property> {
+    fn to_wire(&self) -> Option<Property> {
         Some(match self {
-            Self::Keyword(test) => Property::Keyword(test.into_wire()),
-            field => Property::Field(number(&FIELDS, &field)),
+            Self::Keyword(test) => Property::Keyword(test.to_wire()),
+            field => Property::Field(number(&FIELDS, field)),
         })
     }
 
@@ -206,44 +204,5 @@ impl Wire<Option<Property>> for SortProperty {
             Property::Keyword(test) => Wire::from_wire(test).map(Self::Keyword),
             Property::Field(field) => numbered(&FIELDS, field),
         }
-    }
-}
-
-impl Wire<proto::EmailFilter> for Filter {
-    fn into_wire(self) -> proto::EmailFilter {
-        let kind = match self {
-            Self::All(operands) => Kind::All(operands.into_wire()),
-            Self::Any(operands) => Kind::Any(operands.into_wire()),
-            Self::None(operands) => Kind::None(operands.into_wire()),
-            Self::InMailbox(mailbox) => Kind::InMailbox(mailbox.0),
-            Self::InOtherMailbox(mailboxes) => Kind::InOtherMailbox(mailboxes.into_wire()),
-            Self::ReceivedBefore(time) => Kind::ReceivedBefore(time),
-            Self::SmallerThan(size) => Kind::SmallerThan(size),
-            Self::Keyword(test) => Kind::Keyword(test.into_wire()),
-            Self::HasAttachment => Kind::HasAttachment(true),
-            Self::Found(key) => Kind::EncodedSearch(Wire::into_wire(SearchProgram {
-                key,
-                comparator: Default::default(),
-                within: UidSet::new(),
-                order: Vec::new(),
-                relevancy: false,
-            })),
-        };
-        proto::EmailFilter { kind: Some(kind) }
-    }
-
-    fn from_wire(wire: proto::EmailFilter) -> Result<Self, DecodeError> {
-        Ok(match wire.kind.ok_or(DecodeError::Missing("filter"))? {
-            Kind::All(operands) => Self::All(Wire::from_wire(operands)?),
-            Kind::Any(operands) => Self::Any(Wire::from_wire(operands)?),
-            Kind::None(operands) => Self::None(Wire::from_wire(operands)?),
-            Kind::InMailbox(mailbox) => Self::InMailbox(Wire::from_wire(mailbox)?),
-            Kind::InOtherMailbox(mailboxes) => Self::InOtherMailbox(Wire::from_wire(mailboxes)?),
-            Kind::ReceivedBefore(time) => Self::ReceivedBefore(time),
-            Kind::SmallerThan(size) => Self::SmallerThan(size),
-            Kind::Keyword(test) => Self::Keyword(Wire::from_wire(test)?),
-            Kind::HasAttachment(_) => Self::HasAttachment,
-            Kind::EncodedSearch(program) => Self::Found(SearchProgram::from_wire(program)?.key),
-        })
     }
 }

@@ -12,6 +12,7 @@ use mailstore::ports::{
     BoxStream, Caller, LoginRequest, NodeLogin, SaslExchange, SaslOutcome, SessionNotice, StorageNode,
 };
 use mailstore::{AccountId, StoreError};
+use proto_convert::decode;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
@@ -19,14 +20,14 @@ use tracing::{Instrument, Span};
 
 use super::subscriptions::Overflow;
 use super::{Claim, NodeClient};
-use crate::call::{CallError, Context, Service, Streamed, calls};
+use crate::call::{CallError, Context, Service, Streamed, calls, request};
 use crate::generated::node as proto;
 use crate::generated::node::exchange_request::Step as RequestStep;
 use crate::generated::node::exchange_response::Step as ResponseStep;
 use crate::generated::node::subscribe_request::Step;
 use crate::status::{decoded, status, store_error};
 use crate::transport::{Access, Services};
-use crate::wire::{Wire, decode, encode, wrappers};
+use crate::wire::{Wire, wrappers};
 
 calls! {
     impl NodeLogin for NodeClient, served by routes;
@@ -44,7 +45,7 @@ calls! {
             account: Option<AccountId>,
             request: LoginRequest,
         ) -> Result<Box<dyn SaslExchange>, StoreError> {
-            self.begin_exchange(encode!(ExchangeStart { account, request => encoded_request })).await
+            self.begin_exchange(request!(ExchangeStart { account, request => encoded_request })).await
         }
 
         async fn resume_login(&self, account: AccountId, request: LoginRequest) -> Result<Box<dyn SaslExchange>, StoreError> {
@@ -52,7 +53,7 @@ calls! {
         }
 
         async fn notices(&self, caller: &Caller) -> Result<BoxStream<SessionNotice>, StoreError> {
-            self.subscribe(Step::Notices(Claim::of(caller).into_wire()), Overflow::Ends).await
+            self.subscribe(Step::Notices(Claim::of(caller).to_wire()), Overflow::Ends).await
         }
     }
 }
@@ -69,7 +70,7 @@ impl NodeClient {
         auto_provision: bool,
     ) -> Result<Option<AddressRecord>, StoreError> {
         let address = address.clone();
-        let request = encode!(AddressRequest { address, auto_provision => for_newcomer });
+        let request = request!(AddressRequest { address, auto_provision => for_newcomer });
         decoded(self.checks.call(proto::login::ADDRESS_RECORD, request).await?)
     }
 
@@ -133,7 +134,7 @@ async fn address_record(
     } else {
         node.address_record(&address).await?
     };
-    Ok(record.into_wire())
+    Ok(record.to_wire())
 }
 
 async fn exchange(
@@ -174,7 +175,7 @@ async fn step(
         None => return Ok(None),
     };
     let outcome: SaslOutcome = exchange.respond(message).await.map_err(|error| status(&error))?;
-    let encoded = ResponseStep::EncodedOutcome(outcome.into_wire());
+    let encoded = ResponseStep::EncodedOutcome(outcome.to_wire());
     Ok(Some((response(encoded), (exchange, messages))))
 }
 

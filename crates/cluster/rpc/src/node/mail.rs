@@ -20,18 +20,19 @@ use mailstore::small_read::{FoundMessages, SmallRead, SmallResponse, WantedMessa
 use mailstore::transfer::{TransferNumber, TransferState};
 use mailstore::urlauth::{UrlAuth, UrlAuthMessage};
 use mailstore::{DecodeError, Reply, StoreError, UidSet};
+use proto_convert::{decode, encode, messages};
 use tonic::Status;
 
 use super::chunks::Chunks;
 use super::subscriptions::Overflow;
 use super::{Claim, NodeClient, upload};
-use crate::call::{Items, ResponseFormat, Service, calls};
+use crate::call::{Items, ResponseFormat, Service, calls, request};
 use crate::generated::node as proto;
 use crate::generated::node::subscribe_request::Step;
 use crate::generated::node::upload_start::Target;
 use crate::status::decoded;
 use crate::transport::{Access, Services};
-use crate::wire::{OrDefault, Wire, decode, encode, messages, wrappers};
+use crate::wire::{OrDefault, Wire, wrappers};
 
 calls! {
     impl Mail for NodeClient, served by routes;
@@ -85,11 +86,8 @@ calls! {
         }
 
         async fn changes(&self, caller: &Caller, mailbox: &MailboxRef, since: ModSeq) -> Result<MailboxChanges, StoreError> {
-            let caller = Claim::of(caller);
-            let mailbox = mailbox.clone();
-            let is_whole = since == ModSeq::ZERO;
-            let request = encode!(ChangesRequest { caller, mailbox => encoded_mailbox, since });
-            let chunks = if is_whole {
+            let request = (Claim::of(caller), mailbox.clone(), since).to_wire();
+            let chunks = if since == ModSeq::ZERO {
                 self.requests.call(proto::mail::CHANGES, request).await?
             } else {
                 self.checks.call(proto::mail::CHANGES, request).await?
@@ -98,12 +96,12 @@ calls! {
         }
 
         async fn small_read(&self, caller: &Caller, read: &SmallRead) -> Result<Option<SmallResponse>, StoreError> {
-            let request = (Claim::of(caller), read.clone()).into_wire();
+            let request = (Claim::of(caller), read.clone()).to_wire();
             decoded(self.bulk_calls.call(proto::mail::SMALL_READ, request).await?).map(Some)
         }
 
         async fn upload(&self, caller: &Caller, size: u64) -> Result<Box<dyn BlobUpload>, StoreError> {
-            let target = Target::Caller(Claim::of(caller).into_wire());
+            let target = Target::Caller(Claim::of(caller).to_wire());
             Ok(upload::begin(&self.bulk, target, size, None))
         }
 
@@ -111,10 +109,10 @@ calls! {
             let overflow = match mailbox {
                 Some(_) => Overflow::Dropped,
                 // Each hint may concern a different mailbox.
-                None => Overflow::Replaced(Event::TreeChanged { account: caller.owner }.into_wire()),
+                None => Overflow::Replaced(Event::TreeChanged { account: caller.owner }.to_wire()),
             };
             let caller = Claim::of(caller);
-            self.subscribe(Step::Watch(encode!(WatchRequest { caller, mailbox })), overflow).await
+            self.subscribe(Step::Watch(request!(WatchRequest { caller, mailbox })), overflow).await
         }
     }
 }
@@ -123,17 +121,18 @@ pub(super) fn serve(services: &mut Services, node: Arc<dyn Mail>) {
     routes(services, Arc::clone(&node));
     Service::new(services, node)
         .route(proto::mail::CHANGES, Access::Session, |node, context, request| async move {
-            decode!(request => ChangesRequest { caller, mailbox => encoded_mailbox, since });
+            let (caller, mailbox, since) = Wire::from_wire(request)?;
             Ok(Chunks::respond(node.changes(&context.caller(caller), &mailbox, since).await?))
         })
         .route(proto::mail::SMALL_READ, Access::Session, |node, context, request| async move {
             let (caller, read): (Claim, SmallRead) = Wire::from_wire(request)?;
             let response = node.small_read(&context.caller(caller), &read).await?;
-            Ok(response.ok_or_else(|| Status::unimplemented(""))?.into_wire())
+            Ok(response.ok_or_else(|| Status::unimplemented(""))?.to_wire())
         });
 }
 
 messages! {
+    (Claim, MailboxRef, ModSeq) [(caller, mailbox, since)] => ChangesRequest { caller, mailbox => encoded_mailbox, since };
     PermittedMessage => TicketMessage { uid, blob, size };
     (Claim, SmallRead) [(caller, SmallRead { mailbox, since, messages })]
         => SmallReadRequest { caller, mailbox => encoded_mailbox, since, messages as OrDefault };
@@ -150,7 +149,7 @@ wrappers! {
 
 /// The mailbox is not sent, because a permit identifies content regardless of it.
 impl Wire<proto::TicketContentRequest> for (Claim, MailboxId, ReadPermit, Vec<ContentRange>) {
-    fn into_wire(self) -> proto::TicketContentRequest {
+    fn to_wire(&self) -> proto::TicketContentRequest {
         let (caller, _, ReadPermit { signed, messages, accepts_packed, reads_bucket }, ranges) = self;
         encode!(TicketContentRequest { caller, signed => ticket, messages, ranges => encoded_ranges, accepts_packed, reads_bucket })
     }

@@ -10,14 +10,14 @@ use mailstore::ports::{
     BoxStream, Caller, Mail, NodeScriptAdmin, QueueScope, ScriptDiagnostic, Scripts, StorageNode,
 };
 use mailstore::script::{ScriptCommand, ScriptList, ScriptName};
-use mailstore::{AccountId, DecodeError, GroupId, RequestId, StoreError};
+use mailstore::{AccountId, RequestId, StoreError};
+use proto_convert::{messages, oneofs};
 
 use super::NodeClient;
 use crate::call::{Items, calls};
 use crate::generated::node as proto;
-use crate::generated::node::queued_mail_request::Place;
 use crate::transport::Services;
-use crate::wire::{Required, Wire, messages, wrappers};
+use crate::wire::{Required, Wire, wrappers};
 
 calls! {
     impl Scripts for NodeClient, served by session_routes;
@@ -76,18 +76,6 @@ wrappers! {
     ScriptResponse { content: Bytes };
 }
 
-impl Wire<Place> for QueueScope {
-    fn into_wire(self) -> Place {
-        match self {
-            Self::Group(group) => Place::Group(group.0),
-            Self::Account(account) => Place::Account(account.into_wire()),
-        }
-    }
-
-    fn from_wire(wire: Place) -> Result<Self, DecodeError> {
-        match wire {
-            Place::Group(group) => Ok(Self::Group(GroupId(group))),
-            Place::Account(account) => Wire::from_wire(account).map(Self::Account),
-        }
-    }
+oneofs! {
+    QueueScope => queued_mail_request::Place, "queue scope" { Group(group) => Group(group), Account(account) => Account(account) };
 }

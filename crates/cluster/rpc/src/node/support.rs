@@ -12,11 +12,12 @@ use mailstore::support::{
 };
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, Reply, RequestId};
+use proto_convert::messages;
 
 use super::NodeClient;
 use crate::call::calls;
 use crate::generated::node as proto;
-use crate::wire::{Required, messages, wrappers};
+use crate::wire::{Required, Wire, wrappers};
 
 calls! {
     impl NodeSupport for NodeClient, served by routes;

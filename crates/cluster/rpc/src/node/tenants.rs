@@ -9,11 +9,12 @@ use mailstore::members::MemberEntry;
 use mailstore::ports::{AclEntry, NodeTenants};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, DecodeError, GroupId};
+use proto_convert::messages;
 
 use super::NodeClient;
 use crate::call::{Collected, calls};
 use crate::generated::node as proto;
-use crate::wire::{Wire, messages, wrappers};
+use crate::wire::{Wire, wrappers};
 
 calls! {
     impl NodeTenants for NodeClient, served by routes;
@@ -61,12 +62,12 @@ wrappers! {
 
 /// Peers of 0.6.0 read the flags that are always set.
 impl Wire<proto::DomainResponse> for DomainLookup {
-    fn into_wire(self) -> proto::DomainResponse {
+    fn to_wire(&self) -> proto::DomainResponse {
         proto::DomainResponse {
             complete: self.is_complete,
             links_complete: self.has_links,
             is_unconfirmed: self.is_unconfirmed,
-            encoded_domain: self.domain.into_wire(),
+            encoded_domain: self.domain.to_wire(),
             supported: true,
             keeps_borders: true,
             has_identities: true,

@@ -28,7 +28,7 @@ pub(super) fn begin(
         Target::Caller(_) => proto::mail::UPLOAD,
         Target::Group(_) => proto::delivery::UPLOAD_TO_GROUP,
     };
-    let start = UploadStart { target: Some(target), size, recipient: recipient.into_wire() };
+    let start = UploadStart { target: Some(target), size, recipient: recipient.to_wire() };
     Box::new(channel.upload(method, piece(Piece::Start(start))))
 }
 
@@ -116,7 +116,7 @@ async fn receive(
         let content = match chunks.message().await?.and_then(|piece| piece.piece) {
             Some(Piece::Octets(bytes)) => bytes.into(),
             Some(Piece::Packed(chunk)) => unpack(chunk.stored, chunk.size)?,
-            Some(Piece::End(_)) => return Ok(upload.finish().await?.into_wire()),
+            Some(Piece::End(_)) => return Ok(upload.finish().await?.to_wire()),
             Some(Piece::Start(_)) => return Err(Status::invalid_argument("upload started twice").into()),
             None => return Err(Status::cancelled("upload was aborted").into()),
         };

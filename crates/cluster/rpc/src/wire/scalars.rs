@@ -1,5 +1,8 @@
 //! Domain types that travel as protobuf scalars.
 
+use std::net::IpAddr;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use mailstore::account::Credentials;
 use mailstore::address::{Address, AddressRecord};
@@ -7,6 +10,7 @@ use mailstore::annotation::{Annotation, AnnotationQuery, EntryName};
 use mailstore::backend::BackendServer;
 use mailstore::command::{Command, Subject};
 use mailstore::domain::{Domain, DomainField, DomainName};
+use mailstore::emails::ObjectId;
 use mailstore::event::Event;
 use mailstore::filter::{FilterProgram, FilterResult};
 use mailstore::flags::Keyword;
@@ -15,6 +19,7 @@ use mailstore::import::Uidl;
 use mailstore::import::tracked::SourceId;
 use mailstore::links::{Link, LinkKey, LinkKind};
 use mailstore::login::{AppPasswordName, AppPasswordNumber};
+use mailstore::message::{EmailId, ThreadId};
 use mailstore::name::MailboxName;
 use mailstore::outgoing::{OutgoingNumber, QueuedMail};
 use mailstore::rights::{AccountAccess, Rights};
@@ -33,97 +38,51 @@ use mailstore::{
     AccountId, BlobId, ClusterId, DecodeError, GroupId, MailboxId, ModSeq, Reply, RequestId, SessionId,
     StoreError, Uid, UidSet, UidValidity, codec, ports, query,
 };
+use proto_convert::scalars;
 
 use super::Wire;
 
-/// Implements [`Wire`] from an expression for each direction.
-macro_rules! scalar {
-    ($type:ty => $wire:ty, |$value:ident| $encode:expr, |$field:ident| $decode:expr) => {
-        impl Wire<$wire> for $type {
-            fn into_wire(self) -> $wire {
-                let $value = self;
-                $encode
-            }
-
-            fn from_wire($field: $wire) -> Result<Self, DecodeError> {
-                $decode
-            }
-        }
-    };
+scalars! {
+    bool, u32, u64, i64 => Self, |value| *value, |wire| Ok(wire);
+    String, Bytes, Attribution, History, HistoryItem, HistoryQuery, Inventory, RemovalRequest, RemovalStep, SubmissionChange,
+        SubmissionLabel, SubmissionList, SubmissionSelection => Self, |value| value.clone(), |wire| Ok(wire);
+    AppPasswordNumber, GroupId, MailboxId => u32, |number| number.0, |wire| Ok(Self(wire));
+    ModSeq, MoveId, NodeId, OutgoingNumber, ReplicaId, Timestamp, TransferNumber => u64, |number| number.0, |wire| Ok(Self(wire));
+    Credentials => Bytes, |credentials| credentials.0.clone(), |wire| Ok(Self(wire));
+    Arc<String> => String, |text| String::clone(text), |wire| Ok(wire.into());
+    Arc<query::MailboxTree> => Bytes, |tree| codec::encode_mailbox_tree(tree), |wire| codec::decode_mailbox_tree(wire).map(Self::new);
+    IpAddr => String, |address| address.to_string(), |wire| wire.parse().map_err(|_| DecodeError::Invalid("IP address"));
+    LinkKind => bool, |kind| *kind == Self::Alias, |is_alias| Ok(if is_alias { Self::Alias } else { Self::Removed });
+    SendingVerdict => i32, |verdict| (*verdict).into(), |wire| wire.try_into().map_err(|_| DecodeError::Unknown("verdict"));
+    Uid => u32, |uid| uid.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UID"));
+    UidValidity => u32, |value| value.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UIDVALIDITY"));
 }
-
-macro_rules! unchanged {
-    ($($type:ty),+) => {
-        $(scalar!($type => $type, |value| value, |wire| Ok(wire));)+
-    };
-}
-
-unchanged!(bool, u32, u64, i64, String, Bytes);
-unchanged!(
-    Attribution,
-    History,
-    HistoryItem,
-    HistoryQuery,
-    Inventory,
-    RemovalRequest,
-    RemovalStep,
-    SubmissionChange,
-    SubmissionLabel,
-    SubmissionList,
-    SubmissionSelection
-);
-scalar!(std::sync::Arc<String> => String, |text| Self::unwrap_or_clone(text), |wire| Ok(wire.into()));
-scalar!(std::net::IpAddr => String, |address| address.to_string(), |wire| wire.parse().map_err(|_| DecodeError::Invalid("IP address")));
-scalar!(SendingVerdict => i32, |verdict| verdict.into(), |wire| wire.try_into().map_err(|_| DecodeError::Unknown("verdict")));
-
-macro_rules! newtypes {
-    ($($type:ident($wire:ty);)+) => {
-        $(scalar!($type => $wire, |value| value.0, |wire| Ok(Self(wire)));)+
-    };
-}
-
-newtypes! {
-    AppPasswordNumber(u32);
-    Credentials(Bytes);
-    GroupId(u32);
-    MailboxId(u32);
-    ModSeq(u64);
-    MoveId(u64);
-    NodeId(u64);
-    OutgoingNumber(u64);
-    ReplicaId(u64);
-    Timestamp(u64);
-    TransferNumber(u64);
-}
-
-scalar!(LinkKind => bool, |kind| kind == Self::Alias, |is_alias| Ok(if is_alias { Self::Alias } else { Self::Removed }));
-scalar!(Uid => u32, |uid| uid.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UID")));
-scalar!(UidValidity => u32, |value| value.get(), |wire| Self::new(wire).ok_or(DecodeError::Invalid("UIDVALIDITY")));
 
 /// Identifiers of a fixed length, each with its name in errors.
 macro_rules! byte_arrays {
-    ($($type:ty: $what:literal;)+) => {$(
-        scalar!($type => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| {
-            wire[..].try_into().map(Self).map_err(|_| DecodeError::Invalid($what))
-        });
-    )+};
+    ($($type:ty: $what:literal;)+) => {
+        scalars! {$(
+            $type => Bytes, |id| Bytes::copy_from_slice(&id.0), |wire| wire[..].try_into().map(Self).map_err(|_| DecodeError::Invalid($what));
+        )+}
+    };
 }
 
 byte_arrays! {
     AccountId: "account id";
     BlobId: "blob id";
+    EmailId: "object id";
     LinkKey: "link key";
+    ObjectId: "object id";
     SessionId: "session id";
     SourceId: "source id";
+    ThreadId: "object id";
 }
 
 /// Text, each with its name in errors, its formatter and its parser.
 macro_rules! texts {
-    ($($type:ty: $what:literal, $format:ident, $parse:expr;)+) => {$(
-        scalar!($type => String, |value| value.$format().into(), |wire| {
-            $parse(&wire).ok_or(DecodeError::Invalid($what))
-        });
-    )+};
+    ($($type:ty: $what:literal, $format:ident, $parse:expr;)+) => {
+        scalars! { $($type => String, |value| value.$format().into(), |wire| $parse(&wire).ok_or(DecodeError::Invalid($what));)+ }
+    };
 }
 
 texts! {
@@ -151,7 +110,7 @@ fn mailbox_name(text: &str) -> Option<MailboxName> {
 /// Values that nodes exchange in the encoding of [`mailstore::codec`].
 macro_rules! encoded {
     ($($type:ty: $encode:ident, $decode:ident;)+) => {
-        $(scalar!($type => Bytes, |value| codec::$encode(&value), |wire| codec::$decode(wire));)+
+        scalars! { $($type => Bytes, |value| codec::$encode(value), |wire| codec::$decode(wire);)+ }
     };
 }
 
@@ -208,7 +167,3 @@ encoded! {
     query::MessageParts: encode_message_parts, decode_message_parts;
     query::Quota: encode_quota, decode_quota;
 }
-
-scalar!(std::sync::Arc<query::MailboxTree> => Bytes, |tree| codec::encode_mailbox_tree(&tree), |wire| {
-    codec::decode_mailbox_tree(wire).map(Self::new)
-});

@@ -52,7 +52,7 @@ fn requests(
     let Destination { account, mailbox, origin } = destination;
     let mut requests = Vec::new();
     for batch in in_batches(messages) {
-        let mut messages: Vec<proto::MessageToImport> = batch.into_wire();
+        let mut messages: Vec<proto::MessageToImport> = batch.to_wire();
         let mut rest = match messages.as_mut_slice() {
             [message] if message.octets.len() > CHUNK_BYTES_MAX => message.octets.split_off(CHUNK_BYTES_MAX),
             _ => Bytes::new(),
@@ -72,9 +72,9 @@ fn requests(
         }
     }
     if let Some(first) = requests.first_mut() {
-        first.account = account.into_wire();
+        first.account = account.to_wire();
         first.mailbox = mailbox.0;
-        first.origin = origin.into_wire();
+        first.origin = origin.to_wire();
     }
     requests
 }
@@ -109,7 +109,7 @@ pub(super) async fn receive(
                 }
                 None => import.import_messages(&account, mailbox, messages).await,
             };
-            added.map(Wire::into_wire).map_err(|error| status(&error))
+            added.map(|reply| reply.to_wire()).map_err(|error| status(&error))
         }
     });
     Ok(Streamed::new(added.try_buffered(concurrency)))

@@ -7,15 +7,16 @@ use bytes::Bytes;
 use mailstore::error::DecodeError;
 use mailstore::ports::{AccountExtras, AccountSelector, Import, ImportedAnnotation, ImportedGrant};
 use mailstore::script::ScriptName;
+use proto_convert::messages;
 
 use crate::call::{CallError, Context, Streamed};
 use crate::generated::admin::import_extras_request::Extra;
 use crate::generated::admin::{self as proto, ImportExtrasRequest};
-use crate::wire::{Wire, messages};
+use crate::wire::Wire;
 
 /// The client side: the first request names the account, and each further one carries a part.
 pub(super) fn requests(account: AccountSelector, extras: AccountExtras) -> Streamed<ImportExtrasRequest> {
-    let first = ImportExtrasRequest { account: account.into_wire(), extra: None };
+    let first = ImportExtrasRequest { account: account.to_wire(), extra: None };
     let parts = parts(extras.subscriptions, Extra::Subscription)
         .chain(parts(extras.scripts, Extra::Script))
         .chain(parts(extras.active_script, Extra::ActiveScript))
@@ -30,7 +31,7 @@ fn parts<T: Wire<P>, P>(
 ) -> impl Iterator<Item = ImportExtrasRequest> {
     values
         .into_iter()
-        .map(move |value| ImportExtrasRequest { account: None, extra: Some(kind(value.into_wire())) })
+        .map(move |value| ImportExtrasRequest { account: None, extra: Some(kind(value.to_wire())) })
 }
 
 /// The server side.

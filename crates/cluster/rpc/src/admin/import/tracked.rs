@@ -6,10 +6,11 @@ use mailstore::import::tracked::{
 use mailstore::limits::IMPORT_MESSAGES_MAX;
 use mailstore::ports::AccountSelector;
 use mailstore::{DecodeError, MailboxId, UidValidity};
+use proto_convert::{Format, decode, encode, messages};
 
 use crate::generated::admin as proto;
 use crate::generated::admin::import_step_request::Step;
-use crate::wire::{Format, Required, Wire, decode, encode, messages, required};
+use crate::wire::{Required, Wire, required};
 
 /// Maximum number of UIDs in one UID map of a status. Bounds the memory that decoding a response can allocate.
 const STATUS_UIDS_MAX: usize = 1 << 26;
@@ -22,11 +23,11 @@ messages! {
 
 /// Importers of 0.6.0 read `tracking`.
 impl Wire<proto::ImportStatusResponse> for ImportStatus {
-    fn into_wire(self) -> proto::ImportStatusResponse {
+    fn to_wire(&self) -> proto::ImportStatusResponse {
         let Self {
             has_undelete, message_bytes_max, is_in_use, origins, untracked, rights, annotations, ..
         } = self;
-        let tracking = true;
+        let tracking = &true;
         encode!(ImportStatusResponse {
             tracking, has_undelete => undelete, message_bytes_max, is_in_use => in_use, origins, untracked, rights, annotations,
         })
@@ -50,9 +51,9 @@ impl Wire<proto::ImportStatusResponse> for ImportStatus {
 struct Runs<const UIDS_MAX: usize>;
 
 impl<const UIDS_MAX: usize> Format<UidMap, Vec<proto::UidRun>> for Runs<UIDS_MAX> {
-    fn encode(map: UidMap) -> Vec<proto::UidRun> {
+    fn encode(map: &UidMap) -> Vec<proto::UidRun> {
         let run = |UidRun { source, local, count }| proto::UidRun { source, local, count };
-        UidRun::of(&map).into_iter().map(run).collect()
+        UidRun::of(map).into_iter().map(run).collect()
     }
 
     fn decode(runs: Vec<proto::UidRun>, _: &'static str) -> Result<UidMap, DecodeError> {
@@ -63,16 +64,16 @@ impl<const UIDS_MAX: usize> Format<UidMap, Vec<proto::UidRun>> for Runs<UIDS_MAX
 
 /// Messages are streamed instead, so their request has no step.
 impl<M> Wire<proto::ImportStepRequest> for (AccountSelector, TrackedImport<M>) {
-    fn into_wire(self) -> proto::ImportStepRequest {
+    fn to_wire(&self) -> proto::ImportStepRequest {
         let (account, import) = self;
-        let step = match import.step {
+        let step = match &import.step {
             ImportStep::Messages { .. } => None,
-            ImportStep::Open(mailbox) => Some(Step::Open((account.clone(), mailbox).into_wire())),
+            ImportStep::Open(mailbox) => Some(Step::Open((account.clone(), mailbox.clone()).to_wire())),
             ImportStep::Link { mailbox, uids } => {
                 Some(Step::Link(encode!(ImportLink { mailbox, uids as Runs<IMPORT_MESSAGES_MAX> })))
             }
             ImportStep::Changes { mailbox, flags, gone } => {
-                Some(Step::Changes((account.clone(), mailbox, flags, gone).into_wire()))
+                Some(Step::Changes(encode!(ImportChangesRequest { account, mailbox, flags, gone })))
             }
             ImportStep::Finish { mailbox, uid_next, highest_modseq } => {
                 Some(Step::Finish(encode!(ImportFinish { mailbox, uid_next, highest_modseq })))
@@ -83,8 +84,8 @@ impl<M> Wire<proto::ImportStepRequest> for (AccountSelector, TrackedImport<M>) {
             ImportStep::Retire { mailbox } => Some(Step::Retire(mailbox.0)),
         };
         proto::ImportStepRequest {
-            account: account.into_wire(),
-            origin: Some(import.origin.into_wire()),
+            account: account.to_wire(),
+            origin: Some(import.origin.to_wire()),
             force: import.force,
             step,
         }
@@ -95,7 +96,7 @@ impl<M> Wire<proto::ImportStepRequest> for (AccountSelector, TrackedImport<M>) {
         let step = match wire.step.ok_or(DecodeError::Missing("step"))? {
             Step::Open(mut open) => {
                 // The request names the account, so the step need not repeat it.
-                open.account = account.clone().into_wire();
+                open.account = account.to_wire();
                 let (_, mailbox): (AccountSelector, _) = Wire::from_wire(open)?;
                 ImportStep::Open(mailbox)
             }

@@ -44,8 +44,8 @@ impl Subscriptions {
         call: Call,
     ) -> Result<Box<dyn SaslExchange>, StoreError> {
         let step = RequestStep::Login(ResumeLoginRequest {
-            account: account.into_wire(),
-            encoded_request: request.into_wire(),
+            account: account.to_wire(),
+            encoded_request: request.to_wire(),
             trace: current_trace_context(),
         });
         Ok(Box::new(RemoteLogin {
@@ -98,7 +98,7 @@ impl Stream for RemoteSession {
 
 impl SessionSubscription for RemoteSession {
     fn log_out(self: Box<Self>, caller: &Caller) {
-        self.0.end_with(RequestStep::LogOut(Claim::of(caller).into_wire()));
+        self.0.end_with(RequestStep::LogOut(Claim::of(caller).to_wire()));
     }
 }
 
@@ -142,14 +142,14 @@ impl LocalLogin {
         let goes_on = matches!(outcome, Ok(SaslOutcome::Challenge(_) | SaslOutcome::Passthrough(_)));
         let step = ResumedLoginStep {
             result: Some(match outcome {
-                Ok(outcome) => StepResult::EncodedOutcome(outcome.into_wire()),
-                Err(error) => StepResult::EncodedError(error.into_wire()),
+                Ok(outcome) => StepResult::EncodedOutcome(outcome.to_wire()),
+                Err(error) => StepResult::EncodedError(error.to_wire()),
             }),
             has_notices: notices.is_some(),
         };
         let step = once(std::future::ready(step.encode_to_vec().into()));
         let items = match notices {
-            Some(notices) => step.chain(notices.map(Wire::into_wire)).boxed(),
+            Some(notices) => step.chain(notices.map(|notice| notice.to_wire())).boxed(),
             None => step.boxed(),
         };
         Some((items, goes_on.then_some(self)))

@@ -166,7 +166,7 @@ impl Pair {
 
     async fn watch(&self, account: AccountId) -> Result<BoxStream<'static, Event>, StoreError> {
         let watch =
-            Step::Watch(WatchRequest { caller: Claim::of(&caller(account)).into_wire(), mailbox: Some(7) });
+            Step::Watch(WatchRequest { caller: Claim::of(&caller(account)).to_wire(), mailbox: Some(7) });
         let items = self.subscribe(watch, Overflow::Dropped).await?;
         Ok(items.map(|item| codec::decode_event(item).expect("an event")).boxed())
     }
@@ -242,7 +242,7 @@ async fn subscription_ended_by_node_ends_at_client() {
 async fn slow_subscriber_does_not_block_others() {
     let pair = Pair::default();
     let mut slow = pair.watch(ACCOUNT).await.expect("a watch");
-    let notices = Step::Notices(CallerRequest { caller: Claim::of(&caller(ACCOUNT)).into_wire() });
+    let notices = Step::Notices(CallerRequest { caller: Claim::of(&caller(ACCOUNT)).to_wire() });
     let notices = pair.subscribe(notices, Overflow::Ends).await.expect("notices");
     let mut quick = pair.watch(ACCOUNT).await.expect("a watch");
     for modseq in 0..40 {
@@ -264,7 +264,7 @@ async fn slow_subscriber_does_not_block_others() {
 async fn slow_account_watcher_gets_refresh_hint() {
     let pair = Pair::default();
     let everything = Event::TreeChanged { account: ACCOUNT };
-    let watch = Step::Watch(WatchRequest { caller: Claim::of(&caller(ACCOUNT)).into_wire(), mailbox: None });
+    let watch = Step::Watch(WatchRequest { caller: Claim::of(&caller(ACCOUNT)).to_wire(), mailbox: None });
     let overflow = Overflow::Replaced(codec::encode_event(&everything));
     let mut items = pair.subscribe(watch, overflow).await.expect("a watch");
     for modseq in 1..=200 {
