@@ -16,7 +16,6 @@ use mailstore::ports::BlobUpload;
 use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::random;
-use topology::FeatureLevel;
 
 use crate::store::AccountStore;
 
@@ -35,9 +34,9 @@ impl AccountStore {
         size: u64,
     ) -> BoxFuture<'_, Result<Box<dyn BlobUpload>, StoreError>> {
         Box::pin(async move {
-            let has_keys = self.feature_level() >= FeatureLevel::SCRIPTS && self.group_of(account) == group;
-            let Some(lifetime) = self.options().body_key_lifetime.filter(|_| has_keys) else {
-                return self.upload(group, size).await;
+            let lifetime = match self.options().body_key_lifetime {
+                Some(lifetime) if self.group_of(account) == group => lifetime,
+                _ => return self.upload(group, size).await,
             };
             self.check_capacity(group, size).await?;
             match self.current_body_key(group, account, lifetime).await {
@@ -66,7 +65,7 @@ impl AccountStore {
             return Ok(());
         };
         let mut stored: BTreeSet<BlobId> = entry.command.new_blobs().into_iter().collect();
-        if stored.is_empty() || self.feature_level() < FeatureLevel::SCRIPTS {
+        if stored.is_empty() {
             return Ok(());
         }
         let Some(key) = self.current_body_key(group, *account, lifetime).await? else {

@@ -8,13 +8,11 @@ use std::time::Duration;
 use lru::LruCache;
 use mailstore::ports::Caller;
 use mailstore::support::{
-    Actor, Attribution, History, HistoryItem, HistoryQuery, NOT_FINALIZED, Party, Tallies, TallyEviction,
-    clipped,
+    Actor, Attribution, History, HistoryItem, HistoryQuery, Party, Tallies, TallyEviction, clipped,
 };
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::store::AccountStore;
 use crate::tables;
@@ -88,15 +86,7 @@ impl AccountStore {
     /// Returns the retention of the history, if one is kept.
     #[must_use]
     pub fn history_retention(&self) -> Option<Duration> {
-        self.options()
-            .policy
-            .history
-            .filter(|retention| !retention.is_zero() && self.feature_level() >= FeatureLevel::SUPPORT_TOOLS)
-    }
-
-    /// Fails until every node knows the tools of a help desk.
-    pub fn check_support(&self) -> Result<(), StoreError> {
-        (self.feature_level() >= FeatureLevel::SUPPORT_TOOLS).then_some(()).ok_or(NOT_FINALIZED)
+        self.options().policy.history.filter(|retention| !retention.is_zero())
     }
 
     /// Returns the cause of a session's changes. The owner learns nothing about another user's device.
@@ -148,7 +138,6 @@ impl AccountStore {
 
     /// Returns a page of an account's history.
     pub async fn history(&self, account: AccountId, query: HistoryQuery) -> Result<History, StoreError> {
-        self.check_support()?;
         let retention = self
             .history_retention()
             .ok_or(StoreError::limit("the history is switched off (`history.retention`)"))?;

@@ -9,7 +9,6 @@ use mailstore::login::LoginChange;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use parking_lot::Mutex;
-use topology::FeatureLevel;
 
 use crate::store::AccountStore;
 
@@ -53,9 +52,6 @@ impl AccountStore {
     /// # Errors
     /// If the account cannot be read or changed.
     pub async fn record_use(&self, account: AccountId) -> Result<(), StoreError> {
-        if self.feature_level() < FeatureLevel::LAST_USE {
-            return Ok(());
-        }
         let now = self.steady_now();
         let is_due = self.read_account(account, move |rows| {
             let is_recent = read::last_use(rows)?.is_some_and(|last| last.after(RECORD_INTERVAL) > now);

@@ -17,7 +17,6 @@ use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use packs::Bucket;
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use topology::FeatureLevel;
 
 use crate::pack_map::Place;
 use crate::propose::Proposal;
@@ -148,7 +147,7 @@ impl AccountStore {
         let Subject::Account(account) = entry.subject else {
             return Ok(());
         };
-        if self.options().cold_tier.is_none() || self.feature_level() < FeatureLevel::PACK_REWRITES {
+        if self.options().cold_tier.is_none() {
             return Ok(());
         }
         let blobs = self.offloaded_among(group, account, entry.command.new_blobs()).await?;

@@ -15,7 +15,6 @@ use mailstore::support::{Attribution, HistoryItem, HistoryKind};
 use mailstore::transfer::TransferCommand;
 use mailstore::undelete::SelfServicePolicy;
 use mailstore::urlauth::AccessKey;
-use mailstore::webhook::EventKinds;
 use mailstore::{AccountId, BlobId, Rejection, Reply, RequestId, StoreError, codec};
 use replicas::random;
 use topology::FeatureLevel;
@@ -112,10 +111,9 @@ impl AccountStore {
         let Proposal { subject, command, request, inline_blobs, origin, guard, by } = proposal;
         Box::pin(async move {
             feature_level::check(&command, self.feature_level())?;
-            feature_level::check_guard(&guard, self.feature_level())?;
             let command =
                 self.with_undelete(command.with_access_key(|| AccessKey(random(self.environment()))));
-            let command = self.with_trash_and_inbox_rules(command);
+            let command = command.keeping_inbox().with_trash_allowance(self.options().trash_allowance);
             let grows = grows(command.without_context());
             let group = self.group_of_subject(&subject);
             if grows {
@@ -145,7 +143,7 @@ impl AccountStore {
                 Subject::Address(_) | Subject::Domain(_) | Subject::Header => None,
             };
             let mut entry = Entry {
-                policy: self.policy_for(&command, origin).map(|policy| EntryPolicy { guard, ..policy }),
+                policy: Some(EntryPolicy { guard, ..self.policy_for(&command, origin) }),
                 subject,
                 request,
                 time: self.steady_now(),
@@ -182,9 +180,7 @@ impl AccountStore {
         mut entry: Entry,
         mut by: Attribution,
     ) -> Result<Reply, StoreError> {
-        // An attribution needs the same feature level as `policy.clock`. Without a clock, the entry is committed as it is.
-        let policy = entry.policy.as_mut().filter(|policy| policy.clock.is_some());
-        let (&Subject::Account(account), Some(policy)) = (&entry.subject, policy) else {
+        let (&Subject::Account(account), Some(policy)) = (&entry.subject, &mut entry.policy) else {
             return self.replication().propose(group, entry).await;
         };
         if self.history_retention().is_none() {
@@ -229,47 +225,29 @@ impl AccountStore {
     /// Returns the policy of the server's own changes to an account.
     #[must_use]
     pub fn system_policy(&self) -> Option<EntryPolicy> {
-        self.policy_for(&Command::Account(AccountCommand::RenewUidValidity), Origin::System)
+        Some(self.policy_for(&Command::Account(AccountCommand::RenewUidValidity), Origin::System))
     }
 
-    /// Returns the policy of an entry, as far as every node supports it.
-    fn policy_for(&self, command: &Command, origin: Origin) -> Option<EntryPolicy> {
-        let level = self.feature_level();
-        (level >= FeatureLevel::ENTRY_POLICIES).then(|| {
-            let policy = self
-                .options()
-                .policy
-                .for_command(command, (level >= FeatureLevel::TENANTS).then_some(origin));
-            let has_wide_limits = level >= FeatureLevel::CUSTOMER_BORDERS;
-            EntryPolicy {
-                has_wide_limits,
-                records_release: level >= FeatureLevel::QUEUE_RELEASES,
-                has_complete_events: level >= FeatureLevel::COMPLETE_EVENTS,
-                has_full_history: level >= FeatureLevel::CONSOLE,
-                keeps_unusual_logins: level >= FeatureLevel::UNUSUAL_LOGINS,
-                clock: (level >= FeatureLevel::CLOCK_CORRECTION).then(|| {
-                    match self.environment().clock_doubt() {
-                        Some(_) => ClockTrust::Doubted,
-                        None => ClockTrust::Trusted,
-                    }
-                }),
-                history: policy.history.filter(|_| level >= FeatureLevel::SUPPORT_TOOLS),
-                events: if has_wide_limits { policy.events } else { EventKinds::default() },
-                ..policy
-            }
-        })
-    }
-
-    /// Adds the Trash allowance to a COPY and lets RENAME keep INBOX, once every node supports both.
-    fn with_trash_and_inbox_rules(&self, command: Command) -> Command {
-        if self.feature_level() >= FeatureLevel::TRASH_ALLOWANCE {
-            command.keeping_inbox().with_trash_allowance(self.options().trash_allowance)
-        } else {
-            command
+    /// Returns the policy of an entry.
+    fn policy_for(&self, command: &Command, origin: Origin) -> EntryPolicy {
+        let is_doubted = self.environment().clock_doubt().is_some();
+        let policy = EntryPolicy {
+            has_wide_limits: true,
+            records_release: true,
+            has_complete_events: true,
+            has_full_history: true,
+            keeps_unusual_logins: true,
+            clock: Some(if is_doubted { ClockTrust::Doubted } else { ClockTrust::Trusted }),
+            ..self.options().policy.for_command(command, Some(origin))
+        };
+        if self.feature_level() < FeatureLevel::FLOOR {
+            // The replicas of a takeover may run the first version that had a second site, which would ignore these two fields.
+            return EntryPolicy { clock: None, history: None, ..policy };
         }
+        policy
     }
 
-    /// Makes a deleting command retain what it deletes, if undelete is enabled and every node supports it.
+    /// Makes a deleting command retain what it deletes, if undelete is enabled.
     fn with_undelete(&self, command: Command) -> Command {
         match self.undelete_policy() {
             Some(self_service) => command.with_undelete(self_service),
@@ -281,8 +259,7 @@ impl AccountStore {
     #[must_use]
     pub fn undelete_policy(&self) -> Option<&SelfServicePolicy> {
         let undelete = &self.options().undelete;
-        let retains = undelete.retention.is_some() && self.feature_level() >= FeatureLevel::SCRIPTS;
-        retains.then_some(&undelete.self_service)
+        undelete.retention.is_some().then_some(&undelete.self_service)
     }
 }
 

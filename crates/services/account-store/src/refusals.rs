@@ -5,7 +5,6 @@ use mailstore::support::{HistoryItem, HistoryKind, clipped};
 use mailstore::webhook::{EventKind, WebhookCommand};
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::store::AccountStore;
 
@@ -21,14 +20,11 @@ impl AccountStore {
     ) -> Result<(), StoreError> {
         if checked == Err(Rejection::OverQuota.into()) {
             self.tally(account, HistoryKind::OverQuota.into());
-        }
-        let is_wanted = self.options().policy.events.contains(EventKind::QuotaExceed)
-            && self.feature_level() >= FeatureLevel::COMPLETE_EVENTS;
-        if is_wanted
-            && checked == Err(Rejection::OverQuota.into())
-            && let Err(error) = Box::pin(self.queue_refusal(account)).await
-        {
-            tracing::debug!(%account, %error, "failed to queue a webhook event; the next refusal tries again");
+            if self.options().policy.events.contains(EventKind::QuotaExceed)
+                && let Err(error) = Box::pin(self.queue_refusal(account)).await
+            {
+                tracing::debug!(%account, %error, "failed to queue a webhook event; the next refusal tries again");
+            }
         }
         checked
     }

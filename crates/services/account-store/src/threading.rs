@@ -10,7 +10,6 @@ use mailstore::message::{EmailId, ThreadId};
 use mailstore::threading::{ANCESTORS_MAX, Lineage};
 use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::content::GroupContent;
 use crate::store::AccountStore;
@@ -25,7 +24,7 @@ impl AccountStore {
             return Ok(());
         };
         let mut arrivals = entry.command.arrivals();
-        if arrivals.is_empty() || self.feature_level() < FeatureLevel::EMAIL_EDITS {
+        if arrivals.is_empty() {
             return Ok(());
         }
         let index = self
@@ -47,18 +46,17 @@ impl AccountStore {
                     .await?
                 }
             };
-            policy.lineages.extend(lineage(message.email_id, &summary, self.feature_level()));
+            policy.lineages.extend(lineage(message.email_id, &summary));
         }
         Ok(())
     }
 }
 
 /// Returns `None` unless the message is a reply, or sets the topic of its thread.
-fn lineage(email: EmailId, summary: &[u8], level: FeatureLevel) -> Option<Lineage> {
+fn lineage(email: EmailId, summary: &[u8]) -> Option<Lineage> {
     let summary = SummaryRef::parse(summary).ok()?;
     let keys = summary.thread_keys();
-    let topic = topic(summary.sort_keys().base_subject)
-        .filter(|_| level >= FeatureLevel::SUBMISSIONS && keys.first().is_some());
+    let topic = if keys.first().is_some() { topic(summary.sort_keys().base_subject) } else { None };
     let mut ancestors: Vec<_> = keys.valid_ancestors().collect();
     ancestors.extend(keys.in_reply_to().filter(|id| id.contains(&b'@') && !ancestors.contains(id)));
     let named = |id| ThreadId::of(Some(id), email);

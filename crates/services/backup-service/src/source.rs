@@ -13,7 +13,6 @@ use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::is_not_here;
 use throttle::{DiskJob, DiskPace};
-use topology::FeatureLevel;
 
 use crate::agent::BackupAgent;
 
@@ -158,9 +157,7 @@ impl Source for GroupSource<'_> {
     }
 
     fn last_group(&self) -> Option<GroupId> {
-        let is_finalized = self.agent.store.feature_level() >= FeatureLevel::BACKUP_MANIFESTS;
-        let last = self.agent.last_group();
-        last.filter(|_| is_finalized)
+        self.agent.last_group()
     }
 
     fn retired_groups(&self) -> Vec<GroupId> {

@@ -16,7 +16,6 @@ use mailstore_engine::rows::ReadRows;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use crate::content::PartSizes;
 use crate::log;
@@ -143,9 +142,6 @@ impl EmailService {
 
     /// Returns the view, with everything that was committed before the call, and equal to the index. Cancel-safe.
     pub(crate) async fn current(&self, viewer: &Viewer) -> Result<HeldView, StoreError> {
-        if self.store.feature_level() < FeatureLevel::JMAP {
-            return Err(StoreError::unavailable("JMAP needs `facteur cluster finalize-upgrade`"));
-        }
         let account = viewer.account;
         let until = Instant::now() + INDEXING_TIME_MAX;
         let mut view = self.latest(viewer).await?;

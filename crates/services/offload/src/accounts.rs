@@ -1,19 +1,13 @@
 //! Takes the steps of a task, one account at a time.
 
-use mailstore::offload::{PackCommand, PackId};
 use mailstore::ports::offload::OffloadTask;
 use mailstore::{AccountId, GroupId, StoreError};
-use mailstore_engine::read;
-use mailstore_engine::rows::ReadRows;
 use replicas::is_not_here;
 
 use crate::error::OffloadError;
 use crate::offloader::{Offloader, Owner};
 use crate::plan::Source;
 use crate::tally::{Tally, defer, is_deposed, note};
-
-/// Maximum number of entries that prune an account's expunged records in one run.
-const PRUNING_ENTRIES_MAX: usize = 256;
 
 /// The steps that the daily run of a group still takes. One that has failed for a cause outside the account is not tried again.
 struct Steps {
@@ -88,7 +82,6 @@ impl Offloader {
             steps.deletes = !matches!(&deleted, Err(OffloadError::Store(error)) if !is_not_here(error));
             defer(deleted, &mut outcome)?;
         }
-        self.prune_expunged(owner).await?;
         defer(self.scrub(owner, self.scrub_choice(owner.1), tally).await, &mut outcome)?;
         let rules = self.rules();
         for source in self.query(owner, move |rows| rules.plan(rows)).await? {
@@ -129,20 +122,5 @@ impl Offloader {
             }
         }
         outcome.map(|()| is_complete)
-    }
-
-    /// Ends the retention of expunged messages in an idle account with packs. Any entry does that, so one without effect serves.
-    async fn prune_expunged(&self, owner: Owner) -> Result<(), StoreError> {
-        let now = self.store.steady_now();
-        let is_due = move |rows: &dyn ReadRows| {
-            Ok(read::pack_counters(rows)?.newest > 0 && read::has_stale_expunged(rows, now)?)
-        };
-        for _ in 0..PRUNING_ENTRIES_MAX {
-            if !self.query(owner, is_due).await? {
-                break;
-            }
-            self.change(owner.1, PackCommand::Forget(PackId([0; 16]))).await?;
-        }
-        Ok(())
     }
 }

@@ -52,7 +52,7 @@ impl Offloader {
             now.before(interval) < token.time() && token.time() < now.after(CLOCK_ERROR_MAX)
         };
         let is_recent = claim.found.is_some() && claim.issued.last().is_some_and(is_fresh);
-        let is_due = self.is_finalized() && !is_recent && !self.backup.may_be_copy();
+        let is_due = !is_recent && !self.backup.may_be_copy();
         let renewed = if is_due { self.renew_claim().await } else { Ok(()) };
         // The first token counts once it has been read back.
         let is_first =

@@ -23,8 +23,7 @@ pub enum OffloadError {
     NotCurrent,
     /// The cluster has never used a bucket.
     #[error(
-        "the cluster has not claimed the bucket yet; it does so once every storage node runs with `offload.destination` \
-         and the upgrade is finalized"
+        "the cluster has not claimed the bucket yet; it does so once every storage node runs with `offload.destination`"
     )]
     NotClaimedYet,
     /// The cluster has never used a bucket, and another one uses this.

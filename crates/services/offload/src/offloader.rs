@@ -14,7 +14,6 @@ use mailstore_engine::rows::ReadRows;
 use packs::{BucketError, ObjectName};
 use parking_lot::Mutex;
 use throttle::Pacer;
-use topology::FeatureLevel;
 
 use crate::error::OffloadError;
 use crate::options::OffloadOptions;
@@ -74,15 +73,6 @@ impl Offloader {
             turn: tokio::sync::Mutex::default(),
             state: Mutex::default(),
         }
-    }
-
-    pub(crate) fn is_finalized(&self) -> bool {
-        self.store.feature_level() >= FeatureLevel::OFFLOADING
-    }
-
-    /// Returns whether the feature level lets the readable bodies of a damaged pack leave it, and records its damage.
-    pub(crate) fn repairs_in_part(&self) -> bool {
-        self.store.feature_level() >= FeatureLevel::PACK_REWRITES
     }
 
     /// Queries this replica's rows, which may be stale.

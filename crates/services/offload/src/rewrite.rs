@@ -43,7 +43,7 @@ impl Offloader {
             self.name_unreadable(owner, id, lacking, tally).await?;
             outcome = Err(OffloadError::Damaged(owner.1, id));
         }
-        if (pack.len() > 0 || !replaces.is_empty()) && (outcome.is_ok() || self.repairs_in_part()) {
+        if pack.len() > 0 || !replaces.is_empty() {
             self.commit(owner, pack, Origin::Packs(replaces.clone())).await?;
             self.forget_damage(owner.1, |id| replaces.contains(&id));
         }

@@ -91,7 +91,7 @@ impl Offloader {
         // As the scrub counts them, so that no day's share of the packs is skipped.
         let day = |time: Timestamp| u128::from(time.0) / self.options.times.run_pause.as_millis().max(1);
         self.state.lock().groups.retain(|group, _| led.contains(group));
-        for group in led.iter().filter(|_| self.is_finalized()) {
+        for group in &led {
             let scanned = self.state.lock().groups.get(group).and_then(|state| state.scanned);
             if scanned.map(day) != Some(day(now)) {
                 let (due, outcome) = match self.survey(OffloadTask::Run, *group).await {

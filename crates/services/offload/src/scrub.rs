@@ -115,7 +115,7 @@ impl Offloader {
             self.state.lock().damaged.remove(&(account, id));
         };
         let row = self.query((self.store.group_of(account), account), move |rows| read::pack(rows, id));
-        if row.await?.is_some_and(|row| row.is_damaged != is_damaged) && self.repairs_in_part() {
+        if row.await?.is_some_and(|row| row.is_damaged != is_damaged) {
             self.change(account, PackCommand::Report { id, is_damaged }).await?;
         }
         Ok(())
@@ -144,7 +144,7 @@ impl Offloader {
         }
         let known = &mut self.state.lock().damaged;
         // Another leader may have repaired what this one remembers.
-        known.retain(|(account, _)| self.store.group_of(*account) != group || !self.repairs_in_part());
+        known.retain(|(account, _)| self.store.group_of(*account) != group);
         known.extend(damaged);
         Ok(())
     }

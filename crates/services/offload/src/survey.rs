@@ -125,13 +125,11 @@ impl Offloader {
     ) -> Result<(Figures, bool), StoreError> {
         let rules = self.rules();
         let is_suspect = self.scrub_choice(owner.1);
-        let now = self.store.steady_now();
         let survey = move |rows: &dyn ReadRows| -> Result<_, TableError> {
             let packs = read::packs(rows)?;
             let plan = rules.plan(rows)?;
             let mut figures = Figures { bytes: 0, backlog_bytes: plan.iter().map(Source::local_bytes).sum() };
-            let mut is_due = task == OffloadTask::Run
-                && (!plan.is_empty() || !packs.is_empty() && read::has_stale_expunged(rows, now)?);
+            let mut is_due = task == OffloadTask::Run && !plan.is_empty();
             for pack in packs {
                 is_due |= match &pack.state {
                     PackState::Live(contents) => {

@@ -56,7 +56,7 @@ impl Offloader {
             return note(claimed, tally, &mut outcome).and(outcome);
         }
         let mut led = self.led_groups();
-        led.retain(|group| self.is_finalized() && groups.contains(group));
+        led.retain(|group| groups.contains(group));
         // A recall only reads, so it also serves a cluster that has lost the bucket to a copy.
         let claimed = if task == OffloadTask::Recall || led.is_empty() {
             Ok(())

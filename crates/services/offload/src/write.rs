@@ -149,8 +149,8 @@ impl Offloader {
         }
         let (is_rewrite, replaces, returned) = match origin {
             Origin::Nodes => (false, Vec::new(), Vec::new()),
-            Origin::Packs(replaces) => (self.repairs_in_part(), replaces, Vec::new()),
-            Origin::Recalled(old, returned) => (self.repairs_in_part(), vec![old], returned),
+            Origin::Packs(replaces) => (true, replaces, Vec::new()),
+            Origin::Recalled(old, returned) => (true, vec![old], returned),
         };
         let commit = PackCommit { id, contents, replaces, returned, is_rewrite };
         let command = Command::Account(AccountCommand::Pack(PackCommand::Commit(Box::new(commit))));

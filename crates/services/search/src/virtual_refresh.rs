@@ -13,7 +13,6 @@ use mailstore::{AccountId, Rejection, StoreError, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::read::RefreshPlan;
 use tokio::time::{Instant, timeout};
-use topology::FeatureLevel;
 
 use crate::mailbox_search::MailboxSearch;
 use crate::service::SearchService;
@@ -37,9 +36,7 @@ impl SearchService {
             let mut refresh = RefreshOptions::from(kind);
             if kind == RefreshKind::Opening {
                 refresh.held_after = self.store.sessions().earliest_other_reader(caller, known.id);
-                if self.store.feature_level() >= FeatureLevel::PARSER_VERSIONS {
-                    refresh.parser_version = PARSER_VERSION.into();
-                }
+                refresh.parser_version = PARSER_VERSION.into();
             }
             let mut refreshed = self.refresh_virtual(caller.owner, known.id, refresh).await;
             if refresh.parser_version > 0 && refreshed.as_ref().is_err_and(will_fail_again) {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use futures::{TryStreamExt, future};
-use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
-use mailstore::account_lists::{AddressPage, NamedAccount, SMALL_DOMAIN_ACCOUNTS_MAX, Survey};
+use jobs::{EARLY_RETRY, JobName, Round, Runner, Schedule};
+use mailstore::account_lists::{AddressPage, NamedAccount, Survey};
 use mailstore::address::Address;
 use mailstore::border::SourceValues;
 use mailstore::command::Subject;
@@ -18,8 +18,6 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
-use tokio::time::{Instant, sleep_until};
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -27,10 +25,6 @@ use crate::node::Node;
 const MEMBERS_MAX: u32 = 4_096;
 /// Pause between the searches for domains whose change of policy was interrupted.
 const PENDING_POLICY_PAUSE: Duration = Duration::from_mins(10);
-/// Pause between the searches for domains that lack their lists of accounts, and between the checks of the feature level before that.
-const MISSING_LISTS_PAUSE: Duration = Duration::from_mins(10);
-const FEATURE_LEVEL_PAUSE: Duration = Duration::from_secs(5);
-const MISSING_LISTS: Schedule = Schedule::new(JobName::DomainLists, EARLY_RETRY, MISSING_LISTS_PAUSE);
 const PENDING_POLICIES: Schedule = Schedule::new(JobName::DomainPolicies, EARLY_RETRY, PENDING_POLICY_PAUSE)
     .starting_after(PENDING_POLICY_PAUSE);
 
@@ -43,23 +37,19 @@ impl NodeTenants for Node {
         let domain = self.store.read_subject(Subject::Domain(name.id()), |rows| Ok(read::domain(rows)?));
         Ok(DomainLookup {
             domain: domain.await?,
-            is_supported: self.store.feature_level() >= FeatureLevel::TENANTS,
+            is_supported: true,
             is_complete,
             has_links,
             is_unconfirmed: self.backups.is_unconfirmed(),
-            has_lists: self.store.feature_level() >= FeatureLevel::CONSOLE,
-            has_identities: self.store.feature_level() >= FeatureLevel::BOUND_TARGETS,
-            keeps_borders: self.store.feature_level() >= FeatureLevel::CUSTOMER_BORDERS,
+            has_lists: true,
+            has_identities: true,
+            keeps_borders: true,
         })
     }
 
     async fn domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
         self.store.replication().read_barrier(group).await?;
-        if self.store.feature_level() >= FeatureLevel::TENANTS {
-            self.store.local_domains(group).await
-        } else {
-            Err(StoreError::unavailable("not every node supports domains yet"))
-        }
+        self.store.local_domains(group).await
     }
 
     async fn domain_members(
@@ -136,15 +126,11 @@ impl NodeTenants for Node {
 
 impl Node {
     pub(crate) fn has_domain_index(&self) -> bool {
-        let topology = self.store.replication().known_topology();
-        self.store.feature_level() >= FeatureLevel::TENANTS
-            && topology.is_none_or(|known| known.has_domain_index)
+        self.store.replication().known_topology().is_none_or(|known| known.has_domain_index)
     }
 
     fn has_domain_links(&self) -> bool {
-        let topology = self.store.replication().known_topology();
-        self.store.feature_level() >= FeatureLevel::CUSTOMER_BORDERS
-            && topology.is_none_or(|known| known.has_domain_links)
+        self.store.replication().known_topology().is_none_or(|known| known.has_domain_links)
     }
 
     /// Checks the domains and the accounts of those `groups` that this node leads against each other, with one call for each index
@@ -170,36 +156,22 @@ impl Node {
         outcome
     }
 
-    pub(crate) fn spawn_domain_jobs(&self, runner: &mut Runner, router: &AccountRouter) {
-        let lists = MissingLists { node: self.clone(), router: router.clone(), not_before: Instant::now() };
-        runner.spawn(MISSING_LISTS, lists);
+    pub(crate) fn spawn_pending_policies(&self, runner: &mut Runner, router: &AccountRouter) {
         let node = self.clone();
         let router = router.clone();
         runner.spawn(PENDING_POLICIES, move || node.clone().apply_pending_policies(router.clone()));
     }
 
     /// Returns the domains of the groups that this node leads.
-    async fn led_domains(&self, failures: &mut GroupFailures) -> Vec<(GroupId, Domain)> {
+    pub(crate) async fn led_domains(&self, failures: &mut GroupFailures) -> Vec<(GroupId, Domain)> {
         let mut domains = Vec::new();
         for group in self.led_groups() {
-            let listed = self.store.local_domains(group).await;
-            let listed =
-                listed.map(|listed| domains.extend(listed.into_iter().map(|domain| (group, domain))));
-            failures.note(group, listed);
+            match self.store.local_domains(group).await {
+                Ok(listed) => domains.extend(listed.into_iter().map(|domain| (group, domain))),
+                failed => failures.note(group, failed.map(drop)),
+            }
         }
         domains
-    }
-
-    async fn complete_lists_of(&self, router: &AccountRouter, domain: &Domain) -> Result<(), StoreError> {
-        let needs_survey = domain.accounts > SMALL_DOMAIN_ACCOUNTS_MAX;
-        let has_lists = self.store.read_subject(Subject::Domain(domain.name.id()), move |rows| {
-            Ok(read::has_address_index(rows)? && (!needs_survey || read::domain_survey(rows)?.is_some()))
-        });
-        if !has_lists.await? {
-            router.reconcile_domain(domain).await?;
-            tracing::info!(domain = %domain.name, accounts = domain.accounts, "listed a domain's accounts in order");
-        }
-        Ok(())
     }
 
     /// Completes the changes of policy that were interrupted.
@@ -212,37 +184,5 @@ impl Node {
             }
         }
         failures.into_round(PENDING_POLICY_PAUSE)
-    }
-}
-
-/// Scans the domains that lack their lists of accounts, without waiting for the daily scan: after an upgrade, or when one has grown large.
-struct MissingLists {
-    node: Node,
-    router: AccountRouter,
-    not_before: Instant,
-}
-
-#[async_trait]
-impl Job for MissingLists {
-    async fn round(&mut self) -> Round {
-        let node = &self.node;
-        if node.store.feature_level() < FeatureLevel::CONSOLE || !node.has_domain_index() {
-            return Ok(FEATURE_LEVEL_PAUSE);
-        }
-        sleep_until(self.not_before).await;
-        let mut failures = GroupFailures::default();
-        let mut wasted = Duration::ZERO;
-        for (group, domain) in node.led_domains(&mut failures).await {
-            let began = Instant::now();
-            if node.store.replication().leads(group)
-                && let Err(error) = node.complete_lists_of(&self.router, &domain).await
-            {
-                wasted += began.elapsed();
-                failures.add(group, format_args!("{}: {error}", domain.name));
-            }
-        }
-        // Scans that keep failing take at most a tenth of the time.
-        self.not_before = Instant::now() + wasted * 9;
-        failures.into_round(MISSING_LISTS_PAUSE)
     }
 }

@@ -29,7 +29,6 @@ use mailstore::support::{
 };
 use mailstore::{MailboxId, ModSeq, Rejection, Reply, RequestId, StoreError, UidSet};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -98,7 +97,6 @@ impl Emails for Node {
     ) -> Result<Reply, StoreError> {
         // The command itself is checked as in IMAP.
         self.viewer(caller, Right::Change).await?;
-        self.check_finalized()?;
         self.submit_command(caller, request, command, Vec::new(), guard.clone()).await
     }
 
@@ -109,7 +107,6 @@ impl Emails for Node {
         edit: &EditRequest,
     ) -> Result<Result<Edited, SendRefusal>, StoreError> {
         let viewer = self.viewer(caller, Right::Change).await?;
-        self.check_finalized()?;
         let request = own(caller, request)?;
         if edit.submission.is_some() && viewer.scope.is_some() {
             return Err(StoreError::Unauthorized);
@@ -141,7 +138,7 @@ impl Emails for Node {
         request: RequestId,
         change: &SubmissionChange,
     ) -> Result<Reply, StoreError> {
-        self.authorise_edit(caller).await?;
+        self.store.authorise(caller, Right::Change).await?;
         if matches!(change.kind, Some(submission_change::Kind::Adopt(_))) {
             return Err(StoreError::Unauthorized);
         }
@@ -192,7 +189,7 @@ impl Emails for Node {
         request: RequestId,
         swap: &VacationSwap,
     ) -> Result<(), StoreError> {
-        self.authorise_edit(caller).await?;
+        self.store.authorise(caller, Right::Change).await?;
         let mut swap = Box::new(swap.clone());
         let checked = swap.new.enabled.map(Vacation::checked).transpose();
         swap.new.enabled = checked.map_err(StoreError::limit)?;
@@ -228,7 +225,7 @@ impl Emails for Node {
         request: RequestId,
         submission: &Submission,
     ) -> Result<Option<SendRefusal>, StoreError> {
-        self.authorise_edit(caller).await?;
+        self.store.authorise(caller, Right::Change).await?;
         let request = own(caller, request)?;
         if let Some(refusal) = self.admit(caller, request, submission).await? {
             return Ok(Some(refusal));
@@ -246,15 +243,10 @@ impl Emails for Node {
 }
 
 impl Node {
-    async fn authorise_edit(&self, caller: &Caller) -> Result<(), StoreError> {
-        self.store.authorise(caller, Right::Change).await?;
-        self.check_finalized()
-    }
-
     /// Checks a session, and returns what it sees of the account. The owner needs `right`.
     async fn viewer(&self, caller: &Caller, right: Right) -> Result<Viewer, StoreError> {
         let account = caller.owner;
-        if account == caller.actor || self.store.feature_level() < FeatureLevel::SHARED_EMAILS {
+        if account == caller.actor {
             self.store.authorise(caller, right).await?;
             return Ok(account.into());
         }
@@ -267,14 +259,6 @@ impl Node {
             return Err(Rejection::NoSuchAccount.into());
         }
         Ok(Viewer { account, reader: caller.actor, scope: Some(Arc::new(scope)) })
-    }
-
-    fn check_finalized(&self) -> Result<(), StoreError> {
-        if self.store.feature_level() >= FeatureLevel::JMAP {
-            Ok(())
-        } else {
-            Err(StoreError::unavailable("JMAP needs `facteur cluster finalize-upgrade`"))
-        }
     }
 
     fn search_emails<'a>(
@@ -309,7 +293,7 @@ impl Node {
             outgoing: edit.submission.as_ref().map(outgoing),
             unscripted: self.delivery.imapsieve.unscripted(account, changed).await?,
             located,
-            charges_net_size: self.store.feature_level() >= FeatureLevel::SUBMISSIONS,
+            charges_net_size: true,
             reader: viewer.scope.as_deref().cloned().map(|scope| Reader { account: caller.actor, scope }),
             ..EditCommand::default()
         }));

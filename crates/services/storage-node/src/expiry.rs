@@ -18,7 +18,6 @@ use mailstore::{AccountId, GroupId, Reply, StoreError};
 use mailstore_engine::read;
 use replicas::{GroupFailures, is_not_here};
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -85,10 +84,6 @@ impl Node {
     /// # Errors
     /// The first failure. It keeps no other account from being scanned.
     pub async fn expire_messages(&self) -> Result<u64, RoundError> {
-        // Below this level some node could not decode the commands.
-        if self.store.feature_level() < FeatureLevel::SCRIPTS {
-            return Ok(0);
-        }
         let cutoffs = self.options.retention.cutoffs(self.store.environment().expiry_now());
         let mut totals = ExpiryTotals::default();
         for group in self.store.replication().groups() {
@@ -160,8 +155,7 @@ impl Node {
     /// Every entry of an account prunes some, but an idle account has no entries.
     async fn prune_expunged(&self, group: GroupId, subject: &Subject) -> Result<(), StoreError> {
         // No entry prunes while the clock is doubted.
-        let is_clock_doubted = self.store.environment().clock_doubt().is_some();
-        if is_clock_doubted || self.store.feature_level() < FeatureLevel::SUPPORT_TOOLS {
+        if self.store.environment().clock_doubt().is_some() {
             return Ok(());
         }
         let now = self.store.environment().expiry_now();

@@ -13,7 +13,6 @@ use mailstore::transfer::{Transfer, TransferNumber};
 use mailstore::{AccountId, BlobId, MailboxId, ModSeq, Rejection, StoreError, Uid, UidSet};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -31,7 +30,7 @@ impl Node {
             self.store.read_messages(account, u64::MAX, move |rows| Ok(read::import_status(rows, mailbox)??));
         let stored = stored.await?;
         Ok(ImportStatus {
-            is_tracking: self.store.feature_level() >= FeatureLevel::TRACKED_IMPORTS,
+            is_tracking: true,
             has_undelete: self.options.undelete.retention.is_some(),
             message_bytes_max: Some(self.options.message_bytes_max),
             ..stored

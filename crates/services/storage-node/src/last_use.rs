@@ -5,11 +5,10 @@ use std::time::Duration;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
+use mailstore::ErrorKind;
 use mailstore::last_use::SESSION_CHECK_INTERVAL;
-use mailstore::{ErrorKind, StoreError};
 use replicas::{GroupFailures, is_not_here};
 use tokio::time::Instant;
-use topology::{Command, FeatureLevel};
 
 use crate::node::Node;
 
@@ -64,26 +63,7 @@ impl Job for LastUse {
                 Ok(()) => {}
             }
         }
-        self.begin_watch().await?;
+        self.node.begin_use_watch(&self.router).await?;
         failures.into_round(PAUSE)
-    }
-}
-
-impl LastUse {
-    /// Notes in the topology of an upgraded cluster that uses are recorded from now on.
-    async fn begin_watch(&self) -> Result<(), StoreError> {
-        let Some(access) = self.router.topology() else {
-            return Ok(());
-        };
-        let is_due = access.known().get().is_some_and(|known| {
-            known.feature_level >= FeatureLevel::LAST_USE && known.use_watched_since().is_none()
-        });
-        if !is_due {
-            return Ok(());
-        }
-        let begun = access.submit_and_learn(&Command::WatchUse(self.node.store.steady_now())).await?;
-        begun.map_err(|rejection| StoreError::Internal(rejection.to_string()))?;
-        tracing::info!("the use of accounts is recorded from now on");
-        Ok(())
     }
 }

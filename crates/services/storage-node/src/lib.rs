@@ -20,7 +20,6 @@ mod group_schedule;
 mod inbound;
 mod last_use;
 mod leadership;
-mod leftovers;
 mod login;
 mod losses;
 mod mail;

@@ -167,9 +167,9 @@ impl Node {
         self.spawn_page_fill(&mut runner);
         self.spawn_expiry(&mut runner);
         self.spawn_redating(&mut runner);
-        self.spawn_domain_jobs(&mut runner, &router);
+        self.spawn_pending_policies(&mut runner, &router);
         self.spawn_last_use(&mut runner, &router);
-        self.spawn_leftover_check(&mut runner, &router);
+        self.spawn_old_data_jobs(&mut runner, &router);
         let find_targets = self.spawn_target_check(&mut runner, &router);
         self.search.spawn_jobs(&mut runner, &router);
         BackupService::new(&self, router.clone()).spawn_catch_up(&mut runner);

@@ -18,7 +18,6 @@ use mailstore::{AccountId, GroupId, Rejection, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
 use tokio::time::{Instant, sleep};
-use topology::FeatureLevel;
 
 use crate::expiry::{FIRST_SCAN_DELAY, PAGE_ACCOUNTS, PAUSE};
 use crate::node::Node;
@@ -41,9 +40,7 @@ impl Job for Redating {
     async fn round(&mut self) -> Round {
         let store = &self.node.store;
         let step = store.environment().clock_step();
-        if store.feature_level() < FeatureLevel::CLOCK_CORRECTION
-            || (step.is_none() && self.started.elapsed() < FIRST_SCAN_DELAY)
-        {
+        if step.is_none() && self.started.elapsed() < FIRST_SCAN_DELAY {
             return Ok(POLL_INTERVAL);
         }
         let mut failures = GroupFailures::default();

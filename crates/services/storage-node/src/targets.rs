@@ -1,5 +1,5 @@
-//! Binds the targets of team addresses and forwards that no mail or listing has bound: those from before feature level 12, and
-//! pending ones. It reports those that stand for nobody.
+//! Binds the targets of team addresses and forwards that no mail or listing has bound: those that an earlier release has
+//! stored, and pending ones. It reports the targets that stand for nobody.
 //!
 //! The leader learns of them as it does of queued work: from its own proposals, and from one scan when it becomes leader or receives
 //! slots.
@@ -23,14 +23,11 @@ use mailstore_engine::rows::ReadRows;
 use replicas::{GroupFailures, is_not_here};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
 /// Pause between the checks of all accounts whose targets are not settled.
 const CHECK_PAUSE: Duration = Duration::from_mins(5);
-/// Pause between the checks whether the upgrade is finalized.
-const LEVEL_PAUSE: Duration = Duration::from_secs(1);
 /// Number of accounts that are taken at once.
 const BATCH_MAX: usize = 1_024;
 /// Number of targets that the report names.
@@ -88,13 +85,6 @@ impl Node {
         self.orphans.lock().values().flatten().take(NAMED_MAX).cloned().collect()
     }
 
-    /// Waits until the cluster has feature level 12.
-    pub(crate) async fn until_identities(&self) {
-        while self.store.feature_level() < FeatureLevel::BOUND_TARGETS {
-            tokio::time::sleep(LEVEL_PAUSE).await;
-        }
-    }
-
     /// Starts the job, and returns the search that finds its accounts, which never returns.
     pub(crate) fn spawn_target_check(
         &self,
@@ -111,16 +101,7 @@ impl Node {
             due: Instant::now() + CHECK_PAUSE,
         };
         runner.spawn(SCHEDULE, job);
-        Box::pin(async move {
-            if self.store.feature_level() < FeatureLevel::BOUND_TARGETS {
-                self.until_identities().await;
-                // Until now, targets were stored unbound, also by changes that leave no hint.
-                for group in self.led_groups() {
-                    self.queues_due.group(group);
-                }
-            }
-            find_queues(&self.store, &self.queues_due.targets, sender).await;
-        })
+        Box::pin(find_queues(&self.store, &self.queues_due.targets, sender))
     }
 
     /// Binds the targets of an account. Returns whether they have to be checked again.

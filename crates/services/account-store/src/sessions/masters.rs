@@ -9,7 +9,7 @@ use super::{Entitlement, SessionRegistry, State};
 pub struct Master {
     /// The master user.
     pub address: Address,
-    /// The version of their credentials. It is unknown for a login below feature level 14.
+    /// The version of the master user's credentials, if the session's token names it.
     pub version: Option<u64>,
 }
 

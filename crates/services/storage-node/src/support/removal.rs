@@ -15,7 +15,6 @@ use mailstore::undelete::{SelfServicePolicy, UndeleteCommand};
 use mailstore::{AccountId, Rejection, Reply, StoreError, UidSet};
 use mailstore_engine::read;
 use search::{Selected, SelectedMail};
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -39,7 +38,6 @@ impl<'a> Remover<'a> {
         request: &'a RemovalRequest,
         by: &'a Attribution,
     ) -> Result<Self, StoreError> {
-        node.store.check_support()?;
         request.check(false).map_err(StoreError::limit)?;
         let is_off = StoreError::limit(
             "undelete is switched off (`undelete.retention`), so a removal could not be undone",
@@ -68,7 +66,7 @@ impl<'a> Remover<'a> {
             account = %self.account,
             messages = removal.uids.len(),
             withheld = removal.withheld.len(),
-            may_evict = self.may_evict(),
+            may_evict = self.request.may_evict,
             failure,
             "removed mail for an administrator"
         );
@@ -83,7 +81,8 @@ impl<'a> Remover<'a> {
     async fn count(&self) -> Result<RemovalStep, StoreError> {
         let found = self.search().await?;
         let obstacle = self.obstacle(&found).await?;
-        let evicted = if self.may_evict() { self.surplus(&found).await? } else { QuotaUsage::default() };
+        let evicted =
+            if self.request.may_evict { self.surplus(&found).await? } else { QuotaUsage::default() };
         Ok(RemovalStep {
             is_count: true,
             messages: found.usage.messages,
@@ -98,17 +97,9 @@ impl<'a> Remover<'a> {
         })
     }
 
-    fn is_finalized(&self) -> bool {
-        self.node.store.feature_level() >= FeatureLevel::CONSOLE
-    }
-
-    fn may_evict(&self) -> bool {
-        self.request.may_evict && self.is_finalized()
-    }
-
     async fn search(&self) -> Result<SelectedMail, StoreError> {
         let mut found = self.node.search.select(self.account, &self.selection).await?;
-        found.deleted.take_if(|(_, uids)| uids.is_empty() || !self.is_finalized());
+        found.deleted.take_if(|(_, uids)| uids.is_empty());
         Ok(found)
     }
 
@@ -123,7 +114,7 @@ impl<'a> Remover<'a> {
 
     /// Returns why the account has to be skipped.
     async fn obstacle(&self, found: &SelectedMail) -> Result<Option<&'static str>, StoreError> {
-        let lacks_room = !self.may_evict() && self.surplus(found).await? != QuotaUsage::default();
+        let lacks_room = !self.request.may_evict && self.surplus(found).await? != QuotaUsage::default();
         let now = self.node.store.steady_now();
         self.node
             .store
@@ -191,7 +182,7 @@ impl<'a> Remover<'a> {
         }
         let remove = RemoveMail {
             originals: originals().map(|(uid, _)| uid).collect(),
-            inherited: if self.is_finalized() { inherited } else { Vec::new() },
+            inherited,
             ..self.removal(mailbox, messages.iter().map(|message| message.uid).collect())
         };
         let Reply::Expunged(gone) = self.commit(command(remove)).await? else {
@@ -219,8 +210,8 @@ impl<'a> Remover<'a> {
             uids,
             originals: UidSet::new(),
             inherited: Vec::new(),
-            may_evict: self.may_evict(),
-            remembers_marks: self.is_finalized(),
+            may_evict: self.request.may_evict,
+            remembers_marks: true,
             is_marked_deleted: self.selection.is_marked_deleted,
             self_service: self.self_service.clone(),
         }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use futures::TryStreamExt;
 use mailstore::account_lists::{ListOrder, ListQuery, Ranking, SMALL_DOMAIN_ACCOUNTS_MAX};
+use mailstore::command::{Command, Subject};
+use mailstore::domain::{DomainCommand, Member, MemberChange, MemberCheck};
 use mailstore::ports::{AccountLists, AccountPage, Administration, TenantAdministration};
 use simulation::{World, WorldOptions};
-use topology::FeatureLevel;
 
-use crate::domains::domain;
+use crate::domains::{domain, propose};
 use crate::filtering::deliver_to;
 use crate::support::{PASSWORD, by_address, mail, messages_at_most};
 
@@ -37,10 +38,10 @@ fn beginning(prefix: &str) -> ListOrder {
     ListOrder::Address(prefix.to_owned())
 }
 
-/// Returns a node at the previous feature level, and its accounts in order. Two have mail, and two are suspended.
+/// Returns a node whose index of accounts has no addresses, as an earlier version left it, and the accounts in order.
+/// Two have mail, and two are suspended.
 async fn large_domain() -> (World, Vec<String>) {
     let mut world = World::new(&WorldOptions { groups: 3, ..WorldOptions::single(1) });
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::VERSION_0_2;
     world.boot_all().await.expect("the node boots");
     let users =
         Vec::from_iter((0..SMALL_DOMAIN_ACCOUNTS_MAX + 20).map(|number| format!("user{number:03}@{ORG}")));
@@ -56,20 +57,31 @@ async fn large_domain() -> (World, Vec<String>) {
     for user in &users[10..12] {
         router.account_suspend(&by_address(user), true).await.expect("suspended");
     }
+    let accounts = router.domain_accounts(&domain(ORG), AccountPage::default()).await.expect("a list");
+    let members =
+        accounts.map_ok(|info| Member { name: None, ..Member::of(&info.account).expect("a member").1 });
+    let unnamed = MemberChange {
+        name: domain(ORG),
+        admitted: members.try_collect().await.expect("all accounts"),
+        released: Vec::new(),
+        check: MemberCheck::Nothing,
+    };
+    propose(
+        &world,
+        Subject::Domain(domain(ORG).id()),
+        Command::Domain(DomainCommand::ChangeMembers(unnamed)),
+    )
+    .await;
     (world, users)
 }
 
 #[tokio::test(start_paused = true)]
 async fn large_domain_of_an_earlier_version_gets_its_lists_after_the_upgrade() {
-    let (mut world, users) = large_domain().await;
+    let (world, users) = large_domain().await;
     let router = world.router();
     assert_eq!(listed(&router, ORG, beginning(""), 50).await, None);
     assert_eq!(router.domain_summary(&domain(ORG)).await, Ok(None));
 
-    world.stop("node-1").await.expect("stopped");
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::NEWEST;
-    world.boot_all().await.expect("the node boots");
-    let router = world.router();
     let later = format!("user@{ORG}");
     world.add_account(&later, PASSWORD).await.expect("added");
     assert_eq!(listed(&router, ORG, beginning(""), 50).await, None, "a part must not look like the whole");

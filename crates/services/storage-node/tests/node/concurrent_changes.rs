@@ -221,7 +221,7 @@ async fn overlapping_changes_never_leave_a_domain_above_its_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn only_one_administrator_adds_an_unclaimed_domain() {
-    let site = crate::customers::Site::new(1, 3, topology::FeatureLevel::NEWEST).await;
+    let site = crate::customers::Site::new(1, 3).await;
     let router = &site.router;
     for delay in 0..10 {
         let name = &domain(&format!("d{delay}.example"));

@@ -22,7 +22,7 @@ use mailstore::ports::{
 use mailstore::rights::Rights;
 use mailstore::{AccountId, StoreError};
 use simulation::{Random, log_in};
-use topology::{AdminRole, FeatureLevel};
+use topology::AdminRole;
 
 use crate::account_lists::listed;
 use crate::customers::{Site, new_account};
@@ -196,7 +196,6 @@ impl Model {
             2..=4 => self.add(&call).await,
             5..=19 => self.change(&call, kind).await,
             20..=23 => self.act_as_user(&call, kind, step).await,
-            _ if self.site.world.first().options.feature_level < FeatureLevel::CUSTOMER_BORDERS => return,
             _ => self.act_as_portal(&call, kind).await,
         };
         self.successes += usize::from(outcome.is_ok());
@@ -292,7 +291,7 @@ impl Model {
     async fn is_index_right(&self, name: &str) -> bool {
         let router = &self.site.router;
         let Some(indexed) = listed(router, name, ListOrder::Address(String::new()), 1).await else {
-            return self.site.world.first().options.feature_level < FeatureLevel::CONSOLE;
+            return false;
         };
         let accounts = router.domain_accounts(&domain(name), AccountPage::default()).await.expect("a domain");
         let addresses = accounts.map_ok(|info| info.account.address.to_string());
@@ -339,9 +338,9 @@ impl Model {
     }
 }
 
-async fn run(seed: u64, level: FeatureLevel) -> Model {
+async fn run(seed: u64) -> Model {
     let mut model = Model {
-        site: Site::new(seed, if seed.is_multiple_of(4) { 3 } else { 1 }, level).await,
+        site: Site::new(seed, if seed.is_multiple_of(4) { 3 } else { 1 }).await,
         random: Random::new(seed),
         domains: BTreeMap::new(),
         suspended: BTreeSet::new(),
@@ -360,24 +359,8 @@ async fn run(seed: u64, level: FeatureLevel) -> Model {
 #[tokio::test(start_paused = true)]
 async fn no_sequence_of_calls_crosses_a_border() {
     for seed in 0..8 {
-        let model = run(seed, FeatureLevel::NEWEST).await;
+        let model = run(seed).await;
         assert!(model.broken.is_empty(), "seed {seed}:\n{}", model.trace.join("\n"));
         assert!(model.successes > 20, "seed {seed}: {} calls succeeded", model.successes);
     }
-}
-
-/// The feature level before the borders keeps the earlier behaviour.
-#[tokio::test(start_paused = true)]
-async fn model_finds_the_faults_of_the_previous_level() {
-    let expected = [
-        Broken::RestoredForeignAccount,
-        Broken::LinkToAnotherCustomer,
-        Broken::ForeignToken,
-        Broken::EscapedTheSite,
-    ];
-    let mut found = BTreeSet::new();
-    for seed in 1..4 {
-        found.append(&mut run(seed, FeatureLevel::REST_API).await.broken);
-    }
-    assert!(found.is_superset(&expected.into()), "{found:?}");
 }

@@ -12,16 +12,17 @@ use futures::TryStreamExt;
 use futures::future::join_all;
 use mailstore::account::QuotaLimits;
 use mailstore::border::BorderError;
-use mailstore::domain::{DomainError, DomainSettings};
+use mailstore::command::{AccountCommand, AddressCommand, Command as MailCommand, Subject};
+use mailstore::domain::{DomainCommand, DomainError, DomainSettings};
 use mailstore::login::{AppPasswordName, LoginRules, Protocols};
 use mailstore::ports::{AccountAdd, AccountSelector, Administration, SecretChange, TenantAdministration};
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use simulation::{World, WorldOptions, log_in};
-use topology::{AdminRole, ApiToken, ApiTokenHash, Command, FeatureLevel, Topology};
+use topology::{AdminRole, ApiToken, ApiTokenHash, Command, Topology};
 
 use crate::delivery::resolve;
-use crate::domains::{configure, domain};
+use crate::domains::{configure, domain, propose};
 use crate::filtering::deliver_to;
 use crate::filtering::filter;
 use crate::outgoing::FakeSmarthost;
@@ -40,7 +41,7 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) async fn new(seed: u64, machines: usize, level: FeatureLevel) -> Self {
+    pub(crate) async fn new(seed: u64, machines: usize) -> Self {
         let mut world = World::new(&WorldOptions {
             machines,
             groups: 3,
@@ -49,7 +50,6 @@ impl Site {
         });
         for name in world.names().to_vec() {
             let options = &mut world.machine_mut(&name).options;
-            options.feature_level = level;
             options.node.undelete.retention = Some(Duration::from_hours(24));
         }
         let smarthost = FakeSmarthost::default();
@@ -58,7 +58,7 @@ impl Site {
         world.boot_all().await.expect("the nodes boot");
         let router = world.router().map_router(|router| router.with_topology(world.administrator()));
         let topology = until("the topology", async || world.topology()).await;
-        // The router of a storage node knows the feature level.
+        // The router of a storage node knows the topology.
         router.topology().expect("a client").known().learn(Topology::clone(&topology));
         until("the domain index", async || router.domain_list().await.ok()).await;
         let backups = BackupService::new(world.first_running().node.clone(), router.clone());
@@ -114,7 +114,7 @@ pub(crate) fn new_account(user: &str, password: &str) -> AccountAdd {
 }
 
 async fn site(machines: usize) -> Site {
-    Site::new(1, machines, FeatureLevel::NEWEST).await
+    Site::new(1, machines).await
 }
 
 fn quota(bytes: u64) -> QuotaLimits {
@@ -268,28 +268,31 @@ async fn one_of_overlapping_creations_wins() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn alias_from_before_the_upgrade_is_not_inherited() {
-    let site = Site::new(1, 1, FeatureLevel::CUSTOMER_BORDERS).await;
-    site.add(INFO).await;
-    site.router.alias_add(&by_address(INFO), address("*@new.example")).await.expect("an alias");
-    let upgrade = async {
-        tokio::time::sleep(std::time::Duration::from_secs(70)).await;
-        let raised =
-            site.world.administrator().submit(&Command::RaiseFeatureLevel(FeatureLevel::VERSION_0_2)).await;
-        raised.expect("a response").expect("raised");
-        tokio::time::sleep(std::time::Duration::from_secs(3)).await;
-    };
-    site.world.with_maintenance(upgrade).await;
+async fn alias_of_an_earlier_release_is_not_inherited() {
+    let site = site(1).await;
+    let account = site.add(INFO).await;
+    // An earlier release did not record an alias in a domain that did not exist.
+    let alias = address("*@new.example");
+    for (subject, command) in [
+        (Subject::Address(alias.clone()), MailCommand::Address(AddressCommand::Reserve { account })),
+        (Subject::Account(account), MailCommand::Account(AccountCommand::AddAlias(alias.clone()))),
+        (Subject::Address(alias), MailCommand::Address(AddressCommand::ActivateAlias { account })),
+    ] {
+        propose(&site.world, subject, command).await;
+    }
+    site.world.with_maintenance(tokio::time::sleep(Duration::from_secs(70))).await;
     let added = site.router.domain_add(&domain("new.example"), DomainSettings::default()).await;
     assert_eq!(added, Err(DomainError::ForeignAliases.into()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn leftovers_of_an_earlier_removal_are_reported() {
-    let site = Site::new(1, 1, FeatureLevel::REST_API).await;
+    let site = site(1).await;
     site.add(INFO).await;
     site.router.account_remove(&by_address(INFO), None).await.expect("removed");
-    site.router.domain_remove(&domain(ACME)).await.expect("removed");
+    // An earlier release did not release the removed accounts of a domain.
+    propose(&site.world, Subject::Domain(domain(ACME).id()), MailCommand::Domain(DomainCommand::Remove))
+        .await;
     site.issue(1, AdminRole::DomainAdmin, &["gone.example"]).await;
     let reported = async || {
         tokio::time::sleep(std::time::Duration::from_secs(70)).await;

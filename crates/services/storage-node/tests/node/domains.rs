@@ -16,7 +16,6 @@ use mailstore::ports::{
 use mailstore::slots::SlotSet;
 use mailstore::{AccountId, GroupId, StoreError};
 use simulation::{World, WorldOptions};
-use topology::FeatureLevel;
 
 use crate::delivery::resolve;
 use crate::filtering::deliver_to;
@@ -77,7 +76,7 @@ fn storage(bytes: u64) -> QuotaLimits {
 }
 
 /// Commits a command at the only node, without the steps that the router adds.
-async fn propose(world: &World, subject: Subject, command: Command) {
+pub(crate) async fn propose(world: &World, subject: Subject, command: Command) {
     let node = &world.first_running().node;
     mailstore::ports::NodeAdmin::propose(node, subject, None, command).await.expect("committed");
 }
@@ -249,17 +248,19 @@ async fn pages_cover_a_domain_once() {
 
 #[tokio::test(start_paused = true)]
 async fn accounts_of_an_earlier_version_are_indexed() {
-    let mut world = World::new(&WorldOptions::single(1));
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::ENTRY_POLICIES;
-    world.boot_all().await.expect("the node boots");
+    let (world, router) = site(1).await;
     let demo = add(&world, DEMO).await.expect("added");
-    add(&world, EVE).await.expect("added");
-    let refused = world.router().domain_list().await.expect_err("too early");
-    assert!(refused.to_string().contains("finalize-upgrade"), "{refused}");
-    world.stop("node-1").await.expect("stopped");
-    world.machine_mut("node-1").options.feature_level = FeatureLevel::TENANTS;
-    world.boot_all().await.expect("the node boots");
-    let router = world.router();
+    let eve = add(&world, EVE).await.expect("added");
+    // That version knew no domains.
+    for (name, account) in [(domain(ORG), demo), (domain("example.net"), eve)] {
+        let subject = Subject::Domain(name.id());
+        let release =
+            MemberChange { name, admitted: Vec::new(), released: vec![account], check: MemberCheck::Nothing };
+        for command in [DomainCommand::ChangeMembers(release), DomainCommand::Remove] {
+            propose(&world, subject.clone(), Command::Domain(command)).await;
+        }
+    }
+    assert_eq!(router.domain_list().await, Ok(Vec::new()));
     for _ in 0..2 {
         assert_eq!(router.index_all_accounts().await, Ok(2));
     }

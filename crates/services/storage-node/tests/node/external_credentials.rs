@@ -20,7 +20,6 @@ use mailstore::{Reply, StoreError};
 use sasl::{AuthError, CertificateNames, ExternalVerifiers, Secret, TokenHint, TokenIssuer, TokenUser};
 use simulation::{Session, World, WorldOptions, login_request};
 use storage_node::SessionShare;
-use topology::FeatureLevel;
 
 use crate::support::{DEMO, PASSWORD, address, by_address};
 
@@ -65,10 +64,6 @@ impl CertificateNames for Signatures {
 }
 
 async fn world(machines: usize) -> World {
-    world_at(FeatureLevel::NEWEST, machines).await
-}
-
-async fn world_at(feature_level: FeatureLevel, machines: usize) -> World {
     let mut world = World::new(&WorldOptions { machines, ..WorldOptions::single(1) });
     for name in world.names().to_vec() {
         let machine = world.machine_mut(&name);
@@ -79,7 +74,6 @@ async fn world_at(feature_level: FeatureLevel, machines: usize) -> World {
         machine.options.node.masters = [address(ADMIN), address(WEBMAIL)].into();
         machine.options.node.quota_masters = [address(ADMIN)].into();
         machine.options.node.names.master_separator = Some('*');
-        machine.options.feature_level = feature_level;
     }
     world.boot_all().await.expect("the nodes boot");
     for account in [DEMO, ADMIN, OTHER, WEBMAIL] {
@@ -220,31 +214,6 @@ async fn master_user_logs_in_as_another_with_own_password() {
         router.account_suspend(&by_address(ADMIN), true).await.expect("suspended");
         assert_eq!(by_password(&router, DEMO, ADMIN, PASSWORD).await.err(), refused);
         assert_eq!(by_token(&router, DEMO, ADMIN).await, WRONG_USER);
-    }
-}
-
-/// A node of the previous release could not decode such a login. The failure must not be reported as a wrong password.
-#[tokio::test(start_paused = true)]
-async fn master_login_is_unavailable_during_upgrade() {
-    let world = world_at(FeatureLevel(FeatureLevel::QUERIES.0 - 1), 1).await;
-    let router = world.router();
-    let deferred = Some(LoginFailure::Unavailable);
-    assert_eq!(by_password(&router, DEMO, ADMIN, PASSWORD).await.err(), deferred);
-    let refused = Some(LoginFailure::Credentials);
-    assert_eq!(by_password(&router, DEMO, OTHER, PASSWORD).await.err(), refused);
-    let own = by_password(&router, "", ADMIN, PASSWORD).await.expect("a login");
-    assert_eq!(own.address.as_str(), ADMIN);
-}
-
-/// A node of an earlier version may lead the account next, and cannot read a token with a master user in it.
-#[tokio::test(start_paused = true)]
-async fn tokens_carry_master_user_once_all_nodes_support_it() {
-    for (level, is_named) in [(FeatureLevel::QUERIES, false), (FeatureLevel::SHARING, true)] {
-        let world = world_at(level, 1).await;
-        let login = by_password(&world.router(), DEMO, ADMIN, PASSWORD).await;
-        let token = login.expect("a login").token;
-        let mut parts = token.windows(ADMIN.len());
-        assert_eq!(parts.any(|part| part == ADMIN.as_bytes()), is_named, "{level:?}");
     }
 }
 

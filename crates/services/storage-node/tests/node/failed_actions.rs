@@ -10,7 +10,6 @@ use mailstore::script::ScriptFailure;
 use sieve::VacationSender;
 use simulation::{Session, World};
 use storage_node::DeliveryFilter;
-use topology::FeatureLevel;
 
 use crate::delivery::{deliver, envelope, resolve, world_with};
 use crate::filtering::{VACATION, activate, deliver_to, filter, filter_with, take_outgoing};
@@ -21,19 +20,16 @@ use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, address, by_address, mail, messages_at_most, uids_in};
 
 const LIFETIME: Duration = Duration::from_mins(10);
-/// The level at which redirects are queued without a fallback, and the newest.
-const LEVELS: [FeatureLevel; 2] = [FeatureLevel::SCRIPTS, FeatureLevel::NEWEST];
 /// The fake smarthost rejects `nobody` and defers `busy`.
 const REFUSED: &str = "redirect \"nobody@example.net\";";
 const DEFERRED: &str = "redirect \"busy@example.net\";";
 
 /// Returns a cluster that runs scripts, encrypts bodies and has a short queue lifetime.
-async fn site(machines: usize, level: FeatureLevel) -> (Site, Session) {
+async fn site(machines: usize) -> (Site, Session) {
     let site = Site::with(machines, |world| {
         world.filter_deliveries(&(filter(&[]) as Arc<dyn DeliveryFilter>));
         for name in world.names().to_vec() {
             let options = &mut world.machine_mut(&name).options;
-            options.feature_level = level;
             options.node.body_key_lifetime = Some(LIFETIME);
             (options.node.outgoing.lifetime, options.node.outgoing.pause_max) = (LIFETIME, LIFETIME);
         }
@@ -65,58 +61,51 @@ pub(crate) async fn last_failure(world: &World) -> Option<ScriptFailure> {
 
 #[tokio::test(start_paused = true)]
 async fn failed_redirect_keeps_the_message_once() {
-    for level in LEVELS {
-        let (site, mut session) = site(1, level).await;
-        let mut expected = Vec::new();
-        for (number, (actions, count)) in (1..).zip([
-            (REFUSED.to_owned(), 1),
-            (DEFERRED.to_owned(), 1),
-            (format!("{REFUSED} {DEFERRED} redirect \"nobody@example.com\";"), 1),
-            (format!("{REFUSED} redirect \"eve@example.net\";"), 1),
-            (format!("{REFUSED} keep;"), 1),
-            ("redirect :copy \"busy@example.net\";".to_owned(), 1),
-            (format!("{REFUSED} fileinto \"Drafts\";"), 0),
-            ("redirect \"eve@example.net\";".to_owned(), 0),
-        ]) {
-            expected.push((accept(&site, &mut session, number, &actions).await, count, actions));
-        }
-        let limited =
-            site.world.router().account_set_limits(&by_address(DEMO), messages_at_most(1).into()).await;
-        limited.expect("limits");
-        site.world.with_maintenance(site.all_sent()).await;
-        for (message, count, actions) in &expected {
-            assert_eq!(copies(&site, message).await, *count, "{actions} at {level:?}");
-        }
-        assert_eq!(site.inbox().await.len(), 6, "nothing else");
+    let (site, mut session) = site(1).await;
+    let mut expected = Vec::new();
+    for (number, (actions, count)) in (1..).zip([
+        (REFUSED.to_owned(), 1),
+        (DEFERRED.to_owned(), 1),
+        (format!("{REFUSED} {DEFERRED} redirect \"nobody@example.com\";"), 1),
+        (format!("{REFUSED} redirect \"eve@example.net\";"), 1),
+        (format!("{REFUSED} keep;"), 1),
+        ("redirect :copy \"busy@example.net\";".to_owned(), 1),
+        (format!("{REFUSED} fileinto \"Drafts\";"), 0),
+        ("redirect \"eve@example.net\";".to_owned(), 0),
+    ]) {
+        expected.push((accept(&site, &mut session, number, &actions).await, count, actions));
     }
+    let limited = site.world.router().account_set_limits(&by_address(DEMO), messages_at_most(1).into()).await;
+    limited.expect("limits");
+    site.world.with_maintenance(site.all_sent()).await;
+    for (message, count, actions) in &expected {
+        assert_eq!(copies(&site, message).await, *count, "{actions}");
+    }
+    assert_eq!(site.inbox().await.len(), 6, "nothing else");
 }
 
 #[tokio::test(start_paused = true)]
 async fn unreachable_smarthost_keeps_the_message() {
-    for level in LEVELS {
-        let (site, mut session) = site(1, level).await;
-        site.smarthost.set_down(true);
-        let message = accept(&site, &mut session, 1, "redirect \"eve@example.net\";").await;
-        site.world.with_maintenance(site.all_sent()).await;
-        assert_eq!(copies(&site, &message).await, 1, "{level:?}");
-    }
+    let (site, mut session) = site(1).await;
+    site.smarthost.set_down(true);
+    let message = accept(&site, &mut session, 1, "redirect \"eve@example.net\";").await;
+    site.world.with_maintenance(site.all_sent()).await;
+    assert_eq!(copies(&site, &message).await, 1);
 }
 
-/// RFC 5293 §7. Below the newest level, the queue has only the edited message.
+/// RFC 5293 §7.
 #[tokio::test(start_paused = true)]
 async fn failed_redirect_of_an_edited_message_keeps_the_original() {
-    for (level, added) in LEVELS.into_iter().zip(["X-Edited: yes\r\n", ""]) {
-        let (site, mut session) = site(1, level).await;
-        let actions = format!("addheader \"X-Edited\" \"yes\"; {REFUSED} {DEFERRED}");
-        let message = accept(&site, &mut session, 1, &actions).await;
-        site.world.with_maintenance(site.all_sent()).await;
-        assert_eq!(site.inbox().await, [format!("{added}{message}")]);
-    }
+    let (site, mut session) = site(1).await;
+    let actions = format!("addheader \"X-Edited\" \"yes\"; {REFUSED} {DEFERRED}");
+    let message = accept(&site, &mut session, 1, &actions).await;
+    site.world.with_maintenance(site.all_sent()).await;
+    assert_eq!(site.inbox().await, [message]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn deleted_copy_does_not_come_back_and_the_failure_is_recorded() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     accept(&site, &mut session, 1, &format!("keep;\n{REFUSED}")).await;
     site.world.start_proxy(PROXY);
     let mut client = ImapClient::log_in(&site.world, DEMO).await;
@@ -133,7 +122,7 @@ async fn deleted_copy_does_not_come_back_and_the_failure_is_recorded() {
 /// The sender was answered 250 and never learns of the rejection.
 #[tokio::test(start_paused = true)]
 async fn undeliverable_rejection_notice_keeps_the_message() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     site.smarthost.set_down(true);
     let message = accept(&site, &mut session, 1, "reject \"Désolé\";").await;
     site.world.with_maintenance(site.all_sent()).await;
@@ -142,26 +131,23 @@ async fn undeliverable_rejection_notice_keeps_the_message() {
 
 #[tokio::test(start_paused = true)]
 async fn removal_from_the_queue_keeps_the_message_unless_discarded() {
-    for level in LEVELS {
-        let (site, mut session) = site(1, level).await;
-        for (number, discard) in [(1, false), (2, true)] {
-            let actions = format!("{DEFERRED} {REFUSED}");
-            let message = accept(&site, &mut session, number, &actions).await;
-            for queued in queue(&site, None, None).await {
-                let removal = QueueRemoval { report: false, discard };
-                let removed =
-                    site.world.router().queue_remove(&by_address(DEMO), queued.number, removal).await;
-                removed.expect("removed");
-            }
-            assert_eq!(copies(&site, &message).await, usize::from(!discard), "{level:?}");
+    let (site, mut session) = site(1).await;
+    for (number, discard) in [(1, false), (2, true)] {
+        let actions = format!("{DEFERRED} {REFUSED}");
+        let message = accept(&site, &mut session, number, &actions).await;
+        for queued in queue(&site, None, None).await {
+            let removal = QueueRemoval { report: false, discard };
+            let removed = site.world.router().queue_remove(&by_address(DEMO), queued.number, removal).await;
+            removed.expect("removed");
         }
-        assert!(queue(&site, None, None).await.is_empty());
+        assert_eq!(copies(&site, &message).await, usize::from(!discard));
     }
+    assert!(queue(&site, None, None).await.is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn full_queue_keeps_the_message() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     site.enqueue(vec![short(&["eve"]); OUTGOING_MAX as usize - 1]).await;
     accept(&site, &mut session, 1, DEFERRED).await;
     let message = accept(&site, &mut session, 2, DEFERRED).await;
@@ -172,7 +158,7 @@ async fn full_queue_keeps_the_message() {
 
 #[tokio::test(start_paused = true)]
 async fn removed_account_gets_the_message_when_it_is_restored() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     let message = accept(&site, &mut session, 1, REFUSED).await;
     let (router, account) = (site.world.router(), by_address(DEMO));
     router.account_remove(&account, Some(LIFETIME * 9)).await.expect("removed");
@@ -187,7 +173,7 @@ async fn removed_account_gets_the_message_when_it_is_restored() {
 
 #[tokio::test(start_paused = true)]
 async fn next_leader_does_not_keep_the_message_again() {
-    let (mut site, mut session) = site(3, FeatureLevel::NEWEST).await;
+    let (mut site, mut session) = site(3).await;
     let message = accept(&site, &mut session, 1, &format!("{REFUSED} {DEFERRED}")).await;
     let kept = until("the fallback", async || uids_in(&session, "INBOX").await.pop());
     site.world.with_maintenance(kept).await;
@@ -206,31 +192,28 @@ async fn next_leader_does_not_keep_the_message_again() {
 /// RFC 6785 §2.2.4: the original gets `\Deleted`, and may be expunged before the redirect fails.
 #[tokio::test(start_paused = true)]
 async fn failed_redirect_of_a_stored_message_brings_it_back() {
-    for level in LEVELS {
-        let (site, mut session) = site(1, level).await;
-        activate(&mut session, DEFERRED).await;
-        site.world.start_proxy(PROXY);
-        let mut client = ImapClient::log_in(&site.world, DEMO).await;
-        client.append("INBOX", &["\\Seen $Work"]).await;
-        let flags = if level == FeatureLevel::NEWEST { "\\Seen $Work" } else { "" };
-        // The second iteration restores identical content again.
-        for _ in 0..2 {
-            for command in ["SELECT INBOX", "FILTER SIEVE DELIVERY ALL", "EXPUNGE"] {
-                client.ok(command).await;
-            }
-            assert!(site.inbox().await.is_empty());
-            site.world.with_maintenance(site.all_sent()).await;
-            client = ImapClient::log_in(&site.world, DEMO).await;
-            client.ok("SELECT INBOX").await;
-            assert_eq!(client.flags("1:*").await, [flags], "{level:?}");
+    let (site, mut session) = site(1).await;
+    activate(&mut session, DEFERRED).await;
+    site.world.start_proxy(PROXY);
+    let mut client = ImapClient::log_in(&site.world, DEMO).await;
+    client.append("INBOX", &["\\Seen $Work"]).await;
+    // The second iteration restores identical content again.
+    for _ in 0..2 {
+        for command in ["SELECT INBOX", "FILTER SIEVE DELIVERY ALL", "EXPUNGE"] {
+            client.ok(command).await;
         }
+        assert!(site.inbox().await.is_empty());
+        site.world.with_maintenance(site.all_sent()).await;
+        client = ImapClient::log_in(&site.world, DEMO).await;
+        client.ok("SELECT INBOX").await;
+        assert_eq!(client.flags("1:*").await, ["\\Seen $Work"]);
     }
 }
 
 /// The restored copy must not trigger the script again, and goes to INBOX if its mailbox is gone.
 #[tokio::test(start_paused = true)]
 async fn failed_imapsieve_redirect_brings_the_message_back_once() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     activate(&mut session, DEFERRED).await;
     site.world.start_proxy(PROXY);
     let work = async {
@@ -250,7 +233,7 @@ async fn failed_imapsieve_redirect_brings_the_message_back_once() {
 
 #[tokio::test(start_paused = true)]
 async fn recipients_of_one_account_each_run_the_script_and_share_one_copy() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     let (router, alias) = (site.world.router(), "alias@example.org");
     router.alias_add(&by_address(DEMO), address(alias)).await.expect("an alias");
     let mut recipients = [resolve(&router, alias).await, resolve(&router, DEMO).await]
@@ -283,7 +266,7 @@ async fn recipients_of_one_account_each_run_the_script_and_share_one_copy() {
 
 #[tokio::test(start_paused = true)]
 async fn fileinto_a_missing_mailbox_is_recorded_without_a_notice() {
-    let (site, mut session) = site(1, FeatureLevel::SCRIPTS).await;
+    let (site, mut session) = site(1).await;
     let work = async {
         let message = accept(&site, &mut session, 1, "\nfileinto \"Lists.rust\";").await;
         tokio::time::sleep(LIFETIME).await;
@@ -297,7 +280,7 @@ async fn fileinto_a_missing_mailbox_is_recorded_without_a_notice() {
 
 #[tokio::test(start_paused = true)]
 async fn failed_fileinto_does_not_mark_the_kept_message_deleted() {
-    let (site, mut session) = site(1, FeatureLevel::NEWEST).await;
+    let (site, mut session) = site(1).await;
     let script = r#"require "imap4flags"; fileinto :flags "\\Deleted \\Seen" "Missing";"#;
     site.world.with_maintenance(accept(&site, &mut session, 1, script)).await;
     site.world.start_proxy(PROXY);

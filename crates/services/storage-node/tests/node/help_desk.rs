@@ -5,8 +5,6 @@ mod history;
 mod removal;
 mod sending;
 
-use topology::FeatureLevel;
-
 use crate::customers::Site;
 use crate::sharing_fixture::{ImapClient, PROXY};
 use crate::support::PASSWORD;
@@ -14,7 +12,7 @@ use crate::teams::{ANNA, BEN};
 
 /// Returns a site with Anna and Ben, and Anna's client.
 pub(crate) async fn site(seed: u64, machines: usize) -> (Site, ImapClient) {
-    let site = Site::new(seed, machines, FeatureLevel::NEWEST).await;
+    let site = Site::new(seed, machines).await;
     for user in [ANNA, BEN] {
         site.world.add_account(user, PASSWORD).await.expect("an account");
     }

@@ -6,10 +6,9 @@ use futures::TryStreamExt;
 use mailstore::last_use::UseWatch;
 use mailstore::ports::{AccountPage, Administration, TenantAdministration};
 use mailstore::time::Timestamp;
-use simulation::log_in;
-use tokio::time::{sleep, timeout};
-use tokio_util::sync::CancellationToken;
-use topology::{Command, FeatureLevel, Topology};
+use simulation::{World, WorldOptions, log_in};
+use tokio::time::sleep;
+use topology::{FeatureLevel, Topology};
 
 use crate::customers::Site;
 use crate::domains::domain;
@@ -37,8 +36,8 @@ async fn unused(site: &Site, days: u16) -> Result<Vec<String>, String> {
     Ok(names)
 }
 
-async fn site(level: FeatureLevel) -> Site {
-    let site = Site::new(1, 1, level).await;
+async fn site() -> Site {
+    let site = Site::new(1, 1).await;
     for user in [ANNA, BEN] {
         site.world.add_account(user, PASSWORD).await.expect("an account");
     }
@@ -48,7 +47,7 @@ async fn site(level: FeatureLevel) -> Site {
 
 #[tokio::test(start_paused = true)]
 async fn login_and_access_of_a_member_are_uses() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let work = async {
         let added = site.router.shared_account_add(shared_account(SUPPORT, &[ANNA]));
         added.await.expect("an account");
@@ -74,7 +73,7 @@ async fn login_and_access_of_a_member_are_uses() {
 
 #[tokio::test(start_paused = true)]
 async fn open_session_is_a_use() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let work = async {
         for user in [ANNA, BEN] {
             log_in(&site.router, user, PASSWORD).await.expect("a response").expect("a login");
@@ -98,7 +97,7 @@ async fn open_session_is_a_use() {
 
 #[tokio::test(start_paused = true)]
 async fn restored_account_is_not_unused() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let work = async {
         let anna = by_address(ANNA);
         let removed = site.router.account_remove(&anna, Some(DAY * 60)).await;
@@ -115,28 +114,16 @@ async fn restored_account_is_not_unused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn list_is_refused_until_the_upgrade_is_finalized() {
-    let site = site(FeatureLevel::VERSION_0_5).await;
-    site.world.skip(DAY * 100);
-    assert!(unused(&site, 30).await.is_err());
-}
-
-#[tokio::test(start_paused = true)]
 async fn cluster_that_began_at_an_earlier_level_is_watched_from_its_upgrade() {
-    let site = site(FeatureLevel::VERSION_0_5).await;
-    let topology = || Topology::clone(&site.world.topology().expect("a topology"));
-    assert_eq!(topology().founding_level, FeatureLevel::NEWEST);
-    let before = site.router.now();
-    let access = site.world.administrator();
-    let raised = access.submit(&Command::RaiseFeatureLevel(FeatureLevel::NEWEST)).await;
-    raised.expect("a response").expect("raised");
+    let mut world = World::new(&WorldOptions { has_topology: true, ..WorldOptions::single(1) });
+    world.machine_mut("node-1").options.feature_level = FeatureLevel(FeatureLevel::FLOOR.0 - 1);
+    let before = world.router().now();
+    world.boot_all().await.expect("the node boots");
     sleep(ROUND).await;
-    access.known().learn(topology());
-    let router = site.world.router().map_router(|router| router.with_topology(access));
-    let jobs = site.world.first_running().node.clone().maintain(router, CancellationToken::new());
-    timeout(ROUND, Box::pin(jobs)).await.expect_err("the jobs go on");
-    let since = topology().use_watched_since().expect("a time");
-    assert!((before..=site.router.now()).contains(&since));
+    let topology = world.topology().expect("a topology");
+    assert_eq!(topology.feature_level, FeatureLevel::FLOOR);
+    let since = topology.use_watched_since().expect("a time");
+    assert!((before..=world.router().now()).contains(&since));
 }
 
 #[test]

@@ -18,7 +18,6 @@ use mailstore::ports::{
 use mailstore::sharing::SharingPolicy;
 use mailstore::support::{HistoryQuery, InventoryKind};
 use simulation::log_in;
-use topology::FeatureLevel;
 
 use crate::customers::Site;
 use crate::domains::{configure, domain};
@@ -179,21 +178,6 @@ async fn members_outlast_securing_and_cannot_send_as_a_suspended_account() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn members_are_refused_until_the_upgrade_is_finalized() {
-    let site = Site::new(1, 1, FeatureLevel::VERSION_0_5).await;
-    for user in [ANNA, BEN] {
-        site.world.add_account(user, PASSWORD).await.expect("an account");
-    }
-    let router = &site.router;
-    let changed = router.member_change(&by_address(ANNA), addresses(&[BEN]), Vec::new()).await;
-    let added = router.shared_account_add(shared_account(SUPPORT, &[ANNA])).await;
-    for refused in [changed, added.map(drop)] {
-        assert!(matches!(refused, Err(StoreError::Unavailable(_))), "{refused:?}");
-    }
-    assert_eq!(router.address_holder(&address(SUPPORT)).await, Ok(None));
-}
-
-#[tokio::test(start_paused = true)]
 async fn converted_team_keeps_its_mail_and_forwards_to_the_other_targets() {
     let mut office = Office::new().await;
     let router = office.router.clone();
@@ -308,7 +292,7 @@ async fn help_desk_gives_the_account_no_password() {
 
 #[tokio::test(start_paused = true)]
 async fn message_that_a_member_moves_to_their_own_account_can_be_restored() {
-    let site = Site::new(1, 1, FeatureLevel::NEWEST).await;
+    let site = Site::new(1, 1).await;
     site.world.add_account(ANNA, PASSWORD).await.expect("an account");
     site.world.start_proxy(PROXY);
     let work = async {

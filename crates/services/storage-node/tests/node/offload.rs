@@ -26,7 +26,6 @@ use replicas::{Content, Replication};
 use simulation::{BucketState, MachineOptions, RunningNode, Session, SimBucket, World, WorldOptions};
 use storage_node::{OffloadError, Offloader};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
-use topology::FeatureLevel;
 
 use crate::slots_fixture::until;
 use crate::support::{DEMO, PASSWORD, by_address, inbox, leader_of, mail, mailbox_id, no_flags, uid, uids};
@@ -132,9 +131,7 @@ impl Site {
         for message in &messages {
             session.append(&inbox(), message, no_flags()).await.expect("appended");
         }
-        if world.first().options.feature_level >= FeatureLevel::CUSTOMER_BORDERS {
-            claimed(&world).await;
-        }
+        claimed(&world).await;
         Self { world, bucket, session, account, messages }
     }
 
@@ -258,13 +255,12 @@ async fn listing_makes_no_request_and_a_message_takes_one() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_old_mail_is_offloaded_and_only_enough_of_it_after_the_upgrade() {
-    let adjustments: [fn(&mut MachineOptions); 3] = [
+async fn only_old_mail_is_offloaded_and_only_enough_of_it() {
+    let adjustments: [fn(&mut MachineOptions); 2] = [
         |options| options.node.offload.as_mut().expect("enabled").after = Duration::from_secs(60),
         |options| options.node.offload.as_mut().expect("enabled").pack_bytes_min = 1000,
-        |options| options.feature_level = FeatureLevel(FeatureLevel::CUSTOMER_BORDERS.0 - 1),
     ];
-    for (adjust, later) in adjustments.into_iter().zip([1, 0, 0]) {
+    for (adjust, later) in adjustments.into_iter().zip([1, 0]) {
         let site = Site::with((1, 1), vec![mail("one", "text")], adjust).await;
         assert_eq!(offload_all(&site.world).await, 0);
         tokio::time::sleep(Duration::from_secs(60)).await;

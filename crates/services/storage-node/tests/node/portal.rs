@@ -15,7 +15,7 @@ use mailstore::ports::{
 use mailstore::time::Timestamp;
 use mailstore::{Rejection, StoreError};
 use simulation::log_in;
-use topology::{AdminRole, FeatureLevel};
+use topology::AdminRole;
 
 use crate::customers::Site;
 use crate::domains::domain;
@@ -28,8 +28,8 @@ fn customer() -> Authority {
     Authority::Admin(AdminRole::DomainAdmin, [domain(ORG)].into())
 }
 
-async fn site(level: FeatureLevel) -> Site {
-    let site = Site::new(1, 1, level).await;
+async fn site() -> Site {
+    let site = Site::new(1, 1).await;
     for user in [DEMO, OTHER] {
         site.world.add_account(user, PASSWORD).await.expect("an account");
     }
@@ -53,7 +53,7 @@ async fn links(ports: &impl TenantAdministration) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_site_sees_a_holder_in_another_domain() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     for (user, alias) in
         [(DEMO, "a@example.org"), (OTHER, "b@example.org"), (DEMO, "c@example.net"), (DEMO, "d@example.org")]
     {
@@ -90,7 +90,7 @@ async fn aliases_come_in_pages_without_gaps() {
 
 #[tokio::test(start_paused = true)]
 async fn purge_needs_a_removal_and_ends_the_restore() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let (router, demo) = (&site.router, by_address(DEMO));
     let id = AccountSelector::Id(router.account_show(&demo).await.expect("an account").account.id);
     assert_eq!(router.account_purge(&demo).await, Err(Rejection::AccountState.into()));
@@ -131,7 +131,7 @@ async fn missing_and_stale_links_are_corrected() {
 
 #[tokio::test(start_paused = true)]
 async fn customer_switches_on_only_what_a_customer_switched_off() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let (guard, demo) = (site.guard(customer()), by_address(DEMO));
     let imap = Protocols::named(["imap"]).expect("a protocol");
     let (on, off) = (
@@ -153,7 +153,7 @@ async fn customer_switches_on_only_what_a_customer_switched_off() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_first_login_of_a_day_is_recorded() {
-    let site = site(FeatureLevel::NEWEST).await;
+    let site = site().await;
     let last = async || site.router.account_show(&by_address(DEMO)).await.expect("an account").last_login;
     let entries = async || {
         let status = site.router.status().await.expect("a status");

@@ -1,12 +1,10 @@
 //! Quota warnings and the Trash allowance.
 
-use mailstore::Rejection;
 use mailstore::account::QuotaUsage;
 use mailstore::command::{MailboxCommand, MessageCommand};
 use mailstore::ports::Administration;
 use simulation::{World, WorldOptions};
 use storage_node::QuotaWarnings;
-use topology::FeatureLevel;
 
 use crate::slots_fixture::until;
 use crate::support::{
@@ -48,32 +46,27 @@ async fn an_owner_is_warned_once_at_each_level() {
     assert!(warning.ends_with("\r\n\r\nThere is room for some.\r\n"), "{warning}");
 }
 
-/// An older replica would refuse the copy and rename INBOX differently, so neither may reach the log before the upgrade.
 #[tokio::test(start_paused = true)]
-async fn trash_allowance_and_stable_inbox_wait_for_their_feature_level() {
-    for (level, is_upgraded) in [(FeatureLevel::SCRIPTS, false), (FeatureLevel::DELIVERY_FALLBACKS, true)] {
-        let mut world = World::new(&WorldOptions::single(1));
-        let options = &mut world.machine_mut("node-1").options;
-        options.feature_level = level;
-        options.node.quota.trash_allowance.messages = 1;
-        world.boot_all().await.expect("the node boots");
-        world.add_account(DEMO, PASSWORD).await.expect("an account");
-        let (router, account) = (world.router(), by_address(DEMO));
-        router.account_set_limits(&account, messages_at_most(1).into()).await.expect("limits");
-        let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
-        session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
-        let mailbox = mailbox_id(&session, "INBOX").await;
-        let copy = MessageCommand::Copy {
-            mailbox,
-            uids: uids(&[1]),
-            target: name("Trash"),
-            trash_allowance: QuotaUsage::default(),
-            requires_all: false,
-        };
-        let refusal = (!is_upgraded).then_some(Rejection::OverQuota.into());
-        assert_eq!(session.change(copy).await.err(), refusal);
-        let (from, to) = (inbox(), name("Old"));
-        session.mailbox(MailboxCommand::Rename { from, to }).await.expect("renamed");
-        assert_eq!(mailbox_id(&session, "INBOX").await == mailbox, is_upgraded);
-    }
+async fn copy_to_trash_may_exceed_the_quota_and_renamed_inbox_keeps_its_id() {
+    let mut world = World::new(&WorldOptions::single(1));
+    let options = &mut world.machine_mut("node-1").options;
+    options.node.quota.trash_allowance.messages = 1;
+    world.boot_all().await.expect("the node boots");
+    world.add_account(DEMO, PASSWORD).await.expect("an account");
+    let (router, account) = (world.router(), by_address(DEMO));
+    router.account_set_limits(&account, messages_at_most(1).into()).await.expect("limits");
+    let mut session = world.session(DEMO, PASSWORD).await.expect("a login");
+    session.append(&inbox(), &mail("one", "text"), no_flags()).await.expect("appended");
+    let mailbox = mailbox_id(&session, "INBOX").await;
+    let copy = MessageCommand::Copy {
+        mailbox,
+        uids: uids(&[1]),
+        target: name("Trash"),
+        trash_allowance: QuotaUsage::default(),
+        requires_all: false,
+    };
+    session.change(copy).await.expect("copied");
+    let (from, to) = (inbox(), name("Old"));
+    session.mailbox(MailboxCommand::Rename { from, to }).await.expect("renamed");
+    assert_eq!(mailbox_id(&session, "INBOX").await, mailbox);
 }

@@ -6,7 +6,6 @@ use futures::future::join;
 use mailstore::AccountId;
 use mailstore::ports::{AccountSelector, Administration, TenantAdministration};
 use tokio::time::{sleep, timeout};
-use topology::FeatureLevel;
 
 use crate::customers::{Site, new_account};
 use crate::delivery::resolve;
@@ -33,7 +32,7 @@ async fn assert_settled(site: &Site, account: AccountId, addresses: &[&String]) 
 
 #[tokio::test(start_paused = true)]
 async fn interrupted_rename_leaves_nothing_after_a_repeat_or_the_removal_of_a_domain() {
-    let site = Site::new(1, 3, FeatureLevel::NEWEST).await;
+    let site = Site::new(1, 3).await;
     let (router, mut unsettled, mut finished) = (&site.router, 0, 0);
     for (round, delay) in delays() {
         let [old, new] = ["old", "new"].map(|name| format!("info@{name}{round}.example"));
@@ -59,7 +58,7 @@ async fn interrupted_rename_leaves_nothing_after_a_repeat_or_the_removal_of_a_do
 
 #[tokio::test(start_paused = true)]
 async fn overlapping_renames_leave_one_address() {
-    let site = Site::new(1, 3, FeatureLevel::NEWEST).await;
+    let site = Site::new(1, 3).await;
     let mut refused = 0;
     for (round, delay) in delays() {
         let [old, one, other] = ["a", "b", "c"].map(|name| format!("u{round}@{name}.example"));
@@ -81,7 +80,7 @@ async fn overlapping_renames_leave_one_address() {
 
 #[tokio::test(start_paused = true)]
 async fn alias_that_is_added_during_a_rename_stays_behind() {
-    let site = Site::new(1, 3, FeatureLevel::NEWEST).await;
+    let site = Site::new(1, 3).await;
     for (round, delay) in delays().take(8) {
         let [old, alias, new] = ["u@a", "v@a", "u@b"].map(|name| format!("{round}{name}.example"));
         let account = add(&site, &old).await;

@@ -10,7 +10,6 @@ use mailstore::ports::{Administration, DeliveryOutcome};
 use mailstore::subaddress::Delimiters;
 use simulation::{Session, World, WorldOptions};
 use storage_node::DeliveryFilter;
-use topology::FeatureLevel;
 
 use crate::delivery::{deliver, envelope, resolve};
 use crate::failed_actions::last_failure;
@@ -34,7 +33,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    async fn new(level: FeatureLevel) -> Self {
+    async fn new() -> Self {
         let mut world = World::new(&WorldOptions { groups: 8, ..WorldOptions::single(1) });
         let filter = filter_with(&[], |options| {
             options.public_account = Some(address(ADA));
@@ -44,7 +43,6 @@ impl Fixture {
         world.filter_deliveries(&(filter as Arc<dyn DeliveryFilter>));
         for name in world.names().to_vec() {
             let options = &mut world.machine_mut(&name).options;
-            options.feature_level = level;
             options.node.body_key_lifetime = Some(SETTLED);
         }
         world.boot_all().await.expect("the node boots");
@@ -105,7 +103,7 @@ impl Fixture {
 /// RFC 4314 §4.
 #[tokio::test(start_paused = true)]
 async fn fileinto_follows_the_rights_of_the_recipient() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     let flagged = format!("fileinto :flags \"\\\\Seen $Work\" \"{TEAM}\";");
     assert_eq!(fixture.deliver(&flagged).await, (1, 0));
     for (rights, expected) in [("lrswip", (0, 1)), ("p", (0, 1)), ("is", (0, 1)), ("lrsw", (1, 0))] {
@@ -124,7 +122,7 @@ async fn fileinto_follows_the_rights_of_the_recipient() {
 
 #[tokio::test(start_paused = true)]
 async fn create_never_hides_a_shared_mailbox() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     fixture.grant("lrswip").await;
     for (mailbox, expected) in [
         (TEAM, (0, 1)),
@@ -151,7 +149,7 @@ async fn create_never_hides_a_shared_mailbox() {
 
 #[tokio::test(start_paused = true)]
 async fn private_mailbox_that_hides_a_shared_one_stays_reachable() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     fixture.grant("lrswip").await;
     let create = MailboxCommand::Create { name: name(TEAM), special_use: SpecialUse::NONE };
     fixture.demo.mailbox(create).await.expect("as earlier versions created it");
@@ -165,7 +163,7 @@ async fn private_mailbox_that_hides_a_shared_one_stays_reachable() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_shared_copies_keep_the_message_once() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     fixture.grant("lrswip").await;
     let twice = format!("fileinto \"{TEAM}\"; fileinto \"Public Folders/Team\";");
     assert_eq!(fixture.deliver(&twice).await, (0, 1));
@@ -177,20 +175,10 @@ async fn refused_shared_copies_keep_the_message_once() {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn before_the_upgrade_is_finalized_the_message_is_kept() {
-    let mut fixture = Fixture::new(FeatureLevel::SCRIPTS).await;
-    fixture.grant("lrswip").await;
-    assert_eq!(fixture.deliver(&format!("fileinto :create \"{TEAM}\";")).await, (1, 0));
-    assert_eq!(fixture.hiding().await, [""; 0]);
-    let failure = last_failure(&fixture.world).await.expect("a failure");
-    assert!(failure.cause.contains("finalize-upgrade"), "{failure:?}");
-}
-
 /// RFC 5490 §3.1.
 #[tokio::test(start_paused = true)]
 async fn mailboxexists_sees_shared_mailboxes_that_take_mail() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     let actions = format!("if mailboxexists \"{TEAM}\" {{ fileinto \"{TEAM}\"; }} else {{ discard; }}");
     for (rights, expected) in [("lr", (0, 0)), ("lri", (0, 1))] {
         fixture.grant(rights).await;
@@ -201,7 +189,7 @@ async fn mailboxexists_sees_shared_mailboxes_that_take_mail() {
 /// A burst exceeds the limit for transfers that users request, and must neither be deferred nor trigger the owner's IMAPSIEVE.
 #[tokio::test(start_paused = true)]
 async fn burst_of_filed_mail_arrives_and_triggers_no_script() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     fixture.grant("lrswip").await;
     activate(&mut fixture.owner().await, "require \"fileinto\"; fileinto \"Drafts\";").await;
     fixture.ada.ok("SETMETADATA Team (/shared/imapsieve/script \"main\")").await;
@@ -222,7 +210,7 @@ async fn burst_of_filed_mail_arrives_and_triggers_no_script() {
 /// RFC 5233 §4.
 #[tokio::test(start_paused = true)]
 async fn hyphen_as_delimiter_files_into_subscribed_mailboxes() {
-    let mut fixture = Fixture::new(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::new().await;
     let router = fixture.world.router().with_delimiters(Delimiters::parse("-").expect("a delimiter"));
     router.alias_add(&by_address(DEMO), address("ada-jane@example.org")).await.expect("an alias");
     let test = "if envelope :detail \"to\" \"lists\" { fileinto :create \"Lists\"; }";

@@ -12,7 +12,6 @@ use mailstore::ports::{
 };
 use mailstore::{AccountId, StoreError};
 use simulation::{Random, Session};
-use topology::FeatureLevel;
 
 use crate::customers::{Site, new_account};
 use crate::delivery::resolve;
@@ -74,7 +73,6 @@ struct Model<'a> {
     broken: BTreeSet<Broken>,
     trace: Vec<String>,
     passed_on: usize,
-    has_jmap: bool,
 }
 
 fn domain_of(address: &str) -> &str {
@@ -306,10 +304,7 @@ impl Model<'_> {
                 && domain_of(&member.address) == domain_of(&team.address)
         };
         let expected: BTreeSet<_> = members.filter(may_send).map(|member| address(&member.address)).collect();
-        let users = self
-            .people
-            .values()
-            .filter(|person| self.has_jmap && person.state == State::Active && !person.is_team);
+        let users = self.people.values().filter(|person| person.state == State::Active && !person.is_team);
         for user in users.take(2) {
             let Ok(mut session) = self.site.world.session(&user.address, PASSWORD).await else {
                 continue;
@@ -347,8 +342,8 @@ async fn submit_as(site: &Site, session: &mut Session, sender: &str) -> Result<b
 }
 
 /// Returns the broken rules, the number of messages that were passed on, and the trace.
-async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String) {
-    let site = &Site::new(seed, 1, level).await;
+async fn run(seed: u64) -> (BTreeSet<Broken>, usize, String) {
+    let site = &Site::new(seed, 1).await;
     let mut model = Model {
         site,
         random: Random::new(seed),
@@ -356,7 +351,6 @@ async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String
         broken: BTreeSet::new(),
         trace: Vec::new(),
         passed_on: 0,
-        has_jmap: level >= FeatureLevel::VERSION_0_2,
     };
     let steps = async {
         for name in DOMAINS {
@@ -374,23 +368,9 @@ async fn run(seed: u64, level: FeatureLevel) -> (BTreeSet<Broken>, usize, String
 async fn mail_reaches_exactly_those_it_is_meant_for() {
     let mut passed_on = 0;
     for seed in 0..8 {
-        let (broken, count, trace) = run(seed, FeatureLevel::NEWEST).await;
+        let (broken, count, trace) = run(seed).await;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}\n{trace}");
         passed_on += count;
     }
     assert!(passed_on > 50, "{passed_on} messages were passed on");
-}
-
-/// Below feature level 12, targets are addresses.
-#[tokio::test(start_paused = true)]
-async fn model_finds_mail_for_former_holders_at_the_previous_level() {
-    let expected = [Broken::ReachedNextCustomer, Broken::ReachedNextHolder, Broken::WrongSenders].into();
-    let mut found = BTreeSet::new();
-    for seed in 0..20 {
-        found.append(&mut run(seed, FeatureLevel::CUSTOMER_BORDERS).await.0);
-        if found.is_superset(&expected) {
-            return;
-        }
-    }
-    panic!("it finds only {found:?}");
 }

@@ -10,7 +10,7 @@ use mailstore::ports::{AccountSelector, Administration, Caller, Mail, MtaDirecto
 use mailstore::sharing::SharingPolicy;
 use mailstore::{AccountId, StoreError};
 use simulation::Random;
-use topology::{AdminRole, FeatureLevel};
+use topology::AdminRole;
 
 use crate::customers::{Site, new_account};
 use crate::domains::{configure, domain};
@@ -182,7 +182,7 @@ impl Model<'_> {
 async fn exactly_the_members_of_one_customer_read_and_send() {
     let mut admitted = 0;
     for seed in 0..2 {
-        let site = &Site::new(seed, 1, FeatureLevel::NEWEST).await;
+        let site = &Site::new(seed, 1).await;
         let mut model = Model {
             site,
             random: Random::new(seed),

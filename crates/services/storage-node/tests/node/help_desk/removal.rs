@@ -2,11 +2,10 @@
 
 use futures::TryStreamExt;
 use mailstore::ports::{AccountPage, AccountScope, Administration, SupportAdministration};
-use mailstore::support::{MailSelection, NOT_FINALIZED, RemovalRequest, RemovalStep};
+use mailstore::support::{MailSelection, RemovalRequest, RemovalStep};
 use mailstore::undelete::DeletedQuery;
 use mailstore::{AccountId, StoreError};
 use simulation::Random;
-use topology::FeatureLevel;
 
 use super::{run, site};
 use crate::customers::Site;
@@ -285,22 +284,6 @@ async fn named_folder_is_selected_only_in_trash() {
     }
     assert_eq!(stored(&site).await, [2, 0]);
     assert_eq!(undo(&site).await, (2, 0));
-}
-
-#[tokio::test(start_paused = true)]
-async fn exact_conditions_are_refused_until_the_upgrade_is_finalized() {
-    let site = Site::new(1, 1, FeatureLevel::VERSION_0_5).await;
-    let conditions: [fn(&mut MailSelection); 3] = [
-        |selection| selection.exact_senders = vec![BEN.to_owned()],
-        |selection| selection.skips_drafts_and_sent = true,
-        |selection| selection.is_in_trash = true,
-    ];
-    assert_eq!(remove(&site.router, phishing(), None).await, Ok((0, vec![])));
-    for add in conditions {
-        let mut selection = phishing();
-        add(&mut selection);
-        assert_eq!(remove(&site.router, selection, None).await, Err(NOT_FINALIZED));
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -27,6 +27,12 @@ impl Site {
         tokio::time::sleep(Duration::from_secs(12)).await;
     }
 
+    /// Lets time pass, and then the daily expiry prune the records of expunged messages.
+    async fn pass_with_expiry(&self, time: Duration) {
+        self.pass(time).await;
+        self.leader().node.expire_messages().await.expect("a scan");
+    }
+
     /// Returns a site with four offloaded messages, of which these were expunged.
     pub(super) async fn after_expunge(machines: usize, gone: &[u32]) -> Self {
         Self::after_expunge_with(machines, gone, None).await
@@ -63,7 +69,7 @@ async fn a_deleted_message_leaves_an_idle_account_within_33_days() {
         let [first] = site.objects()[..] else { panic!("one pack") };
         for day in 1..=days {
             assert!(site.objects().contains(&first), "day {day}");
-            site.pass(DAY).await;
+            site.pass_with_expiry(DAY).await;
             site.run().await.expect("a run");
         }
         assert!(!site.objects().contains(&first));
@@ -80,7 +86,7 @@ async fn a_deleted_message_leaves_an_idle_account_within_33_days() {
 #[tokio::test(start_paused = true)]
 async fn mail_that_can_be_undeleted_stays() {
     let site = Site::after_expunge_with(1, &[2, 3, 4], Some(60 * DAY)).await;
-    site.pass(40 * DAY).await;
+    site.pass_with_expiry(40 * DAY).await;
     assert_eq!(site.run().await.expect("a run").retired, 0);
     let restored = site.world.router().deleted_restore(&by_address(DEMO), &DeletedQuery::default()).await;
     assert_eq!(restored.expect("restored").messages, 3);
@@ -106,7 +112,7 @@ async fn a_purged_account_leaves_the_bucket_and_then_the_nodes() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_deleted_while_a_replica_has_not_logged_the_retirement() {
     let mut site = Site::after_expunge(3, &[2, 3, 4]).await;
-    site.pass(DAY).await;
+    site.pass_with_expiry(DAY).await;
     let leaders = [leader_of(&site.world, GROUP)];
     let follower = site.world.names().iter().find(|name| !leaders.contains(&Some((*name).clone())));
     let follower = follower.expect("a follower").clone();
@@ -126,7 +132,7 @@ async fn a_damaged_pack_is_reported_and_not_replaced() {
     let site = Site::after_expunge(1, &[2, 3, 4]).await;
     let (name, id) = (site.objects()[0], site.packs()[0].id);
     let object = site.bucket.object(name).expect("an object");
-    site.pass(DAY).await;
+    site.pass_with_expiry(DAY).await;
     for damaged in [None, Some(object.slice(..40))] {
         site.bucket.replace(name, damaged);
         assert_eq!(site.run().await, Err(OffloadError::Damaged(site.account, id)));
@@ -145,7 +151,7 @@ async fn two_copies_of_a_cluster_both_stop_deleting() {
     copy.machine_mut("node-1").disk = site.world.first().disk.snapshot();
     copy.first().environment.skip(Duration::from_mins(1));
     site.world.boot_all().await.expect("started");
-    site.pass(Duration::from_hours(1)).await;
+    site.pass_with_expiry(Duration::from_hours(1)).await;
     assert_eq!(site.run().await.expect("a run").retired, 1);
     copy.first().environment.skip(Duration::from_hours(1));
     copy.boot_all().await.expect("started");

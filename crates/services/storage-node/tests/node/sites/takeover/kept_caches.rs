@@ -10,7 +10,7 @@ use mailstore::query::{MailboxChanges, MailboxRef, MessageParts, Vanished};
 use mailstore::rights::{GrantChange, Grantee, Rights};
 use mailstore::{Rejection, StoreError};
 use simulation::Session;
-use topology::{DEFAULT_SITE, FeatureLevel};
+use topology::DEFAULT_SITE;
 
 use super::*;
 use crate::delivery::{deliver, resolve};
@@ -259,21 +259,15 @@ fn kept_caches_converge_and_no_uid_names_two_messages_after_two_takeovers() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn keeping_caches_is_refused_below_its_level_and_with_accepted_risk() {
-    for (level, accepts_risk, cause) in [
-        (FeatureLevel::VERSION_0_5, false, "below feature level 16"),
-        (FeatureLevel::NEWEST, true, "with --accept-risk"),
-    ] {
-        let disaster = Disaster::with_machines(1, 1, |machine| machine.options.feature_level = level);
-        let mut cluster = Box::pin(disaster).await.cluster;
-        cluster.lose_primary_site().await;
-        let request = TakeoverRequest { accepts_risk, ..keeping_caches(SECOND_SITE) };
-        let ordered = Reporter::new(cluster.replicas(5)).take_over(request).await;
-        let refusal = ordered.expect_err(cause).to_string();
-        assert!(refusal.contains(cause), "{refusal}");
-        // A prepared takeover would be in the way of this one.
-        assert_eq!(cluster.order_takeover().await, Ok(()));
-    }
+async fn keeping_caches_is_refused_with_accepted_risk() {
+    let mut cluster = Box::pin(Disaster::with_machines(1, 1, |_| {})).await.cluster;
+    cluster.lose_primary_site().await;
+    let request = TakeoverRequest { accepts_risk: true, ..keeping_caches(SECOND_SITE) };
+    let ordered = Reporter::new(cluster.replicas(5)).take_over(request).await;
+    let refusal = ordered.expect_err("a refusal").to_string();
+    assert!(refusal.contains("with --accept-risk"), "{refusal}");
+    // A prepared takeover would be in the way of this one.
+    assert_eq!(cluster.order_takeover().await, Ok(()));
 }
 
 async fn needs_new_modseqs(cluster: &ClusterFixture, account: AccountId) -> bool {

@@ -14,7 +14,6 @@ use mailstore::ports::TenantAdministration;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, is_not_here};
-use topology::FeatureLevel;
 
 use crate::node::Node;
 
@@ -47,15 +46,6 @@ impl Job for LeftoverCheck {
             node.find_leftovers(&self.router, &mut self.findings).await?;
         }
         Ok(CHECK_PAUSE)
-    }
-
-    /// The aliases are linked as soon as the upgrade is finalized.
-    async fn woken(&mut self) {
-        if self.node.store.feature_level() >= FeatureLevel::VERSION_0_2 {
-            return std::future::pending().await;
-        }
-        self.node.until_identities().await;
-        self.findings.clear();
     }
 }
 
@@ -96,7 +86,7 @@ impl Node {
     }
 
     /// Starts the job that keeps [`Node::leftover_domains`] current.
-    pub(crate) fn spawn_leftover_check(&self, runner: &mut Runner, router: &AccountRouter) {
+    pub(super) fn spawn_leftover_check(&self, runner: &mut Runner, router: &AccountRouter) {
         let job = LeftoverCheck {
             node: self.clone(),
             router: router.clone(),
@@ -106,13 +96,13 @@ impl Node {
         runner.spawn(SCHEDULE, job);
     }
 
-    /// Records the aliases from before feature level 12 whose domain does not exist, so that its first customer cannot inherit them.
+    /// Records the aliases that an earlier release has allowed in a domain that does not exist, so that its first customer cannot inherit them.
     async fn link_leftovers(
         &self,
         router: &AccountRouter,
         named: &BTreeMap<DomainName, Vec<AccountId>>,
     ) -> Result<(), StoreError> {
-        if named.is_empty() || self.store.feature_level() < FeatureLevel::VERSION_0_2 {
+        if named.is_empty() {
             return Ok(());
         }
         let domains = router.domain_list().await?.into_iter();
