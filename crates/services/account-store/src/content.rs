@@ -12,6 +12,7 @@ use mailstore::chunks::CHUNK_BYTES;
 use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
 use parking_lot::Mutex;
 
+use crate::owner::Owner;
 use crate::offloaded::Fetched;
 use crate::pack_map::{PackMap, Place};
 use crate::scan::AtHand;
@@ -26,7 +27,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// Those of `read`, [`StoreError::OffloadUnavailable`] and [`StoreError::Overloaded`].
-    pub async fn with_content<T, R>(&self, owner: (GroupId, AccountId), read: R) -> Result<T, StoreError>
+    pub async fn with_content<T, R>(&self, owner: Owner, read: R) -> Result<T, StoreError>
     where
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
@@ -38,7 +39,7 @@ impl AccountStore {
     ///
     /// # Errors
     /// As [`with_content`](Self::with_content).
-    pub async fn search_content<T, R>(&self, owner: (GroupId, AccountId), read: R) -> Result<T, StoreError>
+    pub async fn search_content<T, R>(&self, owner: Owner, read: R) -> Result<T, StoreError>
     where
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
@@ -49,7 +50,7 @@ impl AccountStore {
     async fn read_until_complete<T, R>(
         &self,
         is_search: bool,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         read: R,
     ) -> Result<T, StoreError>
     where
@@ -62,7 +63,7 @@ impl AccountStore {
             let call = read.clone();
             let work = move || (call(&content), content.take_missing());
             let (result, missing) = if is_search {
-                self.body_pool().run(owner.1, work).await?
+                self.body_pool().run(owner.account, work).await?
             } else {
                 self.content_pool().run(work).await?
             };
@@ -76,7 +77,7 @@ impl AccountStore {
     pub(crate) fn fetch_all<'a>(
         &'a self,
         is_search: bool,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         missing: Missing,
         Attempts { tried, lost }: &'a mut Attempts,
     ) -> BoxFuture<'a, Result<bool, StoreError>> {
@@ -86,7 +87,7 @@ impl AccountStore {
             for (blob, summaries) in missing {
                 if let Some(summaries) = summaries {
                     if let Entry::Vacant(untried) = tried.entry(summaries) {
-                        let is_repaired = self.content_store().repair(owner.0, summaries).await.is_ok();
+                        let is_repaired = self.content_store().repair(owner.group, summaries).await.is_ok();
                         repaired.extend(is_repaired.then_some(summaries));
                         untried.insert(None);
                     }
@@ -101,7 +102,7 @@ impl AccountStore {
                     Some(_) => continue,
                     None => {}
                 }
-                let mut fetched = self.fetch_missing(owner.0, owner.1, blob).await;
+                let mut fetched = self.fetch_missing(owner.group, owner.account, blob).await;
                 if is_search {
                     fetched = self.examined(owner, blob, fetched).await;
                 }
@@ -111,7 +112,7 @@ impl AccountStore {
                         None
                     }
                     Err(error @ StoreError::ContentUnavailable) => {
-                        tracing::error!(group = owner.0.0, %blob, %error, "failed to fetch missing content from any replica");
+                        tracing::error!(group = owner.group.0, %blob, %error, "failed to fetch missing content from any replica");
                         None
                     }
                     fetched => Some(fetched?),
@@ -129,7 +130,7 @@ impl AccountStore {
     /// If neither a reachable replica nor the bucket has it.
     pub fn read_bytes(
         &self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         blob: BlobId,
         offset: u32,
         length: u32,
@@ -137,7 +138,7 @@ impl AccountStore {
         Box::pin(async move {
             // The time to fetch a body that is missing here is no wait for this disk.
             let store = self.clone();
-            let read = move || store.content_store().read(owner.0, blob, offset, length);
+            let read = move || store.content_store().read(owner.group, blob, offset, length);
             match self.read_waits().watch(self.content_pool().run(read)).await? {
                 Err(StoreError::ContentUnavailable) => {
                     self.with_content(owner, move |content| content.read(blob, offset, length)).await
@@ -201,8 +202,8 @@ impl GroupContent {
     }
 
     /// Creates a reader for which the bodies that these attempts have found lost are empty.
-    pub(crate) fn after(store: &AccountStore, owner: (GroupId, AccountId), attempts: &Attempts) -> Self {
-        let (group, account) = owner;
+    pub(crate) fn after(store: &AccountStore, owner: Owner, attempts: &Attempts) -> Self {
+        let Owner { group, account } = owner;
         Self { lost: Arc::clone(&attempts.lost), ..Self::new(store, group, account) }
     }
 
@@ -213,8 +214,8 @@ impl GroupContent {
 
     /// Creates a reader for a scan over all messages, which no client waits for. It fetches nothing.
     #[must_use]
-    pub fn for_scan(store: &AccountStore, owner: (GroupId, AccountId)) -> Self {
-        let (group, account) = owner;
+    pub fn for_scan(store: &AccountStore, owner: Owner) -> Self {
+        let Owner { group, account } = owner;
         Self { is_interactive: false, ..Self::new(store, group, account) }
     }
 

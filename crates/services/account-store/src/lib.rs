@@ -2,7 +2,8 @@
 //!
 //! [`AccountStore`] offers linearizable reads (`read.rs`), content (`content.rs`, `scan.rs`, `staging.rs`, `offloaded.rs`) and
 //! proposals (`propose.rs`). `authorise.rs` and its children are the only code that decides access. The store also holds the soft
-//! state that goes with these: tokens, sessions, watchers and the budgets of accounts.
+//! state that goes with these: tokens, sessions, watchers and the budgets of accounts. Background jobs visit the accounts of a
+//! group through [`AccountStore::walk`].
 //!
 //! The crate deliberately knows none of the services that stand on it (search, delivery, authentication and backups),
 //! runs no background task, and does not discover leaders: it returns [`NotLeader`](mailstore::StoreError::NotLeader)
@@ -18,13 +19,13 @@ mod fair_pool;
 mod feature_level;
 mod history;
 mod last_use;
-mod leader_scan;
 mod losses;
 mod mail_log;
 mod moved;
 mod numbering;
 mod offloaded;
 mod options;
+mod owner;
 mod pack_map;
 mod propose;
 mod read;
@@ -39,6 +40,7 @@ pub mod tables;
 mod threading;
 mod tokens;
 mod upload_budget;
+mod walk;
 mod watch;
 
 pub use authorise::{Right, SharingOptions, master_standing, names_script};
@@ -46,11 +48,11 @@ pub use budgets::{AccountLimit, BudgetOptions, ScriptWork};
 pub use content::{ContentReader, GroupContent, listed_field};
 pub use extras::read_extras;
 pub use fair_pool::{FairPool, TimeSlice};
-pub use leader_scan::{LeaderScan, ScannedAccounts};
 pub use losses::{Finding, Losses};
 pub use mail_log::MailEvent;
 pub use offloaded::{ColdTier, Fetched};
 pub use options::{StoreOptions, UndeleteOptions};
+pub use owner::Owner;
 pub use propose::Proposal;
 pub use replicas::SummaryForm;
 pub use scan::{FEW_MESSAGES, FillReport, JointWait, Listed, Scan, ScanKind, in_whole_pages};
@@ -58,4 +60,5 @@ pub use sessions::{Entitlement, Master, SessionLimits, SessionRegistry, SessionS
 pub use store::{AccountStore, RouterGuard, StoreParts};
 pub use tokens::Tokens;
 pub use upload_budget::UploadBudget;
+pub use walk::{AccountWalk, ScannedAccounts, WalkFailure};
 pub use watch::WatchHub;

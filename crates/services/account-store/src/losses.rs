@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::OptionFuture;
-use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
+use mailstore::{BlobId, Rejection, StoreError};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
+use crate::owner::Owner;
 use crate::offloaded::Fetched;
 use crate::store::AccountStore;
 
@@ -20,8 +21,6 @@ const UNKNOWN_FOR: Duration = Duration::from_secs(10);
 /// Maximum number of remembered bodies, and of those that are read from the backup at once.
 const BODIES_MAX: usize = 100_000;
 const BATCH_BODIES: usize = 16;
-
-type Owner = (GroupId, AccountId);
 
 /// What is known of a body that could not be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -115,7 +114,7 @@ impl AccountStore {
         let may_be_lost = match &fetched {
             Err(StoreError::ContentUnavailable) => true,
             Err(StoreError::OffloadUnavailable) => {
-                self.replication().leads(owner.0) && self.is_absent_from_bucket(blob)
+                self.replication().leads(owner.group) && self.is_absent_from_bucket(blob)
             }
             Ok(_) | Err(_) => false,
         };

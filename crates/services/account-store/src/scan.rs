@@ -16,12 +16,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use mailstore::message::MessageRecord;
-use mailstore::{AccountId, BlobId, GroupId, MailboxId, StoreError, Uid};
+use mailstore::{AccountId, BlobId, MailboxId, StoreError, Uid};
 use parking_lot::Mutex;
 use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryForm, SummaryReader, independently};
 use throttle::WaitLog;
 use tokio::time::{Instant, timeout};
 
+use crate::owner::Owner;
 use crate::content::{Attempts, GroupContent, Missing};
 use crate::fair_pool::TimeSlice;
 use crate::store::AccountStore;
@@ -127,7 +128,7 @@ impl JointWait {
 /// What does not change during a scan.
 struct Plan {
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     kind: ScanKind,
     messages: Vec<Listed>,
     reader: SummaryReader,
@@ -152,7 +153,7 @@ impl AccountStore {
     /// The steps may get slim summaries, and then have to read any other header field from the message.
     pub fn scan<T>(
         &self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         kind: ScanKind,
         messages: Vec<Listed>,
         step: impl Fn(Range<usize>, &GroupContent) -> Result<T, StoreError> + Send + Sync + 'static,
@@ -163,7 +164,7 @@ impl AccountStore {
     /// As [`scan`](Self::scan), with summaries of a given form. A whole one that is not in memory costs a read of its own.
     pub fn scan_in_form<T>(
         &self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         kind: ScanKind,
         form: SummaryForm,
         messages: Vec<Listed>,
@@ -175,7 +176,7 @@ impl AccountStore {
             owner,
             kind,
             messages,
-            reader: self.content_store().summaries(owner.0, purpose).in_form(form),
+            reader: self.content_store().summaries(owner.group, purpose).in_form(form),
         };
         Scan {
             plan: Arc::new(plan),
@@ -303,7 +304,7 @@ impl Plan {
 
     /// Returns the account in whose turns the scan runs.
     fn payer(&self) -> AccountId {
-        if self.kind == ScanKind::Background { AccountId([0; 16]) } else { self.owner.1 }
+        if self.kind == ScanKind::Background { AccountId([0; 16]) } else { self.owner.account }
     }
 
     /// Returns summaries from the message at `next` on, at least one, and the time that the scan has then waited.

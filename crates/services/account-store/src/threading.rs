@@ -11,6 +11,7 @@ use mailstore::threading::{ANCESTORS_MAX, Lineage};
 use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
 
+use crate::owner::Owner;
 use crate::content::GroupContent;
 use crate::store::AccountStore;
 
@@ -40,7 +41,7 @@ impl AccountStore {
             let summary = match entry.inline_blobs.iter().find(|inline| inline.blob == blob) {
                 Some(inline) => inline.summary.clone(),
                 None => {
-                    Box::pin(self.with_content((group, *account), move |content: &GroupContent| {
+                    Box::pin(self.with_content(Owner { group, account: *account }, move |content: &GroupContent| {
                         content.current_summary(blob)
                     }))
                     .await?

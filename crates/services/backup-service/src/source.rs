@@ -16,9 +16,6 @@ use throttle::{DiskJob, DiskPace};
 
 use crate::agent::BackupAgent;
 
-/// Accounts per page.
-const PAGE_ACCOUNTS: usize = 256;
-
 /// The group whose runs list the API tokens. Every cluster has it.
 pub(crate) const TOKEN_GROUP: GroupId = GroupId(1);
 
@@ -114,8 +111,7 @@ impl Source for GroupSource<'_> {
     }
 
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError> {
-        let replication = self.agent.store.replication();
-        replication.accounts(self.group, after, PAGE_ACCOUNTS).await
+        self.agent.store.accounts_after(self.group, after).await
     }
 
     async fn domains(&self) -> Result<Vec<Domain>, StoreError> {
@@ -123,14 +119,14 @@ impl Source for GroupSource<'_> {
     }
 
     fn api_token_names(&self) -> Vec<String> {
-        let topology = self.agent.replicas.topology_cache().get();
-        let Some(topology) = topology.filter(|_| self.group == TOKEN_GROUP) else {
+        if self.group != TOKEN_GROUP {
+            return Vec::new();
+        }
+        let Some(topology) = self.agent.replicas.topology_cache().get() else {
             return Vec::new();
         };
-        let tokens = topology.api_tokens.values();
         let now = self.now();
-        let valid = tokens.filter(|token| token.expires > now);
-        valid.map(|token| token.name.clone()).collect()
+        topology.api_tokens.values().filter(|token| token.expires > now).map(|token| token.name.clone()).collect()
     }
 
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{ContentReader, GroupContent, Listed, ScanKind, SummaryForm};
+use account_store::{ContentReader, GroupContent, Listed, ScanKind, SummaryForm, Owner};
 use bytes::Bytes;
 use lru::LruCache;
 use mail_message::email::BodyPart;
@@ -79,7 +79,7 @@ impl EmailService {
             // Every missing body is noted before the first error is returned.
             derived.into_iter().collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, StoreError>>()
         };
-        let owner = (self.store.group_of(account), account);
+        let owner = self.store.owner(account);
         let steps = self.store.scan(owner, ScanKind::Headers, listed, step).all().await?;
         Ok(steps.into_iter().flatten().collect())
     }
@@ -175,7 +175,7 @@ impl EmailService {
         messages: &[Listed],
         form: SummaryForm,
     ) -> Result<Vec<Bytes>, StoreError> {
-        let owner = (self.store.group_of(account), account);
+        let owner = self.store.owner(account);
         let read = |kind, summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
             let wanted = messages.to_vec();
             let step = move |range: Range<usize>, content: &GroupContent| {
@@ -224,7 +224,7 @@ impl EmailService {
             });
             sizes.collect::<Result<Vec<u32>, StoreError>>()
         };
-        let sizes = self.store.search_content((group, account), measure).await?;
+        let sizes = self.store.search_content(Owner { group, account }, measure).await?;
         if sizes.len() <= CACHED_PARTS_MAX {
             cache.0.lock().put(blob, sizes.clone());
         }

@@ -1,11 +1,12 @@
 //! Takes the steps of a task, one account at a time.
 
+use account_store::Owner;
 use mailstore::ports::offload::OffloadTask;
 use mailstore::{AccountId, GroupId, StoreError};
 use replicas::is_not_here;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::plan::Source;
 use crate::tally::{Tally, defer, is_deposed, note};
 
@@ -28,7 +29,7 @@ impl Offloader {
         let mut steps = Steps { deletes: true, offloads: None };
         let mut outcome = Ok(());
         for index in (0..due.len()).rev() {
-            let owner = (group, due[index]);
+            let owner = Owner { group, account: due[index] };
             let _turn = self.turn.lock().await;
             self.store.replication().read_barrier(group).await?;
             match self.work_in_account(task, owner, &mut steps, tally).await {
@@ -64,8 +65,8 @@ impl Offloader {
                 scrubbed.map(|()| true)
             }
         };
-        self.update_figures(owner.0, before, self.survey_account(task, owner).await?.0);
-        worked.map_err(|error| if task == OffloadTask::Run { error } else { error.insisting(owner.1) })
+        self.update_figures(owner.group, before, self.survey_account(task, owner).await?.0);
+        worked.map_err(|error| if task == OffloadTask::Run { error } else { error.insisting(owner.account) })
     }
 
     async fn run_account(
@@ -82,7 +83,7 @@ impl Offloader {
             steps.deletes = !matches!(&deleted, Err(OffloadError::Store(error)) if !is_not_here(error));
             defer(deleted, &mut outcome)?;
         }
-        defer(self.scrub(owner, self.scrub_choice(owner.1), tally).await, &mut outcome)?;
+        defer(self.scrub(owner, self.scrub_choice(owner.account), tally).await, &mut outcome)?;
         let rules = self.rules();
         for source in self.query(owner, move |rows| rules.plan(rows)).await? {
             self.check_claim().await?;
@@ -90,12 +91,12 @@ impl Offloader {
             let replaced = source.replaced();
             if matches!(source, Source::Local(..)) {
                 if !matches!(steps.offloads, Some(Err(_)))
-                    && let Err(error) = self.save_first(owner.0).await
+                    && let Err(error) = self.save_first(owner.group).await
                 {
                     steps.offloads = Some(Err(error));
                 }
                 if steps.offloads.is_none() {
-                    steps.offloads = Some(self.check_replicas(owner.0).await);
+                    steps.offloads = Some(self.check_replicas(owner.group).await);
                 }
                 if steps.offloads != Some(Ok(())) {
                     is_complete = false;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use account_store::Owner;
 use bytes::Bytes;
 use jobs::{JobName, Round, Runner, Schedule};
 use mailstore::limits::CLOCK_ERROR_MAX;
@@ -12,7 +13,7 @@ use replicas::random;
 use topology::{BucketClaim, ClaimToken, Command};
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 
 /// Pause between checks whether the claim is due. Only the leader of group 0 can renew it.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use account_store::Owner;
 use futures::TryStreamExt;
 use mailstore::command::Subject;
 use mailstore::offload::{PackCommand, PackId, PackState};
@@ -13,7 +14,7 @@ use mailstore_engine::rows::ReadRows;
 use packs::ObjectName;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::tally::Tally;
 
 /// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
@@ -26,7 +27,7 @@ const STANDBY_CHECK_PAUSE: Duration = Duration::from_secs(1);
 impl Offloader {
     /// Retires the packs that have stayed pending, and deletes those that have stayed retired. Returns the number deleted.
     pub(crate) async fn clean_up(&self, owner: Owner) -> Result<u64, OffloadError> {
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         let before = self.store.environment().expiry_now().before(self.options.times.settle_time);
         let (pending, retired) = self.query(owner, move |rows| settled(rows, before)).await?;
         for id in pending {
@@ -44,7 +45,7 @@ impl Offloader {
             else {
                 return Ok(deleted);
             };
-            self.wait_for_members(owner.0, index).await?;
+            self.wait_for_members(owner.group, index).await?;
             self.delete_object(account, id, "it is retired").await?;
             self.change(account, PackCommand::Forget(id)).await?;
             deleted += 1;

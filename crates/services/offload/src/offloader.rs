@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use account_store::AccountStore;
+use account_store::{AccountStore, Owner};
 use bytes::Bytes;
 use consensus::CallCost;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -22,9 +22,6 @@ use crate::survey::GroupState;
 
 /// Time limit of a request.
 const REQUEST_TIME: Duration = Duration::from_secs(300);
-
-/// An account and its group.
-pub(crate) type Owner = (GroupId, AccountId);
 
 /// A node's offloading.
 pub struct Offloader {
@@ -81,7 +78,7 @@ impl Offloader {
         owner: Owner,
         query: impl FnOnce(&dyn ReadRows) -> Result<T, TableError> + Send + 'static,
     ) -> Result<T, StoreError> {
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         let query = |rows: &dyn ReadRows| Ok(query(rows)?);
         self.store.query_local(CallCost::Long, group, Subject::Account(account), query).await
     }

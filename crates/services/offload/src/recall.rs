@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use account_store::Owner;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::StoreError;
 use mailstore::offload::{PackCommand, PackState};
 use mailstore_engine::read;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::plan::{OldPack, live_packs};
 use crate::tally::Tally;
 use crate::write::Origin;
@@ -22,7 +23,7 @@ impl Offloader {
         // Otherwise a former leader could still commit it.
         for pack in self.query(owner, read::packs).await? {
             if pack.state == PackState::Pending {
-                self.change(owner.1, PackCommand::Abandon(pack.id)).await?;
+                self.change(owner.account, PackCommand::Abandon(pack.id)).await?;
             }
         }
         // A pack that cannot be read is repaired, and its successor recalled in the next round.
@@ -56,14 +57,14 @@ impl Offloader {
         let bodies = pack.kept.len() as u64;
         let bytes = pack.contents.frame_bytes();
         // At its reserve, a replica would refuse new mail.
-        if let Some(node) = self.short_replica(owner.0).await? {
+        if let Some(node) = self.short_replica(owner.group).await? {
             return Err(OffloadError::NoRoom(node));
         }
         self.rate.consume(bytes).await;
         // Until the commit, only their grace period keeps the bodies from a sweep.
         let recalled = tokio::time::timeout(self.blob_grace / 2, self.recall_pack(owner, pack)).await;
         recalled.unwrap_or(Err(StoreError::OutcomeUnknown.into()))?;
-        self.forget_damage(owner.1, |damaged| damaged == id);
+        self.forget_damage(owner.account, |damaged| damaged == id);
         let mut tally = tally.lock();
         tally.recalled += bodies;
         tally.retired += 1;
@@ -74,7 +75,7 @@ impl Offloader {
     /// Stores the referenced bodies of a pack on the nodes again, and retires it.
     async fn recall_pack(&self, owner: Owner, old: OldPack) -> Result<(), OffloadError> {
         let stored = stream::iter(old.kept.clone()).map(|blob| async move {
-            if self.store.store_offloaded_again(owner.0, owner.1, blob).await? {
+            if self.store.store_offloaded_again(owner.group, owner.account, blob).await? {
                 Ok(())
             } else {
                 Err(StoreError::unavailable("a pack was replaced during the recall; repeat it"))

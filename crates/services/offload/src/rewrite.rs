@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use account_store::GroupContent;
+use account_store::{GroupContent, Owner};
 use bytes::Bytes;
 use mailstore::offload::PackId;
 use mailstore::{BlobId, StoreError};
@@ -12,7 +12,7 @@ use mailstore_engine::rows::ReadRows;
 use packs::mail::open;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::plan::OldPack;
 use crate::tally::Tally;
 use crate::write::{NewPack, Origin};
@@ -39,13 +39,13 @@ impl Offloader {
                 replaces.push(id);
                 continue;
             }
-            self.record_damage(owner.1, id, true).await?;
+            self.record_damage(owner.account, id, true).await?;
             self.name_unreadable(owner, id, lacking, tally).await?;
-            outcome = Err(OffloadError::Damaged(owner.1, id));
+            outcome = Err(OffloadError::Damaged(owner.account, id));
         }
         if pack.len() > 0 || !replaces.is_empty() {
             self.commit(owner, pack, Origin::Packs(replaces.clone())).await?;
-            self.forget_damage(owner.1, |id| replaces.contains(&id));
+            self.forget_damage(owner.account, |id| replaces.contains(&id));
         }
         outcome
     }
@@ -65,7 +65,7 @@ impl Offloader {
             kept.iter().map(|blob| Ok((*blob, content.current_summary(*blob)?))).collect()
         };
         let summaries: Vec<(BlobId, Bytes)> = self.store.with_content(owner, summaries).await?;
-        let frames = self.read_frames(owner.1, old.id, &old.contents).await?;
+        let frames = self.read_frames(owner.account, old.id, &old.contents).await?;
         // Unpacked twice, because all bodies together can be much larger than their object.
         let old = Arc::new(old);
         let first = Arc::clone(&old);
@@ -94,7 +94,7 @@ impl Offloader {
     }
 
     async fn read_local(&self, owner: Owner, blob: BlobId) -> Option<Bytes> {
-        self.store.content_store().has(owner.0, blob).then_some(())?;
+        self.store.content_store().has(owner.group, blob).then_some(())?;
         let read = move |content: &GroupContent| content.read_as_stored(blob);
         self.store.with_content(owner, read).await.ok()
     }
@@ -114,16 +114,16 @@ impl Offloader {
             return bodies;
         }
         let saved = self.backup.bodies(owner, &blobs).await.unwrap_or_else(|error| {
-            tracing::error!(account = %owner.1, %error, "failed to read the backup to repair offloaded mail");
+            tracing::error!(account = %owner.account, %error, "failed to read the backup to repair offloaded mail");
             vec![None; blobs.len()]
         });
         let mut failures = 0;
         for (blob, mut body) in blobs.into_iter().zip(saved) {
-            if body.is_none() && self.store.content_store().repair(owner.0, blob).await.is_ok() {
+            if body.is_none() && self.store.content_store().repair(owner.group, blob).await.is_ok() {
                 body = self.read_local(owner, blob).await;
             }
             if body.is_none() && failures < SINGLE_FAILURES_MAX {
-                body = self.store.read_offloaded(owner.0, owner.1, blob).await.ok().flatten();
+                body = self.store.read_offloaded(owner.group, owner.account, blob).await.ok().flatten();
                 failures = if body.is_some() { 0 } else { failures + 1 };
             }
             bodies.extend(body.map(|body| (blob, body)));
@@ -140,7 +140,7 @@ impl Offloader {
     ) -> Result<(), StoreError> {
         let find = move |rows: &dyn ReadRows| Ok((read::account(rows)?, read::messages_with(rows, &blobs)?));
         let (account, messages) = self.query(owner, find).await?;
-        let address = account.map_or_else(|| owner.1.to_string(), |account| account.address.to_string());
+        let address = account.map_or_else(|| owner.account.to_string(), |account| account.address.to_string());
         for (mailbox, uids) in messages {
             let ranges = uids.ranges().map(|(first, last)| {
                 if first == last {
@@ -150,7 +150,7 @@ impl Offloader {
                 }
             });
             let uids = ranges.into_iter().collect::<Vec<_>>().join(",");
-            tracing::error!(account = %owner.1, pack = %id, uids, "offloaded mail is neither in its object nor in the backup");
+            tracing::error!(account = %owner.account, pack = %id, uids, "offloaded mail is neither in its object nor in the backup");
             tally.lock().fail(format!(
                 "{address}: UID {uids} of {mailbox} cannot be read: the object of pack {id} is missing or damaged, and the backup cannot replace it"
             ));

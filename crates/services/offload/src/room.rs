@@ -10,7 +10,6 @@ use mailstore::ports::Administration;
 use mailstore::ports::offload::{OffloadProgress, OffloadTask};
 use mailstore::{BlobId, GroupId, StoreError};
 use mailstore_engine::read;
-use replicas::is_not_here;
 use tokio::time::{Instant, sleep};
 use topology::OffloadPhase;
 
@@ -30,8 +29,7 @@ const FAILURE_PAUSE_MIN: Duration = Duration::from_secs(3);
 const PROGRESS_BYTES_MIN: u64 = 16 * 1024 * 1024;
 /// Older packs have been through a sweep.
 const SWEPT_AFTER: Duration = Duration::from_hours(48);
-/// Number of accounts, and of blob IDs, that are in memory at once.
-const PAGE_ACCOUNTS: usize = 256;
+/// Number of blob IDs that are in memory at once.
 const BLOBS_MAX: usize = 500_000;
 
 const NOTHING_LEFT: &str = "no more mail can be offloaded: the rest is too new, in Trash or Junk, or less than \
@@ -163,25 +161,21 @@ impl Offloader {
     async fn release_in(&self, group: GroupId, grace: Duration) -> Result<u64, StoreError> {
         let since = self.store.steady_now().before(self.blob_grace + SWEPT_AFTER);
         let mut offloaded = BTreeSet::new();
-        let mut after = None;
         let mut released = 0;
-        loop {
-            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
-            for account in &accounts {
-                match self.query((group, *account), move |rows| read::offloaded_since(rows, since)).await {
-                    Err(error) if is_not_here(&error) => {}
-                    blobs => offloaded.extend(blobs?),
-                }
-            }
-            let is_last = accounts.len() < PAGE_ACCOUNTS;
-            if offloaded.len() >= BLOBS_MAX || (is_last && !offloaded.is_empty()) {
+        // Mail waits for the space, so the walk is not paced.
+        let mut walk = self.store.walk(group, None).on_any_replica();
+        let visit = |owner| self.query(owner, move |rows| read::offloaded_since(rows, since));
+        while let Some(blobs) = walk.next(visit).await {
+            offloaded.extend(blobs);
+            if offloaded.len() >= BLOBS_MAX {
                 released += self.remove(group, std::mem::take(&mut offloaded), grace).await?;
             }
-            if is_last {
-                return Ok(released);
-            }
-            after = accounts.last().copied();
         }
+        if !offloaded.is_empty() {
+            released += self.remove(group, offloaded, grace).await?;
+        }
+        walk.finish()?;
+        Ok(released)
     }
 
     /// Removes those of some bodies that no account of the group needs here. Another may have the same one, outside a pack.

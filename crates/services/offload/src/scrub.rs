@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::LeaderScan;
+use account_store::Owner;
+use throttle::DiskJob;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -18,7 +19,7 @@ use replicas::GroupFailures;
 use tokio::time::Instant;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::options::OffloadTimes;
 use crate::plan::live_packs;
 use crate::tally::Tally;
@@ -43,14 +44,14 @@ pub trait SavedBodies: Send + Sync + 'static {
     /// Reads bodies of an account back, and saves those again that it lacks. Returns the ones that it still lacks.
     fn secure<'a>(
         &'a self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>>;
 
     /// Returns bodies of an account as they were stored; `None` for those that it lacks.
     fn bodies<'a>(
         &'a self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>>;
 }
@@ -72,7 +73,7 @@ impl Offloader {
         tally: &Tally,
     ) -> Result<(), OffloadError> {
         let mut outcome = Ok(());
-        let account = owner.1;
+        let account = owner.account;
         let (chosen, all) =
             self.query(owner, move |rows| Ok((live_packs(rows, &is_chosen)?, read::packs(rows)?))).await?;
         let is_live = |id| all.iter().any(|pack| pack.id == id && matches!(pack.state, PackState::Live(_)));
@@ -80,7 +81,7 @@ impl Offloader {
         for (pack, _) in chosen {
             self.check_claim().await?;
             let id = pack.id;
-            let frames = self.read_frames(owner.1, id, &pack.contents).await?;
+            let frames = self.read_frames(owner.account, id, &pack.contents).await?;
             tally.lock().verified += 1;
             if self.is_intact(id, &pack.contents, frames).await? {
                 self.record_damage(account, id, false).await?;
@@ -114,7 +115,7 @@ impl Offloader {
         } else {
             self.state.lock().damaged.remove(&(account, id));
         };
-        let row = self.query((self.store.group_of(account), account), move |rows| read::pack(rows, id));
+        let row = self.query(self.store.owner(account), move |rows| read::pack(rows, id));
         if row.await?.is_some_and(|row| row.is_damaged != is_damaged) {
             self.change(account, PackCommand::Report { id, is_damaged }).await?;
         }
@@ -137,9 +138,8 @@ impl Offloader {
         let mut damaged = Vec::new();
         let has_damage = |rows: &dyn ReadRows| Ok(read::packs(rows)?.iter().any(|pack| pack.is_damaged));
         replication.read_barrier(group).await?;
-        let scan = LeaderScan::of_group(&self.store, group, None);
-        for account in scan.accounts_where(has_damage).await? {
-            let packs = self.query((group, account), read::packs).await?.into_iter();
+        for account in self.store.walk(group, DiskJob::LeaderScan).accounts_where(has_damage).await? {
+            let packs = self.query(Owner { group, account }, read::packs).await?.into_iter();
             damaged.extend(packs.filter(|pack| pack.is_damaged).map(|pack| (account, pack.id)));
         }
         let known = &mut self.state.lock().damaged;
@@ -204,7 +204,7 @@ impl Job for Suspects {
             let _turn = offloader.turn.lock().await;
             if offloader.store.replication().leads(group)
                 && let Err(error) =
-                    offloader.scrub((group, account), move |id| id == suspect, &Tally::default()).await
+                    offloader.scrub(Owner { group, account }, move |id| id == suspect, &Tally::default()).await
             {
                 tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
                 failures.add(group, error);

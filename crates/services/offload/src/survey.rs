@@ -2,23 +2,20 @@
 
 use std::collections::BTreeSet;
 
+use account_store::Owner;
 use mailstore::offload::{PackId, PackState};
 use mailstore::ports::offload::OffloadTask;
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError, TableError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
-use replicas::is_not_here;
 use throttle::DiskJob;
 use topology::OffloadPhase;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 use crate::plan::{Rules, Source};
 use crate::scrub;
-
-/// Number of accounts that are listed at once.
-const PAGE_ACCOUNTS: usize = 256;
 
 /// The offloading of the groups that a node leads, as of their last runs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -53,9 +50,9 @@ pub(crate) struct GroupState {
     pub(crate) retry_at: Timestamp,
 }
 
-/// What a scan has found.
+/// The figures of a group, and the accounts in which a task has work.
 #[derive(Default)]
-pub(crate) struct Survey {
+pub(crate) struct GroupWork {
     pub(crate) figures: Figures,
     pub(crate) due: Vec<AccountId>,
 }
@@ -67,8 +64,7 @@ impl Offloader {
         let led = self.led_groups();
         let state = self.state.lock();
         let known: Vec<_> = led.iter().filter_map(|group| state.groups.get(group)).collect();
-        let mut damaged = state.damaged.iter();
-        let damaged = damaged.find(|(account, _)| led.contains(&self.store.group_of(*account)));
+        let damaged = state.damaged.iter().find(|(account, _)| led.contains(&self.store.group_of(*account)));
         let failure =
             state.claim_failure.clone().or_else(|| known.iter().find_map(|group| group.failure.clone()));
         OffloadStats {
@@ -85,36 +81,26 @@ impl Offloader {
 
     pub(crate) fn led_groups(&self) -> Vec<GroupId> {
         let replication = self.store.replication();
-        let groups = replication.groups().into_iter();
-        groups.filter(|group| replication.leads(*group)).collect()
+        replication.groups().into_iter().filter(|group| replication.leads(*group)).collect()
     }
 
     /// Scans all accounts of a group, as its leader, and records its figures.
-    pub(crate) async fn survey(&self, task: OffloadTask, group: GroupId) -> Result<Survey, StoreError> {
+    pub(crate) async fn survey(&self, task: OffloadTask, group: GroupId) -> Result<GroupWork, StoreError> {
         let replication = self.store.replication();
-        let mut survey = Survey::default();
-        let mut after = None;
-        loop {
-            replication.read_barrier(group).await?;
-            let accounts = replication.accounts(group, after, PAGE_ACCOUNTS).await?;
-            let content = self.store.content_store();
-            let pace = content.pacer().pace(content.space().has_room().then_some(DiskJob::Offload));
-            for account in &accounts {
-                let (figures, is_due) = match pace.query(self.survey_account(task, (group, *account))).await {
-                    Err(error) if is_not_here(&error) => continue,
-                    found => found?,
-                };
-                survey.figures.bytes += figures.bytes;
-                survey.figures.backlog_bytes += figures.backlog_bytes;
-                survey.due.extend(is_due.then_some(*account));
+        let mut work = GroupWork::default();
+        replication.read_barrier(group).await?;
+        let mut walk = self.store.walk(group, DiskJob::Offload);
+        let visit = |owner: Owner| async move { Ok((owner.account, self.survey_account(task, owner).await?)) };
+        while let Some((account, (figures, is_due))) = walk.try_next(visit).await? {
+            work.figures.bytes += figures.bytes;
+            work.figures.backlog_bytes += figures.backlog_bytes;
+            if is_due {
+                work.due.push(account);
             }
-            if accounts.len() < PAGE_ACCOUNTS {
-                replication.read_barrier(group).await?;
-                self.state.lock().groups.entry(group).or_default().figures = survey.figures;
-                return Ok(survey);
-            }
-            after = accounts.last().copied();
         }
+        replication.read_barrier(group).await?;
+        self.state.lock().groups.entry(group).or_default().figures = work.figures;
+        Ok(work)
     }
 
     /// Returns an account's figures, and whether a task has work there.
@@ -124,7 +110,7 @@ impl Offloader {
         owner: Owner,
     ) -> Result<(Figures, bool), StoreError> {
         let rules = self.rules();
-        let is_suspect = self.scrub_choice(owner.1);
+        let is_suspect = self.scrub_choice(owner.account);
         let survey = move |rows: &dyn ReadRows| -> Result<_, TableError> {
             let packs = read::packs(rows)?;
             let plan = rules.plan(rows)?;

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use account_store::{GroupContent, Proposal};
+use account_store::{GroupContent, Proposal, Owner};
 use bytes::Bytes;
 use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
@@ -18,7 +18,7 @@ use throttle::{DiskJob, DiskPace};
 use topology::OffloadPhase;
 
 use crate::error::OffloadError;
-use crate::offloader::{Offloader, Owner};
+use crate::offloader::Offloader;
 
 /// An object counts as damaged after this many failed reads.
 const READ_ATTEMPTS: u32 = 2;
@@ -68,7 +68,7 @@ impl Offloader {
     ) -> Result<u64, OffloadError> {
         let unsaved = self.secure(owner, &blobs).await?;
         blobs.retain(|blob| !unsaved.contains(blob));
-        let is_short = self.short_replica(owner.0).await?.is_some();
+        let is_short = self.short_replica(owner.group).await?.is_some();
         let mut count = 0;
         // A replica that is short of space needs the room more than users need the disk.
         let job = (!is_short).then_some(DiskJob::Offload);
@@ -125,7 +125,7 @@ impl Offloader {
         origin: Origin,
     ) -> Result<(), OffloadError> {
         let id = pack.id;
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         let contents =
             PackContents { key: pack.key, summaries: BlobId::of(&pack.summaries), bodies: pack.bodies };
         // First, so that a full disk wastes no upload.

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use account_store::{AccountStore, GroupContent};
+use account_store::{AccountStore, GroupContent, Owner};
 use async_trait::async_trait;
 use bytes::Bytes;
 use jobs::{JobName, Round, Runner, Schedule};
@@ -167,11 +167,11 @@ impl Attachments {
         // Another search may have had its turn with the same message.
         let stored = extracts.clone();
         let read = move |_: &GroupContent| Ok(stored.read(blob, EXTRACT_VERSION));
-        if let Some(text) = self.store.search_content((group, account), read).await? {
+        if let Some(text) = self.store.search_content(Owner { group, account }, read).await? {
             return Ok(text);
         }
         let find = move |content: &GroupContent| documents::find(&mut Content::new(blob, content));
-        let documents = self.store.search_content((group, account), find).await?;
+        let documents = self.store.search_content(Owner { group, account }, find).await?;
         // A lost body reads as empty, but a restore may bring it back.
         if documents.is_empty() {
             return Ok(Bytes::new());
@@ -198,7 +198,7 @@ impl Attachments {
         let text = Bytes::from(text);
         let copy = text.clone();
         let write = move |_: &GroupContent| extracts.write(blob, EXTRACT_VERSION, copy.clone());
-        if let Err(error) = self.store.search_content((group, account), write).await {
+        if let Err(error) = self.store.search_content(Owner { group, account }, write).await {
             tracing::debug!(%account, %blob, %error, "failed to store the text of attachments; the next search extracts it again");
         }
         // Otherwise accounts alternate, and each ordinary document of another account waits for a slow one of this account.
@@ -228,7 +228,7 @@ impl Attachments {
             let document = attachment.decode(&mut Content::new(blob, content))?;
             Ok(document.map(|document| (blake3::hash(&document), document)))
         };
-        let Some((hash, document)) = self.store.search_content((group, account), decode).await? else {
+        let Some((hash, document)) = self.store.search_content(Owner { group, account }, decode).await? else {
             tracing::debug!(%account, %blob, "an attachment is too large to be searched");
             return Ok(Default::default());
         };

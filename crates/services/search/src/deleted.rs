@@ -109,7 +109,7 @@ impl SearchService {
             senders_and_subjects(content, &described[range])
         };
         let listed = records.iter().map(|record| Listed::of(MailboxId::DELETED, record)).collect();
-        let owner = (self.store.group_of(account), account);
+        let owner = self.store.owner(account);
         let steps = self.store.scan(owner, ScanKind::Headers, listed, describe);
         let senders_and_subjects = steps.all().await?.into_iter().flatten();
         let messages = records.iter().zip(senders_and_subjects).map(|(record, (sender, subject))| {

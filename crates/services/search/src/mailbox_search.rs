@@ -6,7 +6,7 @@ mod prefilter;
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, JointWait, Listed, ScanKind, SummaryForm, tables};
+use account_store::{GroupContent, JointWait, Listed, ScanKind, SummaryForm, tables, Owner};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -282,7 +282,7 @@ impl MailboxSearch<'_> {
             let read_extract = extracts.is_some().then_some::<ReadExtract<'_>>(&stored);
             budget.spend(|| scan(&shared, &messages[range], content, read_extract, with_relevancy))
         };
-        let steps = self.service.store.scan_in_form((self.group, self.account), kind, form, listed, step);
+        let steps = self.service.store.scan_in_form(Owner { group: self.group, account: self.account }, kind, form, listed, step);
         let mut scanned = ScanResult::default();
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
@@ -318,7 +318,7 @@ impl MailboxSearch<'_> {
                 let at_hand = |_: BlobId| Some(extract.clone());
                 budget.spend(|| scan(&matcher, &[(state, record)], content, Some(&at_hand), with_relevancy))
             };
-            let scanned = self.service.store.search_content((self.group, self.account), rescan).await?;
+            let scanned = self.service.store.search_content(Owner { group: self.group, account: self.account }, rescan).await?;
             debug_assert!(scanned.undecided.is_empty(), "the extract is at hand");
             found.extend(scanned.messages);
         }

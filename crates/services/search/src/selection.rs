@@ -144,7 +144,7 @@ impl SearchService {
         }
         let records: Vec<_> = found.samples.iter().map(|(_, record)| *record).collect();
         let describe = move |content: &GroupContent| senders_and_subjects(content, &records);
-        let headers = self.store.with_content((self.store.group_of(account), account), describe).await?;
+        let headers = self.store.with_content(self.store.owner(account), describe).await?;
         let matches = found.samples.iter().zip(headers).map(|((mailbox, _), (sender, subject))| {
             RemovalMatch { mailbox: mailbox.to_string(), sender, subject, messages: 1 }
         });
@@ -186,7 +186,7 @@ impl SearchService {
     ) -> Result<Vec<Verdict>, StoreError> {
         let records: Vec<_> = messages.iter().map(|(_, record)| *record).collect();
         let listed = records.iter().map(|record| Listed::of(mailbox, record)).collect();
-        let owner = (self.store.group_of(account), account);
+        let owner = self.store.owner(account);
         let selection = selection.clone();
         let judge = move |range: Range<usize>, content: &GroupContent| {
             let verdicts = records[range].iter().map(|record| verdict(content, record, &selection));

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountStore, ContentReader, GroupContent, tables};
+use account_store::{AccountStore, ContentReader, GroupContent, tables, Owner};
 use async_trait::async_trait;
 use bytes::Bytes;
 use consensus::CallCost;
@@ -229,7 +229,7 @@ impl SearchService {
         let extracts = self.attachments.as_ref().map(|_| store.content_store().extracts(group));
         let add = move || {
             let reader_of = |account| PacedReader {
-                content: GroupContent::for_scan(&store, (batch.group, account)),
+                content: GroupContent::for_scan(&store, Owner { group: batch.group, account }),
                 pace: store.content_store().pacer().pace(DiskJob::Indexing),
             };
             let stored = |blob: BlobId| extracts.as_ref()?.read(blob, EXTRACT_VERSION);

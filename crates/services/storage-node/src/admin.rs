@@ -1,12 +1,11 @@
 //! Administration of the groups that this node leads.
 
-use account_store::{AccountStore, Proposal, tables};
+use account_store::{Owner, Proposal, tables};
 use async_trait::async_trait;
 use backup_service::BackupService;
 use bytes::Bytes;
-use futures::future::OptionFuture;
 use futures::stream::try_unfold;
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use mailstore::account::Credentials;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -32,13 +31,9 @@ use mailstore::undelete::{DeletedMail, DeletedQuery};
 use mailstore::{AccountId, BlobId, GroupId, Reply, SessionId, StoreError};
 use mailstore_engine::read;
 use offload::Offloader;
-use replicas::is_not_here;
 
 use crate::export;
 use crate::node::Node;
-
-/// Number of accounts read per page.
-const PAGE_ACCOUNTS: usize = 256;
 
 #[async_trait]
 impl NodeAdmin for Node {
@@ -164,15 +159,14 @@ impl NodeAdmin for Node {
         group: GroupId,
     ) -> Result<BoxStream<Result<AccountInfo, StoreError>>, StoreError> {
         self.store.replication().read_barrier(group).await?;
-        let first = Some(AccountCursor { group, after: None });
-        let pages = try_unfold((self.store.clone(), first), |(store, position)| async move {
-            let Some(position) = position else {
-                return Ok::<_, StoreError>(None);
-            };
-            let (page, next) = page(&store, position).await?;
-            Ok(Some((futures::stream::iter(page.into_iter().map(Ok)), (store, next))))
+        // Each query confirms the leadership itself.
+        let walk = self.store.walk(group, None).on_any_replica();
+        let infos = try_unfold((self.store.clone(), walk), |(store, mut walk)| async move {
+            let read = |owner: Owner| store.query_group(owner.group, Subject::Account(owner.account), tables::account_info);
+            let info = walk.try_next(read).await?;
+            Ok::<_, StoreError>(info.map(|info| (info, (store, walk))))
         });
-        Ok(pages.try_flatten().boxed())
+        Ok(infos.boxed())
     }
 
     async fn sessions(&self, account: Option<AccountId>) -> Result<Vec<SessionInfo>, StoreError> {
@@ -211,12 +205,15 @@ impl NodeAdmin for Node {
     }
 
     async fn bucket_access(&self, reads_claim: bool) -> Result<BucketAccess, StoreError> {
-        let claim = OptionFuture::from(self.offloader().filter(|_| reads_claim).map(Offloader::check_claim));
         let space = self.store.content_store().space();
         let known = self.store.replication().known_topology();
+        let problem = match self.offloader() {
+            Some(offloader) if reads_claim => offloader.check_claim().await.err(),
+            _ => None,
+        };
         Ok(BucketAccess {
             is_configured: self.offloader.is_some(),
-            problem: claim.await.and_then(Result::err).map(|error| error.to_string()),
+            problem: problem.map(|error| error.to_string()),
             epoch: known.map_or(0, |known| known.epoch.0),
             has_room: space.has_room(),
             stalled_by: self.offloader().and_then(Offloader::stalled_by),
@@ -341,33 +338,6 @@ impl Node {
             }
         }
     }
-}
-
-/// Cursor in the listing of a group's accounts.
-struct AccountCursor {
-    group: GroupId,
-    after: Option<AccountId>,
-}
-
-/// Returns a page of accounts and the cursor of the next page.
-async fn page(
-    store: &AccountStore,
-    AccountCursor { group, after }: AccountCursor,
-) -> Result<(Vec<AccountInfo>, Option<AccountCursor>), StoreError> {
-    let accounts = store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
-    let after = accounts.last().copied();
-    let full = accounts.len() == PAGE_ACCOUNTS;
-    let mut infos = Vec::with_capacity(accounts.len());
-    for account in accounts {
-        let subject = Subject::Account(account);
-        match store.query_group(group, subject, tables::account_info).await {
-            Ok(info) => infos.push(info),
-            // Purged since the page was read, or listed by the group that owns it.
-            Err(error) if is_not_here(&error) => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok((infos, full.then_some(AccountCursor { group, after })))
 }
 
 /// Returns whether other processes must not propose a command. Slot migration has its own service, and only the leader knows that

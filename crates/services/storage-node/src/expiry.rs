@@ -1,11 +1,12 @@
 //! Auto-expunges Trash and Junk, and purges deleted mail, the records of expunged messages and history past their retention.
 //!
-//! Once a day a node slowly scans the accounts of the groups that it leads, reading one row for most accounts and a few
+//! Once a day a node scans the accounts of the groups that it leads, reading one row for most accounts and a few
 //! more for those with such mailboxes. A message can therefore outlive its retention by a day.
 
 use std::time::Duration;
 
-use account_store::{MailEvent, UndeleteOptions};
+use throttle::DiskJob;
+use account_store::{MailEvent, Owner, UndeleteOptions};
 use consensus::CallCost;
 use jobs::{JobName, RoundError, Runner, Schedule};
 use mailstore::command::{AccountCommand, Command, Expire, MessageCommand, Subject};
@@ -14,9 +15,9 @@ use mailstore::mailbox::SpecialUse;
 use mailstore::support::SupportCommand;
 use mailstore::time::Timestamp;
 use mailstore::undelete::UndeleteCommand;
-use mailstore::{AccountId, GroupId, Reply, StoreError};
+use mailstore::{GroupId, Reply, StoreError};
 use mailstore_engine::read;
-use replicas::{GroupFailures, is_not_here};
+use replicas::GroupFailures;
 use tokio::time::Instant;
 
 use crate::node::Node;
@@ -28,10 +29,6 @@ const SCAN_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// A retry scans all accounts again.
 const SCHEDULE: Schedule = Schedule::new(JobName::Expiry, Duration::from_mins(2), Duration::from_hours(4))
     .starting_after(FIRST_SCAN_DELAY);
-/// Number of accounts scanned between pauses.
-pub(crate) const PAGE_ACCOUNTS: usize = 256;
-/// Pause between pages. A million accounts take a few minutes.
-pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// Maximum number of entries that prune an account's records of expunged messages in one scan. It suffices for all that an account can have.
 const PRUNING_ENTRIES_MAX: usize = 2048;
 
@@ -48,20 +45,17 @@ impl Retention {
     /// Returns the cutoff for each special use: messages saved before it expire.
     fn cutoffs(self, now: Timestamp) -> Vec<(SpecialUse, Timestamp)> {
         let periods = [(SpecialUse::TRASH, self.trash), (SpecialUse::JUNK, self.junk)];
-        let cutoffs =
-            periods.iter().filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?))));
-        cutoffs.collect()
+        periods.iter().filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?)))).collect()
     }
 }
 
-/// Totals of one scan.
+/// What the scan has found in one account.
 #[derive(Default)]
-struct ExpiryTotals {
+struct Expired {
     /// Messages expunged from Trash and Junk.
-    expired: u64,
+    messages: u64,
     /// Bytes of deleted messages that are still recoverable.
     deleted_bytes: u64,
-    failures: GroupFailures,
 }
 
 impl Node {
@@ -85,55 +79,36 @@ impl Node {
     /// The first failure. It keeps no other account from being scanned.
     pub async fn expire_messages(&self) -> Result<u64, RoundError> {
         let cutoffs = self.options.retention.cutoffs(self.store.environment().expiry_now());
-        let mut totals = ExpiryTotals::default();
+        let mut messages = 0;
+        let mut deleted_bytes = 0;
+        let mut failures = GroupFailures::default();
         for group in self.store.replication().groups() {
-            let listed = self.expire_group(group, &cutoffs, &mut totals).await;
-            totals.failures.note(group, listed);
+            if !self.store.replication().leads(group) {
+                continue;
+            }
+            let mut walk = self.store.walk(group, DiskJob::Expiry);
+            while let Some(expired) = walk.next(|owner| self.expire_account(owner, &cutoffs)).await {
+                messages += expired.messages;
+                deleted_bytes += expired.deleted_bytes;
+            }
+            if let Err(failure) = walk.finish() {
+                failure.report(group, &mut failures);
+            }
         }
-        let messages = totals.expired;
         if messages > 0 {
             tracing::info!(messages, "auto-expunged messages from Trash and Junk");
         }
-        self.counters.record_deleted_bytes(totals.deleted_bytes);
-        totals.failures.into_result().map(|()| messages)
+        self.counters.record_deleted_bytes(deleted_bytes);
+        failures.into_result().map(|()| messages)
     }
 
-    /// Fails only if the group's accounts cannot be listed.
-    async fn expire_group(
-        &self,
-        group: GroupId,
-        cutoffs: &[(SpecialUse, Timestamp)],
-        totals: &mut ExpiryTotals,
-    ) -> Result<(), StoreError> {
-        let mut after = None;
-        while self.store.replication().leads(group) {
-            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
-            // An abandoned history may have taken a message out of Trash.
-            for account in accounts.iter().filter(|account| !self.backups.awaits_changes_of(**account)) {
-                match self.expire_account(group, *account, cutoffs, totals).await {
-                    Ok(()) => {}
-                    Err(error) if is_not_here(&error) || matches!(error, StoreError::NotLeader { .. }) => {
-                        tracing::debug!(%account, %error, "auto-expunge skips an account");
-                    }
-                    Err(error) => totals.failures.add(group, format_args!("account {account}: {error}")),
-                }
-            }
-            if accounts.len() < PAGE_ACCOUNTS {
-                break;
-            }
-            after = accounts.last().copied();
-            tokio::time::sleep(PAUSE).await;
+    async fn expire_account(&self, owner: Owner, cutoffs: &[(SpecialUse, Timestamp)]) -> Result<Expired, StoreError> {
+        let Owner { group, account } = owner;
+        let mut expired = Expired::default();
+        // An abandoned history may have taken a message out of Trash.
+        if self.backups.awaits_changes_of(account) {
+            return Ok(expired);
         }
-        Ok(())
-    }
-
-    async fn expire_account(
-        &self,
-        group: GroupId,
-        account: AccountId,
-        cutoffs: &[(SpecialUse, Timestamp)],
-        totals: &mut ExpiryTotals,
-    ) -> Result<(), StoreError> {
         let subject = Subject::Account(account);
         let cutoffs = cutoffs.to_vec();
         // A slightly stale read is harmless: applying the entry determines what expires.
@@ -144,11 +119,12 @@ impl Node {
             let expire = Command::Message(MessageCommand::Expire(Expire { mailbox, saved_before }));
             let removed = self.expire_all(&subject, expire).await?;
             self.counters.expired(removed);
-            totals.expired += removed;
+            expired.messages += removed;
         }
-        totals.deleted_bytes += self.expire_deleted(group, &subject).await?;
+        expired.deleted_bytes = self.expire_deleted(group, &subject).await?;
         self.prune_expunged(group, &subject).await?;
-        self.expire_history(group, subject).await
+        self.expire_history(group, subject).await?;
+        Ok(expired)
     }
 
     /// Prunes the records of expunged messages, which are kept briefly for open sessions and keep bodies and extracts from being swept.
@@ -194,7 +170,7 @@ impl Node {
         let now = self.store.environment().expiry_now();
         // If undelete was disabled, everything retained earlier is purged now.
         let deleted_before = retention.map_or(now, |retention| now.before(retention));
-        let mailbox = self_service.mailbox.clone().filter(|_| retention.is_some());
+        let mailbox = if retention.is_some() { self_service.mailbox.clone() } else { None };
         let name = mailbox.clone();
         let lookup = self.store.query_local(CallCost::Short, group, subject.clone(), move |rows| {
             read::deleted_maintenance_status(rows, deleted_before, name.as_ref()).map_err(StoreError::from)

@@ -1,6 +1,6 @@
 //! Mail export and import status for administrators.
 
-use account_store::{read_extras, tables};
+use account_store::{read_extras, tables, Owner};
 use bytes::Bytes;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::message::{DeliveryContent, EmailId, StoredBlob};
@@ -60,7 +60,7 @@ impl Node {
                 break;
             }
             exported.message.content =
-                match self.store.read_bytes((group, account), blob, offset, length(remaining)).await {
+                match self.store.read_bytes(Owner { group, account }, blob, offset, length(remaining)).await {
                     Err(StoreError::ContentUnavailable) => Bytes::new(),
                     bytes => bytes?,
                 };
@@ -89,7 +89,7 @@ impl Node {
         let Some(stored) = stored.filter(|stored| offset < stored.size) else {
             return Ok(Bytes::new());
         };
-        let owner = (self.store.group_of(account), account);
+        let owner = self.store.owner(account);
         self.store.read_bytes(owner, stored.blob, offset, length(EXPORT_BYTES_MAX)).await
     }
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use account_store::Finding;
+use account_store::{Finding, Owner};
 use futures::future::OptionFuture;
 use mailstore::ports::store_content;
-use mailstore::{AccountId, BlobId, GroupId, StoreError};
+use mailstore::{BlobId, StoreError};
 use offload::Offloader;
 use tokio::time::timeout;
 
@@ -20,8 +20,6 @@ const EXAMINATION_TIME_MAX: Duration = Duration::from_mins(10);
 /// How often an unused index of the backup is released.
 const IDLE_INTERVAL: Duration = Duration::from_mins(10);
 
-type Owner = (GroupId, AccountId);
-
 impl Node {
     /// Examines the bodies that readers ask about, one account at a time. Never returns.
     pub(crate) async fn examine_losses(&self) {
@@ -30,7 +28,7 @@ impl Node {
             while let Some((owner, blobs)) = losses.next() {
                 let examined = timeout(EXAMINATION_TIME_MAX, self.examine(owner, &blobs)).await;
                 let found = examined.unwrap_or(Err(StoreError::OutcomeUnknown)).unwrap_or_else(|error| {
-                    tracing::warn!(account = %owner.1, %error, "failed to look for unreadable mail in the backup; clients are told to come back");
+                    tracing::warn!(account = %owner.account, %error, "failed to look for unreadable mail in the backup; clients are told to come back");
                     BTreeMap::new()
                 });
                 let finding = |blob| (blob, found.get(&blob).copied().unwrap_or(Finding::Unknown));
@@ -43,7 +41,7 @@ impl Node {
 
     async fn examine(&self, owner: Owner, blobs: &[BlobId]) -> Result<BTreeMap<BlobId, Finding>, StoreError> {
         let content = self.store.content_store();
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         let mut findings = BTreeMap::new();
         let mut absent = Vec::new();
         for blob in blobs.iter().copied() {
@@ -54,7 +52,7 @@ impl Node {
             }
         }
         for (blob, saved) in absent.iter().copied().zip(self.backups.bodies(group, account, &absent).await?) {
-            let finding = match (self.store.is_offloaded(owner.0, owner.1, blob).await?, saved) {
+            let finding = match (self.store.is_offloaded(owner.group, owner.account, blob).await?, saved) {
                 // The repair of its pack brings it back.
                 (true, Some(_)) => Finding::Unknown,
                 (true, None) if !self.is_absent_from_own_bucket(blob).await => Finding::Unknown,

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 
-use account_store::{Proposal, Right, tables};
+use account_store::{Proposal, Right, tables, Owner};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
@@ -165,7 +165,7 @@ impl Mail for Node {
         ranges: Vec<ContentRange>,
     ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
         let group = self.store.check_permit(caller, &permit)?;
-        ranges::content_of(self.store.clone(), (group, caller.owner), &permit, ranges)
+        ranges::content_of(self.store.clone(), Owner { group, account: caller.owner }, &permit, ranges)
     }
 
     async fn sign_urlauth(&self, caller: &Caller, url: &UrlAuth) -> Result<Bytes, StoreError> {

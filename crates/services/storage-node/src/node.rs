@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountLimit, AccountStore, StoreParts};
+use account_store::{AccountLimit, AccountStore, StoreParts, Owner};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use bytes::Bytes;
@@ -297,19 +297,19 @@ impl SavedBodies for Saved {
 
     fn secure<'a>(
         &'a self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<BlobId>, StoreError>> {
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         self.0.secure(group, account, blobs)
     }
 
     fn bodies<'a>(
         &'a self,
-        owner: (GroupId, AccountId),
+        owner: Owner,
         blobs: &'a [BlobId],
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>, StoreError>> {
-        let (group, account) = owner;
+        let Owner { group, account } = owner;
         self.0.bodies(group, account, blobs)
     }
 }

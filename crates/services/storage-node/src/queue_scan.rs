@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use account_store::LeaderScan;
+use throttle::DiskJob;
+use account_store::AccountWalk;
 use async_trait::async_trait;
 use delivery::{AccountQueue, AllQueuesDue, QueuesDue, RequestedScans};
 use jobs::{Job, JobName, NEVER, Round, Runner, Schedule};
@@ -52,21 +53,22 @@ impl Job for QueueScan {
         let mut unread = std::mem::take(&mut self.unread);
         let mut failures = GroupFailures::default();
         for group in self.node.led_groups() {
+            let walk = || store.walk(group, DiskJob::LeaderScan);
             if groups.contains(&group) {
                 let began = Instant::now();
                 if let Some(accounts) =
-                    self.scan(group, LeaderScan::of_group(&store, group, None), &mut failures).await
+                    self.scan(group, walk(), &mut failures).await
                 {
                     tracing::info!(group = group.0, accounts, took = ?began.elapsed(), "scanned a group for queued work");
                 }
                 continue;
             }
             if !slots.is_empty() {
-                self.scan(group, LeaderScan::of_group(&store, group, Some(slots.clone())), &mut failures)
+                self.scan(group, walk().in_slots(slots.clone()), &mut failures)
                     .await;
             }
             if let Some(accounts) = unread.remove(&group) {
-                self.scan(group, LeaderScan::of_accounts(&store, group, accounts), &mut failures).await;
+                self.scan(group, walk().only(accounts), &mut failures).await;
             }
         }
         failures.into_round(NEVER)
@@ -85,20 +87,21 @@ impl QueueScan {
     async fn scan(
         &mut self,
         group: GroupId,
-        mut scan: LeaderScan,
+        mut walk: AccountWalk,
         failures: &mut GroupFailures,
     ) -> Option<usize> {
         let query =
             |rows: &dyn ReadRows| KINDS.map(|(has_queue, _)| has_queue(rows).map_err(StoreError::from));
         let mut accounts = 0;
-        while self.node.store.replication().leads(group) {
-            let scanned = match scan.step(query).await {
+        loop {
+            let scanned = match walk.step(query).await {
                 Ok(Some(scanned)) => scanned,
                 Ok(None) => return Some(accounts),
+                Err(StoreError::NotLeader { .. }) => return None,
                 Err(error) => {
                     failures.add(group, error);
                     self.requested.groups.insert(group);
-                    break;
+                    return None;
                 }
             };
             accounts += scanned.len();
@@ -111,7 +114,6 @@ impl QueueScan {
                 }
             }
         }
-        None
     }
 
     /// Tells the consumers of an account's queues about it. A damaged row of one kind hides no queue of another.

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use throttle::DiskJob;
+use account_store::{Owner, WalkFailure};
 use async_trait::async_trait;
 use consensus::CallCost;
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
@@ -14,12 +16,12 @@ use mailstore::command::{Command, Subject};
 use mailstore::limits::CLOCK_ERROR_MAX;
 use mailstore::time::{ClockStep, Timestamp};
 use mailstore::undelete::UndeleteCommand;
-use mailstore::{AccountId, GroupId, Rejection, StoreError};
+use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::expiry::{FIRST_SCAN_DELAY, PAGE_ACCOUNTS, PAUSE};
+use crate::expiry::FIRST_SCAN_DELAY;
 use crate::node::Node;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -46,11 +48,13 @@ impl Job for Redating {
         let mut failures = GroupFailures::default();
         for group in store.replication().groups() {
             if store.replication().leads(group) && self.scanned.get(&group) != Some(&step) {
-                let redated = self.node.redate_group(group).await;
-                if redated.is_ok() {
-                    self.scanned.insert(group, step);
+                match self.node.redate_group(group).await {
+                    Err(failure) if !failure.is_permanent() => failure.report(group, &mut failures),
+                    // A damaged account must not have its group scanned every minute.
+                    Ok(()) | Err(_) => {
+                        self.scanned.insert(group, step);
+                    }
                 }
-                failures.note(group, redated);
             }
         }
         failures.into_round(POLL_INTERVAL)
@@ -72,31 +76,15 @@ impl Node {
         }
     }
 
-    /// Corrects every account that it can, and returns the first failure that a retry may overcome.
-    async fn redate_group(&self, group: GroupId) -> Result<(), StoreError> {
-        let mut outcome = Ok(());
-        let mut after = None;
-        loop {
-            let accounts = self.store.replication().accounts(group, after, PAGE_ACCOUNTS).await?;
-            for &account in &accounts {
-                match self.redate_account(group, account).await {
-                    Ok(()) | Err(StoreError::Rejected(Rejection::NoSuchAccount)) => {}
-                    Err(error @ StoreError::NotLeader { .. }) => return Err(error),
-                    Err(error) if error.is_retryable() => outcome = outcome.and(Err(error)),
-                    Err(error) => {
-                        tracing::warn!(%account, %error, "failed to check an account for dates from a wrong clock; skipping it")
-                    }
-                }
-            }
-            if accounts.len() < PAGE_ACCOUNTS {
-                return outcome;
-            }
-            after = accounts.last().copied();
-            sleep(PAUSE).await;
-        }
+    /// Corrects every account that it can.
+    async fn redate_group(&self, group: GroupId) -> Result<(), WalkFailure> {
+        let mut walk = self.store.walk(group, DiskJob::Expiry);
+        while walk.next(|owner| self.redate_account(owner)).await.is_some() {}
+        walk.finish()
     }
 
-    async fn redate_account(&self, group: GroupId, account: AccountId) -> Result<(), StoreError> {
+    async fn redate_account(&self, owner: Owner) -> Result<(), StoreError> {
+        let Owner { group, account } = owner;
         let subject = Subject::Account(account);
         let (wrong, to) = self.wrong_dates();
         let redate = Command::Undelete(UndeleteCommand::Redate { wrong: wrong.clone(), to });

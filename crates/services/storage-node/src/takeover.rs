@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use account_store::Owner;
 use futures::{StreamExt, TryStreamExt, stream};
 use mailstore::border::AccountMarks;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -132,7 +133,7 @@ impl Node {
             if let PackState::Live(contents) = pack.state
                 && blobs.contains(&contents.summaries)
             {
-                if let Err(error) = self.take_back((group, account), &contents).await {
+                if let Err(error) = self.take_back(Owner { group, account }, &contents).await {
                     tracing::error!(%account, pack = %pack.id, %error, "offloaded mail lacks its summaries, and cannot be recalled");
                     blobs.retain(|blob| *blob != contents.summaries);
                 } else {
@@ -154,9 +155,9 @@ impl Node {
     }
 
     /// Puts the bodies of a pack on this node, so that the pack can be retired. Mostly they have not left it yet.
-    async fn take_back(&self, owner: (GroupId, AccountId), pack: &PackContents) -> Result<(), StoreError> {
+    async fn take_back(&self, owner: Owner, pack: &PackContents) -> Result<(), StoreError> {
         let names: BTreeSet<_> = pack.bodies.iter().map(|body| body.name).collect();
-        let bodies = self.store.read_messages(owner.1, u64::MAX, move |rows| {
+        let bodies = self.store.read_messages(owner.account, u64::MAX, move |rows| {
             let mut bodies = BTreeSet::new();
             read::live_blobs(rows, &mut |blob| {
                 bodies.extend(names.contains(&BodyName::of(blob)).then_some(blob))
@@ -164,7 +165,7 @@ impl Node {
             Ok(bodies)
         });
         for blob in bodies.await? {
-            self.store.store_offloaded_again(owner.0, owner.1, blob).await?;
+            self.store.store_offloaded_again(owner.group, owner.account, blob).await?;
         }
         Ok(())
     }

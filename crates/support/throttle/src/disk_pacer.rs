@@ -37,6 +37,8 @@ pub enum DiskJob {
     Backup,
     /// Compaction, and re-encryption with a new key.
     Compaction,
+    /// The daily expiry, and the correction of dates that a wrong clock has given.
+    Expiry,
     /// Full-text indexing, and the filling of pages of summaries.
     Indexing,
     /// A new leader's scan of its accounts.
@@ -53,9 +55,10 @@ pub enum DiskJob {
 
 impl DiskJob {
     /// Every job.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Backup,
         Self::Compaction,
+        Self::Expiry,
         Self::Indexing,
         Self::LeaderScan,
         Self::Move,
@@ -70,6 +73,7 @@ impl DiskJob {
         match self {
             Self::Backup => "backup",
             Self::Compaction => "compaction",
+            Self::Expiry => "expiry",
             Self::Indexing => "indexing",
             Self::LeaderScan => "leader_scan",
             Self::Move => "move",
@@ -79,7 +83,7 @@ impl DiskJob {
         }
     }
 
-    /// Returns this job's part of the jobs' time. A refill restores redundancy, and gets as much as all others together.
+    /// Returns this job's part of the jobs' time. A refill restores redundancy, and gets six times as much as any other.
     fn weight(self) -> u32 {
         if self == Self::Refill { 6 } else { 1 }
     }

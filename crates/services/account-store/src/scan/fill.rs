@@ -23,7 +23,6 @@ use throttle::{DiskJob, DiskPace};
 
 use super::placement::{at_level, place};
 use super::{FEW_MESSAGES, Listed};
-use crate::leader_scan::LeaderScan;
 use crate::store::AccountStore;
 
 /// The pages of an account are filled and kept for this many days after its last use.
@@ -56,7 +55,7 @@ enum Care {
 }
 
 /// A page, compared with the messages that belong in it.
-struct Survey {
+struct PageDiff {
     page: PageId,
     wanted: BTreeSet<BlobId>,
     /// The messages that it lacks, apart from those whose bodies are not on this node.
@@ -168,8 +167,8 @@ impl Fill {
             }))
         };
         let mut accounts = Vec::<(Care, AccountId)>::new();
-        let mut scan = LeaderScan::of_group(&self.store, self.group, None).paced_as(DiskJob::Indexing);
-        while let Some(scanned) = scan.step(care_of).await? {
+        let mut walk = self.store.walk(self.group, DiskJob::Indexing).on_any_replica();
+        while let Some(scanned) = walk.step(care_of).await? {
             for (account, read) in scanned {
                 match read {
                     Ok(Ok(care)) => accounts.extend(care.map(|care| (care, account))),
@@ -226,26 +225,26 @@ impl Fill {
 
     /// Writes the pages of some messages of a mailbox, as far as that pays.
     async fn fill(&mut self, account: AccountId, messages: &[Listed]) -> Result<(), StoreError> {
-        let mut surveys = Vec::<Survey>::new();
+        let mut diffs = Vec::<PageDiff>::new();
         for (page, positions) in place(account, messages) {
             self.needed.push(page);
             let members = positions.into_iter().map(|at| messages[at]).collect();
-            surveys.push(self.survey(page, members).await?);
+            diffs.push(self.compare(page, members).await?);
         }
         // Fewer cost a reader little, and would have the newest page written every day.
-        let is_due = surveys.iter().map(|survey| survey.lacking.len()).sum::<usize>() >= FEW_MESSAGES;
-        for survey in surveys {
-            if survey.is_bloated || (is_due && !survey.lacking.is_empty()) {
-                let summaries = self.summaries(account, survey.page, &survey.lacking).await?;
+        let is_due = diffs.iter().map(|diff| diff.lacking.len()).sum::<usize>() >= FEW_MESSAGES;
+        for diff in diffs {
+            if diff.is_bloated || (is_due && !diff.lacking.is_empty()) {
+                let summaries = self.summaries(account, diff.page, &diff.lacking).await?;
                 self.report.added += summaries.len();
                 self.report.written += 1;
-                self.step(move |pages| pages.update(survey.page, &survey.wanted, summaries)).await??;
+                self.step(move |pages| pages.update(diff.page, &diff.wanted, summaries)).await??;
             }
         }
         Ok(())
     }
 
-    async fn survey(&self, page: PageId, mut members: Vec<Listed>) -> Result<Survey, StoreError> {
+    async fn compare(&self, page: PageId, mut members: Vec<Listed>) -> Result<PageDiff, StoreError> {
         let store = self.store.clone();
         let group = self.group;
         self.step(move |pages| {
@@ -254,7 +253,7 @@ impl Fill {
             members.retain(|message| {
                 !stored.contains(&message.blob) && store.content_store().has(group, message.blob)
             });
-            Survey {
+            PageDiff {
                 page,
                 is_bloated: 2 * stored.difference(&wanted).count() > stored.len(),
                 wanted,

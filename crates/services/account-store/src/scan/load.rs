@@ -44,7 +44,7 @@ impl Plan {
         let mut pages = Placement::new();
         if self.reader.form() == SummaryForm::Slim {
             self.read_pages(&mut window).await?;
-            pages = place(self.owner.1, window.messages);
+            pages = place(self.owner.account, window.messages);
         }
         let misses = window.misses();
         let last_page =
@@ -69,7 +69,7 @@ impl Plan {
         let count = match self.reader.form() {
             SummaryForm::Whole => STEP_MESSAGES,
             SummaryForm::Slim => {
-                let page_of = |message: &Listed| message.page(self.owner.1, 0);
+                let page_of = |message: &Listed| message.page(self.owner.account, 0);
                 let last_page = messages.get(MESSAGES - 1).map(page_of);
                 let later = messages.iter().skip(MESSAGES);
                 MESSAGES + later.take_while(|message| Some(page_of(message)) == last_page).count()
@@ -83,7 +83,7 @@ impl Plan {
     /// Reads the pages of which enough summaries are missing, the narrowest first.
     async fn read_pages(&self, window: &mut Window<'_>) -> Result<(), StoreError> {
         for level in 0..PAGE_LEVELS {
-            let mut pages = at_level(self.owner.1, window.messages, window.misses(), level);
+            let mut pages = at_level(self.owner.account, window.messages, window.misses(), level);
             pages.retain(|_, positions| positions.len() >= FEW_MESSAGES);
             let wanted: Vec<_> =
                 pages.iter().map(|(page, positions)| (*page, window.blobs(positions))).collect();

@@ -1,6 +1,6 @@
 //! Reads a queued message for sending, or for inclusion in a DSN.
 
-use account_store::AccountStore;
+use account_store::{AccountStore, Owner};
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use mail_message::entity::{fields_named, header_fields};
@@ -39,7 +39,7 @@ impl Original {
             DeliveryContent::Inline(bytes) => (bytes.clone(), None),
             DeliveryContent::Stored(stored) => {
                 let begin =
-                    store.read_bytes((queue.group, queue.account), stored.blob, 0, CHUNK_BYTES).await?;
+                    store.read_bytes(Owner { group: queue.group, account: queue.account }, stored.blob, 0, CHUNK_BYTES).await?;
                 (begin, Some(*stored).filter(|stored| stored.size > CHUNK_BYTES))
             }
         };
@@ -79,7 +79,7 @@ impl Original {
             rest.then(move |offset| {
                 let store = store.clone();
                 async move {
-                    store.read_bytes((queue.group, queue.account), stored.blob, offset, CHUNK_BYTES).await
+                    store.read_bytes(Owner { group: queue.group, account: queue.account }, stored.blob, offset, CHUNK_BYTES).await
                 }
             });
         begin.chain(rest).boxed()

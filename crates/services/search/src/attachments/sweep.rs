@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use account_store::{AccountStore, LeaderScan};
+use throttle::DiskJob;
+use account_store::AccountStore;
 use futures::future::BoxFuture;
 use mailstore::{BlobId, GroupId, StoreError};
 use mailstore_engine::read;
@@ -55,9 +56,9 @@ async fn without_named(
     group: GroupId,
     mut extracts: BTreeSet<ExtractId>,
 ) -> Result<BTreeSet<ExtractId>, StoreError> {
-    let mut scan = LeaderScan::of_group(store, group, None);
+    let mut walk = store.walk(group, DiskJob::LeaderScan).on_any_replica();
     while !extracts.is_empty()
-        && let Some(scanned) = scan.step(bodies_of).await?
+        && let Some(scanned) = walk.step(bodies_of).await?
     {
         let subtract = move || -> Result<BTreeSet<ExtractId>, StoreError> {
             for (_, bodies) in scanned {

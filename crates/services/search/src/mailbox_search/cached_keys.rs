@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, Listed, ScanKind};
+use account_store::{GroupContent, Listed, ScanKind, Owner};
 use futures::{StreamExt, TryStreamExt};
 use mailstore::message::MessageRecord;
 use mailstore::{StoreError, Uid, UidSet};
@@ -73,7 +73,7 @@ impl MailboxSearch<'_> {
         });
         let records = lookup.await?;
         let store = &self.service.store;
-        let owner = (self.group, self.account);
+        let owner = Owner { group: self.group, account: self.account };
         let budget = self.budget.clone();
         let empty = blank.clone();
         if !blank.needs_content() {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{AccountStore, GroupContent, Listed, ScanKind, SummaryForm, in_whole_pages};
+use account_store::{AccountStore, GroupContent, Listed, ScanKind, SummaryForm, in_whole_pages, Owner};
 use bytes::Bytes;
 use futures::stream::try_unfold;
 use futures::{Stream, StreamExt, TryStreamExt};
@@ -42,7 +42,7 @@ pub(super) fn stream(
     let records = records_of(store.clone(), wanted);
     let batches = if parts.summary {
         let form = SummaryForm::slim_if(parts.accepts_slim);
-        with_summaries(store.clone(), (group, caller.owner), mailbox, form, records).boxed()
+        with_summaries(store.clone(), Owner { group, account: caller.owner }, mailbox, form, records).boxed()
     } else {
         records.map_ok(|batch| batch.into_iter().map(without_summary).collect()).boxed()
     };
@@ -119,7 +119,7 @@ async fn with_uidls(
 /// Adds summaries to records, reading ahead of the consumer.
 fn with_summaries(
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     mailbox: MailboxId,
     form: SummaryForm,
     records: impl Stream<Item = Result<Vec<MessageRecord>, StoreError>> + Send,
@@ -144,7 +144,7 @@ fn with_summaries(
 /// Reads the summaries of messages. Also returns the records that did not fit into the batch, or would have delayed it.
 pub(super) async fn describe(
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     mailbox: MailboxId,
     form: SummaryForm,
     records: Vec<MessageRecord>,

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use account_store::{AccountStore, FEW_MESSAGES, Fetched, TimeSlice};
+use account_store::{AccountStore, FEW_MESSAGES, Fetched, TimeSlice, Owner};
 use bytes::Bytes;
 use consensus::CallCost;
 use futures::{FutureExt, StreamExt};
@@ -59,7 +59,7 @@ pub(super) async fn content(
         range,
     });
     let policy = Policy { on_missing: OnMissing::Fetch, accepts_packed: false };
-    Ok(read_all(store, (location.group, location.account), located.collect(), policy))
+    Ok(read_all(store, Owner { group: location.group, account: location.account }, located.collect(), policy))
 }
 
 /// Streams byte ranges of the messages of a permit, as far as this replica has them.
@@ -68,7 +68,7 @@ pub(super) async fn content(
 /// [`StoreError::Unauthorized`] if the permit does not cover a requested message.
 pub(super) fn content_of(
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     permit: &ReadPermit,
     ranges: Vec<ContentRange>,
 ) -> Result<BoxStream<Result<ContentChunk, StoreError>>, StoreError> {
@@ -170,7 +170,7 @@ enum OnMissing {
 /// Reads ranges in order, with read-ahead. The stream ends after the first error.
 fn read_all(
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     located: VecDeque<LocatedRange>,
     policy: Policy,
 ) -> BoxStream<Result<ContentChunk, StoreError>> {
@@ -257,7 +257,7 @@ impl LocatedRange {
 /// Reads a portion, fetching missing content if the policy says so.
 async fn read_portion(
     store: AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     parts: Arc<Vec<Part>>,
     policy: Policy,
     scheduling: ReadScheduling,
@@ -296,18 +296,18 @@ async fn read_portion(
 /// Reads parts up to the first failure, and returns that error too. Those that take more than a time slice are read concurrently.
 async fn read_in_slices(
     store: &AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     parts: &[Part],
     policy: Policy,
     scheduling: ReadScheduling,
 ) -> Result<(Vec<ContentChunk>, Option<StoreError>), StoreError> {
     let reader = store.clone();
     let wanted = parts.to_vec();
-    let read = move || read_one_slice(&reader, owner.0, &wanted, policy);
+    let read = move || read_one_slice(&reader, owner.group, &wanted, policy);
     let first = async {
         match scheduling {
             ReadScheduling::Direct(effort) => store.content_pool().run_as(effort, read).await,
-            ReadScheduling::Shared => store.disk_pool().run(owner.1, read).await,
+            ReadScheduling::Shared => store.disk_pool().run(owner.account, read).await,
         }
     };
     let (mut chunks, failure) = store.read_waits().watch(first).await?;
@@ -319,8 +319,8 @@ async fn read_in_slices(
     // The time for which a slow client does not poll the stream is no wait for the disk.
     let others = independently(Box::pin(async move {
         let reader = store.clone();
-        let read = move |part: &Part| read_chunk(&reader, owner.0, part, policy);
-        store.read_waits().watch(store.disk_pool().run_each(owner.1, rest, read)).await
+        let read = move |part: &Part| read_chunk(&reader, owner.group, part, policy);
+        store.read_waits().watch(store.disk_pool().run_each(owner.account, rest, read)).await
     }));
     for read in others.await? {
         match read {
@@ -333,16 +333,16 @@ async fn read_in_slices(
 
 async fn fetch(
     store: &AccountStore,
-    owner: (GroupId, AccountId),
+    owner: Owner,
     blob: BlobId,
     on_missing: OnMissing,
 ) -> Result<Fetched, StoreError> {
-    let leads = store.replication().leads(owner.0);
+    let leads = store.replication().leads(owner.group);
     let fetched = match on_missing {
-        OnMissing::Fetch => store.fetch_missing(owner.0, owner.1, blob).await,
+        OnMissing::Fetch => store.fetch_missing(owner.group, owner.account, blob).await,
         OnMissing::Report if !leads => return Err(StoreError::ContentUnavailable),
         OnMissing::Report | OnMissing::ReadBucket => {
-            match store.fetch_offloaded(owner.0, owner.1, blob).await {
+            match store.fetch_offloaded(owner.group, owner.account, blob).await {
                 Ok(false) => return Err(StoreError::ContentUnavailable),
                 fetched => fetched.map(|_| Fetched::FromBucket),
             }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use account_store::SummaryForm;
+use account_store::{SummaryForm, Owner};
 use bytes::Bytes;
 use mailstore::message::MessageRecord;
 use mailstore::ports::Caller;
@@ -101,7 +101,7 @@ impl Node {
             return records.into_iter().map(messages::without_summary).collect();
         }
         let form = SummaryForm::slim_if(wanted.parts.accepts_slim);
-        let described = messages::describe(self.store.clone(), (group, caller.owner), mailbox, form, records);
+        let described = messages::describe(self.store.clone(), Owner { group, account: caller.owner }, mailbox, form, records);
         let Ok(Ok((described, _))) = timeout(SUMMARY_WAIT_MAX, described).await else {
             return Vec::new();
         };

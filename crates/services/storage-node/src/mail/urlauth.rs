@@ -1,6 +1,6 @@
 //! URLAUTH: tokens that let others read one message (RFC 4467). Access keys never leave the storage nodes.
 
-use account_store::{AccountStore, SummaryForm};
+use account_store::{AccountStore, SummaryForm, Owner};
 use bytes::Bytes;
 use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::ports::Caller;
@@ -71,7 +71,7 @@ pub(super) async fn open(
     };
     let group = store.group_of(caller.owner);
     let (mut fetched, _) =
-        messages::describe(store.clone(), (group, caller.owner), mailbox, SummaryForm::Whole, vec![record])
+        messages::describe(store.clone(), Owner { group, account: caller.owner }, mailbox, SummaryForm::Whole, vec![record])
             .await?;
     store.sign_permit(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))

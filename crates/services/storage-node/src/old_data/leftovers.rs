@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use account_store::{LeaderScan, tables};
+use throttle::DiskJob;
+use account_store::tables;
 use accounts::AccountRouter;
 use async_trait::async_trait;
 use jobs::{EARLY_RETRY, Job, JobName, Round, Runner, Schedule};
@@ -105,8 +106,7 @@ impl Node {
         if named.is_empty() {
             return Ok(());
         }
-        let domains = router.domain_list().await?.into_iter();
-        let claimed = domains.filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
+        let claimed = router.domain_list().await?.into_iter().filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
         let existing: BTreeSet<_> = claimed.map(|domain| domain.name).collect();
         let missing = named.iter().filter(|(name, _)| !existing.contains(name));
         for account in missing.flat_map(|(_, accounts)| accounts.clone()).collect::<Vec<_>>() {
@@ -124,7 +124,7 @@ impl Node {
         for group in replication.groups() {
             if replication.leads(group) && !findings.contains_key(&group) {
                 let accounts =
-                    LeaderScan::of_group(&self.store, group, None).accounts_where(NAMES_A_DOMAIN).await?;
+                    self.store.walk(group, DiskJob::LeaderScan).accounts_where(NAMES_A_DOMAIN).await?;
                 let named = self.domains_named_by(group, accounts).await?;
                 self.link_leftovers(router, &named).await?;
                 findings.insert(group, named.into_keys().collect());
@@ -132,7 +132,7 @@ impl Node {
         }
         let mut named: BTreeSet<_> = findings.values().flatten().cloned().collect();
         // One node is enough for the tokens.
-        if let Some(topology) = replication.known_topology().filter(|_| replication.leads(GroupId(1))) {
+        if let Some(topology) = replication.known_topology() && replication.leads(GroupId(1)) {
             named.extend(topology.api_tokens.values().flat_map(|token| token.domains.clone()));
         }
         if !named.is_empty() {

@@ -4,16 +4,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jobs::{FAILING_AFTER, JobName};
-use mailstore::NodeId;
+use mailstore::ports::Administration;
+use mailstore::ports::offload::OffloadTask;
+use mailstore::{GroupId, NodeId};
 use parking_lot::Mutex;
 use replicas::Replication;
 use sim_kv::{Effect, Fault, Operation};
-use simulation::{History, NodeLog, World, WorldOptions};
+use simulation::{History, NodeLog, SimBucket, World, WorldOptions};
 use tokio::time::sleep;
 use topology::{ChangeReason, Command};
 
 use crate::cluster_fixture::{ClusterFixture, GROUP};
-use crate::support::{DEMO, PASSWORD};
+use crate::filtering::deliver_to;
+use crate::offload;
+use crate::slots_fixture::until;
+use crate::support::{DEMO, PASSWORD, by_address, mail};
 
 const MINUTE: Duration = Duration::from_mins(1);
 
@@ -120,4 +125,41 @@ async fn domain_index_that_cannot_be_built_is_reported() {
     sleep(2 * MINUTE).await;
     assert_eq!(count(&world), 0);
     assert!(world.topology().expect("a topology").has_domain_links);
+}
+
+/// Regression: the check of dates failed for ever at an account that had moved to another group.
+#[tokio::test(start_paused = true)]
+async fn no_job_fails_after_accounts_have_moved_or_were_purged() {
+    const PURGED: &str = "purged@example.org";
+    let mut world = World::new(&WorldOptions { groups: 2, has_topology: true, ..WorldOptions::single(1) });
+    offload::enable(&mut world.machine_mut("node-1").options, &SimBucket::default());
+    world.boot_all().await.expect("the node boots");
+    let slot = world.add_account(DEMO, PASSWORD).await.expect("an account").slot();
+    world.add_account(PURGED, PASSWORD).await.expect("an account");
+    for (number, user) in (1..).zip([DEMO, PURGED]) {
+        deliver_to(&world, user, number, &mail("News", "text")).await;
+    }
+    let group = || world.topology().filter(|known| known.moves.is_empty()).map(|known| known.slots.group_of(slot));
+    let to = GroupId(3 - until("a topology", async || group()).await.0);
+    let begin = Command::BeginSlotMove { slots: [slot].into_iter().collect(), to };
+    until("the move begins", async || world.administrator().submit(&begin).await.ok()?.ok()).await;
+    until("the move ends", async || group().filter(|group| *group == to)).await;
+    world.router().account_remove(&by_address(PURGED), Some(Duration::ZERO)).await.expect("purged");
+    world.stop("node-1").await.expect("the node stops");
+    world.boot_all().await.expect("the node boots");
+
+    let running = world.first_running();
+    // The last jobs begin after 15 minutes.
+    for minute in 1..=20 {
+        sleep(MINUTE).await;
+        let mut failing = running.replicas.jobs().statuses();
+        failing.retain(|status| status.error.is_some());
+        assert_eq!(failing, [], "minute {minute}");
+    }
+    // These jobs give the second group its turn only hours later.
+    for group in running.node.groups() {
+        running.node.fill_pages(group).await.expect("filled");
+    }
+    running.node.purge_due_accounts(&world.router(), &running.node.groups()).await.expect("scanned");
+    running.node.offloader().expect("enabled").run(OffloadTask::Run).await.expect("a run");
 }

@@ -338,7 +338,7 @@ pub(super) const DISK_JOB: Label = Label {
     values: Values::Listed(&[
         "backup",
         "compaction",
-        "indexing",
+        "expiry", "indexing",
         "leader_scan",
         "move",
         "offload",
