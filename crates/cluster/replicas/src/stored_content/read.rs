@@ -143,7 +143,9 @@ impl StoredContent {
         let store = &self.inner.store;
         let key = store_blob(blob);
         let read = || store.summary(store_group(group), &key);
-        let outdated = match self.inner.reads.measure(ReadKind::Summary, read) {
+        // The summary of an offloaded message is with its pack, not here.
+        let stored = self.inner.reads.measure_lookup(ReadKind::Summary, read, |found| matches!(found, Ok(None)));
+        let outdated = match stored {
             Ok(Some(summary)) if purpose.is_served_by(&summary) => return Ok(summary),
             Ok(other) => other.filter(|summary| SummaryRef::parse(&summary.bytes).is_ok()),
             Err(error) => return Err(self.unreadable(group, blob, &error)),

@@ -70,10 +70,17 @@ impl ReadCounts {
     }
 
     pub(super) fn measure<T>(&self, kind: ReadKind, read: impl FnOnce() -> T) -> T {
+        self.measure_lookup(kind, read, |_| false)
+    }
+
+    /// Measures a lookup, which is no read of its kind if the index has no entry. Its wait for the disk counts either way.
+    pub(super) fn measure_lookup<T>(&self, kind: ReadKind, read: impl FnOnce() -> T, is_absent: fn(&T) -> bool) -> T {
         let began = Instant::now();
         let (result, waited) = disk::with_io_time(read);
         self.pacer.note_read(waited);
-        self.total(kind).add(began.elapsed());
+        if !is_absent(&result) {
+            self.total(kind).add(began.elapsed());
+        }
         if !waited.is_zero() {
             self.disk.add(waited);
         }

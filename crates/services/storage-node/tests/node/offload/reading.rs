@@ -1,5 +1,6 @@
 //! What reading offloaded mail costs, and whom the failure of one object or one node affects.
 
+use replicas::ReadKind;
 use simulation::Random;
 
 use super::*;
@@ -104,4 +105,15 @@ async fn filed_mail_does_not_wait_behind_a_copy_of_unreadable_mail() {
     let (refused, status) = tokio::join!(imap.run(&copy), deliveries);
     assert!(refused.contains("tag NO"), "{refused}");
     assert!(status.contains("(MESSAGES 3)"), "{status}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn sort_of_offloaded_mail_counts_no_read_of_absent_summaries() {
+    let site = site(32).await;
+    let reads = || site.world.first_running().content.read_counts().reads(ReadKind::Summary);
+    let mut client = site.imap().await;
+    let before = reads();
+    let sorted = client.run("SORT (SUBJECT) UTF-8 ALL").await;
+    assert!(sorted.contains("tag OK"), "{sorted}");
+    assert_eq!(reads(), before);
 }
