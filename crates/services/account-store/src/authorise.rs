@@ -67,8 +67,11 @@ impl AccountStore {
                 Right::Read | Right::Change => is_owner,
                 // A master user has logged in as the owner.
                 Right::SetLimits => {
-                    let master = claims.master.as_ref().filter(|_| is_owner);
-                    master.is_some_and(|master| self.options().quota_masters.contains(master))
+                    is_owner
+                        && claims
+                            .master
+                            .as_ref()
+                            .is_some_and(|master| self.options().quota_masters.contains(master))
                 }
                 Right::Administer => false,
             };

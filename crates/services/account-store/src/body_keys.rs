@@ -24,9 +24,6 @@ const CONCURRENT_ENCRYPTIONS_MAX: usize = 32;
 
 impl AccountStore {
     /// Starts an upload for one account of the group.
-    ///
-    /// # Errors
-    /// Those of [`upload`](Self::upload), and if proposing a key fails.
     pub fn upload_for(
         &self,
         group: GroupId,
@@ -52,9 +49,6 @@ impl AccountStore {
 
     /// Encrypts the content that an entry newly references, and substitutes the ciphertext in the command and its
     /// inline blobs.
-    ///
-    /// # Errors
-    /// If proposing a key or storing content fails.
     pub(crate) async fn encrypt_new_content(
         &self,
         group: GroupId,

@@ -12,8 +12,8 @@ use mailstore::chunks::CHUNK_BYTES;
 use mailstore::{AccountId, BlobId, GroupId, Rejection, StoreError};
 use parking_lot::Mutex;
 
-use crate::owner::Owner;
 use crate::offloaded::Fetched;
+use crate::owner::Owner;
 use crate::pack_map::{PackMap, Place};
 use crate::scan::AtHand;
 use crate::store::AccountStore;
@@ -47,12 +47,7 @@ impl AccountStore {
         self.read_until_complete(true, owner, read).await
     }
 
-    async fn read_until_complete<T, R>(
-        &self,
-        is_search: bool,
-        owner: Owner,
-        read: R,
-    ) -> Result<T, StoreError>
+    async fn read_until_complete<T, R>(&self, is_search: bool, owner: Owner, read: R) -> Result<T, StoreError>
     where
         T: Send + 'static,
         R: Fn(&GroupContent) -> Result<T, StoreError> + Clone + Send + 'static,
@@ -87,8 +82,9 @@ impl AccountStore {
             for (blob, summaries) in missing {
                 if let Some(summaries) = summaries {
                     if let Entry::Vacant(untried) = tried.entry(summaries) {
-                        let is_repaired = self.content_store().repair(owner.group, summaries).await.is_ok();
-                        repaired.extend(is_repaired.then_some(summaries));
+                        if self.content_store().repair(owner.group, summaries).await.is_ok() {
+                            repaired.push(summaries);
+                        }
                         untried.insert(None);
                     }
                     // The next call shows whether the body is needed nevertheless.
@@ -260,7 +256,10 @@ impl GroupContent {
         let summaries = place.pack.1.summaries;
         let (offset, length) = place.summary;
         let cut = |(blob, start, bytes): &(BlobId, u32, Bytes)| {
-            let begin = offset.checked_sub(*start).filter(|_| *blob == summaries)? as usize;
+            if *blob != summaries {
+                return None;
+            }
+            let begin = offset.checked_sub(*start)? as usize;
             bytes.get(begin..begin + length as usize).map(Bytes::copy_from_slice)
         };
         let mut window = self.window.lock();

@@ -9,9 +9,6 @@ use crate::store::AccountStore;
 
 impl AccountStore {
     /// Returns the domains of a group from this node's replica, which may be stale.
-    ///
-    /// # Errors
-    /// If the tables cannot be read.
     pub async fn local_domains(&self, group: GroupId) -> Result<Vec<Domain>, StoreError> {
         let mut domains = Vec::new();
         for subject in self.replication().domains(group).await? {

@@ -19,7 +19,9 @@ pub fn read_extras(rows: &dyn ReadRows, owner: AccountId) -> Result<AccountExtra
     }
     let mut names = BTreeMap::new();
     for entry in read::mailbox_tree(rows)?.entries {
-        extras.subscriptions.extend(entry.subscribed.then(|| entry.name.clone()));
+        if entry.subscribed {
+            extras.subscriptions.push(entry.name.clone());
+        }
         let Some(mailbox) = entry.mailbox else { continue };
         names.insert(mailbox.id, entry.name);
     }

@@ -23,7 +23,7 @@ const WORKERS: usize = 8;
 pub struct TimeSlice(Instant);
 
 impl TimeSlice {
-    /// Starts one. Call it on the thread.
+    /// Starts a time slice. Call this on the thread that does the work.
     #[must_use]
     pub fn begin() -> Self {
         Self(Instant::now())

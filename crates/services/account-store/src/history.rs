@@ -35,7 +35,7 @@ pub(crate) struct PendingTallies {
 #[derive(Default)]
 struct Pending {
     tallies: Tallies,
-    /// From when on they travel with an entry.
+    /// From when on the tallies travel with an entry.
     due: Timestamp,
 }
 
@@ -131,7 +131,9 @@ impl AccountStore {
         let now = self.steady_now();
         let mut tallies = self.tallies().lock();
         match group {
-            Some(group) => drop(tallies.led_since.insert(group, now)),
+            Some(group) => {
+                tallies.led_since.insert(group, now);
+            }
             None => tallies.complete_since = now,
         }
     }

@@ -29,15 +29,11 @@ impl AccountStore {
     /// Returns the accounts that were noted since the last call of this.
     #[must_use]
     pub fn take_used(&self) -> BTreeSet<AccountId> {
-        let shards = self.noted_uses().0.iter();
-        shards.flat_map(|shard| std::mem::take(&mut *shard.lock())).collect()
+        self.noted_uses().0.iter().flat_map(|shard| std::mem::take(&mut *shard.lock())).collect()
     }
 
     /// Counts the restore of a locally led account as a use, because nobody could use it while it was removed. Call this before the
     /// restore, so that the account is never listed as unused.
-    ///
-    /// # Errors
-    /// If the account cannot be read or changed.
     pub async fn record_restore(&self, account: AccountId) -> Result<(), StoreError> {
         let found = self.read_account(account, |rows| Ok(read::account(rows)?)).await?;
         if found.is_some_and(|found| matches!(found.state, AccountState::Removed { .. }) && !found.is_team())
@@ -48,9 +44,6 @@ impl AccountStore {
     }
 
     /// Records that a locally led account is being used, unless a use of the last day is known.
-    ///
-    /// # Errors
-    /// If the account cannot be read or changed.
     pub async fn record_use(&self, account: AccountId) -> Result<(), StoreError> {
         let now = self.steady_now();
         let is_due = self.read_account(account, move |rows| {

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::owner::Owner;
 use crate::offloaded::Fetched;
+use crate::owner::Owner;
 use crate::store::AccountStore;
 
 /// Readers wait for an examination only while it is younger than this. Later ones find its result.
@@ -25,11 +25,11 @@ const BATCH_BODIES: usize = 16;
 /// What is known of a body that could not be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Finding {
-    /// It may return.
+    /// The body may return.
     Unknown,
-    /// It is on the replicas again.
+    /// The body is on the replicas again.
     Restored,
-    /// No replica, bucket or backup has it.
+    /// No replica, bucket or backup has the body.
     Lost,
 }
 

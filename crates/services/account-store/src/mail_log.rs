@@ -48,7 +48,7 @@ impl MailEvent {
             _ => (HistoryKind::Delivered, ""),
         };
         let (script, line) = self.script.as_ref().map_or(("", 0), |(name, line)| (name.as_str(), *line));
-        let target = self.to_mailbox.as_ref().filter(|_| self.to_account.is_none());
+        let target = if self.to_account.is_none() { self.to_mailbox.as_ref() } else { None };
         let mut item = HistoryItem {
             mailbox: clipped(target.map_or("", MailboxName::as_str)),
             mailbox_id: self.mailbox_id.map_or(0, |id| id.0),

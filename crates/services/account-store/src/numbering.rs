@@ -14,9 +14,6 @@ const MESSAGES_PER_ENTRY: u32 = 250_000;
 impl AccountStore {
     /// Gives the messages of a locally led account new modification sequences, if a takeover has left that to do. A call that is
     /// cancelled keeps its progress.
-    ///
-    /// # Errors
-    /// If the account cannot be read or changed.
     pub async fn raise_modseqs(&self, account: AccountId) -> Result<(), StoreError> {
         loop {
             let is_due = self.read_account(account, |rows| {

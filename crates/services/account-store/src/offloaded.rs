@@ -48,9 +48,9 @@ pub(crate) struct Recalls {
 /// Where a missing blob has come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fetched {
-    /// Another replica. It is stored here again.
+    /// Another replica. The blob is stored here again.
     FromReplica,
-    /// Its pack. It is in the cache, from which other reads may soon evict it.
+    /// The blob's pack. The blob is in the cache, from which other reads may soon evict it.
     FromBucket,
 }
 
@@ -78,9 +78,6 @@ impl AccountStore {
     }
 
     /// Brings a body into the cache if it is offloaded, and returns whether it is.
-    ///
-    /// # Errors
-    /// If the bucket or the rows cannot be read.
     pub async fn fetch_offloaded(
         &self,
         group: GroupId,
@@ -117,9 +114,6 @@ impl AccountStore {
 
     /// Stores a body on a quorum again if it is offloaded, for a reference that its pack does not cover. Returns whether it is. A
     /// local copy proves nothing, because the other replicas may have swept theirs.
-    ///
-    /// # Errors
-    /// If the bucket cannot be read, and those of an upload.
     pub fn store_offloaded_again(
         &self,
         group: GroupId,
@@ -166,9 +160,6 @@ impl AccountStore {
     }
 
     /// Returns whether a body is in a live pack.
-    ///
-    /// # Errors
-    /// If the rows cannot be read.
     pub async fn is_offloaded(
         &self,
         group: GroupId,

@@ -21,16 +21,16 @@ const CACHED_BODIES_MAX: usize = 500_000;
 #[derive(Clone)]
 pub(crate) struct Place {
     pub(crate) pack: Arc<(PackId, PackContents)>,
-    /// Its position among the pack's bodies.
+    /// The body's position in its pack.
     pub(crate) number: u32,
-    /// The offset of its frame in the object.
+    /// The offset of the body's frame in the object.
     pub(crate) offset: u64,
-    /// The offset and length of its summary in the pack's blob of summaries.
+    /// The offset and length of the body's summary in the pack's blob of summaries.
     pub(crate) summary: (u32, u32),
 }
 
 impl Place {
-    /// Returns the size of its frame.
+    /// Returns the size of the body's frame.
     pub(crate) fn frame_bytes(&self) -> u64 {
         let body = self.pack.1.bodies.get(self.number as usize);
         body.map_or(0, |body| body.frame_bytes.into())
@@ -116,9 +116,6 @@ impl AccountStore {
     }
 
     /// Returns whether an account has ever offloaded mail.
-    ///
-    /// # Errors
-    /// If the rows cannot be read.
     pub async fn has_packs(&self, group: GroupId, account: AccountId) -> Result<bool, StoreError> {
         let has_packs = |rows: &dyn ReadRows| Ok(read::pack_counters(rows)?.version > 0);
         self.query_local(CallCost::Short, group, Subject::Account(account), has_packs).await

@@ -10,9 +10,6 @@ use crate::store::AccountStore;
 
 impl AccountStore {
     /// Queues `QuotaExceed` if a check has failed because of the quota, unless the receiver knows. Returns the result unchanged.
-    ///
-    /// # Errors
-    /// That of the check.
     pub async fn report_refusal(
         &self,
         account: AccountId,

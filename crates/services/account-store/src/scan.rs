@@ -22,9 +22,9 @@ use replicas::{PAGE_MESSAGES, PageId, Purpose, SummaryForm, SummaryReader, indep
 use throttle::WaitLog;
 use tokio::time::{Instant, timeout};
 
-use crate::owner::Owner;
 use crate::content::{Attempts, GroupContent, Missing};
 use crate::fair_pool::TimeSlice;
+use crate::owner::Owner;
 use crate::store::AccountStore;
 
 pub use fill::FillReport;
@@ -38,11 +38,11 @@ const STEP_MESSAGES: usize = 64;
 /// A message that a scan visits. Those of a mailbox should ascend by UID, so that they share pages.
 #[derive(Clone, Copy, Debug)]
 pub struct Listed {
-    /// Its mailbox.
+    /// The message's mailbox.
     pub mailbox: MailboxId,
-    /// Its UID there.
+    /// The message's UID in that mailbox.
     pub uid: Uid,
-    /// Its body.
+    /// The message's body.
     pub blob: BlobId,
 }
 
@@ -75,11 +75,11 @@ pub fn in_whole_pages(
 /// What a scan is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ScanKind {
-    /// Its steps only copy summaries, of which every field is current.
+    /// The steps only copy summaries, of which every field is current.
     Listing,
-    /// Its steps search or sort by summaries. For this and the following, a lost body reads as empty.
+    /// The steps search or sort by summaries. For this and the following, a lost body reads as empty.
     Headers,
-    /// Its steps also read bodies.
+    /// The steps also read bodies.
     Bodies,
     /// As `Headers`, for an administrator. All such scans together get the turns of one account, and they write no pages.
     Background,
@@ -120,7 +120,7 @@ impl JointWait {
     fn add(&self, waited: Duration, is_scan_long: bool) -> bool {
         let mut left = self.left.lock();
         let was_uncounted = left.is_some();
-        *left = left.and_then(|left| left.checked_sub(waited)).filter(|_| !is_scan_long);
+        *left = if is_scan_long { None } else { left.and_then(|left| left.checked_sub(waited)) };
         was_uncounted && left.is_none()
     }
 }
@@ -407,6 +407,6 @@ impl AtHand {
 
     /// Returns a summary in which every field is current.
     pub(crate) fn current(&self, blob: BlobId) -> Option<Bytes> {
-        self.are_current.then(|| self.any(blob))?
+        if self.are_current { self.any(blob) } else { None }
     }
 }

@@ -341,7 +341,7 @@ impl State {
     fn insert(&mut self, info: SessionInfo, entitlement: Entitlement, since: Instant) {
         let sessions = self.accounts.entry(info.account).or_default();
         let is_new = sessions.insert(info.session);
-        if let Some(master) = entitlement.master.clone().filter(|_| is_new) {
+        if is_new && let Some(master) = entitlement.master.clone() {
             *self.masters.entry(master).or_default() += 1;
         }
         let registered = Registered { entitlement, since, notices: None, reading: None, info };

@@ -28,7 +28,7 @@ use crate::watch::WatchHub;
 
 /// The threads of one account for work that needs a CPU.
 const COMPUTING_THREADS: usize = 2;
-/// Its threads for work that waits for the disk: those of two reads of a folder.
+/// The threads of one account for work that waits for the disk: those of two reads of a folder.
 const READING_THREADS: usize = 16;
 
 /// The components of an [`AccountStore`].
@@ -149,7 +149,7 @@ impl AccountStore {
         self.inner.user_mark.store(true, Ordering::Relaxed);
     }
 
-    /// Returns whether that has happened since the last call of this.
+    /// Returns whether a user has logged in or called since the last call of this.
     #[must_use]
     pub fn take_user_mark(&self) -> bool {
         self.inner.user_mark.swap(false, Ordering::Relaxed)

@@ -11,8 +11,8 @@ use mailstore::threading::{ANCESTORS_MAX, Lineage};
 use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
 
-use crate::owner::Owner;
 use crate::content::GroupContent;
+use crate::owner::Owner;
 use crate::store::AccountStore;
 
 /// How much of a subject is compared. Summaries, and some programs, cut long ones.
@@ -38,15 +38,17 @@ impl AccountStore {
         arrivals.retain(|message| seen.insert(message.email_id));
         for message in arrivals {
             let blob = message.blob;
-            let summary = match entry.inline_blobs.iter().find(|inline| inline.blob == blob) {
-                Some(inline) => inline.summary.clone(),
-                None => {
-                    Box::pin(self.with_content(Owner { group, account: *account }, move |content: &GroupContent| {
-                        content.current_summary(blob)
-                    }))
-                    .await?
-                }
-            };
+            let summary =
+                match entry.inline_blobs.iter().find(|inline| inline.blob == blob) {
+                    Some(inline) => inline.summary.clone(),
+                    None => {
+                        Box::pin(self.with_content(
+                            Owner { group, account: *account },
+                            move |content: &GroupContent| content.current_summary(blob),
+                        ))
+                        .await?
+                    }
+                };
             policy.lineages.extend(lineage(message.email_id, &summary));
         }
         Ok(())

@@ -98,14 +98,19 @@ impl AccountStore {
     }
 
     /// Lists one page of a group's accounts, for a caller that has to drive its own walk. Some may be [gone](is_not_here).
-    pub async fn accounts_after(&self, group: GroupId, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError> {
+    pub async fn accounts_after(
+        &self,
+        group: GroupId,
+        after: Option<AccountId>,
+    ) -> Result<Vec<AccountId>, StoreError> {
         self.replication().accounts(group, after, PAGE_ACCOUNTS).await
     }
 
     /// Returns the pace of a walk. A job that frees space does not yield while the disk lacks it, since mail waits for that space.
     fn pace_of_walk(&self, job: Option<DiskJob>) -> DiskPace {
         let content = self.content_store();
-        let is_urgent = matches!(job, Some(DiskJob::Expiry | DiskJob::Offload)) && !content.space().has_room();
+        let is_urgent =
+            matches!(job, Some(DiskJob::Expiry | DiskJob::Offload)) && !content.space().has_room();
         content.pacer().pace(if is_urgent { None } else { job })
     }
 }

@@ -126,7 +126,12 @@ impl Source for GroupSource<'_> {
             return Vec::new();
         };
         let now = self.now();
-        topology.api_tokens.values().filter(|token| token.expires > now).map(|token| token.name.clone()).collect()
+        topology
+            .api_tokens
+            .values()
+            .filter(|token| token.expires > now)
+            .map(|token| token.name.clone())
+            .collect()
     }
 
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError> {

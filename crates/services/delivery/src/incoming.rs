@@ -162,7 +162,10 @@ impl Incoming<'_> {
             if !self.is_stored {
                 Box::pin(self.store.fetch_uploaded(group, self.account, blob)).await?;
             }
-            return self.store.read_bytes(account_store::Owner { group, account: self.account }, blob, offset, length).await;
+            return self
+                .store
+                .read_bytes(account_store::Owner { group, account: self.account }, blob, offset, length)
+                .await;
         };
         let begin = usize::try_from(offset).map_or(bytes.len(), |offset| offset.min(bytes.len()));
         let end = usize::try_from(length)

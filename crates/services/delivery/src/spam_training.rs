@@ -149,7 +149,8 @@ impl SpamTraining {
                 continue;
             }
             let group = self.store.group_of(account);
-            let message = self.store.read_bytes(Owner { group, account }, record.blob, 0, record.size).await?;
+            let message =
+                self.store.read_bytes(Owner { group, account }, record.blob, 0, record.size).await?;
             let outcome = if filter.learn(message, class).await { "learned" } else { "failed" };
             self.count(class, outcome, 1);
             skipped -= 1;

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{ContentReader, GroupContent, Listed, ScanKind, SummaryForm, Owner};
+use account_store::{ContentReader, GroupContent, Listed, Owner, ScanKind, SummaryForm};
 use bytes::Bytes;
 use lru::LruCache;
 use mail_message::email::BodyPart;
@@ -131,10 +131,9 @@ impl EmailService {
         emails: &mut Vec<Email>,
     ) -> Result<(), StoreError> {
         let account = viewer.account;
-        for id in
-            selection.emails.iter().copied().filter(|_| selection.includes_removed && viewer.scope.is_none())
-        {
-            if emails.iter().all(|email| email.id != id) {
+        let shows_removed = selection.includes_removed && viewer.scope.is_none();
+        for &id in &selection.emails {
+            if shows_removed && emails.iter().all(|email| email.id != id) {
                 let since = self.store.steady_now().before(DRAFT_BLOB_LIFETIME);
                 let found = self.store.read_messages(account, u64::MAX, move |rows| {
                     if let Some(copy) = read::expunged_copy(rows, id)? {

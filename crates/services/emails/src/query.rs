@@ -57,9 +57,6 @@ impl Changed {
 
 impl EmailService {
     /// See [`Emails::query_emails`](mailstore::ports::Emails::query_emails).
-    ///
-    /// # Errors
-    /// As that.
     pub async fn query(
         &self,
         viewer: &Viewer,
@@ -84,9 +81,6 @@ impl EmailService {
     }
 
     /// See [`Emails::query_changes`](mailstore::ports::Emails::query_changes). Every changed Email is removed, and added again if it matches.
-    ///
-    /// # Errors
-    /// As that.
     pub async fn query_changes(
         &self,
         viewer: &Viewer,

@@ -60,9 +60,6 @@ impl EmailService {
     }
 
     /// See [`Emails::snapshot`](mailstore::ports::Emails::snapshot).
-    ///
-    /// # Errors
-    /// As that.
     pub async fn snapshot(&self, viewer: &Viewer, selection: &Selection) -> Result<Snapshot, StoreError> {
         let without_view = match &viewer.scope {
             None => self.without_view(viewer.account, selection).await?,
@@ -88,9 +85,6 @@ impl EmailService {
     }
 
     /// See [`Emails::object_changes`](mailstore::ports::Emails::object_changes).
-    ///
-    /// # Errors
-    /// As that.
     pub async fn changes(
         &self,
         viewer: &Viewer,

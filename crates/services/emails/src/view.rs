@@ -34,7 +34,7 @@ pub(crate) struct View {
     modseq: Option<ModSeq>,
     /// The index that the digests are those of.
     pub(crate) header: IndexHeader,
-    /// Whether they are ahead of it, by an update that is being committed.
+    /// Whether the digests are ahead of the index, by an update that is being committed.
     is_ahead: bool,
     pub(crate) mailboxes: BTreeMap<MailboxId, MailboxEntry>,
     /// The Emails, and those that only the index still has.
@@ -61,7 +61,7 @@ pub(crate) struct View {
 pub(crate) struct Unstamped {
     pub(crate) message: Listed,
     pub(crate) joined_thread: Option<ThreadId>,
-    /// Its stamp in the owner's index, which saves the view of a scope from reading the content.
+    /// The Email's stamp in the owner's index, which saves the view of a scope from reading the content.
     pub(crate) known: Option<Stamp>,
 }
 
@@ -71,13 +71,13 @@ pub(crate) struct MailboxEntry {
     is_subscribed: bool,
     sort_order: u32,
     counts: Counts,
-    /// Its visible messages.
+    /// The mailbox's visible messages.
     pub(crate) messages: BTreeMap<Uid, EmailId>,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Entry {
-    /// Its stamp and digest in the index.
+    /// The Email's stamp and digest in the index.
     indexed: Option<(Stamp, u64)>,
     pub(crate) size: u32,
     pub(crate) received: i64,
@@ -120,7 +120,7 @@ impl View {
         Some((self.modseq?, self.header.version))
     }
 
-    /// Returns whether it has the messages and the index of this moment.
+    /// Returns whether the view has the messages and the index of this moment.
     pub(crate) fn is_at(&self, modseq: ModSeq, header: &IndexHeader) -> bool {
         self.modseq == Some(modseq) && self.follows(header)
     }

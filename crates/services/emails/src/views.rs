@@ -90,7 +90,7 @@ impl Views {
             cached.readers.insert(viewer.reader);
         }
         // Only a new view waits for a former one, so two never wait for each other.
-        (Arc::clone(&cached.view), former.filter(|_| is_new))
+        (Arc::clone(&cached.view), if is_new { former } else { None })
     }
 
     /// Returns the view that a reader last had of this account, and drops it unless others still have its scope.
@@ -122,9 +122,10 @@ impl Views {
             self.bytes = self.bytes - std::mem::replace(&mut cached.bytes, bytes) + bytes;
         }
         for _ in 0..self.all.len() {
-            let Some((oldest, Cached { view, .. })) =
-                self.all.peek_lru().filter(|_| self.bytes > self.bytes_max)
-            else {
+            if self.bytes <= self.bytes_max {
+                return;
+            }
+            let Some((oldest, Cached { view, .. })) = self.all.peek_lru() else {
                 return;
             };
             let oldest = oldest.clone();

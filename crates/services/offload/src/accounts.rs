@@ -34,8 +34,12 @@ impl Offloader {
             self.store.replication().read_barrier(group).await?;
             match self.work_in_account(task, owner, &mut steps, tally).await {
                 // It has moved, or has changed since it was read.
-                Err(OffloadError::Store(error)) if is_not_here(&error) => drop(due.swap_remove(index)),
-                Ok(true) => drop(due.swap_remove(index)),
+                Err(OffloadError::Store(error)) if is_not_here(&error) => {
+                    due.swap_remove(index);
+                }
+                Ok(true) => {
+                    due.swap_remove(index);
+                }
                 Ok(false) => {}
                 Err(error) if is_deposed(&error) => return Err(error),
                 Err(error) => note(Err(error), tally, &mut outcome)?,

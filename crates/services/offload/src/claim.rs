@@ -17,7 +17,7 @@ use crate::offloader::Offloader;
 
 /// Pause between checks whether the claim is due. Only the leader of group 0 can renew it.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// How many of them an operator's command waits for the claim.
+/// The number of polls for which an operator's command waits for the claim.
 const AWAITED_POLLS: u32 = 4;
 /// How long a task waits for the backup to find out whether this cluster is a copy.
 const COPY_CHECK_TIMEOUT: Duration = Duration::from_secs(20);

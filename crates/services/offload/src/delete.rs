@@ -20,7 +20,7 @@ use crate::tally::Tally;
 /// How often, and at which interval, the members' logs are checked. The account's last entry may be a moment old.
 const LOG_CHECKS: u32 = 20;
 const LOG_CHECK_PAUSE: Duration = Duration::from_millis(50);
-/// Likewise for the standby, which may still be fetching recalled bodies.
+/// How often, and at which interval, the standby is checked. It may still be fetching recalled bodies.
 const STANDBY_CHECKS: u32 = 5;
 const STANDBY_CHECK_PAUSE: Duration = Duration::from_secs(1);
 

@@ -17,7 +17,7 @@ const MERGE_COUNT: u64 = 8;
 pub struct OldPack {
     pub id: PackId,
     pub contents: PackContents,
-    /// Its bodies that are still referenced, and their stored size.
+    /// The pack's bodies that are still referenced, and their stored size.
     pub kept: Vec<BlobId>,
     pub kept_bytes: u64,
 }

@@ -12,9 +12,6 @@ use crate::error::OffloadError;
 const PROBE_TIME: Duration = Duration::from_secs(15);
 
 /// Writes, reads, lists and deletes, and checks that the cluster with this claim may use the bucket. `number` is random.
-///
-/// # Errors
-/// The first step that fails.
 pub async fn probe(bucket: &dyn Bucket, claim: &BucketClaim, number: u64) -> Result<(), OffloadError> {
     let steps = async {
         let name = ObjectName::Probe(number);

@@ -85,7 +85,9 @@ impl Offloader {
                 };
                 match body {
                     Some(body) => pack.add(blob, &body, &summary),
-                    None => drop(lacking.insert(blob)),
+                    None => {
+                        lacking.insert(blob);
+                    }
                 }
             }
             (pack, lacking)
@@ -94,7 +96,9 @@ impl Offloader {
     }
 
     async fn read_local(&self, owner: Owner, blob: BlobId) -> Option<Bytes> {
-        self.store.content_store().has(owner.group, blob).then_some(())?;
+        if !self.store.content_store().has(owner.group, blob) {
+            return None;
+        }
         let read = move |content: &GroupContent| content.read_as_stored(blob);
         self.store.with_content(owner, read).await.ok()
     }
@@ -106,7 +110,9 @@ impl Offloader {
         let mut blobs = Vec::new();
         for blob in wanted {
             match self.read_local(owner, blob).await {
-                Some(body) => bodies.extend([(blob, body)]),
+                Some(body) => {
+                    bodies.insert(blob, body);
+                }
                 None => blobs.push(blob),
             }
         }
@@ -140,7 +146,8 @@ impl Offloader {
     ) -> Result<(), StoreError> {
         let find = move |rows: &dyn ReadRows| Ok((read::account(rows)?, read::messages_with(rows, &blobs)?));
         let (account, messages) = self.query(owner, find).await?;
-        let address = account.map_or_else(|| owner.account.to_string(), |account| account.address.to_string());
+        let address =
+            account.map_or_else(|| owner.account.to_string(), |account| account.address.to_string());
         for (mailbox, uids) in messages {
             let ranges = uids.ranges().map(|(first, last)| {
                 if first == last {

@@ -23,7 +23,7 @@ const SCHEDULE: Schedule =
 const GRACE_MAX: Duration = Duration::from_secs(30);
 /// A round that frees nothing is repeated after this time, or after ten times its scans if that is longer.
 const PAUSE_MIN: Duration = Duration::from_secs(60);
-/// The same for a round that fails, so that a repeated import is not told a cause that has been removed.
+/// The least pause after a round that fails. It is short, so that a repeated import is not told a cause that has been removed.
 const FAILURE_PAUSE_MIN: Duration = Duration::from_secs(3);
 /// Less than this is not progress, but the coming and going of log files.
 const PROGRESS_BYTES_MIN: u64 = 16 * 1024 * 1024;

@@ -139,7 +139,9 @@ impl Offloader {
         let is_costly = matches!(failure, Some(OffloadError::Damaged(..) | OffloadError::Bucket(_)));
         group.retry_at = if is_costly { now.after(self.options.times.claim_interval) } else { now };
         // Without an account to repeat, only another scan ends the failure.
-        group.scanned = group.scanned.filter(|_| failure.is_none() || !due.is_empty());
+        if failure.is_some() && due.is_empty() {
+            group.scanned = None;
+        }
         group.due = due;
         group.failure = failure;
     }

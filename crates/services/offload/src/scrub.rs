@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use account_store::Owner;
-use throttle::DiskJob;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -16,6 +15,7 @@ use mailstore::{AccountId, BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::GroupFailures;
+use throttle::DiskJob;
 use tokio::time::Instant;
 
 use crate::error::OffloadError;
@@ -203,8 +203,9 @@ impl Job for Suspects {
             let group = offloader.store.group_of(account);
             let _turn = offloader.turn.lock().await;
             if offloader.store.replication().leads(group)
-                && let Err(error) =
-                    offloader.scrub(Owner { group, account }, move |id| id == suspect, &Tally::default()).await
+                && let Err(error) = offloader
+                    .scrub(Owner { group, account }, move |id| id == suspect, &Tally::default())
+                    .await
             {
                 tracing::error!(%account, pack = %suspect, %error, "failed to verify or repair offloaded mail");
                 failures.add(group, error);

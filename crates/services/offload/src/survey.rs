@@ -20,13 +20,13 @@ use crate::scrub;
 /// The offloading of the groups that a node leads, as of their last runs.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct OffloadStats {
-    /// Size of their live packs.
+    /// Size of the groups' live packs.
     pub bytes: u64,
     /// Size of the bodies that are old enough, but not offloaded yet.
     pub backlog_bytes: u64,
     /// Whether these figures include every group.
     pub is_complete: bool,
-    /// Why the last run of one of them failed.
+    /// Why the last run of one of the groups failed.
     pub problem: Option<OffloadError>,
     /// Number of failures since the node started.
     pub failures: u64,
@@ -43,7 +43,7 @@ pub(crate) struct Figures {
 #[derive(Default)]
 pub(crate) struct GroupState {
     pub(crate) figures: Figures,
-    /// When the daily run last scanned it, and the accounts that it has yet to finish.
+    /// When the daily run last scanned the group, and the accounts that it has yet to finish.
     pub(crate) scanned: Option<Timestamp>,
     pub(crate) due: Vec<AccountId>,
     pub(crate) failure: Option<OffloadError>,
@@ -90,7 +90,8 @@ impl Offloader {
         let mut work = GroupWork::default();
         replication.read_barrier(group).await?;
         let mut walk = self.store.walk(group, DiskJob::Offload);
-        let visit = |owner: Owner| async move { Ok((owner.account, self.survey_account(task, owner).await?)) };
+        let visit =
+            |owner: Owner| async move { Ok((owner.account, self.survey_account(task, owner).await?)) };
         while let Some((account, (figures, is_due))) = walk.try_next(visit).await? {
             work.figures.bytes += figures.bytes;
             work.figures.backlog_bytes += figures.backlog_bytes;

@@ -4,7 +4,7 @@
 
 use std::ops::Range;
 
-use account_store::{GroupContent, Proposal, Owner};
+use account_store::{GroupContent, Owner, Proposal};
 use bytes::Bytes;
 use mailstore::command::{AccountCommand, Command, InlineBlob};
 use mailstore::offload::{BodyName, PackCommand, PackCommit, PackContents, PackId, PackKey, PackedBody};
@@ -44,7 +44,7 @@ pub(crate) enum Origin {
 }
 
 impl NewPack {
-    /// Returns the number of its bodies.
+    /// Returns the number of the pack's bodies.
     pub(crate) fn len(&self) -> u64 {
         self.bodies.len() as u64
     }

@@ -30,7 +30,7 @@ use crate::cpu_budget::CpuBudget;
 
 pub(crate) use documents::Attachment;
 
-/// Raise it when the text of a message's documents changes. Extracts and full-text indexes of another version are made again.
+/// Raise this version when the text of a message's documents changes. Extracts and full-text indexes of another version are made again.
 pub(crate) const EXTRACT_VERSION: u16 = 1;
 
 /// Maximum size of the text of one message's documents.
@@ -67,13 +67,13 @@ pub struct Extraction {
 /// Why an extractor has not finished.
 #[derive(Debug, thiserror::Error)]
 pub enum ExtractorError {
-    /// It could not be started.
+    /// The extractor could not be started.
     #[error("failed to start the text extractor: {0}")]
     Start(std::io::Error),
-    /// It has ended before it read the document, or was killed.
+    /// The extractor has ended before it read the document, or was killed.
     #[error("the text extractor was interrupted ({0})")]
     Interrupted(std::process::ExitStatus),
-    /// It has had too little of the CPU to finish or to reach its limit.
+    /// The extractor has had too little of the CPU to finish or to reach its limit.
     #[error("the text extractor did not finish in time")]
     Deadline,
 }
@@ -228,7 +228,8 @@ impl Attachments {
             let document = attachment.decode(&mut Content::new(blob, content))?;
             Ok(document.map(|document| (blake3::hash(&document), document)))
         };
-        let Some((hash, document)) = self.store.search_content(Owner { group, account }, decode).await? else {
+        let Some((hash, document)) = self.store.search_content(Owner { group, account }, decode).await?
+        else {
             tracing::debug!(%account, %blob, "an attachment is too large to be searched");
             return Ok(Default::default());
         };

@@ -20,7 +20,7 @@ pub(crate) struct Candidate<'a> {
     pub(crate) state: MessageState,
     pub(crate) record: MessageRecord,
     pub(crate) content: Content<'a>,
-    /// Whether its body had to be scanned.
+    /// Whether the message's body had to be scanned.
     pub(crate) is_body_read: bool,
 }
 
@@ -44,7 +44,7 @@ impl<'a> Candidate<'a> {
 pub(crate) struct FoundMessage {
     pub(crate) uid: Uid,
     pub(crate) modseq: ModSeq,
-    /// Its relevancy from 1 to 100, or 0 if not requested.
+    /// The message's relevancy from 1 to 100, or 0 if not requested.
     pub(crate) relevancy: u8,
 }
 

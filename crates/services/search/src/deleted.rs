@@ -21,9 +21,6 @@ const LISTED_MESSAGES_MAX: u64 = 1_000;
 
 impl SearchService {
     /// Searches deleted mail and describes the last matching messages.
-    ///
-    /// # Errors
-    /// If the search fails.
     pub fn list_deleted<'a>(
         &'a self,
         account: AccountId,
@@ -40,9 +37,6 @@ impl SearchService {
     }
 
     /// Returns the deleted messages and mailboxes that match a query, as far as the user has lost them.
-    ///
-    /// # Errors
-    /// If the search fails.
     pub fn find_deleted<'a>(
         &'a self,
         account: AccountId,

@@ -57,8 +57,10 @@ impl SearchService {
     /// Discards a group's index and requests a rebuild. Returns `false` if this node has no replica or no indexes.
     pub fn rebuild_index(&self, group: GroupId) -> BoxFuture<'_, Result<bool, StoreError>> {
         Box::pin(async move {
-            let is_here = self.store.replication().groups().contains(&group);
-            let Some(indexes) = self.text_indexes().filter(|_| is_here) else {
+            if !self.store.replication().groups().contains(&group) {
+                return Ok(false);
+            }
+            let Some(indexes) = self.text_indexes() else {
                 return Ok(false);
             };
             self.store.content_pool().run(move || indexes.rebuild(group)).await?;

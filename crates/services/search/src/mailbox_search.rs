@@ -6,7 +6,7 @@ mod prefilter;
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, JointWait, Listed, ScanKind, SummaryForm, tables, Owner};
+use account_store::{GroupContent, JointWait, Listed, Owner, ScanKind, SummaryForm, tables};
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::ids::{MailboxId, ModSeq};
@@ -223,7 +223,10 @@ impl MailboxSearch<'_> {
         let queries = matcher.queries().to_vec();
         let group = self.group;
         let account = self.account;
-        let Some(indexes) = self.service.text_indexes().filter(|_| !queries.is_empty()) else {
+        if queries.is_empty() {
+            return false;
+        }
+        let Some(indexes) = self.service.text_indexes() else {
             return false;
         };
         let lookup = match indexes.cached_response(group, account, &queries) {
@@ -258,7 +261,9 @@ impl MailboxSearch<'_> {
 
     /// Queues messages for indexing whose bodies had to be read.
     fn queue_for_indexing(&self, messages: &[BlobId]) {
-        if let Some(indexes) = self.service.text_indexes().filter(|_| !messages.is_empty()) {
+        if let Some(indexes) = self.service.text_indexes()
+            && !messages.is_empty()
+        {
             indexes.enqueue_searched(self.group, self.account, messages);
         }
     }
@@ -282,7 +287,13 @@ impl MailboxSearch<'_> {
             let read_extract = extracts.is_some().then_some::<ReadExtract<'_>>(&stored);
             budget.spend(|| scan(&shared, &messages[range], content, read_extract, with_relevancy))
         };
-        let steps = self.service.store.scan_in_form(Owner { group: self.group, account: self.account }, kind, form, listed, step);
+        let steps = self.service.store.scan_in_form(
+            Owner { group: self.group, account: self.account },
+            kind,
+            form,
+            listed,
+            step,
+        );
         let mut scanned = ScanResult::default();
         for mut step in steps.part_of(waits).all().await? {
             scanned.messages.append(&mut step.messages);
@@ -318,7 +329,11 @@ impl MailboxSearch<'_> {
                 let at_hand = |_: BlobId| Some(extract.clone());
                 budget.spend(|| scan(&matcher, &[(state, record)], content, Some(&at_hand), with_relevancy))
             };
-            let scanned = self.service.store.search_content(Owner { group: self.group, account: self.account }, rescan).await?;
+            let scanned = self
+                .service
+                .store
+                .search_content(Owner { group: self.group, account: self.account }, rescan)
+                .await?;
             debug_assert!(scanned.undecided.is_empty(), "the extract is at hand");
             found.extend(scanned.messages);
         }

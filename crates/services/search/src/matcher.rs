@@ -41,7 +41,7 @@ pub(crate) struct Matcher {
 /// A substring to search for.
 struct TextCondition {
     needle: Needle,
-    /// Its position among the index queries.
+    /// The condition's position among the index queries.
     query: usize,
     /// Whether the comparator is the one that the index uses. Otherwise the index may report false matches.
     has_index_comparator: bool,
@@ -193,18 +193,12 @@ impl Matcher {
     }
 
     /// Returns whether the message matches.
-    ///
-    /// # Errors
-    /// If the content cannot be read.
     pub(crate) fn matches(&self, candidate: &mut Candidate<'_>) -> Result<bool, SearchError> {
         self.key.matches(candidate, self.hint(candidate.record.blob))
     }
 
     /// Returns the relevancy of a matching message, from 1 to 100 (RFC 6203 §4). A message that matched by another
     /// condition and has none of the words gets 1.
-    ///
-    /// # Errors
-    /// If the content cannot be read.
     pub(crate) fn relevancy(&self, candidate: &mut Candidate<'_>) -> Result<u8, SearchError> {
         let relevancy = self.key.relevancy(candidate, self.hint(candidate.record.blob))?;
         Ok(relevancy.unwrap_or(1))
@@ -415,7 +409,7 @@ fn body_contains(
 enum Extent {
     /// Until all words were seen.
     Needed,
-    /// All of it, since repetitions affect relevancy.
+    /// The whole message, since repetitions affect relevancy.
     Whole,
 }
 

@@ -30,9 +30,6 @@ pub(crate) trait MessageKeys: Clone + Send + Sync + 'static {
     }
 
     /// Appends the keys of a message.
-    ///
-    /// # Errors
-    /// If its content cannot be read.
     fn push_message(&mut self, record: &MessageRecord, content: &mut Content<'_>) -> Result<(), StoreError>;
 
     /// Appends the keys of other messages.

@@ -52,7 +52,7 @@ pub(crate) struct SortKeyTable {
     uids: Vec<Uid>,
     arrivals: Vec<i64>,
     sizes: Vec<u32>,
-    /// One for each key of the form.
+    /// A column for each key of the form.
     columns: Vec<Column>,
 }
 

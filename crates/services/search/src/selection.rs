@@ -37,7 +37,7 @@ enum Verdict {
 pub struct SelectedMail {
     /// The messages of each mailbox, ascending by UID.
     pub mailboxes: Vec<(Mailbox, Vec<Selected>)>,
-    /// Their number and size.
+    /// The number and size of the messages.
     pub usage: QuotaUsage,
     /// The number of messages whose header could not be read. They do not match.
     pub unreadable: u64,
@@ -49,9 +49,9 @@ pub struct SelectedMail {
     samples: Vec<(MailboxName, MessageRecord)>,
 }
 
-/// One of them.
+/// A message that matches a selection.
 pub struct Selected {
-    /// Its UID.
+    /// The message's UID.
     pub uid: Uid,
     /// For a duplicate, the message that stays, and the flags that only the duplicate has.
     pub original: Option<(Uid, FlagBits)>,
@@ -82,9 +82,6 @@ impl SelectedMail {
 
 impl SearchService {
     /// Finds the messages that match a selection at one point in time.
-    ///
-    /// # Errors
-    /// If the account cannot be read.
     pub async fn select(
         &self,
         account: AccountId,
@@ -125,9 +122,6 @@ impl SearchService {
     }
 
     /// Describes selected messages: by their senders and subjects if a header has selected them, and otherwise by mailbox.
-    ///
-    /// # Errors
-    /// If the account cannot be read.
     pub async fn preview(
         &self,
         account: AccountId,
@@ -170,7 +164,9 @@ impl SearchService {
         if let Some(folder) = folder {
             candidates.retain(|one| one.mailbox.name == folder);
         }
-        if let Some(before) = selection.before.filter(|_| selection.has_exact_conditions()) {
+        if let Some(before) = selection.before
+            && selection.has_exact_conditions()
+        {
             drop_saved_since(&mut candidates, before);
         }
         Ok(candidates)

@@ -31,9 +31,6 @@ struct TextPart {
 
 /// Calls `visitor` with the decoded text and the header of every part, and then with the text of the attached documents, until it
 /// breaks. If that text has not been extracted yet, it sets [`Content::lacks_extract`] instead.
-///
-/// # Errors
-/// If the content cannot be read.
 pub(crate) fn visit_body(
     content: &mut Content<'_>,
     visitor: &mut dyn FnMut(BodyText<'_>) -> ControlFlow<()>,
@@ -104,9 +101,6 @@ impl TextPart {
 }
 
 /// Returns the index terms of a message's header and body.
-///
-/// # Errors
-/// If the content cannot be read.
 pub(crate) fn indexed_text(
     content: &mut Content<'_>,
     grams: &mut Grams,

@@ -42,7 +42,7 @@ pub use stats::TextIndexMetrics;
 
 /// Maximum number of indexes kept open besides those in use. Each holds a few open files and little memory.
 const OPEN_MAX: usize = 64;
-/// The same for encrypted indexes, which hold part of their files in memory.
+/// Maximum number of encrypted indexes kept open. Each holds part of its files in memory.
 const ENCRYPTED_OPEN_MAX: usize = 8;
 
 /// Capacity of each of the two indexing queues: 32 MiB of blob ids. Messages that do not fit are indexed later.
@@ -83,7 +83,7 @@ struct Waiting {
 /// The priority of messages queued for indexing.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum IndexPriority {
-    /// They were searched, and probably will be again.
+    /// The messages were searched, and probably will be again.
     Searched,
     /// Background indexing.
     None,
@@ -96,7 +96,7 @@ pub(crate) fn key_of(blob: BlobId) -> ContentKey {
 }
 
 impl TextIndexes {
-    /// Their place in the data directory. They can be rebuilt at any time.
+    /// The place of the indexes in the data directory. They can be rebuilt at any time.
     pub const DIRECTORY: &str = "text";
 
     /// Creates the indexes below a directory, which may be missing, and measures their sizes.

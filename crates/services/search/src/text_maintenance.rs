@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountStore, ContentReader, GroupContent, tables, Owner};
+use account_store::{AccountStore, ContentReader, GroupContent, Owner, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use consensus::CallCost;

@@ -4,8 +4,8 @@ use account_store::{Owner, Proposal, tables};
 use async_trait::async_trait;
 use backup_service::BackupService;
 use bytes::Bytes;
-use futures::stream::try_unfold;
 use futures::StreamExt;
+use futures::stream::try_unfold;
 use mailstore::account::Credentials;
 use mailstore::border::BorderCommand;
 use mailstore::command::{AccountCommand, Command, Subject};
@@ -162,7 +162,9 @@ impl NodeAdmin for Node {
         // Each query confirms the leadership itself.
         let walk = self.store.walk(group, None).on_any_replica();
         let infos = try_unfold((self.store.clone(), walk), |(store, mut walk)| async move {
-            let read = |owner: Owner| store.query_group(owner.group, Subject::Account(owner.account), tables::account_info);
+            let read = |owner: Owner| {
+                store.query_group(owner.group, Subject::Account(owner.account), tables::account_info)
+            };
             let info = walk.try_next(read).await?;
             Ok::<_, StoreError>(info.map(|info| (info, (store, walk))))
         });

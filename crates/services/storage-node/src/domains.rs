@@ -135,9 +135,6 @@ impl Node {
 
     /// Checks the domains and the accounts of those `groups` that this node leads against each other, with one call for each index
     /// entry and each account.
-    ///
-    /// # Errors
-    /// If a group is unavailable.
     pub async fn reconcile_domains(
         &self,
         router: &AccountRouter,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{Proposal, Right, tables, Owner};
+use account_store::{Owner, Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
@@ -180,7 +180,9 @@ impl Emails for Node {
         let group = self.store.authorise(caller, Right::Read).await?;
         self.store.replication().read_barrier(group).await?;
         self.store.fetch_uploaded(group, caller.owner, upload.blob).await?;
-        self.store.read_bytes(Owner { group, account: caller.owner }, upload.blob, offset, UPLOAD_PIECE_BYTES).await
+        self.store
+            .read_bytes(Owner { group, account: caller.owner }, upload.blob, offset, UPLOAD_PIECE_BYTES)
+            .await
     }
 
     async fn set_vacation(

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use throttle::DiskJob;
 use account_store::{MailEvent, Owner, UndeleteOptions};
 use consensus::CallCost;
 use jobs::{JobName, RoundError, Runner, Schedule};
@@ -18,6 +17,7 @@ use mailstore::undelete::UndeleteCommand;
 use mailstore::{GroupId, Reply, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
+use throttle::DiskJob;
 use tokio::time::Instant;
 
 use crate::node::Node;
@@ -45,7 +45,10 @@ impl Retention {
     /// Returns the cutoff for each special use: messages saved before it expire.
     fn cutoffs(self, now: Timestamp) -> Vec<(SpecialUse, Timestamp)> {
         let periods = [(SpecialUse::TRASH, self.trash), (SpecialUse::JUNK, self.junk)];
-        periods.iter().filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?)))).collect()
+        periods
+            .iter()
+            .filter_map(|(special_use, period)| Some((*special_use, now.before((*period)?))))
+            .collect()
     }
 }
 
@@ -102,7 +105,11 @@ impl Node {
         failures.into_result().map(|()| messages)
     }
 
-    async fn expire_account(&self, owner: Owner, cutoffs: &[(SpecialUse, Timestamp)]) -> Result<Expired, StoreError> {
+    async fn expire_account(
+        &self,
+        owner: Owner,
+        cutoffs: &[(SpecialUse, Timestamp)],
+    ) -> Result<Expired, StoreError> {
         let Owner { group, account } = owner;
         let mut expired = Expired::default();
         // An abandoned history may have taken a message out of Trash.

@@ -1,6 +1,6 @@
 //! Mail export and import status for administrators.
 
-use account_store::{read_extras, tables, Owner};
+use account_store::{Owner, read_extras, tables};
 use bytes::Bytes;
 use mailstore::import::tracked::ImportStatus;
 use mailstore::message::{DeliveryContent, EmailId, StoredBlob};
@@ -18,9 +18,6 @@ use crate::node::Node;
 
 impl Node {
     /// Returns the import status of an account or a mailbox; see [`Import`](mailstore::ports::Import).
-    ///
-    /// # Errors
-    /// As documented for that port.
     pub(crate) async fn import_status(
         &self,
         account: AccountId,
@@ -38,9 +35,6 @@ impl Node {
     }
 
     /// Returns messages of an account; see [`Export`](mailstore::ports::Export).
-    ///
-    /// # Errors
-    /// As documented for that port.
     pub(crate) async fn export(
         &self,
         account: AccountId,
@@ -59,11 +53,14 @@ impl Node {
             if remaining == 0 {
                 break;
             }
-            exported.message.content =
-                match self.store.read_bytes(Owner { group, account }, blob, offset, length(remaining)).await {
-                    Err(StoreError::ContentUnavailable) => Bytes::new(),
-                    bytes => bytes?,
-                };
+            exported.message.content = match self
+                .store
+                .read_bytes(Owner { group, account }, blob, offset, length(remaining))
+                .await
+            {
+                Err(StoreError::ContentUnavailable) => Bytes::new(),
+                bytes => bytes?,
+            };
             remaining = remaining.saturating_sub(exported.message.content.len());
             offset = 0;
             messages.push(exported);
@@ -72,9 +69,6 @@ impl Node {
     }
 
     /// Returns a part of a queued message; see [`Export`](mailstore::ports::Export).
-    ///
-    /// # Errors
-    /// As documented for that port.
     pub(crate) async fn export_queued(
         &self,
         account: AccountId,

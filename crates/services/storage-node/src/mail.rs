@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::future::ready;
 use std::sync::Arc;
 
-use account_store::{Proposal, Right, tables, Owner};
+use account_store::{Owner, Proposal, Right, tables};
 use async_trait::async_trait;
 use bytes::Bytes;
 use delivery::SpamTraining;
@@ -332,7 +332,9 @@ impl Node {
         } else {
             summary
         };
-        if let Some(opened) = summary.as_ref().filter(|_| kind == RefreshKind::Opening) {
+        if kind == RefreshKind::Opening
+            && let Some(opened) = &summary
+        {
             self.store.sessions().record_open(caller, &opened.mailbox);
         }
         Ok(summary)

@@ -229,7 +229,7 @@ struct AccountScan {
     /// The addresses that recent scans have found unsettled, and the end of the last scan. Their change may still be in progress.
     unsettled: UnsettledAddresses,
     last_scan: Instant,
-    /// Those that were found a whole pause ago, and are reconciled if they are still unsettled.
+    /// The addresses that were found a whole pause ago, and are reconciled if they are still unsettled.
     interrupted: UnsettledAddresses,
     /// The groups whose last scan has failed, in the order of their retries.
     failed: Vec<GroupId>,

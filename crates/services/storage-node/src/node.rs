@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use account_store::{AccountLimit, AccountStore, StoreParts, Owner};
+use account_store::{AccountLimit, AccountStore, Owner, StoreParts};
 use authentication::Authenticator;
 use backup_service::{BackupOptions, BackupStats, NodeBackups};
 use bytes::Bytes;

@@ -70,9 +70,6 @@ impl Node {
     }
 
     /// Gives a group its turn now: adds the entries that its pages lack, and drops the pages that no mailbox needs.
-    ///
-    /// # Errors
-    /// If rows cannot be read, or pages cannot be written.
     pub async fn fill_pages(&self, group: GroupId) -> Result<FillReport, StoreError> {
         let filled = self.store.fill_pages(group).await;
         // A turn in which one account fails still changes the pages of the others.

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use throttle::DiskJob;
 use account_store::AccountWalk;
 use async_trait::async_trait;
 use delivery::{AccountQueue, AllQueuesDue, QueuesDue, RequestedScans};
@@ -15,6 +14,7 @@ use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::{AccountPredicate, GroupFailures};
+use throttle::DiskJob;
 use tokio::time::Instant;
 
 use crate::node::Node;
@@ -56,16 +56,13 @@ impl Job for QueueScan {
             let walk = || store.walk(group, DiskJob::LeaderScan);
             if groups.contains(&group) {
                 let began = Instant::now();
-                if let Some(accounts) =
-                    self.scan(group, walk(), &mut failures).await
-                {
+                if let Some(accounts) = self.scan(group, walk(), &mut failures).await {
                     tracing::info!(group = group.0, accounts, took = ?began.elapsed(), "scanned a group for queued work");
                 }
                 continue;
             }
             if !slots.is_empty() {
-                self.scan(group, walk().in_slots(slots.clone()), &mut failures)
-                    .await;
+                self.scan(group, walk().in_slots(slots.clone()), &mut failures).await;
             }
             if let Some(accounts) = unread.remove(&group) {
                 self.scan(group, walk().only(accounts), &mut failures).await;

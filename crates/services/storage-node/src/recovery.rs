@@ -17,7 +17,7 @@ pub struct Recovery {
     pub takeover: Takeover,
     /// The highest group in the backup.
     pub last_group: Option<GroupId>,
-    /// Whether it supersedes a cluster that still runs.
+    /// Whether the recovery supersedes a cluster that still runs.
     pub is_forced: bool,
     /// Whether the later changes in the backup are merged.
     pub catches_up: bool,
@@ -47,9 +47,6 @@ pub enum RecoveryError {
 
 impl Node {
     /// Makes this node a cluster of its own.
-    ///
-    /// # Errors
-    /// If a step fails.
     pub async fn recover(&self, replicas: &Replicas, recovery: Recovery) -> Result<Recovered, RecoveryError> {
         replicas.force_single_voter(recovery.takeover).await.map_err(RecoveryError::Topology)?;
         let accounts = self.renew_uid_validity().await.map_err(RecoveryError::Accounts)?;

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use throttle::DiskJob;
 use account_store::{Owner, WalkFailure};
 use async_trait::async_trait;
 use consensus::CallCost;
@@ -19,6 +18,7 @@ use mailstore::undelete::UndeleteCommand;
 use mailstore::{GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::GroupFailures;
+use throttle::DiskJob;
 use tokio::time::Instant;
 
 use crate::expiry::FIRST_SCAN_DELAY;

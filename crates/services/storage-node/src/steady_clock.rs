@@ -64,7 +64,7 @@ struct State {
 
 #[derive(Clone, Copy)]
 struct Probation {
-    /// The uptime at which it began.
+    /// The uptime at which the probation began.
     began: Duration,
     /// The time that had certainly been reached by then.
     reached: Timestamp,

@@ -26,8 +26,9 @@ impl Node {
     /// # Errors
     /// If a replica cannot run. The next start repeats the takeover.
     pub async fn take_over(&self, replicas: &Replicas) -> Result<(), StartError> {
-        let Some(known) = replicas.known_topology().filter(|_| replicas.is_taking_over()) else {
-            return Ok(());
+        let known = match replicas.known_topology() {
+            Some(known) if replicas.is_taking_over() => known,
+            _ => return Ok(()),
         };
         let groups = replicas.execute_takeover().await?;
         self.adopt_slots(known.slots.clone());
@@ -123,7 +124,9 @@ impl Node {
         let blobs = self.store.read_messages(account, u64::MAX, move |rows| {
             let mut blobs = Vec::new();
             read::local_blobs(rows, &mut |blob| {
-                blobs.extend((!store.content_store().has(group, blob)).then_some(blob))
+                if !store.content_store().has(group, blob) {
+                    blobs.push(blob);
+                }
             })?;
             Ok(blobs)
         });
@@ -160,7 +163,9 @@ impl Node {
         let bodies = self.store.read_messages(owner.account, u64::MAX, move |rows| {
             let mut bodies = BTreeSet::new();
             read::live_blobs(rows, &mut |blob| {
-                bodies.extend(names.contains(&BodyName::of(blob)).then_some(blob))
+                if names.contains(&BodyName::of(blob)) {
+                    bodies.insert(blob);
+                }
             })?;
             Ok(bodies)
         });

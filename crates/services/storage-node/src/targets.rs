@@ -56,8 +56,12 @@ impl Job for TargetCheck {
         let mut failures = GroupFailures::default();
         for queue in queues {
             match self.node.check_targets(&self.router, queue).await {
-                Ok(true) => drop(self.unsettled.insert(queue)),
-                Ok(false) => drop(self.unsettled.remove(&queue)),
+                Ok(true) => {
+                    self.unsettled.insert(queue);
+                }
+                Ok(false) => {
+                    self.unsettled.remove(&queue);
+                }
                 Err(error) => {
                     self.next.push(queue);
                     failures.add(queue.group, format_args!("account {}: {error}", queue.account));

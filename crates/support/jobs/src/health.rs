@@ -28,11 +28,11 @@ pub struct JobHealth(Arc<Mutex<BTreeMap<JobName, JobState>>>);
 /// The state of one job.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct JobStatus {
-    /// Its name.
+    /// The job's name.
     pub name: JobName,
-    /// The time since its first failure in a row, or since the last progress of a round that hangs; zero if it works.
+    /// The time since the job's first failure in a row, or since the last progress of a round that hangs; zero if it works.
     pub failing_for: Duration,
-    /// That a round hangs, or else the error of its last round, if that has failed.
+    /// That a round hangs, or else the error of the job's last round, if that has failed.
     pub error: Option<RoundError>,
 }
 
@@ -143,8 +143,10 @@ impl JobState {
             return Duration::ZERO;
         };
         // A retry that takes hours may yet succeed, so the failure does not age while a long round runs.
-        let retry = self.running.values().next().filter(|_| job.progress() != Progress::Short);
-        let until = retry.map_or_else(Instant::now, |retry| retry.began.max(failures.last));
+        let until = match self.running.values().next() {
+            Some(retry) if job.progress() != Progress::Short => retry.began.max(failures.last),
+            _ => Instant::now(),
+        };
         until.duration_since(failures.first)
     }
 

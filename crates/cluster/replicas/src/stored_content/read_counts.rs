@@ -74,7 +74,12 @@ impl ReadCounts {
     }
 
     /// Measures a lookup, which is no read of its kind if the index has no entry. Its wait for the disk counts either way.
-    pub(super) fn measure_lookup<T>(&self, kind: ReadKind, read: impl FnOnce() -> T, is_absent: fn(&T) -> bool) -> T {
+    pub(super) fn measure_lookup<T>(
+        &self,
+        kind: ReadKind,
+        read: impl FnOnce() -> T,
+        is_absent: fn(&T) -> bool,
+    ) -> T {
         let began = Instant::now();
         let (result, waited) = disk::with_io_time(read);
         self.pacer.note_read(waited);

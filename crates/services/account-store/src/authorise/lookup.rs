@@ -16,13 +16,13 @@ use crate::tables;
 
 /// How long an account in a group that another node leads is cached.
 const REMOTE_LIFETIME: Duration = Duration::from_secs(5);
-/// Maximum number of those accounts.
+/// Maximum number of cached accounts of other nodes.
 const REMOTE_MAX: NonZeroUsize = NonZeroUsize::new(10_000).expect("not zero");
 
-/// What such decisions need to know about an account.
+/// What a decision on access needs to know about an account.
 #[derive(Clone)]
 pub(super) struct User {
-    /// Its side of the borders.
+    /// The account's side of the borders.
     pub(super) party: Party,
     pub(super) standing: Standing,
 }

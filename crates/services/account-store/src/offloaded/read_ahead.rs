@@ -43,7 +43,7 @@ pub(super) struct Flight {
     pub(super) account: AccountId,
     pub(super) pack: Arc<(PackId, PackContents)>,
     pub(super) numbers: Range<u32>,
-    /// Their place in the object.
+    /// The place of the bodies in the object.
     pub(super) bytes: Range<u64>,
     _ended: watch::Sender<()>,
 }
@@ -65,9 +65,9 @@ struct Reads {
 struct Run {
     pack: PackId,
     numbers: Range<u32>,
-    /// What it has read or requested, also in earlier packs.
+    /// What the run has read or requested, also in earlier packs.
     bytes: u64,
-    /// Set if it has reached the end of its pack in that direction.
+    /// Set if the run has reached the end of its pack in that direction.
     left_by: Option<Direction>,
     last_miss: Instant,
 }

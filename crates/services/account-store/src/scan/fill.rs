@@ -58,9 +58,9 @@ enum Care {
 struct PageDiff {
     page: PageId,
     wanted: BTreeSet<BlobId>,
-    /// The messages that it lacks, apart from those whose bodies are not on this node.
+    /// The messages that the page lacks, apart from those whose bodies are not on this node.
     lacking: Vec<Listed>,
-    /// Whether most of its entries are of messages that have left it.
+    /// Whether most of the page's entries are of messages that have left it.
     is_bloated: bool,
 }
 
@@ -75,7 +75,7 @@ struct Fill {
     needed: Vec<PageId>,
     /// The accounts whose visit has failed. It is unknown which pages they need, so all of theirs stay.
     failed: BTreeSet<AccountId>,
-    /// The first of those failures.
+    /// The first failure of an account.
     outcome: Result<(), StoreError>,
     report: FillReport,
 }
@@ -90,9 +90,6 @@ impl AccountStore {
     }
 
     /// Updates the size of a group's pages in the metrics.
-    ///
-    /// # Errors
-    /// If the blob index cannot be read.
     pub fn measure_pages(&self, group: GroupId) -> BoxFuture<'static, Result<(), StoreError>> {
         let fill = Fill::new(self, group);
         Box::pin(async move { fill.step(GroupPages::measure).await? })

@@ -13,15 +13,15 @@ use super::{FEW_MESSAGES, Listed, Loaded, Plan, STEP_MESSAGES, ScanKind};
 const MESSAGES: usize = 2 * PAGE_MESSAGES;
 /// A load ends with the page in which it has this many single reads, so that a client on a slow disk sees progress.
 const MISSES: usize = 32;
-/// It also ends when the single reads have this size. A summary grows with the message's parts and addresses.
+/// A load also ends when the single reads have this size. A summary grows with the message's parts and addresses.
 const MISSED_BYTES: usize = 4 * 1024 * 1024;
 
 /// The messages that one load looks at.
 struct Window<'a> {
     messages: &'a [Listed],
-    /// One for each message.
+    /// The summary of each message, if it has been found.
     summaries: Vec<Option<VersionedSummary>>,
-    /// How many of them are too large for each page that was read.
+    /// How many summaries are too large for each page that was read.
     omitted: BTreeMap<PageId, usize>,
 }
 
@@ -56,7 +56,9 @@ impl Plan {
         for (position, summary) in singles.iter().zip(read) {
             window.summaries[*position] = summary;
         }
-        if let Some(newest) = messages.last().filter(|_| self.kind != ScanKind::Background) {
+        if let Some(newest) = messages.last()
+            && self.kind != ScanKind::Background
+        {
             self.offer_pages(&window, pages, singles, newest);
         }
         let end = unread.first().copied().unwrap_or(window.messages.len());

@@ -41,7 +41,9 @@ impl State {
     pub(super) fn uncount(&mut self, master: &Master) {
         match self.masters.get_mut(master) {
             Some(sessions) if *sessions > 1 => *sessions -= 1,
-            _ => drop(self.masters.remove(master)),
+            _ => {
+                self.masters.remove(master);
+            }
         }
     }
 }

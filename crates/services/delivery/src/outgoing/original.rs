@@ -38,8 +38,14 @@ impl Original {
         let (begin, longer) = match &mail.content {
             DeliveryContent::Inline(bytes) => (bytes.clone(), None),
             DeliveryContent::Stored(stored) => {
-                let begin =
-                    store.read_bytes(Owner { group: queue.group, account: queue.account }, stored.blob, 0, CHUNK_BYTES).await?;
+                let begin = store
+                    .read_bytes(
+                        Owner { group: queue.group, account: queue.account },
+                        stored.blob,
+                        0,
+                        CHUNK_BYTES,
+                    )
+                    .await?;
                 (begin, Some(*stored).filter(|stored| stored.size > CHUNK_BYTES))
             }
         };
@@ -75,13 +81,19 @@ impl Original {
         };
         let store = store.clone();
         let rest = stream::iter((CHUNK_BYTES..stored.size).step_by(CHUNK_BYTES as usize));
-        let rest =
-            rest.then(move |offset| {
-                let store = store.clone();
-                async move {
-                    store.read_bytes(Owner { group: queue.group, account: queue.account }, stored.blob, offset, CHUNK_BYTES).await
-                }
-            });
+        let rest = rest.then(move |offset| {
+            let store = store.clone();
+            async move {
+                store
+                    .read_bytes(
+                        Owner { group: queue.group, account: queue.account },
+                        stored.blob,
+                        offset,
+                        CHUNK_BYTES,
+                    )
+                    .await
+            }
+        });
         begin.chain(rest).boxed()
     }
 

@@ -11,7 +11,7 @@ use webhook::Headers;
 
 use super::Webhooks;
 use crate::queues::AccountQueue;
-use account_store::{tables, Owner};
+use account_store::{Owner, tables};
 
 /// Length of the message prefix that is searched for header fields.
 const HEADER_BYTES_MAX: u32 = 64 * 1024;
@@ -71,8 +71,11 @@ impl Webhooks {
                 }
             });
         let blob = records.await.ok()?.first()?.blob;
-        let header =
-            self.store.read_bytes(Owner { group: queue.group, account: queue.account }, blob, 0, HEADER_BYTES_MAX).await.ok()?;
+        let header = self
+            .store
+            .read_bytes(Owner { group: queue.group, account: queue.account }, blob, 0, HEADER_BYTES_MAX)
+            .await
+            .ok()?;
         let [from, subject] = ["From", "Subject"].map(|name| {
             let text = fields_named(&header, name).next().map(|field| field.text());
             // A receiver that cannot store a NUL would reject the event, and hold up the account's others.

@@ -199,8 +199,9 @@ impl<'a> Tests<'a> {
         let view = self.view;
         let keyword = test.keyword.as_str();
         let needs_all = test.scope == KeywordScope::AllInThread;
-        let Some(thread) = entry.thread().filter(|_| test.scope != KeywordScope::Email) else {
-            return view.has_keyword(entry, keyword);
+        let thread = match entry.thread() {
+            Some(thread) if test.scope != KeywordScope::Email => thread,
+            _ => return view.has_keyword(entry, keyword),
         };
         let members = view.threads.get(&thread).map_or(&[][..], Vec::as_slice);
         let scan = || {

@@ -71,7 +71,9 @@ impl View {
         for (stored, is_subscribed) in present {
             let id = stored.id;
             self.refresh_mailbox(rows, stored, scope.is_none_or(|scope| scope.shows_messages(id)))?;
-            if let Some(entry) = self.mailboxes.get_mut(&id).filter(|_| scope.is_none()) {
+            if scope.is_none()
+                && let Some(entry) = self.mailboxes.get_mut(&id)
+            {
                 entry.is_subscribed = is_subscribed;
                 entry.sort_order = orders.get(&id).copied().unwrap_or(0);
             }
@@ -104,7 +106,9 @@ impl View {
         let since = self.mailboxes.get(&id).map_or(ModSeq::ZERO, |entry| entry.stored.highest_modseq);
         match self.mailboxes.get_mut(&id) {
             Some(entry) => entry.stored = stored,
-            None => drop(self.mailboxes.insert(id, MailboxEntry::of(stored))),
+            None => {
+                self.mailboxes.insert(id, MailboxEntry::of(stored));
+            }
         }
         if since == newest || !is_readable {
             return Ok(());

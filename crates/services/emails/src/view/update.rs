@@ -46,7 +46,7 @@ impl View {
         self.is_ahead.then_some(update)
     }
 
-    /// Adopts the counters after its update. Returns `false` if another has followed that.
+    /// Adopts the counters after the view's update. Returns `false` if another update has followed.
     pub(crate) fn confirm(&mut self, header: &IndexHeader) -> bool {
         let is_own = header.previous == self.header.version;
         if is_own {

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use throttle::DiskJob;
 use account_store::AccountStore;
 use futures::future::BoxFuture;
 use mailstore::{BlobId, GroupId, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::ReadRows;
 use replicas::ExtractId;
+use throttle::DiskJob;
 
 use crate::service::SearchService;
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{GroupContent, Listed, ScanKind, Owner};
+use account_store::{GroupContent, Listed, Owner, ScanKind};
 use futures::{StreamExt, TryStreamExt};
 use mailstore::message::MessageRecord;
 use mailstore::{StoreError, Uid, UidSet};

@@ -20,7 +20,7 @@ pub(super) struct VisibleCondition {
     folded: String,
     /// The positions of the index queries for its words.
     words: Range<usize>,
-    /// Those for words that the index has truncated, and for the literal text, which their ends may hide.
+    /// The positions of the queries for words that the index has truncated, and for the literal text, which their ends may hide.
     truncated: usize,
     literal: usize,
 }
@@ -30,7 +30,7 @@ pub(super) struct VisibleCondition {
 struct Containing {
     text: String,
     is_sufficient: bool,
-    /// Tells it from all other tests.
+    /// Tells this test from all other tests.
     name: String,
 }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use account_store::{AccountStore, GroupContent, Listed, ScanKind, SummaryForm, in_whole_pages, Owner};
+use account_store::{AccountStore, GroupContent, Listed, Owner, ScanKind, SummaryForm, in_whole_pages};
 use bytes::Bytes;
 use futures::stream::try_unfold;
 use futures::{Stream, StreamExt, TryStreamExt};

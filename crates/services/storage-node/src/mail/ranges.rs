@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use account_store::{AccountStore, FEW_MESSAGES, Fetched, TimeSlice, Owner};
+use account_store::{AccountStore, FEW_MESSAGES, Fetched, Owner, TimeSlice};
 use bytes::Bytes;
 use consensus::CallCost;
 use futures::{FutureExt, StreamExt};
@@ -158,12 +158,12 @@ async fn records(
 /// How to handle content that is missing on this replica.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OnMissing {
-    /// Fetch it from another replica or the bucket.
+    /// Fetch the content from another replica or the bucket.
     Fetch,
-    /// Report it to the caller, which tries another replica. The leader alone fetches offloaded bodies, or hedged reads would
+    /// Report the miss to the caller, which tries another replica. The leader alone fetches offloaded bodies, or hedged reads would
     /// triple the requests to the bucket.
     Report,
-    /// Likewise, but the leader has failed to fetch an offloaded body, so every replica tries.
+    /// Report the miss, unless the body is offloaded: the leader has failed to fetch it, so every replica tries.
     ReadBucket,
 }
 
@@ -274,7 +274,8 @@ async fn read_portion(
             return chunks;
         };
         let missing = parts.get(chunks.len()).and_then(|part| part.message);
-        let outcome = match (missing.filter(|_| failure == StoreError::ContentUnavailable), fetched) {
+        let outcome = match (missing, fetched) {
+            _ if failure != StoreError::ContentUnavailable => Err(failure),
             // It was evicted before it could be read, which must not look like a loss.
             (Some(_), Some((at, Fetched::FromBucket))) if at == chunks.len() => {
                 Err(StoreError::OffloadUnavailable)
@@ -395,8 +396,10 @@ fn read_part(
     part: &Part,
     policy: Policy,
 ) -> Result<(Bytes, Option<u32>), StoreError> {
-    let (content, Some(message)) = (store.content_store(), part.message.filter(|_| part.length > 0)) else {
-        return Ok((Bytes::new(), None));
+    let content = store.content_store();
+    let message = match part.message {
+        Some(message) if part.length > 0 => message,
+        _ => return Ok((Bytes::new(), None)),
     };
     if policy.accepts_packed
         && let Some(packed) = content.read_compressed(group, message.blob, part.offset, part.length)?

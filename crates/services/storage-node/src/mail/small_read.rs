@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use account_store::{SummaryForm, Owner};
+use account_store::{Owner, SummaryForm};
 use bytes::Bytes;
 use mailstore::message::MessageRecord;
 use mailstore::ports::Caller;
@@ -47,7 +47,9 @@ impl Node {
             response.changes = Some(changes).filter(is_small);
             Some(mailbox)
         };
-        if let Some(mailbox) = mailbox.filter(|_| (1..=MESSAGES_MAX).contains(&request.messages.uids.len())) {
+        if let Some(mailbox) = mailbox
+            && (1..=MESSAGES_MAX).contains(&request.messages.uids.len())
+        {
             response.messages = self.find_messages(group, caller, mailbox, &request.messages).await?;
         }
         Ok(response)
@@ -101,7 +103,13 @@ impl Node {
             return records.into_iter().map(messages::without_summary).collect();
         }
         let form = SummaryForm::slim_if(wanted.parts.accepts_slim);
-        let described = messages::describe(self.store.clone(), Owner { group, account: caller.owner }, mailbox, form, records);
+        let described = messages::describe(
+            self.store.clone(),
+            Owner { group, account: caller.owner },
+            mailbox,
+            form,
+            records,
+        );
         let Ok(Ok((described, _))) = timeout(SUMMARY_WAIT_MAX, described).await else {
             return Vec::new();
         };

@@ -1,6 +1,6 @@
 //! URLAUTH: tokens that let others read one message (RFC 4467). Access keys never leave the storage nodes.
 
-use account_store::{AccountStore, SummaryForm, Owner};
+use account_store::{AccountStore, Owner, SummaryForm};
 use bytes::Bytes;
 use mailstore::command::{Command, MailboxCommand, Subject};
 use mailstore::ports::Caller;
@@ -47,9 +47,6 @@ async fn access_key(
 ///
 /// All failures give the same response (RFC 4467 §7) after the same work (RFC 4467 §6): rows are read and the token is
 /// compared even if the mailbox, the key or the right is missing.
-///
-/// # Errors
-/// If storage is unavailable.
 pub(super) async fn open(
     store: &AccountStore,
     caller: &Caller,
@@ -66,13 +63,21 @@ pub(super) async fn open(
         .await?;
     let is_genuine = verify_urlauth_token(&key.unwrap_or_default(), url, token) && key.is_some();
     let is_expired = url.expires.is_some_and(|expires| expires <= store.steady_now());
-    let Some((mailbox, record)) = target.filter(|_| is_genuine && is_in_audience && !is_expired) else {
+    if !is_genuine || !is_in_audience || is_expired {
+        return Ok(None);
+    }
+    let Some((mailbox, record)) = target else {
         return Ok(None);
     };
     let group = store.group_of(caller.owner);
-    let (mut fetched, _) =
-        messages::describe(store.clone(), Owner { group, account: caller.owner }, mailbox, SummaryForm::Whole, vec![record])
-            .await?;
+    let (mut fetched, _) = messages::describe(
+        store.clone(),
+        Owner { group, account: caller.owner },
+        mailbox,
+        SummaryForm::Whole,
+        vec![record],
+    )
+    .await?;
     store.sign_permit(caller, &mut fetched);
     Ok(fetched.pop().map(|message| UrlAuthMessage { mailbox, message }))
 }

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use throttle::DiskJob;
 use account_store::tables;
 use accounts::AccountRouter;
 use async_trait::async_trait;
@@ -15,6 +14,7 @@ use mailstore::ports::TenantAdministration;
 use mailstore::{AccountId, GroupId, StoreError};
 use mailstore_engine::read;
 use replicas::{AccountPredicate, is_not_here};
+use throttle::DiskJob;
 
 use crate::node::Node;
 
@@ -106,7 +106,11 @@ impl Node {
         if named.is_empty() {
             return Ok(());
         }
-        let claimed = router.domain_list().await?.into_iter().filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
+        let claimed = router
+            .domain_list()
+            .await?
+            .into_iter()
+            .filter(|domain| domain.settings.hosting != Hosting::Unclaimed);
         let existing: BTreeSet<_> = claimed.map(|domain| domain.name).collect();
         let missing = named.iter().filter(|(name, _)| !existing.contains(name));
         for account in missing.flat_map(|(_, accounts)| accounts.clone()).collect::<Vec<_>>() {
@@ -132,7 +136,9 @@ impl Node {
         }
         let mut named: BTreeSet<_> = findings.values().flatten().cloned().collect();
         // One node is enough for the tokens.
-        if let Some(topology) = replication.known_topology() && replication.leads(GroupId(1)) {
+        if let Some(topology) = replication.known_topology()
+            && replication.leads(GroupId(1))
+        {
             named.extend(topology.api_tokens.values().flat_map(|token| token.domains.clone()));
         }
         if !named.is_empty() {

@@ -139,7 +139,8 @@ async fn no_job_fails_after_accounts_have_moved_or_were_purged() {
     for (number, user) in (1..).zip([DEMO, PURGED]) {
         deliver_to(&world, user, number, &mail("News", "text")).await;
     }
-    let group = || world.topology().filter(|known| known.moves.is_empty()).map(|known| known.slots.group_of(slot));
+    let group =
+        || world.topology().filter(|known| known.moves.is_empty()).map(|known| known.slots.group_of(slot));
     let to = GroupId(3 - until("a topology", async || group()).await.0);
     let begin = Command::BeginSlotMove { slots: [slot].into_iter().collect(), to };
     until("the move begins", async || world.administrator().submit(&begin).await.ok()?.ok()).await;

@@ -338,7 +338,8 @@ pub(super) const DISK_JOB: Label = Label {
     values: Values::Listed(&[
         "backup",
         "compaction",
-        "expiry", "indexing",
+        "expiry",
+        "indexing",
         "leader_scan",
         "move",
         "offload",
