@@ -349,8 +349,11 @@ impl State {
     }
 
     fn of_account(&self, account: AccountId) -> impl Iterator<Item = &SessionInfo> {
-        let sessions = self.accounts.get(&account).into_iter().flatten();
-        sessions.filter_map(|session| Some(&self.sessions.get(session)?.info))
+        self.accounts
+            .get(&account)
+            .into_iter()
+            .flatten()
+            .filter_map(|session| Some(&self.sessions.get(session)?.info))
     }
 
     /// Sends a session its new token, unless its credentials version has changed since the token was minted.
@@ -384,8 +387,7 @@ impl State {
         peer_is_shared: bool,
     ) -> Result<(), LoginLimit> {
         let of_account = self.accounts.get(&info.account);
-        let sessions = of_account.into_iter().flatten();
-        let from_peer = sessions.filter(|session| {
+        let from_peer = of_account.into_iter().flatten().filter(|session| {
             let other = self.sessions.get(session);
             other.is_some_and(|other| other.info.peer == info.peer)
         });

@@ -46,8 +46,11 @@ impl EmailService {
         account: AccountId,
         emails: Vec<(EmailId, Unstamped)>,
     ) -> Result<HashMap<EmailId, Stamp>, StoreError> {
-        let unknown = emails.iter().filter(|(_, email)| email.known.is_none());
-        let messages = unknown.map(|(id, email)| (*id, email.message)).collect();
+        let messages = emails
+            .iter()
+            .filter(|(_, email)| email.known.is_none())
+            .map(|(id, email)| (*id, email.message))
+            .collect();
         let stamps = self.derive(account, messages, |id, summary| Stamp {
             thread: ThreadId::of(summary.thread_keys().first(), id),
             has_attachment: BodyPart::of(summary).is_some_and(|body| body.has_attachment()),
@@ -178,8 +181,13 @@ impl EmailService {
         let read = |kind, summary: fn(&GroupContent, BlobId) -> Result<Bytes, StoreError>| {
             let wanted = messages.to_vec();
             let step = move |range: Range<usize>, content: &GroupContent| {
-                let summaries = wanted[range].iter().map(|message| summary(content, message.blob));
-                summaries.into_iter().collect::<Vec<_>>().into_iter().collect::<Result<Vec<_>, _>>()
+                wanted[range]
+                    .iter()
+                    .map(|message| summary(content, message.blob))
+                    .into_iter()
+                    .collect::<Vec<_>>()
+                    .into_iter()
+                    .collect::<Result<Vec<_>, _>>()
             };
             self.store.scan_in_form(owner, kind, form, messages.to_vec(), step).all()
         };

@@ -204,8 +204,7 @@ impl EmailService {
             }
         }
         if let Some(keys) = &mut findings.keys {
-            let listed = self.listed(account, emails.iter().map(|(_, message)| *message).collect());
-            let listed = listed.await?;
+            let listed = self.listed(account, emails.iter().map(|(_, message)| *message).collect()).await?;
             let sort = query.sort.clone();
             keys.extend(
                 self.derive(account, listed, move |_, summary| ContentKeys::of(summary, &sort)).await?,

@@ -167,8 +167,7 @@ impl View {
     }
 
     pub(crate) fn locate(&self, emails: &[EmailId]) -> Located {
-        let entries = emails.iter().filter_map(|id| self.emails.get(id));
-        let copies = entries.flat_map(|entry| &entry.copies);
+        let copies = emails.iter().filter_map(|id| self.emails.get(id)).flat_map(|entry| &entry.copies);
         let mut located = Located { at: self.modseq.unwrap_or_default(), ..Located::default() };
         // A set of UIDs is cheapest to build in ascending order.
         for (mailbox, uid) in copies.map(|copy| (copy.mailbox, copy.uid)).collect::<BTreeSet<_>>() {

@@ -44,8 +44,13 @@ impl Offloader {
 
     /// Returns a replica of a group whose disk is close to its reserve.
     pub(crate) async fn short_replica(&self, group: GroupId) -> Result<Option<String>, StoreError> {
-        let mut nodes = self.store.router()?.bucket_access(Some(group), false).await.into_iter();
-        let short = nodes.find(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
+        let short = self
+            .store
+            .router()?
+            .bucket_access(Some(group), false)
+            .await
+            .into_iter()
+            .find(|(_, access)| access.as_ref().is_ok_and(|access| !access.has_room));
         Ok(short.map(|(node, _)| node))
     }
 

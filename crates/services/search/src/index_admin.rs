@@ -46,10 +46,8 @@ impl SearchService {
                 };
                 return Ok(groups.into_iter().map(none).collect());
             };
-            let collect_status = move || {
-                let groups = groups.into_iter();
-                groups.map(|group| indexes.status(group, node.as_str(), now)).collect()
-            };
+            let collect_status =
+                move || groups.into_iter().map(|group| indexes.status(group, node.as_str(), now)).collect();
             self.store.content_pool().run(collect_status).await
         })
     }

@@ -103,8 +103,7 @@ impl<'a> UidCursor<'a> {
 
     /// Returns the positions of those messages that are in the list.
     pub(crate) fn of(mut self, messages: &[FoundMessage]) -> Vec<usize> {
-        let positions = messages.iter().filter_map(|message| self.find(message.uid));
-        positions.collect()
+        messages.iter().filter_map(|message| self.find(message.uid)).collect()
     }
 }
 
@@ -141,8 +140,7 @@ impl ThreadKeyTable {
             ThreadAlgorithm::References => Threading::References,
             ThreadAlgorithm::Refs => Threading::Refs,
         };
-        let members = self.messages.threads(threading).into_iter();
-        let members = members.map(|member| ThreadMember {
+        let members = self.messages.threads(threading).into_iter().map(|member| ThreadMember {
             uid: member.message.and_then(|message| self.uids.get(message as usize).copied()),
             depth: member.depth,
         });

@@ -88,8 +88,10 @@ impl SortKeyTable {
         let mut rows: Vec<(u64, usize)> = first.into_iter().zip(0..).collect();
         rows.sort_unstable_by(|(one_value, one), (other_value, other)| {
             let by_others = || {
-                let mut compared = others.iter().map(|values| values[*one].cmp(&values[*other]));
-                compared.find(|ordering| ordering.is_ne())
+                others
+                    .iter()
+                    .map(|values| values[*one].cmp(&values[*other]))
+                    .find(|ordering| ordering.is_ne())
             };
             one_value.cmp(other_value).then_with(|| by_others().unwrap_or_else(|| one.cmp(other)))
         });
@@ -100,8 +102,11 @@ impl SortKeyTable {
     fn values(&self, key: SortKey, positions: &[usize], messages: &[FoundMessage]) -> Vec<u64> {
         // Negative numbers come first.
         let seconds = |times: &[i64]| -> Vec<u64> {
-            let times = positions.iter().map(|position| times[*position]);
-            times.map(|time| time.cast_unsigned() ^ (1 << 63)).collect()
+            positions
+                .iter()
+                .map(|position| times[*position])
+                .map(|time| time.cast_unsigned() ^ (1 << 63))
+                .collect()
         };
         match key {
             SortKey::Arrival => seconds(&self.arrivals),

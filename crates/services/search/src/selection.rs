@@ -128,12 +128,13 @@ impl SearchService {
         found: &SelectedMail,
     ) -> Result<Vec<RemovalMatch>, StoreError> {
         if found.samples.is_empty() {
-            let filled = found.mailboxes.iter().filter(|(_, messages)| !messages.is_empty());
-            let counts = filled.map(|(mailbox, messages)| RemovalMatch {
-                mailbox: mailbox.name.to_string(),
-                messages: messages.len() as u64,
-                ..RemovalMatch::default()
-            });
+            let counts = found.mailboxes.iter().filter(|(_, messages)| !messages.is_empty()).map(
+                |(mailbox, messages)| RemovalMatch {
+                    mailbox: mailbox.name.to_string(),
+                    messages: messages.len() as u64,
+                    ..RemovalMatch::default()
+                },
+            );
             return Ok(counts.take(PREVIEW_MESSAGES_MAX).collect());
         }
         let records: Vec<_> = found.samples.iter().map(|(_, record)| *record).collect();
@@ -185,8 +186,10 @@ impl SearchService {
         let owner = self.store.owner(account);
         let selection = selection.clone();
         let judge = move |range: Range<usize>, content: &GroupContent| {
-            let verdicts = records[range].iter().map(|record| verdict(content, record, &selection));
-            verdicts.collect::<Result<Vec<_>, _>>()
+            records[range]
+                .iter()
+                .map(|record| verdict(content, record, &selection))
+                .collect::<Result<Vec<_>, _>>()
         };
         let steps = self.store.scan(owner, ScanKind::Background, listed, judge);
         Ok(steps.all().await?.into_iter().flatten().collect())

@@ -311,8 +311,8 @@ impl TextIndexes {
             for (account, messages) in &batch.messages {
                 let owner = OwnerKey(account.0);
                 let known = index.lookup(owner, &[])?;
-                let messages = messages.iter().filter(|blob| !known.knows(key_of(**blob)));
-                let messages: Vec<_> = messages.copied().collect();
+                let messages: Vec<_> =
+                    messages.iter().filter(|blob| !known.knows(key_of(**blob))).copied().collect();
                 if !messages.is_empty() {
                     unknown.push((*account, messages));
                 }
@@ -376,8 +376,11 @@ impl TextIndexes {
 
     /// Lists the groups that have a directory.
     fn present(&self) -> impl Iterator<Item = GroupId> {
-        let entries = fs::read_dir(&self.directory).into_iter().flatten().flatten();
-        entries.filter_map(|location| location.file_name().to_str()?.parse().ok().map(GroupId))
+        fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter_map(|location| location.file_name().to_str()?.parse().ok().map(GroupId))
     }
 
     /// Discards a group's index and requests a rebuild for the same accounts. Blocks.

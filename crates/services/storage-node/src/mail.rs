@@ -396,8 +396,11 @@ impl Node {
         if visible.is_empty() {
             return Err(StoreError::Unauthorized);
         }
-        let readable = visible.iter().filter(|one| one.rights.contains(Rights::READ));
-        let readable: BTreeSet<MailboxId> = readable.map(|one| one.mailbox.id).collect();
+        let readable: BTreeSet<MailboxId> = visible
+            .iter()
+            .filter(|one| one.rights.contains(Rights::READ))
+            .map(|one| one.mailbox.id)
+            .collect();
         let hints = hints.take_while(|event| ready(!matches!(event, Event::TreeChanged { .. })));
         let is_readable = move |event: &Event| match event {
             Event::MailboxChanged { mailbox, .. } | Event::MailboxDeleted { mailbox, .. } => {

@@ -101,8 +101,9 @@ impl SteadyClock {
         let now = (self.uptime)();
         let shown = state.at(now, wall);
         let common = median(others, |clocks| clocks.wall, wall);
-        let on_probation = others.iter().filter(|clocks| clocks.standing != ClockStanding::Settled);
-        let follows_wall = on_probation.count() * 2 > others.len();
+        let follows_wall = others.iter().filter(|clocks| clocks.standing != ClockStanding::Settled).count()
+            * 2
+            > others.len();
         let target = if follows_wall { common } else { median(others, |clocks| clocks.steady, shown) };
         if distance(shown, target) > STEP_THRESHOLD {
             tracing::warn!(

@@ -126,8 +126,10 @@ impl Node {
             return Ok(false);
         };
         let found = router.look_up_targets(&owner, &targets).await;
-        let orphaned = found.iter().filter(|found| found.target.binding == Binding::Orphaned);
-        let names = orphaned.map(|found| format!("{}: {}", owner.address, found.target.address));
+        let names = found
+            .iter()
+            .filter(|found| found.target.binding == Binding::Orphaned)
+            .map(|found| format!("{}: {}", owner.address, found.target.address));
         self.orphans.lock().insert(account, names.take(NAMED_MAX).collect());
         Ok(true)
     }

@@ -89,8 +89,7 @@ impl ReadAhead {
     /// Returns the newest request that will bring a body.
     pub(super) fn pending(&self, account: AccountId, place: &Place) -> Option<Pending> {
         let mut accounts = self.accounts.lock();
-        let mut flights = accounts.get(&account)?.flights.iter();
-        let found = flights.rfind(|(pack, numbers, pending)| {
+        let found = accounts.get(&account)?.flights.iter().rfind(|(pack, numbers, pending)| {
             *pack == place.pack.0 && numbers.contains(&place.number) && pending.is_running()
         });
         found.map(|(.., pending)| pending.clone())
@@ -144,8 +143,8 @@ impl Reads {
         if self.runs.iter().any(|run| run.pack == pack && run.numbers.contains(&number)) {
             return Vec::new();
         }
-        let mut continued = self.runs.iter().enumerate();
-        let continued = continued.find_map(|(index, run)| Some((index, run.continued_by(place)?)));
+        let continued =
+            self.runs.iter().enumerate().find_map(|(index, run)| Some((index, run.continued_by(place)?)));
         let before = continued.map(|(index, _)| self.runs.remove(index));
         let mut run = Run {
             pack,

@@ -277,8 +277,11 @@ impl Fill {
                     let reader = self.reader.clone();
                     let read = self.step(move |_| {
                         let hits = reader.read_page(page, &blobs).summaries;
-                        let hits = blobs.into_iter().zip(hits);
-                        hits.filter_map(|(blob, hit)| Some((blob, hit?))).collect::<Vec<_>>()
+                        blobs
+                            .into_iter()
+                            .zip(hits)
+                            .filter_map(|(blob, hit)| Some((blob, hit?)))
+                            .collect::<Vec<_>>()
                     });
                     found.extend(read.await?);
                 }

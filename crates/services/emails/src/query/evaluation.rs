@@ -238,8 +238,8 @@ pub(super) struct Listing {
 /// Returns the first `wanted` Emails of the result. Only those are sorted.
 fn list(view: &View, query: &EmailQuery, findings: &Findings, wanted: usize) -> Listing {
     let order = |one: &Row<'_>, other: &Row<'_>| {
-        let comparators = query.sort.iter().zip(0..u64::BITS);
-        let mut orders = comparators.map(|(comparator, bit)| compare(comparator, bit, one, other));
+        let mut orders =
+            query.sort.iter().zip(0..u64::BITS).map(|(comparator, bit)| compare(comparator, bit, one, other));
         let tie = || (Reverse(one.received), one.id).cmp(&(Reverse(other.received), other.id));
         orders.find(|order| order.is_ne()).unwrap_or_else(tie)
     };

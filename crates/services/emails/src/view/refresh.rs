@@ -48,8 +48,12 @@ impl View {
         let is_shown = |mailbox: &Mailbox| {
             !mailbox.is_virtual && scope.is_none_or(|scope| scope.0.contains_key(&mailbox.id))
         };
-        let present = tree.entries.into_iter().filter_map(|entry| Some((entry.mailbox?, entry.subscribed)));
-        let present: Vec<_> = present.filter(|(mailbox, _)| is_shown(mailbox)).collect();
+        let present: Vec<_> = tree
+            .entries
+            .into_iter()
+            .filter_map(|entry| Some((entry.mailbox?, entry.subscribed)))
+            .filter(|(mailbox, _)| is_shown(mailbox))
+            .collect();
         let trash = present
             .iter()
             .find(|(mailbox, _)| mailbox.special_use.contains(SpecialUse::TRASH))

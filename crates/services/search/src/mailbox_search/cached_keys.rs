@@ -31,8 +31,12 @@ impl MailboxSearch<'_> {
         };
         let known = cache.find(&key).unwrap_or_else(|| Arc::new(N::new(&key.form)));
         let mut positions = UidCursor::among(known.uids());
-        let uids = found.messages.iter().map(|message| message.uid);
-        let missing: Vec<Uid> = uids.filter(|uid| positions.find(*uid).is_none()).collect();
+        let missing: Vec<Uid> = found
+            .messages
+            .iter()
+            .map(|message| message.uid)
+            .filter(|uid| positions.find(*uid).is_none())
+            .collect();
         if missing.is_empty() {
             return Ok(known);
         }
