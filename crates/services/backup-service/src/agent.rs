@@ -17,7 +17,6 @@ use replicas::{Pool, Replicas};
 use throttle::Pacer;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use topology::FeatureLevel;
 
 use crate::bodies::RecentBodies;
 use crate::health::{DestinationState, Failures};
@@ -85,8 +84,8 @@ pub(crate) struct BackupAgent {
     pub(crate) attached: Mutex<Option<Repository>>,
     /// The marker of the destination with which the last takeover has been compared.
     pub(crate) compared_marker: Mutex<Option<String>>,
-    /// The feature level at which this process has last looked whether the cluster's predecessor is still the right one.
-    pub(crate) predecessor_checked_at: Mutex<Option<FeatureLevel>>,
+    /// Whether this process has looked whether the cluster's predecessor is still the right one.
+    pub(crate) has_checked_predecessor: AtomicBool,
     /// Held while the destination is opened, which writes the node's marker.
     pub(crate) attaching: tokio::sync::Mutex<()>,
     /// Whether the replicas know what the destination has.
@@ -193,7 +192,7 @@ impl BackupAgent {
             destination_state: Mutex::default(),
             state_changed: tokio::sync::Notify::new(),
             compared_marker: Mutex::default(),
-            predecessor_checked_at: Mutex::default(),
+            has_checked_predecessor: AtomicBool::new(false),
             restore_problem: Mutex::default(),
             pool: Pool::new(store.environment().blocking_work(), READERS, READS_WAITING),
             catch_ups: Bulkhead::new(1),

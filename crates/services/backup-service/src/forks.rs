@@ -53,13 +53,19 @@ impl NodeBackups {
 
     /// Returns whether the cluster can record its relation to the backup.
     pub(crate) fn can_record(&self) -> bool {
-        self.access.get().is_some()
-            && self.store.replication().known_feature_level() >= Some(FeatureLevel::BACKUP_FORKS)
+        self.check_can_record().is_ok()
     }
 
     pub(crate) fn check_can_record(&self) -> Result<&TopologyAccess, StoreError> {
-        let access = self.access.get().filter(|_| self.can_record());
-        access.ok_or(StoreError::unavailable("this command needs `facteur cluster finalize-upgrade`"))
+        let known = self.store.replication().known_topology();
+        match self.access.get() {
+            Some(access) if known.is_some_and(|known| known.feature_level >= FeatureLevel::FLOOR) => {
+                Ok(access)
+            }
+            Some(_) | None => {
+                Err(StoreError::unavailable("the cluster serves no mail yet; see `facteur cluster status`"))
+            }
+        }
     }
 
     pub(crate) async fn record(&self, step: BackupStep) -> Result<(), StoreError> {
@@ -77,14 +83,6 @@ impl NodeBackups {
                 applied => return applied?.map_err(|rejection| StoreError::Internal(rejection.to_string())),
             }
         }
-    }
-
-    /// Below its feature level, the step is left out, and all unknown addresses and domains stay deferred.
-    pub(crate) async fn record_if_supported(&self, step: CatchUpStep) -> Result<(), StoreError> {
-        if self.store.replication().known_feature_level() < Some(FeatureLevel::AUTOMATIC_CATCH_UP) {
-            return Ok(());
-        }
-        self.record(BackupStep::CatchUp(step)).await
     }
 
     /// Ends all deferral. Histories are discarded only if the backup is at hand; otherwise they open again when it returns.

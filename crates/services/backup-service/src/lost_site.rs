@@ -55,7 +55,7 @@ impl BackupService {
             known.as_ref().and_then(|known| Some((known, known.sites.reconciliation.kept.as_ref()?)))
         else {
             return Err(StoreError::unavailable(
-                "only a takeover or recovery at feature level 13 records which mail the cluster has had; send the files by hand",
+                "no takeover or recovery has recorded which mail the cluster has had; send the files by hand",
             ));
         };
         if !known.backup.forks.is_empty() {

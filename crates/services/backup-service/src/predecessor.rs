@@ -1,8 +1,10 @@
 //! Keeps a new cluster from acting for the lost one whose backup it finds, until that is restored or known not to be wanted.
 
+use std::sync::atomic::Ordering;
+
 use backup::Destination;
 use mailstore::{ClusterId, StoreError};
-use topology::{BackupStep, FeatureLevel, PredecessorCluster, Topology};
+use topology::{BackupStep, PredecessorCluster, Topology};
 
 use crate::agent::BackupAgent;
 use crate::error::store_error;
@@ -58,7 +60,7 @@ impl NodeBackups {
         awaited: ClusterId,
     ) -> Result<(), StoreError> {
         // The setting only changes with a restart.
-        if *agent.predecessor_checked_at.lock() == Some(known.feature_level) {
+        if agent.has_checked_predecessor.load(Ordering::Relaxed) {
             return Ok(());
         }
         let destination = &agent.options.destination;
@@ -70,7 +72,7 @@ impl NodeBackups {
             }
             Some(true) => return Ok(()),
         }
-        *agent.predecessor_checked_at.lock() = Some(known.feature_level);
+        agent.has_checked_predecessor.store(true, Ordering::Relaxed);
         Ok(())
     }
 
@@ -85,10 +87,6 @@ impl NodeBackups {
             return self.forget_predecessor(NO_OTHER_CLUSTER).await;
         };
         if found != awaited {
-            if known.feature_level < FeatureLevel::CHANGED_PREDECESSOR {
-                tracing::warn!(%awaited, %found, "the new backup destination has another cluster; waiting for it needs `facteur cluster finalize-upgrade`");
-                return Ok(());
-            }
             self.record(BackupStep::ReplacePredecessor(found)).await?;
             tracing::info!(%awaited, %found, "the new backup destination has another cluster; waiting for its accounts instead");
         }

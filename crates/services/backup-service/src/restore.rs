@@ -46,7 +46,6 @@ use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
-use topology::FeatureLevel;
 
 use crate::error::store_error;
 use crate::identity::Resolution;
@@ -472,15 +471,14 @@ impl Restorer {
         if !is_served(saved.account) {
             target.note("the saved account had been removed; the restored one is not");
         }
-        if self.service.backups.store.feature_level() >= FeatureLevel::ATOMIC_ACCOUNT_CHANGES {
-            let finish = AccountCommand::FinishRestoration(restoration, LEASE_KEY);
-            match self.change(target, Command::Account(finish)).await {
-                // An account at its limit of tracking records evicts the lease.
-                Err(StoreError::Rejected(Rejection::DecisionConflict)) => {}
-                outcome => return outcome.map(|()| target.has_ended_lease = true),
+        let finish = AccountCommand::FinishRestoration(restoration, LEASE_KEY);
+        match self.change(target, Command::Account(finish)).await {
+            // An account at its limit of tracking records evicts the lease.
+            Err(StoreError::Rejected(Rejection::DecisionConflict)) => {
+                self.set_restoration(target, restoration).await
             }
+            outcome => outcome.map(|()| target.has_ended_lease = true),
         }
-        self.set_restoration(target, restoration).await
     }
 
     /// Reads the target account's content, and what an earlier restore of the same account stored there.
@@ -515,19 +513,10 @@ impl Restorer {
     /// index.
     fn outcome(&self, target: &mut Target, saved: Saved<'_>, index: u64) -> Restoration {
         let is_partial = target.is_partial && self.request.mailbox.is_none();
-        let can_record = self.service.backups.store.feature_level() >= FeatureLevel::PARTIAL_RESTORES;
         if is_partial && !saved.account.is_being_restored() {
-            target.note(if can_record {
-                "once the cause is fixed, the same command adds what is missing"
-            } else {
-                "once the cause is fixed, restore this address with --in-place to add what is missing"
-            });
+            target.note("once the cause is fixed, the same command adds what is missing");
         }
-        Restoration {
-            of: self.whole(saved.id),
-            is_complete: true,
-            partial_at: (is_partial && can_record).then_some(index),
-        }
+        Restoration { of: self.whole(saved.id), is_complete: true, partial_at: is_partial.then_some(index) }
     }
 
     async fn set_restoration(&self, target: &Target, restoration: Restoration) -> Result<(), StoreError> {

@@ -60,8 +60,7 @@ pub trait Source: Send + Sync {
     /// [`StoreError::ContentUnavailable`] when no replica has it, or when it cannot be read now.
     async fn body(&self, account: AccountId, blob: BlobId) -> Result<Bytes, StoreError>;
 
-    /// Returns the cluster's highest group, for the manifest. `None` disables manifests: older versions prune without
-    /// updating them, so none is written until the upgrade is finalized.
+    /// Returns the cluster's highest group, for the manifest. While it is unknown, no manifest is written.
     fn last_group(&self) -> Option<GroupId>;
 
     /// Returns the groups that were removed before they had any account, and that a backup therefore need not have.

@@ -8,7 +8,6 @@ use mailstore::message::MessageRecord;
 use mailstore::ports::{AccountSelector, MessageWithContent, in_batches};
 use mailstore::{BlobId, MailboxId, ReachedLimit, Rejection, StoreError, Uid};
 use tokio::sync::Notify;
-use topology::FeatureLevel;
 
 use super::Restorer;
 
@@ -32,17 +31,13 @@ pub(super) struct Outcome {
 impl Restorer {
     /// Given the stored UIDLs of its mailbox, the message keeps its identity.
     pub(super) fn prepare(
-        &self,
         saved: &MessageRecord,
         mut message: MessageWithContent,
         uidls: Option<&BTreeMap<Uid, Uidl>>,
     ) -> Prepared {
-        let keeps_thread = self.service.backups.store.feature_level() >= FeatureLevel::RESTORED_THREADS;
         message.uidl = uidls.and_then(|uidls| uidls.get(&saved.uid).cloned());
-        let identity = uidls.map(|_| MessageIdentity {
-            email_id: saved.email_id,
-            joined_thread: saved.joined_thread.filter(|_| keeps_thread),
-        });
+        let identity =
+            uidls.map(|_| MessageIdentity { email_id: saved.email_id, joined_thread: saved.joined_thread });
         Prepared { saved_uid: saved.uid, message, identity }
     }
 

@@ -53,7 +53,7 @@ impl Restorer {
         let backups = &self.service.backups;
         let step =
             if backups.is_catching_up() { CatchUpStep::Await(awaited) } else { CatchUpStep::Narrow(awaited) };
-        backups.record_if_supported(step).await
+        backups.record(BackupStep::CatchUp(step)).await
     }
 
     /// Ends the deferral, or reports that it goes on.

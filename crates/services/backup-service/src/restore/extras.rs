@@ -7,7 +7,6 @@ use mailstore::address::Address;
 use mailstore::annotation::{Annotate, AnnotationChange};
 use mailstore::command::{AccountCommand, Command, MailboxCommand, MessageCommand, NewDelivery};
 use mailstore::domain::DomainName;
-use mailstore::import::ImportCommand;
 use mailstore::login::AppPasswordError;
 use mailstore::members::{MembersCommand, MembersError};
 use mailstore::plural::counted;
@@ -17,7 +16,6 @@ use mailstore::time::Timestamp;
 use mailstore::{AccountId, Rejection, StoreError};
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
-use topology::FeatureLevel;
 
 use super::counterparts::Counterparts;
 use super::lease::LEASE_KEY;
@@ -248,7 +246,7 @@ impl Restorer {
             Part::Initial(command) => return self.change(target, Command::Account(command)).await,
             Part::Commands(commands) => {
                 for command in commands {
-                    match self.change(target, self.at_feature_level(command)).await {
+                    match self.change(target, command).await {
                         Err(StoreError::Rejected(rejection)) if ALREADY_APPLIED.contains(&rejection) => {}
                         outcome => outcome?,
                     }
@@ -283,17 +281,6 @@ impl Restorer {
             served => served,
         };
         Ok(member.map(|member| member.id))
-    }
-
-    /// Before level 13, the scripts of a copy can only be inactive. A secured account cannot be restored then.
-    fn at_feature_level(&self, command: Command) -> Command {
-        let can_withhold = self.service.backups.store.feature_level() >= FeatureLevel::SUPPORT_TOOLS;
-        match command {
-            Command::Import(ImportCommand::WithheldScript(script)) if !can_withhold => {
-                Command::Import(ImportCommand::Script(script))
-            }
-            command => command,
-        }
     }
 
     /// Finds the addresses that the saved account's grantees have here.

@@ -1,8 +1,8 @@
 //! One restore at a time for each account, through whichever node. Two at once would both find a message missing, and both
 //! store it.
 //!
-//! The lease is a tracking record of the account, as Sieve's `duplicate` writes: it is replicated, it expires, and every
-//! version that can restore applies it as a compare-and-set.
+//! The lease is a tracking record of the account, as Sieve's `duplicate` writes: it is replicated, it expires, and it is
+//! applied as a compare-and-set.
 
 use std::time::Duration;
 

@@ -4,7 +4,6 @@ use mailstore::StoreError;
 use mailstore::command::{AccountCommand, Command};
 use mailstore::numbering::{Leap, NumberingCommand};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use super::counters::{ClientKnowledge, numbers};
 use super::target::Target;
@@ -25,7 +24,6 @@ impl Restorer {
     ) -> Result<(), StoreError> {
         let store = &self.service.backups.store;
         let last = match saved.known {
-            _ if store.feature_level() < FeatureLevel::TAKEOVERS => return Ok(()),
             ClientKnowledge::Nothing => saved.state,
             ClientKnowledge::Until(last) | ClientKnowledge::Anything(last) => last,
         };

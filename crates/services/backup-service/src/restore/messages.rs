@@ -281,7 +281,7 @@ impl Restorer {
                     None => outcome.lost.push((message.0.uid, message.0.blob)),
                     Some(None) => outcome.present += 1,
                     Some(Some(content)) => {
-                        whole.push(self.prepare(&message.0, content, keeps_identities.then_some(uidls)))
+                        whole.push(Self::prepare(&message.0, content, keeps_identities.then_some(uidls)))
                     }
                 }
             }

@@ -8,7 +8,6 @@ use mailstore::ports::Import;
 use mailstore::query::MailboxRef;
 use mailstore::{ModSeq, StoreError};
 use mailstore_engine::read;
-use topology::FeatureLevel;
 
 use super::target::Target;
 use super::{Restorer, Saved};
@@ -16,8 +15,6 @@ use crate::show::{messages_of, own_mailboxes, uids_of};
 
 const UNTRACKED: &str = "the record of an import below feature level 7 is left out; repeating that import brings back mail that \
                          the user has deleted or moved";
-const LEVEL_TOO_LOW: &str =
-    "the record of imports is not restored: it needs `facteur cluster finalize-upgrade`";
 
 impl Restorer {
     /// Gives the mailboxes of an account that is being created their import origins. Call it after their messages are stored.
@@ -31,11 +28,6 @@ impl Restorer {
             } else if !status.untracked.is_empty() {
                 target.note(UNTRACKED);
             }
-        }
-        if !imported.is_empty() && self.service.backups.store.feature_level() < FeatureLevel::TRACKED_IMPORTS
-        {
-            target.fail(LEVEL_TOO_LOW.to_owned());
-            return Ok(());
         }
         if imported.is_empty() || self.request.is_dry_run {
             return Ok(());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use mailstore::StoreError;
-use topology::{BackupStep, FeatureLevel};
+use topology::BackupStep;
 
 use super::Restorer;
 use super::target::Target;
@@ -20,11 +20,7 @@ impl Restorer {
     pub(super) async fn hold_if_source_runs(&self, target: &mut Target) -> Result<(), StoreError> {
         let backups = &self.service.backups;
         let agent = backups.agent()?;
-        if self.request.is_dry_run
-            || agent.cluster()? == self.repository.cluster()
-            || !backups.can_record()
-            || backups.store.feature_level() < FeatureLevel::PREDECESSOR_CHECKS
-        {
+        if self.request.is_dry_run || agent.cluster()? == self.repository.cluster() || !backups.can_record() {
             return Ok(());
         }
         let ask = async || {

@@ -9,7 +9,6 @@ use mailstore::numbering::LOST_NUMBERS;
 use mailstore::support::SupportCommand;
 use mailstore_engine::read;
 use mailstore_engine::rows::MemoryRows;
-use topology::FeatureLevel;
 
 use super::parts::apply_locally;
 use super::target::Target;
@@ -30,7 +29,7 @@ impl Restorer {
         target: &Target,
         saved: Saved<'_>,
     ) -> Result<(), StoreError> {
-        if target.id != saved.id || self.service.backups.store.feature_level() < FeatureLevel::LOGIN_CHECKS {
+        if target.id != saved.id {
             return Ok(());
         }
         let restore = SupportCommand::RestoreAccess {

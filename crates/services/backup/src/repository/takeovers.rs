@@ -287,7 +287,7 @@ impl Repository {
             return Ok(false);
         }
         let before = self.ends().await?;
-        // Earlier versions do not answer.
+        // The other cluster may run a version that does not answer, but its changes give it away.
         Ok(self.is_answered(QUESTION, patience).await? || self.ends().await? != before)
     }
 

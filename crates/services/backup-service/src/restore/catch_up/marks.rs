@@ -43,9 +43,9 @@ impl CatchUp<'_> {
         self.restorer.change(target, Command::Message(MessageCommand::Deliver(delivery))).await
     }
 
+    /// Accounts store these keys, so the names must not change.
     fn key(&self, mark: Mark) -> TrackingKey {
         let name = match mark {
-            // Version 0.3.0 writes this one.
             Mark::Passed(Stage::Mail) => "caught up".to_owned(),
             Mark::Passed(Stage::Access) => "caught up with access".to_owned(),
             Mark::Passed(Stage::Addresses | Stage::Accounts) => "caught up with the address".to_owned(),

@@ -11,7 +11,7 @@ use mailstore::ports::backup::{RestoreDestination, RestoreProgress, RestoreReque
 use mailstore::time::Timestamp;
 use mailstore::{AccountId, GroupId, StoreError, Takeover, UidSet};
 use parking_lot::Mutex;
-use topology::{Awaited, BackupStep, CatchUpStep, FeatureLevel, Fork, ForkPoint, Forks};
+use topology::{Awaited, BackupStep, CatchUpStep, Fork, ForkPoint, Forks};
 
 use super::journal::Journal;
 use super::{CatchUp, position};
@@ -214,15 +214,13 @@ impl Restorer {
             .filter_map(DomainName::of)
             .filter(|name| state.awaited.domains.contains(name))
             .collect();
-        backups
-            .record_if_supported(CatchUpStep::Narrow(Awaited {
-                released: &state.awaited.released & &missing,
-                addresses: Some(missing),
-                accounts: (backups.store.feature_level() >= FeatureLevel::CATCH_UP_BY_ACCOUNT)
-                    .then(|| pass.failed.into_inner()),
-                domains,
-            }))
-            .await
+        let awaited = Awaited {
+            released: &state.awaited.released & &missing,
+            addresses: Some(missing),
+            accounts: Some(pass.failed.into_inner()),
+            domains,
+        };
+        backups.record(BackupStep::CatchUp(CatchUpStep::Narrow(awaited))).await
     }
 
     /// Forgets merged histories. The backup must have the result first, or the loss of this cluster would lose them after all.
