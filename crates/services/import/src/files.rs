@@ -1,6 +1,5 @@
 //! What Maildir and mbox have in common: walking a source tree, and owning an export directory.
 
-mod adopt;
 pub(crate) mod checksums;
 mod extras;
 pub(crate) mod inventory;

@@ -11,4 +11,4 @@ mod write;
 
 pub use source::MaildirSource;
 pub(crate) use tree::is_maildir;
-pub(crate) use write::{MaildirFiles, legacy_files};
+pub(crate) use write::MaildirFiles;

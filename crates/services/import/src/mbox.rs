@@ -4,7 +4,6 @@
 #[path = "../../../../fuzz/checks/mbox.rs"]
 pub(crate) mod checks;
 mod encoding;
-pub(crate) mod legacy;
 mod scan;
 mod separator;
 mod source;

@@ -130,10 +130,7 @@ impl Mover<'_> {
         let shared = is_import.then(|| migration.shared.take_subscriptions(&mut inventory));
         let left_out = self.options.select(&mut inventory);
         inventory.extras.subscriptions.extend(shared.into_iter().flatten());
-        if self.with_retries(|| self.target.adopt(self.source, &inventory)).await? {
-            // Every mailbox is compared again, even if it has not changed since the earlier version saw it.
-            self.state.names().iter().try_for_each(|name| self.state.forget(name))?;
-        }
+        self.with_retries(|| self.target.accept(&inventory)).await?;
         let AccountInventory { mailboxes, extras, findings, .. } = inventory;
         let mut report = Report::default();
         report.record(findings);

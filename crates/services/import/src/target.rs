@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicBool;
 use crate::error::ImportError;
 use crate::extras::Coverage;
 use crate::report::Finding;
-use crate::source::{AccountInventory, Alteration, FoundMailbox, Reader, Source, SourceCounters};
+use crate::source::{AccountInventory, Alteration, FoundMailbox, Reader, SourceCounters};
 
 /// Whether a target may write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -27,13 +27,12 @@ pub enum Mode {
 /// One account that receives mail.
 #[async_trait]
 pub trait Target: Send + Sync {
-    /// Lets the target read the source, to recognize an unmarked export of this account by an earlier version. Returns
-    /// whether it did. Called before [`prepare`](Self::prepare), and writes nothing.
+    /// Checks that the target may take this source. Called before [`prepare`](Self::prepare), and writes nothing.
     ///
     /// # Errors
-    /// Fails if the target holds data that is not this account's, or the source fails.
-    async fn adopt(&self, _source: &dyn Source, _inventory: &AccountInventory) -> Result<bool, ImportError> {
-        Ok(false)
+    /// Fails if the source is meant for another account.
+    async fn accept(&self, _inventory: &AccountInventory) -> Result<(), ImportError> {
+        Ok(())
     }
 
     /// Checks the target before the first mailbox is opened. `mailboxes` are all that will be opened.

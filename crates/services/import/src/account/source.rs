@@ -32,10 +32,6 @@ impl AccountSource {
     ) -> Result<(), ImportError> {
         let status = self.account.status(mailbox.map(|(id, _)| id)).await?;
         let name = mailbox.map(|(_, found)| &found.name);
-        if mailbox.is_none() && status.is_in_use.is_none() {
-            let reason = "not checked: the account's leader runs an older version";
-            inventory.findings.push(Finding::notice("rights and annotations", reason));
-        }
         inventory.extras.rights.extend(status.rights);
         let findings = status.annotations.iter().map(|entry| {
             let kind = if entry.as_str().starts_with(OWN_ENTRIES) {

@@ -25,7 +25,7 @@ use crate::extras::Coverage;
 use crate::identity::AccountIdentity;
 use crate::mover::MoveOptions;
 use crate::report::Finding;
-use crate::source::{AccountInventory, FoundMailbox, Source};
+use crate::source::{AccountInventory, FoundMailbox};
 use crate::state::State;
 use crate::target::{Mode, Outcome, Target, Writer};
 
@@ -109,14 +109,14 @@ impl AccountTarget {
 
 #[async_trait]
 impl Target for AccountTarget {
-    async fn adopt(&self, _: &dyn Source, inventory: &AccountInventory) -> Result<bool, ImportError> {
+    async fn accept(&self, inventory: &AccountInventory) -> Result<(), ImportError> {
         let Some((path, owner)) = &inventory.supplement else {
-            return Ok(false);
+            return Ok(());
         };
         self.is_supplement.store(true, Ordering::Relaxed);
         let account = self.account.storage.account_show(&self.account.selector).await?.account;
         let conflict = AccountIdentity::new(&account, None).conflict(Some(owner), path);
-        conflict.map_or(Ok(false), |accounts| Err(ImportError::OtherAccount {
+        conflict.map_or(Ok(()), |accounts| Err(ImportError::OtherAccount {
             path: path.clone(),
             accounts,
             remedy: "import it under that account's present address. If that account is lost, and this one replaces it, remove the file \
@@ -229,25 +229,18 @@ impl Context {
         self.candidates.get_or_try_init(|| Candidates::list(&self.account, ids, self.is_supplement)).await
     }
 
-    /// Returns whether the account is or may be in use; an older leader does not report it.
+    /// Returns whether the account was in use at the start.
     pub(super) fn is_in_use(&self) -> bool {
         self.status.is_in_use != Some(false)
     }
 
     /// Returns why the import may not modify existing data.
     pub(super) fn change_obstacle(&self) -> Option<&'static str> {
-        match self.status.is_in_use {
-            _ if self.force => None,
-            Some(is_in_use) => is_in_use.then_some(IN_USE),
-            None => Some("the account's leader runs an older version; --force overrides this"),
-        }
+        (!self.force && self.is_in_use()).then_some(IN_USE)
     }
 
     /// Returns why the import may not remove messages.
     pub(super) fn removal_obstacle(&self) -> Option<&'static str> {
-        if !self.status.is_tracking {
-            return Some("imports remove nothing before `facteur cluster finalize-upgrade`");
-        }
         let is_final = !self.status.has_undelete && !self.force;
         self.change_obstacle().or(is_final.then_some("undelete is off; --force removes them permanently"))
     }

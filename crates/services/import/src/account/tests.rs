@@ -26,7 +26,6 @@ use mailstore::undelete::DeletedQuery;
 use mailstore::{ModSeq, UidValidity};
 use simulation::{Session, World, WorldOptions};
 use tokio::sync::Semaphore;
-use topology::FeatureLevel;
 
 use super::*;
 use crate::flags::{named, names};
@@ -74,10 +73,9 @@ fn follow() -> MoveOptions {
 }
 
 impl Fixture {
-    async fn start(level: FeatureLevel) -> Self {
+    async fn start() -> Self {
         let mut world = World::new(&WorldOptions::single(1));
         let options = &mut world.machine_mut("node-1").options;
-        options.feature_level = level;
         options.node.message_bytes_max = MESSAGE_BYTES_MAX;
         options.node.undelete.retention = Some(Duration::from_hours(24));
         world.boot_all().await.expect("an empty disk starts");

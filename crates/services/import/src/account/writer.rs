@@ -63,33 +63,25 @@ enum Protocol {
     DryRun,
     /// With tracked import steps.
     Tracked(ImportOrigin),
-    /// With the commands of older versions, because the cluster supports no others yet or the source has no persistent
-    /// UIDs. These commands assign any UID they are given, so only messages from `numbered_from` on are sent with their
-    /// UIDs; the others are recognized by content.
-    Untracked { numbered_from: Option<Uid> },
+    /// With plain import commands, because the source has no persistent UIDs. Its messages get new ones, and are recognized by
+    /// content.
+    Untracked,
 }
 
 impl Protocol {
-    /// Creates or opens the mailbox. If the leader is too old to report an import status, also returns the previously
-    /// imported UIDs.
+    /// Creates or opens the mailbox.
     async fn begin(
         context: &Context,
         origin: Option<&ImportOrigin>,
         mailbox: &ImportedMailbox,
-    ) -> Result<(MailboxId, Self, UidMap), StoreError> {
-        if let Some(origin) = origin.filter(|_| context.status.is_tracking) {
+    ) -> Result<(MailboxId, Self), StoreError> {
+        if let Some(origin) = origin {
             let reply = context.step(origin, ImportStep::Open(mailbox.clone())).await?;
-            return Ok((reply.mailbox, Self::Tracked(origin.clone()), UidMap::new()));
+            return Ok((reply.mailbox, Self::Tracked(origin.clone())));
         }
         let Account { storage, selector } = &context.account;
         let begin = ImportedMailbox { uid_next: None, ..mailbox.clone() };
-        let reply = storage.import_mailbox(selector, begin).await?;
-        let numbered_from = reply.uid_next.filter(|_| reply.preserves_uids && origin.is_some());
-        let mut untracked = UidMap::new();
-        if numbered_from.is_some() && context.status.is_in_use.is_none() {
-            untracked.extend(reply.imported.iter().map(|uid| (uid, uid)));
-        }
-        Ok((reply.mailbox, Self::Untracked { numbered_from }, untracked))
+        Ok((storage.import_mailbox(selector, begin).await?.mailbox, Self::Untracked))
     }
 }
 
@@ -104,11 +96,11 @@ impl AccountWriter {
         if existing.is_some_and(|existing| existing.is_virtual) {
             return Err(StoreError::from(Rejection::VirtualMailbox).into());
         }
-        let (id, protocol, mut untracked) = match mode {
-            Mode::DryRun => (existing.map(|existing| existing.id), Protocol::DryRun, UidMap::new()),
+        let (id, protocol) = match mode {
+            Mode::DryRun => (existing.map(|existing| existing.id), Protocol::DryRun),
             Mode::Write => {
-                let (id, protocol, untracked) = Protocol::begin(&context, origin.as_ref(), &mailbox).await?;
-                (Some(id), protocol, untracked)
+                let (id, protocol) = Protocol::begin(&context, origin.as_ref(), &mailbox).await?;
+                (Some(id), protocol)
             }
         };
         let status = match id {
@@ -130,7 +122,7 @@ impl AccountWriter {
         let foreign = local_uids(&others);
         let same =
             status.untracked.into_iter().filter(|(validity, _)| Some(*validity) == mailbox.uid_validity);
-        untracked.extend(same.flat_map(|(_, uids)| uids));
+        let mut untracked: UidMap = same.flat_map(|(_, uids)| uids).collect();
         untracked.retain(|_, local| uids.is_empty() && !foreign.contains(*local));
         let was_deleted =
             existing.is_none() && context.state.seen(&mailbox.name).is_some_and(|seen| seen.messages > 0);
@@ -218,10 +210,7 @@ impl AccountWriter {
             pair.is_none()
         });
         let present = found.keys().copied().collect();
-        // Untracked changes would apply to a message other than the copy.
-        if self.context.status.is_tracking {
-            self.link(found).await?;
-        }
+        self.link(found).await?;
         Ok(present)
     }
 
@@ -254,21 +243,17 @@ impl AccountWriter {
         let (Some(mailbox), mut messages) = (self.id, batch.to_vec()) else {
             return Ok(());
         };
-        let reply: ImportReply = match &mut self.protocol {
+        let reply: ImportReply = match &self.protocol {
             Protocol::DryRun => return Ok(()),
             Protocol::Tracked(origin) => {
                 self.context.step(origin, ImportStep::Messages { mailbox, messages }).await?
             }
-            Protocol::Untracked { numbered_from } => {
-                let from =
-                    numbered_from.filter(|from| messages.iter().all(|message| message.uid >= Some(*from)));
-                for message in messages.iter_mut().filter(|_| from.is_none()) {
+            Protocol::Untracked => {
+                for message in &mut messages {
                     message.uid = None;
                 }
                 let Account { storage, selector } = &self.context.account;
-                let reply = storage.import_messages(selector, mailbox, messages).await?;
-                *numbered_from = reply.uid_next.filter(|_| from.is_some() && reply.preserves_uids);
-                reply
+                storage.import_messages(selector, mailbox, messages).await?
             }
         };
         let mut batch: Vec<_> = batch.iter().collect();
@@ -349,13 +334,8 @@ impl Writer for AccountWriter {
             listed,
             is_in_use: context.is_in_use(),
         };
-        match untracked.adopt(&context.account, id, source).await? {
-            Some(uids) => self.link(uids).await?,
-            None => {
-                if let Protocol::Untracked { numbered_from } = &mut self.protocol {
-                    *numbered_from = None;
-                }
-            }
+        if let Some(uids) = untracked.adopt(&context.account, id, source).await? {
+            self.link(uids).await?;
         }
         Ok(())
     }
@@ -395,20 +375,11 @@ impl Writer for AccountWriter {
             self.forget_vacancies(id).await?;
         }
         self.check_superseded(id, is_complete, &mut outcome).await?;
-        // A missing message can keep its UID in a later run only while UIDNEXT stays below it.
-        let uid_next = numbers.uid_next.filter(|_| is_complete);
-        let highest_modseq = numbers.highest_modseq;
-        match &self.protocol {
-            Protocol::Tracked(origin) => {
-                let finish = ImportStep::Finish { mailbox: id, uid_next, highest_modseq };
-                self.context.step(origin, finish).await?;
-            }
-            Protocol::Untracked { numbered_from: Some(_) } => {
-                let Account { storage, selector } = &self.context.account;
-                let mailbox = ImportedMailbox { uid_next, highest_modseq, ..self.mailbox.clone() };
-                storage.import_mailbox(selector, mailbox).await?;
-            }
-            Protocol::Untracked { numbered_from: None } | Protocol::DryRun => {}
+        if let Protocol::Tracked(origin) = &self.protocol {
+            // A missing message can keep its UID in a later run only while UIDNEXT stays below it.
+            let uid_next = if is_complete { numbers.uid_next } else { None };
+            let finish = ImportStep::Finish { mailbox: id, uid_next, highest_modseq: numbers.highest_modseq };
+            self.context.step(origin, finish).await?;
         }
         outcome.findings.extend(self.verify(id).await?);
         if self.renumbered > 0 {

@@ -68,7 +68,8 @@ pub(crate) struct MailboxRecord {
     pub(crate) uid_next: Option<u32>,
     /// `None` until an export of the mailbox has finished.
     pub(crate) messages: Option<u64>,
-    /// Whether the mailbox may hold messages in the form of the versions that wrote no manifest.
+    /// Whether an earlier version adopted the mailbox from an export without a manifest. Its Maildir files may have the names of
+    /// such an export.
     #[serde(default)]
     pub(crate) is_adopted: bool,
     /// UIDs of messages that an earlier version adopted without comparing them, as a sequence set. They may be another

@@ -16,17 +16,16 @@ use mailstore::{UidSet, UidValidity};
 use parking_lot::Mutex;
 
 use crate::error::ImportError;
-use crate::files::adopt::{adopt, leftovers};
-use crate::files::blocking;
 use crate::files::extras::ExtrasWriter;
 use crate::files::layout::Layout;
 use crate::files::manifest::{Line, MANIFEST, MailboxRecord, Manifest};
 use crate::files::write::{MailboxFiles, is_temporary, make_private};
+use crate::files::{blocking, walk};
 use crate::identity::AccountIdentity;
 use crate::maildir::MaildirFiles;
 use crate::mbox::MboxFile;
 use crate::report::Finding;
-use crate::source::{AccountInventory, FoundMailbox, Source};
+use crate::source::FoundMailbox;
 use crate::state::digest;
 use crate::target::{Mode, Outcome, Target, Writer};
 use crate::uids;
@@ -44,8 +43,6 @@ struct Export {
     layout: Layout,
     account: AccountIdentity,
     manifest: Mutex<Manifest>,
-    /// The manifest for a directory that has none but was recognized as this account's.
-    adopted: Mutex<Option<Manifest>>,
     /// The open directory, whose lock keeps other exports out.
     lock: Mutex<Option<File>>,
 }
@@ -56,7 +53,6 @@ impl FileTarget {
     pub fn new(root: PathBuf, layout: Layout, account: AccountIdentity) -> Self {
         Self(Arc::new(Export {
             manifest: Mutex::new(Manifest::new(account.address.to_string(), layout)),
-            adopted: Mutex::default(),
             lock: Mutex::default(),
             root,
             layout,
@@ -87,21 +83,6 @@ impl FileTarget {
 
 #[async_trait]
 impl Target for FileTarget {
-    async fn adopt(&self, source: &dyn Source, inventory: &AccountInventory) -> Result<bool, ImportError> {
-        let is_unclaimed = |export: &Export| {
-            let has_manifest = export.root.join(MANIFEST).symlink_metadata().is_ok();
-            Ok(!has_manifest && !is_empty(&export.root).map_err(ImportError::file(&export.root))?)
-        };
-        if !self.with(is_unclaimed).await? {
-            return Ok(false);
-        }
-        self.with(Export::check_ancestors).await?;
-        let manifest = Manifest::new(self.0.account.address.to_string(), self.0.layout);
-        let manifest = adopt(&self.0.root, manifest, source, inventory).await?;
-        *self.0.adopted.lock() = Some(manifest);
-        Ok(true)
-    }
-
     async fn prepare(&self, mailboxes: &[FoundMailbox], mode: Mode) -> Result<Vec<Finding>, ImportError> {
         let mailboxes = mailboxes.to_vec();
         self.with(move |export| export.prepare(&mailboxes, mode)).await
@@ -154,11 +135,6 @@ impl Export {
             manifest.rewrite(&self.root).map_err(ImportError::file(&self.root))?;
         }
         let mut findings = Vec::new();
-        if self.adopted.lock().is_some() {
-            let reason =
-                format!("has no {MANIFEST} file; adopted as an earlier export of {}", self.account.address);
-            findings.push(Finding::notice(self.root.display(), reason));
-        }
         if manifest.mailboxes.values().any(|record| record.is_adopted) {
             let reason = "not part of this export; kept, and an import of the directory includes it";
             let paths = leftovers(&self.root, &self.root, &manifest);
@@ -168,7 +144,7 @@ impl Export {
         Ok(findings)
     }
 
-    /// Returns the messages in a mailbox's files that the adoption could not verify.
+    /// Returns the messages in a mailbox's files that an earlier version adopted without verifying them.
     fn unverified(&self, name: &MailboxName, files: &dyn MailboxFiles) -> UidSet {
         let manifest = self.manifest.lock();
         let record = manifest.mailboxes.get(&self.layout.path(name));
@@ -202,7 +178,6 @@ impl Export {
 
     fn read_manifest(&self) -> Result<Manifest, ImportError> {
         let manifest = Manifest::read(&self.root).map_err(ImportError::file(&self.root.join(MANIFEST)))?;
-        let manifest = manifest.or_else(|| self.adopted.lock().clone());
         let reason = match manifest {
             Some(manifest) if manifest.account != self.account.address.as_str() => format!(
                 "it holds an export of {}; give each account a directory of its own, for example with %u",
@@ -223,7 +198,7 @@ impl Export {
                 return Ok(Manifest::new(self.account.address.to_string(), self.layout));
             }
             None => format!(
-                "it is not empty and has no {MANIFEST} file that names its account; export to an empty directory"
+                "it is not empty and has no {MANIFEST} file that names its account; move it away, or export to an empty directory"
             ),
         };
         Err(refuse(&self.root, reason))
@@ -283,13 +258,12 @@ impl Export {
         if components.any(|part| self.root.join(part).is_symlink()) {
             return Err(refuse(&path, "it is a symbolic link, or below one"));
         }
-        let is_adopted = self.manifest.lock().mailboxes.get(&key).is_some_and(|record| record.is_adopted);
         let files: io::Result<Option<Box<dyn MailboxFiles>>> = match self.layout {
-            Layout::Mbox => {
-                MboxFile::open(&path, validity, is_adopted).map(|file| Some(Box::new(file?) as _))
-            }
+            Layout::Mbox => MboxFile::open(&path, validity).map(|file| Some(Box::new(file?) as _)),
             Layout::Maildir | Layout::NestedMaildir => {
                 let owner = digest(format!("{} {} {name}", self.account.address, validity.get()).as_bytes());
+                let is_adopted =
+                    self.manifest.lock().mailboxes.get(&key).is_some_and(|record| record.is_adopted);
                 MaildirFiles::open(&path, validity, owner, is_adopted)
                     .map(|files| Some(Box::new(files?) as _))
             }
@@ -334,6 +308,36 @@ impl Export {
         }
         Ok(findings)
     }
+}
+
+/// Lists the mailboxes in or below `directory` that the manifest does not have.
+fn leftovers(root: &Path, directory: &Path, manifest: &Manifest) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let path = entry.path();
+        let name = entry.file_name();
+        let (name, Ok(found)) = (name.as_encoded_bytes(), entry.metadata()) else {
+            continue;
+        };
+        let (is_mailbox, has_children) = match manifest.layout {
+            Layout::Mbox => (
+                found.is_file() && found.len() > 0 && !name.starts_with(b".") && !walk::is_metadata(name),
+                name.ends_with(b".sbd"),
+            ),
+            layout => (
+                layout.is_occupied(&path),
+                layout == Layout::NestedMaildir && !walk::matches(name, "cur new tmp"),
+            ),
+        };
+        let key = path.strip_prefix(root).ok().and_then(Path::to_str);
+        if is_mailbox && key.is_none_or(|key| !manifest.mailboxes.contains_key(key)) {
+            paths.push(path.clone());
+        }
+        if has_children && found.is_dir() {
+            paths.extend(leftovers(root, &path, manifest));
+        }
+    }
+    paths
 }
 
 pub(crate) fn refuse(path: &Path, reason: impl Into<String>) -> ImportError {

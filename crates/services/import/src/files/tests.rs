@@ -1,9 +1,9 @@
 //! Accounts that are read from and written to real directories.
 
-mod adopt;
 mod export;
 mod maildir;
 mod mbox;
+mod old_exports;
 mod round_trip;
 
 use std::collections::BTreeMap;

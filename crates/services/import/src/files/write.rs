@@ -18,11 +18,6 @@ pub(crate) trait MailboxFiles: Send {
     /// Returns the messages that are completely written.
     fn present(&self) -> UidSet;
 
-    /// Returns the present messages that should be written again, because their old form has lost details.
-    fn outdated(&self) -> UidSet {
-        UidSet::new()
-    }
-
     /// Creates the empty mailbox if it does not exist.
     fn create(&mut self) -> io::Result<()>;
 

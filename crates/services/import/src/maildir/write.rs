@@ -68,7 +68,7 @@ impl MaildirFiles {
             let name = name.as_encoded_bytes();
             let own = Exported::parse(name).filter(|exported| exported.owner == owner);
             let own = own.map(|exported| (exported.uid, exported.size));
-            match own.or_else(|| name::legacy(name).filter(|_| is_adopted)) {
+            match own.or_else(|| if is_adopted { name::legacy(name) } else { None }) {
                 None if is_metadata(name) => {}
                 None => return Ok(None),
                 Some((_, size)) if entry.metadata()?.len() < size => incomplete.push(entry.path()),
@@ -257,25 +257,6 @@ impl Message {
         line.extend(self.uidl.as_ref().and_then(Uidl::position).map(|position| format!("O{position} ")));
         line + ":" + &self.base + "\n"
     }
-}
-
-/// Returns the UIDVALIDITY and the messages of a Maildir, if only a version without a manifest has written to it.
-pub(crate) fn legacy_files(folder: &Path) -> io::Result<Option<(UidValidity, BTreeMap<Uid, PathBuf>)>> {
-    let Some(validity) = MaildirMetadata::read(folder).map_err(io::Error::other)?.uid_validity else {
-        return Ok(None);
-    };
-    let mut files = BTreeMap::new();
-    for entry in list(&folder.join("cur"))?.into_iter().chain(list(&folder.join("new"))?) {
-        let name = entry.file_name();
-        match name::legacy(name.as_encoded_bytes()) {
-            None if is_metadata(name.as_encoded_bytes()) => {}
-            // A truncated file cannot be verified, and the export would replace it.
-            Some((_, size)) if entry.metadata()?.len() < size => return Ok(None),
-            Some((uid, _)) if !files.contains_key(&uid) => drop(files.insert(uid, entry.path())),
-            Some(_) | None => return Ok(None),
-        }
-    }
-    Ok(Some((validity, files)))
 }
 
 fn list(directory: &Path) -> io::Result<Vec<fs::DirEntry>> {

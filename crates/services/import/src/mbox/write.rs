@@ -13,7 +13,6 @@ use mailstore::{Uid, UidSet, UidValidity};
 
 use crate::files::write::{MailboxFiles, create_private, make_private, replace_with, temporary};
 use crate::mbox::encoding::encode;
-use crate::mbox::legacy::{self, LegacyEntry};
 use crate::mbox::scan::{Ambiguity, Entry, scan};
 use crate::mbox::status::Writer;
 
@@ -36,14 +35,13 @@ pub(crate) struct MboxFile {
 
 enum Message {
     Old(Entry),
-    Legacy(LegacyEntry),
     /// A message without its bytes, and their offset and length in the spool.
     Spooled(MessageWithContent, u64, usize),
 }
 
 impl MboxFile {
     /// Reads the file if it exists. `None`: it holds something that no export of this mailbox wrote.
-    pub(crate) fn open(path: &Path, uid_validity: UidValidity, is_adopted: bool) -> io::Result<Option<Self>> {
+    pub(crate) fn open(path: &Path, uid_validity: UidValidity) -> io::Result<Option<Self>> {
         let mut mbox = Self {
             path: path.to_owned(),
             uid_validity,
@@ -59,18 +57,6 @@ impl MboxFile {
             found => found?.len(),
         };
         let file = File::open(path)?;
-        let mut messages = BTreeMap::new();
-        let add = |message: MessageWithContent, offset, length| {
-            let flags = message.flags;
-            let entry = Message::Legacy(LegacyEntry { offset, length, flags });
-            messages.extend(message.uid.map(|uid| (uid, entry)));
-        };
-        if is_adopted && legacy::read(&mut BufReader::new(&file), add)? == Some(uid_validity) {
-            mbox.old = Some((file, size));
-            mbox.messages = messages;
-            mbox.is_changed = true;
-            return Ok(Some(mbox));
-        }
         let mut contents = scan(&mut BufReader::new(&file))?;
         let is_own = |entry: &Entry| matches!(entry.writer, Writer::Facteur(_));
         let is_own = contents.uid_validity == Some(uid_validity) && contents.entries.iter().all(is_own);
@@ -99,14 +85,6 @@ impl MboxFile {
                 content: read(&self.spool, *offset, *length)?.into(),
                 ..message.clone()
             }),
-            Message::Legacy(entry) => {
-                let decoded =
-                    legacy::decode(&read(&self.old, entry.offset, entry.length)?, entry.offset == 0);
-                Ok(MessageWithContent {
-                    flags: entry.flags.clone(),
-                    ..decoded.ok_or_else(concurrent_change_error)?.0
-                })
-            }
             Message::Old(entry) => {
                 let length = usize::try_from(entry.end - entry.start).map_err(io::Error::other)?;
                 let decoded = entry.decode(&read(&self.old, entry.start, length)?);
@@ -128,7 +106,6 @@ impl MboxFile {
     fn base(&self, uid_next: Option<Uid>) -> String {
         let keywords = self.messages.values().flat_map(|message| match message {
             Message::Old(entry) => &entry.flags.keywords,
-            Message::Legacy(entry) => &entry.flags.keywords,
             Message::Spooled(message, ..) => &message.flags.keywords,
         });
         let keywords: BTreeSet<&str> = keywords.map(Keyword::as_str).collect();
@@ -142,11 +119,6 @@ impl MboxFile {
 impl MailboxFiles for MboxFile {
     fn present(&self) -> UidSet {
         self.messages.keys().copied().collect()
-    }
-
-    fn outdated(&self) -> UidSet {
-        let outdated = self.messages.iter().filter(|(_, message)| matches!(message, Message::Legacy(_)));
-        outdated.map(|(uid, _)| *uid).collect()
     }
 
     fn create(&mut self) -> io::Result<()> {

@@ -79,7 +79,7 @@ impl Fixture {
 
 #[tokio::test(start_paused = true)]
 async fn arrivals_flags_and_fresh_expunges_need_no_second_pass() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     // They fill more than one response, which must not cut off the expunged one.
     for number in 0..300 {
         fixture.append(&format!("{number}\r\nX: {}", "x".repeat(4000))).await;
@@ -97,7 +97,7 @@ async fn arrivals_flags_and_fresh_expunges_need_no_second_pass() {
 
 #[tokio::test(start_paused = true)]
 async fn mail_that_leaves_with_its_mailbox_is_found_by_the_next_pass() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.append("kept").await;
     fixture.create("Moved", &["moved"]).await;
     fixture.create("Deleted", &["deleted"]).await;
@@ -124,7 +124,7 @@ async fn mail_that_leaves_with_its_mailbox_is_found_by_the_next_pass() {
 
 #[tokio::test(start_paused = true)]
 async fn mail_that_escapes_five_passes_is_named() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.create("1", &["restless"]).await;
     let (report, passes) = fixture
         .export_during(async |fixture, pass| {
@@ -141,7 +141,7 @@ async fn mail_that_escapes_five_passes_is_named() {
 
 #[tokio::test(start_paused = true)]
 async fn mail_that_leaves_the_account_is_named_however_much_arrives() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.create("Work", &["one", "two"]).await;
     let (report, passes) = fixture
         .export_during(async |fixture, pass| {
@@ -162,7 +162,7 @@ async fn mail_that_leaves_the_account_is_named_however_much_arrives() {
 
 #[tokio::test(start_paused = true)]
 async fn pass_is_final_if_what_it_missed_is_already_written() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.create("1", &["restless"]).await;
     fixture.create("Work", &["slow"]).await;
     let (report, passes) = fixture
@@ -180,7 +180,7 @@ async fn pass_is_final_if_what_it_missed_is_already_written() {
 
 #[tokio::test(start_paused = true)]
 async fn mailbox_that_a_later_pass_finds_is_described_under_its_name_in_the_maildir() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.create("Work", &["one"]).await;
     let (report, _) = fixture
         .export_during(async |fixture, pass| {
@@ -227,7 +227,7 @@ async fn mailbox_that_a_later_pass_finds_is_described_under_its_name_in_the_mail
 
 #[tokio::test(start_paused = true)]
 async fn large_mailbox_is_listed_in_parts_and_written_whole() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     let count = u32::try_from(EXPORT_MESSAGES_MAX + 1).expect("a count");
     let messages: Vec<_> = (1..=count).map(|uid| (uid, "alike")).collect();
     fixture.import_untracked(count + 1, &messages).await;
@@ -240,7 +240,7 @@ async fn large_mailbox_is_listed_in_parts_and_written_whole() {
 
 #[tokio::test(start_paused = true)]
 async fn failure_to_list_again_leaves_the_missed_mail_named() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.create("Work", &["one"]).await;
     let export = fixture.complete_export().await;
     let mut first = Some(fixture.items().await);

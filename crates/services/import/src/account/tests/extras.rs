@@ -38,7 +38,7 @@ impl Fixture {
 #[tokio::test(start_paused = true)]
 async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused() {
     for local_change in ["none", "script", "mail"] {
-        let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let mut fixture = Fixture::start().await;
         fixture.maildir("old", &THREE);
         fs::write(fixture.path(SCRIPT), "discard;").expect("written");
         fixture.import("old").await;
@@ -75,7 +75,7 @@ async fn deleted_script_is_removed_only_if_unchanged_and_the_account_is_unused()
 
 #[tokio::test(start_paused = true)]
 async fn missing_or_unreadable_script_directory_removes_no_script() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     let (sieve, away) = (fixture.path("home/sieve"), fixture.path("away"));
     fixture.maildir("home/Maildir", &THREE);
     fs::create_dir(&sieve).expect("created");
@@ -98,7 +98,7 @@ async fn missing_or_unreadable_script_directory_removes_no_script() {
 
 #[tokio::test(start_paused = true)]
 async fn revoked_right_is_removed_or_reported_by_every_run() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     let result =
         |kind: &str, rights: &str| (vec![format!("{kind} INBOX: rights of anyone")], rights.to_owned());
     let refused = |name: &str| [Finding::skipped(format!("{name}: rights"), "refused").about(Part::Rights)];
@@ -116,7 +116,7 @@ async fn revoked_right_is_removed_or_reported_by_every_run() {
 
 #[tokio::test(start_paused = true)]
 async fn removed_subscription_is_reported_by_every_run() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &[]);
     fixture.maildir("old/.Work", &[]);
     fs::write(fixture.path("old/subscriptions"), "INBOX\nWork\n").expect("written");
@@ -130,7 +130,7 @@ async fn removed_subscription_is_reported_by_every_run() {
 
 #[tokio::test(start_paused = true)]
 async fn scripts_and_rights_replace_nothing_in_an_account_in_use() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     let script = |name| ScriptName::parse(name).expect("a name");
     let store = async |fixture: &Fixture, source, scripts: [(&'static str, &'static str); 2]| {
         let extras = AccountExtras {
@@ -177,7 +177,7 @@ async fn script_written_here_stays_active_and_unchanged_unless_forced() {
         ),
     ];
     for (local, at_source, expected, forced) in cases {
-        let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let fixture = Fixture::start().await;
         let Account { storage, selector } = &fixture.account;
         fixture.maildir("old", &[]);
         fs::create_dir(fixture.path("old/sieve")).expect("created");
@@ -214,7 +214,7 @@ async fn script_written_here_stays_active_and_unchanged_unless_forced() {
 
 #[tokio::test(start_paused = true)]
 async fn scripts_and_rights_of_an_unrecorded_import_are_reported_by_every_run() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.import("old").await;
     fixture.import_rights("lr", &[]).await;

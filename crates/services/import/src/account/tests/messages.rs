@@ -4,35 +4,31 @@ use super::*;
 
 #[tokio::test(start_paused = true)]
 async fn second_source_with_the_same_uidvalidity_only_adds() {
-    for level in [FeatureLevel::SCRIPTS, FeatureLevel::DELIVERY_FALLBACKS] {
-        let fixture = Fixture::start(level).await;
-        fixture.maildir("one", &THREE);
-        fixture.maildir("two", &[(1, "x"), (2, "y")]);
-        assert_eq!([fixture.import("one").await, fixture.import("two").await], [[3, 0, 0], [2, 0, 0]]);
-        assert_eq!([fixture.import("one").await, fixture.import("two").await], [[0, 3, 0], [0, 2, 0]]);
-        let describe = fixture.describe("INBOX").await;
-        assert!(describe.starts_with("1:a 2:b 3:c ") && describe.split(' ').count() == 5, "{describe}");
-    }
+    let fixture = Fixture::start().await;
+    fixture.maildir("one", &THREE);
+    fixture.maildir("two", &[(1, "x"), (2, "y")]);
+    assert_eq!([fixture.import("one").await, fixture.import("two").await], [[3, 0, 0], [2, 0, 0]]);
+    assert_eq!([fixture.import("one").await, fixture.import("two").await], [[0, 3, 0], [0, 2, 0]]);
+    let describe = fixture.describe("INBOX").await;
+    assert!(describe.starts_with("1:a 2:b 3:c ") && describe.split(' ').count() == 5, "{describe}");
 }
 
 /// RFC 9051 §2.3.1.1.
 #[tokio::test(start_paused = true)]
 async fn late_message_is_not_numbered_below_uidnext() {
-    for level in [FeatureLevel::SCRIPTS, FeatureLevel::DELIVERY_FALLBACKS] {
-        let mut fixture = Fixture::start(level).await;
-        fixture.maildir("old", &THREE);
-        fixture.import("old").await;
-        fixture.append("here").await;
-        let next = fixture.mailbox("INBOX").await.and_then(|inbox| inbox.uid_next).expect("a UID").get();
-        fixture.maildir("old", &[(1, "a"), (2, "b"), (3, "c"), (4, "late")]);
-        assert_eq!([fixture.import("old").await, fixture.import("old").await], [[1, 3, 0], [0, 4, 0]]);
-        assert_eq!(fixture.describe("INBOX").await, format!("1:a 2:b 3:c {}:here {next}:late", next - 1));
-    }
+    let mut fixture = Fixture::start().await;
+    fixture.maildir("old", &THREE);
+    fixture.import("old").await;
+    fixture.append("here").await;
+    let next = fixture.mailbox("INBOX").await.and_then(|inbox| inbox.uid_next).expect("a UID").get();
+    fixture.maildir("old", &[(1, "a"), (2, "b"), (3, "c"), (4, "late")]);
+    assert_eq!([fixture.import("old").await, fixture.import("old").await], [[1, 3, 0], [0, 4, 0]]);
+    assert_eq!(fixture.describe("INBOX").await, format!("1:a 2:b 3:c {}:here {next}:late", next - 1));
 }
 
 #[tokio::test(start_paused = true)]
 async fn unused_account_follows_the_source_into_undelete() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.import("old").await;
     fixture.maildir("old", &[(1, "a"), (3, "c"), (4, "d")]);
@@ -47,7 +43,7 @@ async fn unused_account_follows_the_source_into_undelete() {
 #[tokio::test(start_paused = true)]
 async fn account_in_use_only_gains_mail_unless_forced() {
     for is_taken_over in [false, true] {
-        let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let mut fixture = Fixture::start().await;
         fixture.maildir("old", &THREE);
         fixture.import("old").await;
         let change = BackendChange::Proxy(BackendServer::parse("old.example.org").expect("a name"));
@@ -74,7 +70,7 @@ async fn account_in_use_only_gains_mail_unless_forced() {
 
 #[tokio::test(start_paused = true)]
 async fn mail_that_the_user_deleted_or_renamed_does_not_return() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.maildir("old/.Work", &[(1, "w")]);
     fixture.import("old").await;
@@ -89,7 +85,7 @@ async fn mail_that_the_user_deleted_or_renamed_does_not_return() {
 
 #[tokio::test(start_paused = true)]
 async fn restored_mail_is_not_mistaken_for_imported_mail() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.import_untracked(70_000, &[(1, "a"), (2, "b"), (1029, "here")]).await;
     let restored =
         AccountCommand::SetRestoration(Restoration { partial_at: None, of: None, is_complete: true });
@@ -108,7 +104,7 @@ async fn restored_mail_is_not_mistaken_for_imported_mail() {
 
 #[tokio::test(start_paused = true)]
 async fn renamed_and_emptied_mailboxes_are_followed_on_request() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.maildir("old/.Spam", &[(5, "s")]);
     fixture.import("old").await;
@@ -130,7 +126,7 @@ async fn import_of_an_older_version_continues() {
     let later = [(1, "a"), (3, "c"), (4, "d")];
     // Without its state file, nothing shows that the source ever had the second message.
     for (seen, removed, expected) in [(Some(seen), 1, "1:a 3:c 4:d"), (None, 0, "1:a 2:b 3:c 4:d")] {
-        let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let fixture = Fixture::start().await;
         fixture.import_untracked(4, &THREE).await;
         if let Some(seen) = seen {
             let state = State::open(&fixture.path("old.state")).expect("a state");
@@ -140,7 +136,7 @@ async fn import_of_an_older_version_continues() {
         assert_eq!([fixture.import("old").await, fixture.import("old").await], [[1, 2, removed], [0, 3, 0]]);
         assert_eq!(fixture.describe("INBOX").await, expected);
     }
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.import_untracked(4, &THREE).await;
     fixture.flag(3, "\\Deleted").await;
     fixture.maildir("other", &[(1, "x")]);
@@ -151,7 +147,7 @@ async fn import_of_an_older_version_continues() {
 
 #[tokio::test(start_paused = true)]
 async fn reused_source_uids_lose_no_mail() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.import("old").await;
     fixture.maildir("old", &[(1, "b"), (2, "x")]);
@@ -166,7 +162,7 @@ async fn reused_source_uids_lose_no_mail() {
 
 #[tokio::test(start_paused = true)]
 async fn oversized_message_and_excluded_mailbox_are_counted() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     let large = "x".repeat(usize::try_from(MESSAGE_BYTES_MAX).expect("small"));
     fixture.maildir("old", &[(1, "a"), (2, &large), (3, "c")]);
     fixture.maildir("old/.Junk", &THREE);
@@ -182,7 +178,7 @@ async fn oversized_message_and_excluded_mailbox_are_counted() {
 
 #[tokio::test(start_paused = true)]
 async fn keyword_over_the_limit_is_reported() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     let flags = named((0..KEYWORDS_MAX).map(|number| format!("k{number}")));
     fixture.session.append(&MailboxName::inbox(), b"a: b\r\n\r\n", flags).await.expect("appended");
     fixture.maildir("old", &[(1, "a")]);
@@ -196,7 +192,7 @@ async fn keyword_over_the_limit_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn numbered_mailbox_keeps_its_name_when_the_other_is_gone() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &[]);
     fixture.maildir("old/.&AOk-", &[(1, "composed")]);
     fixture.maildir("old/.e&AwE-", &[(1, "decomposed")]);

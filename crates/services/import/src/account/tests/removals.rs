@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test(start_paused = true)]
 async fn missing_message_directory_removes_nothing() {
     for (parts, is_complete) in [(&["new"][..], true), (&["cur"], false), (&["cur", "new"], false)] {
-        let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let fixture = Fixture::start().await;
         fixture.maildir("old", &[]);
         fixture.maildir("old/.Work", &THREE);
         fs::write(fixture.path("old/.Work/new/4.x"), text("d")).expect("written");
@@ -29,7 +29,7 @@ async fn missing_message_directory_removes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn archive_without_its_empty_directories_is_imported() {
-    let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let fixture = Fixture::start().await;
     fixture.maildir("old", &THREE);
     fixture.maildir("old/.Empty", &[]);
     fs::remove_file(fixture.path("old/cur/3.x:2,")).expect("removed");
@@ -45,7 +45,7 @@ async fn archive_without_its_empty_directories_is_imported() {
 #[tokio::test(start_paused = true)]
 async fn moved_message_stays_until_its_new_copy_is_imported() {
     for validity in [7, 8] {
-        let fixture = Fixture::start(FeatureLevel::NEWEST).await;
+        let fixture = Fixture::start().await;
         fixture.maildir("old", &THREE);
         fixture.import("old").await;
         fixture.maildir("old", &THREE[..2]);

@@ -5,7 +5,7 @@ use super::*;
 impl Fixture {
     /// Imports three messages, of which the user deletes `b` and moves `c` to Archive.
     async fn after_tidying() -> Self {
-        let mut fixture = Self::start(FeatureLevel::NEWEST).await;
+        let mut fixture = Self::start().await;
         fixture.maildir("old", &THREE);
         fixture.maildir("old/.Archive", &[]);
         fixture.import("old").await;
@@ -71,7 +71,7 @@ async fn purged_mail_that_may_have_returned_is_reported_once() {
 /// The source gets such a message from `export --only-new`.
 #[tokio::test(start_paused = true)]
 async fn copy_of_deleted_local_mail_is_reported() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.maildir("old", &[(1, "a")]);
     fixture.import("old").await;
     fixture.append("x").await;
@@ -83,7 +83,7 @@ async fn copy_of_deleted_local_mail_is_reported() {
 
 #[tokio::test(start_paused = true)]
 async fn renamed_mailbox_is_followed_and_deleted_mailbox_is_reported() {
-    let mut fixture = Fixture::start(FeatureLevel::NEWEST).await;
+    let mut fixture = Fixture::start().await;
     fixture.maildir("old", &[]);
     fixture.maildir("old/.Work", &[(1, "w")]);
     fixture.maildir("old/.Old", &[(1, "o")]);

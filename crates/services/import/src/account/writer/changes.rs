@@ -22,7 +22,7 @@ impl AccountWriter {
             (Protocol::Tracked(origin), Some(mailbox)) => {
                 self.context.change(origin, ImportStep::Changes { mailbox, flags, gone }).await
             }
-            (Protocol::Untracked { .. }, Some(mailbox)) => {
+            (Protocol::Untracked, Some(mailbox)) => {
                 let Account { storage, selector } = &self.context.account;
                 storage.import_changes(selector, mailbox, flags, UidSet::new()).await.map(|()| true)
             }

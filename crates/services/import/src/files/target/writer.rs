@@ -29,7 +29,6 @@ pub(crate) struct FileWriter {
     /// The mailbox's path in the manifest.
     key: String,
     present: UidSet,
-    outdated: UidSet,
     /// Messages that must stay as they are. They are not among the present ones.
     unverified: UidSet,
     before_restore: UidSet,
@@ -58,7 +57,6 @@ impl FileWriter {
             present: files.present().difference(&unverified),
             unverified,
             before_restore: before_restore.unwrap_or_default().intersection(&files.present()),
-            outdated: files.outdated(),
             files: (mode == Mode::Write).then(|| Arc::new(Mutex::new(files))),
         })
     }
@@ -120,7 +118,6 @@ impl Writer for FileWriter {
     }
 
     async fn identify(&mut self, _: &mut dyn Reader, listed: &UidSet) -> Result<(), ImportError> {
-        self.present = self.present.difference(&self.outdated.intersection(listed));
         self.before_restore = self.before_restore.difference(listed);
         Ok(())
     }

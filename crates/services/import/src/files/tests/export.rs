@@ -45,7 +45,13 @@ async fn directory_of_another_account_or_program_is_refused() {
         check(&tree, layout, "a@two.example", "an export of a@one.example").await;
         check(&tree, other, "a@one.example", "format").await;
         fs::rename(tree.path("out/.facteur-export"), tree.path("moved")).expect("moved");
-        check(&tree, layout, "a@one.example", "not recognized as an earlier export").await;
+        check(
+            &tree,
+            layout,
+            "a@one.example",
+            "has no .facteur-export file that names its account; move it away",
+        )
+        .await;
         fs::rename(tree.path("moved"), tree.path(".facteur-export")).expect("moved");
         check(&tree, layout, "a@one.example", "inside the export").await;
     }

@@ -17,7 +17,7 @@ const TO_OWNER: &str = "fileinto \"Other Users/ada@example.org/Team\";";
 impl Fixture {
     /// Starts with an active script. The user may file into the `Team` of another account.
     async fn with_script(actions: &str) -> Self {
-        let mut fixture = Self::start(FeatureLevel::NEWEST).await;
+        let mut fixture = Self::start().await;
         let world = &mut fixture.world;
         world.filter_deliveries(&simulation::sieve_filter());
         world.stop("node-1").await.expect("stopped");
