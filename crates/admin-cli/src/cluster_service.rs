@@ -58,7 +58,7 @@ pub trait ClusterService: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Fails if the node does not respond, or runs an earlier version.
+    /// Fails if the node does not respond.
     async fn processes(&self, with_metrics: bool) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Transfers a group's leadership to its replica on `node`.

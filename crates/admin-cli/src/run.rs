@@ -82,7 +82,6 @@ async fn dispatch(
     let format = command.common().output;
     let service = services.administration;
     let cluster = services.cluster;
-    domain::check_available(command, cluster).await?;
     match command {
         AdminCommand::Account(family) => account::run(&family.command, format, service, console).await?,
         AdminCommand::Alias(family) => alias::run(&family.command, format, service, console).await?,

@@ -6,7 +6,6 @@ use clap::{Args, Subcommand};
 use futures::future::ready;
 use futures::{StreamExt, TryStreamExt};
 use mailstore::account::AccountState;
-use mailstore::account::QuotaLimits;
 use mailstore::address::Address;
 use mailstore::domain::DomainName;
 use mailstore::forwarding::ForwardingError;
@@ -23,7 +22,7 @@ use serde_json::json;
 use super::account_file::{self, FileArguments};
 use super::login::{self, AllowArguments, AppPasswordCommand};
 use super::migration::{self, MigrationCommand};
-use super::quota::{LimitArguments, changed, warn_of_zero, write_quota_cells};
+use super::quota::{LimitArguments, given_limits, warn_of_zero, write_quota_cells};
 use super::rename::{self, RenameArguments};
 use super::support::{self, SupportCommand};
 use super::{domain, invalid, named, refused};
@@ -166,7 +165,7 @@ pub(crate) async fn run(
     match command {
         AccountCommand::Add { address, members, secret, limits, file } => {
             warn_of_zero(limits, console);
-            let limits = (limits.given() > 0).then(|| changed(QuotaLimits::default(), limits));
+            let limits = (limits.given() > 0).then(|| given_limits(limits));
             if let Some(path) = &file.file {
                 return account_file::add(path, file, limits, format, service, console).await;
             }
@@ -412,8 +411,8 @@ impl PasswordWarning {
         match self {
             Self::Imported if format == Format::Table => console.output.write_all(SCRAM_NOTE.as_bytes())?,
             Self::Weak => {
-                // The previous release accepted any password, and operators import passwords from other servers. So
-                // this is only a warning, and a failure to print it does not fail the command.
+                // Operators import passwords from other servers, so this is only a warning, and a failure to print it does not
+                // fail the command.
                 let _ = writeln!(
                     console.errors,
                     "facteur: this password is easy to guess; change it with `facteur account passwd \

@@ -76,7 +76,7 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
     if format == Format::Json {
         let value = json!({
             "problems": problems,
-            "unchecked": diagnosis.unchecked,
+            "unchecked": [],
             "cluster": id,
             "epoch": topology.epoch.0,
             "nodes": topology.nodes.len(),
@@ -101,7 +101,6 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
     for problem in &problems {
         writeln!(console.output, "PROBLEM: {problem}")?;
     }
-    doctor::write_unchecked(diagnosis, console)?;
     writeln!(console.output)?;
     let fields = [
         ("Cluster", id),
@@ -109,7 +108,7 @@ fn status(diagnosis: &Diagnosis, format: Format, console: &mut Console<'_>) -> R
         ("Nodes", topology.nodes.len().to_string()),
         ("Zones", zone_summary(topology)),
         ("Groups", format!("{}, target voters {}", topology.groups.len(), topology.voters)),
-        ("Feature level", describe_level(topology.feature_level, possible)),
+        ("Feature level", describe_level(topology)),
         ("Changes under way", changes.to_string()),
         ("Balancing", describe_balancing(snapshot).to_owned()),
         ("Splits", describe_splits(snapshot)),
@@ -125,12 +124,31 @@ fn describe_first_expiry(first_to_expire: Option<(String, &CertificateView)>) ->
     }
 }
 
-fn describe_level(level: FeatureLevel, possible: FeatureLevel) -> String {
-    if possible > level {
+fn describe_level(topology: &Topology) -> String {
+    let level = topology.feature_level;
+    let possible = topology.feature_level_possible();
+    if level < FeatureLevel::FLOOR {
+        let cause = match nodes_below(FeatureLevel::FLOOR, topology) {
+            Some(nodes) => format!("which is held back by {nodes}"),
+            None => "to which the storage nodes are raising it".to_owned(),
+        };
+        format!("{}; no mail is served below {}, {cause}", level.0, FeatureLevel::FLOOR.0)
+    } else if possible > level {
         format!("{}; all nodes support {} (cluster finalize-upgrade)", level.0, possible.0)
     } else {
         level.0.to_string()
     }
+}
+
+/// Names the nodes that do not support a level, with their versions. Lost nodes do not count.
+fn nodes_below(level: FeatureLevel, topology: &Topology) -> Option<String> {
+    let names: BTreeSet<String> = topology
+        .nodes
+        .values()
+        .filter(|node| node.state != NodeState::Lost && node.feature_level_max < level)
+        .map(|node| format!("{} ({})", node.name, node.version))
+        .collect();
+    (!names.is_empty()).then(|| names.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 fn describe_balancing(state: &ClusterState) -> &'static str {
@@ -228,11 +246,8 @@ async fn finalize(
     let level = topology.feature_level;
     let possible = topology.feature_level_possible();
     let present = topology.nodes.values().filter(|node| node.state != NodeState::Lost);
-    let highest = present.clone().map(|node| node.feature_level_max).max().unwrap_or(level);
-    let behind = present.filter(|node| node.feature_level_max < highest);
-    let behind: BTreeSet<String> = behind.map(|node| format!("{} ({})", node.name, node.version)).collect();
-    if !behind.is_empty() {
-        let behind = behind.into_iter().collect::<Vec<_>>().join(", ");
+    let highest = present.map(|node| node.feature_level_max).max().unwrap_or(level);
+    if let Some(behind) = nodes_below(highest, &topology) {
         writeln!(console.errors, "facteur: level {} is held back by {behind}", highest.0)?;
     }
     if possible > level {

@@ -67,15 +67,16 @@ pub(crate) async fn run(
 ) -> Result<(), CliError> {
     let diagnosis = diagnose_with(service, arguments.bundle.is_some()).await?;
     let problems = &diagnosis.problems;
-    let unchecked = &diagnosis.unchecked;
-    if let Some(path) = arguments.bundle.as_ref().filter(|_| !arguments.prints_bundle()) {
+    if let Some(path) = &arguments.bundle
+        && !arguments.prints_bundle()
+    {
         bundle::save(&diagnosis, path)?;
         writeln!(console.errors, "wrote {}", path.display())?;
     }
     if arguments.prints_bundle() {
         bundle::write(&diagnosis, &mut *console.output)?;
     } else if arguments.common.output == Format::Json {
-        write_json(Some(&diagnosis), |check| diagnosis.check_state(check), problems, unchecked, console)?;
+        write_json(Some(&diagnosis), |check| diagnosis.check_state(check), problems, console)?;
     } else {
         let mut table = TableWriter::begin(console.output, [("CHECK", Align::Left), ("STATE", Align::Left)]);
         for check in Check::ALL {
@@ -96,13 +97,11 @@ pub(crate) async fn run(
         for advice in diagnosis.advice() {
             write_finding("ADVICE", &advice, console)?;
         }
-        write_unchecked(&diagnosis, console)?;
     }
     console.output.flush()?;
-    match (problems.len(), unchecked.len()) {
-        (0, 0) => Ok(()),
-        (0, _) => Err(CliError::Unhealthy("not everything could be checked".to_owned())),
-        (count, _) => Err(CliError::Unhealthy(format!("found {}", counted(count, "problem")))),
+    match problems.len() {
+        0 => Ok(()),
+        count => Err(CliError::Unhealthy(format!("found {}", counted(count, "problem")))),
     }
 }
 
@@ -143,7 +142,7 @@ pub(crate) fn explain_failure(
         if check == Check::Nodes { CheckState::Problem } else { CheckState::Unknown }
     };
     match format {
-        Format::Json => write_json(None, state, &[problem], &[], console)?,
+        Format::Json => write_json(None, state, &[problem], console)?,
         Format::Table => write_problem(&problem, console)?,
     }
     console.output.flush()?;
@@ -160,18 +159,10 @@ fn write_finding(heading: &str, problem: &Problem, console: &mut Console<'_>) ->
     Ok(writeln!(console.output, "{heading}: {}\n  {advice}\n  {place}: {command}\n", problem.text)?)
 }
 
-pub(super) fn write_unchecked(diagnosis: &Diagnosis, console: &mut Console<'_>) -> Result<(), CliError> {
-    for what in &diagnosis.unchecked {
-        writeln!(console.output, "NOT CHECKED: {what}")?;
-    }
-    Ok(())
-}
-
 fn write_json(
     diagnosis: Option<&Diagnosis>,
     state: impl Fn(Check) -> CheckState,
     problems: &[Problem],
-    unchecked: &[String],
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let checks = Check::ALL.map(|check| (check.as_str(), state(check).as_str()));
@@ -186,11 +177,11 @@ fn write_json(
     };
     let advice = diagnosis.map(Diagnosis::advice).unwrap_or_default();
     let value = json!({
-        "healthy": problems.is_empty() && unchecked.is_empty(),
+        "healthy": problems.is_empty(),
         "checks": checks.into_iter().collect::<Value>(),
         "problems": problems.iter().map(describe).collect::<Value>(),
         "advice": advice.iter().map(describe).collect::<Value>(),
-        "unchecked": unchecked,
+        "unchecked": [],
         "first_backups": diagnosis.and_then(upkeep::first_backups_json),
         "nodes": diagnosis.map(upkeep::nodes_json).unwrap_or_default(),
     });

@@ -11,17 +11,10 @@ use mailstore::domain::{
 use mailstore::ports::Administration;
 use mailstore::{Rejection, StoreError};
 use serde::Serialize;
-use topology::{FeatureLevel, Topology};
 
-use super::account::AccountCommand;
-use super::acl::AclCommand;
-use super::team::TeamCommand;
-use crate::arguments::AdminCommand;
 use crate::arguments::addresses::parse_domain;
 use crate::arguments::consent::{Answer, ConsentArguments};
 use crate::arguments::size::human;
-use crate::cluster_service::ClusterService;
-use crate::commands::alias::AliasCommand;
 use crate::console::Console;
 use crate::error::CliError;
 use crate::output::list::list_all;
@@ -196,52 +189,6 @@ fn suspension(name: &DomainName, is_suspended: bool) -> DomainChange {
         name: name.clone(),
         settings: DomainSettings { is_suspended, ..DomainSettings::default() },
         fields: vec![DomainField::Suspended],
-    }
-}
-
-/// Fails at once if the command needs a feature level, and an upgrade is not finalized. The server would wait for it, because a
-/// new cluster has it within moments.
-pub(crate) async fn check_available(
-    command: &AdminCommand,
-    cluster: &dyn ClusterService,
-) -> Result<(), CliError> {
-    let domains = (FeatureLevel::TENANTS, "domains need `facteur cluster finalize-upgrade`");
-    let newer = (FeatureLevel::CUSTOMER_BORDERS, "this command needs `facteur cluster finalize-upgrade`");
-    let members = (FeatureLevel::MEMBERS, newer.1);
-    let (level, refusal) = match command {
-        AdminCommand::Domain(family) => match &family.command {
-            DomainCommand::Add { settings, .. } | DomainCommand::Set { settings, .. }
-                if settings.sets_hosting() =>
-            {
-                (FeatureLevel::UNHOSTED_DOMAINS, newer.1)
-            }
-            _ => domains,
-        },
-        AdminCommand::Member(_) => members,
-        AdminCommand::Team(family) if matches!(family.command, TeamCommand::Convert { .. }) => members,
-        AdminCommand::Team(_) | AdminCommand::Forward(_) | AdminCommand::Vacation(_) => newer,
-        AdminCommand::Alias(family)
-            if matches!(family.command, AliasCommand::List { domain: Some(_), .. }) =>
-        {
-            newer
-        }
-        AdminCommand::Account(family) => match &family.command {
-            AccountCommand::Add { members: given, .. } if !given.is_empty() => members,
-            AccountCommand::Purge { .. } => newer,
-            AccountCommand::List(list) if list.removed => newer,
-            AccountCommand::List(list) if list.domain.is_some() => domains,
-            _ => return Ok(()),
-        },
-        AdminCommand::Acl(family) if matches!(&family.command, AclCommand::Set { entry, .. } if entry.grantee.as_str().starts_with("*@")) => {
-            domains
-        }
-        _ => return Ok(()),
-    };
-    let is_too_early = |known: Topology| known.feature_level.max(known.founding_level) < level;
-    if cluster.topology().await?.is_some_and(is_too_early) {
-        Err(CliError::InvalidState(refusal))
-    } else {
-        Ok(())
     }
 }
 

@@ -339,17 +339,10 @@ async fn transfer(
     if snapshot.leader(group).is_none() {
         return Err(failed("cannot take over: there is no reachable leader of"));
     }
-    if snapshot.topology.records_layout() {
-        let pin = Command::Layout(LayoutStep::PinLeader(group, node));
-        snapshot.check_command(&pin, None)?;
-        service.submit(pin).await??;
-        note_pin(group, console)?;
-    } else {
-        writeln!(
-            console.errors,
-            "facteur: until `facteur cluster finalize-upgrade`, balancing may undo this within seconds"
-        )?;
-    }
+    let pin = Command::Layout(LayoutStep::PinLeader(group, node));
+    snapshot.check_command(&pin, None)?;
+    service.submit(pin).await??;
+    note_pin(group, console)?;
     service.transfer_leader(group, node).await?;
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
     while Instant::now() < deadline {
@@ -414,10 +407,7 @@ async fn begin_move(
     let command =
         Command::BeginChange { group, add_on: Some(to), remove: Some(remove), reason: ChangeReason::Order };
     quorum::submit(command, force, service).await?;
-    if topology.records_layout() {
-        note_pin(group, console)?;
-    }
-    Ok(())
+    Ok(note_pin(group, console)?)
 }
 
 pub(super) fn parse_group(text: &str) -> Result<GroupId, &'static str> {

@@ -20,7 +20,7 @@ use crate::console::Console;
 use crate::error::CliError;
 use crate::output::progress::{Part, Progress};
 use crate::output::{Format, confirm};
-use crate::snapshot::{ClusterSnapshot, ReplicaChange, known};
+use crate::snapshot::{ClusterSnapshot, ReplicaChange};
 
 /// How long `apply` waits for a node to free the space of replicas that have left it. Nodes compact once a minute.
 const COMPACTION_TIME_MAX: Duration = Duration::from_secs(90);
@@ -80,13 +80,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Commits a step that needs feature level 14.
 pub(super) async fn change_layout(step: LayoutStep, service: &dyn ClusterService) -> Result<(), CliError> {
-    if !known(service).await?.records_layout() {
-        return Err(CliError::InvalidState(
-            "this needs feature level 14; upgrade all nodes, then run `facteur cluster finalize-upgrade`",
-        ));
-    }
     service.submit(Command::Layout(step)).await??;
     Ok(())
 }

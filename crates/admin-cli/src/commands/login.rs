@@ -69,14 +69,9 @@ pub(super) async fn allow(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let account = &arguments.account.account;
-    // A server of an earlier version sets the kept rules too.
-    let before = service.account_show(account).await?.login_rules;
     let rules = LoginRules {
-        protocols: arguments.protocols.unwrap_or(before.protocols),
-        networks: match &arguments.networks {
-            Some(networks) => networks.0.clone(),
-            None => before.networks,
-        },
+        protocols: arguments.protocols.unwrap_or(Protocols::ALL),
+        networks: arguments.networks.as_ref().map(|networks| networks.0.clone()).unwrap_or_default(),
     };
     let change = RulesChange {
         rules,

@@ -23,7 +23,6 @@ const CUTOVER_FREEZE: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Subcommand)]
 pub enum MigrationCommand {
     /// Proxy sessions and deliveries to a backend (the legacy server), creating missing accounts
-    #[command(name = "proxy", alias = "forward")]
     Proxy {
         #[command(flatten)]
         accounts: AccountsArguments,
@@ -32,7 +31,6 @@ pub enum MigrationCommand {
         to: BackendServer,
     },
     /// Pause logins and deliveries on both servers for the final incremental import
-    #[command(name = "freeze", alias = "hold")]
     Freeze {
         #[command(flatten)]
         accounts: AccountsArguments,
@@ -41,10 +39,8 @@ pub enum MigrationCommand {
         time: Duration,
     },
     /// Stop proxying accounts and serve them from this cluster
-    #[command(name = "cutover", alias = "take-over")]
     Cutover(AccountsArguments),
     /// Undo a cutover and proxy accounts to their previous backend again
-    #[command(name = "rollback", alias = "give-back")]
     Rollback(AccountsArguments),
 }
 

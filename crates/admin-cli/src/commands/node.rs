@@ -7,7 +7,7 @@ use cluster_state::{Counting, Refusal};
 use mailstore::GroupId;
 use mailstore::ids::NodeId;
 use mailstore::plural::counted;
-use topology::{Command, FeatureLevel, Group, NodeState, Rejection, Topology};
+use topology::{Command, Group, NodeState, Rejection, Topology};
 
 use super::layout::{WaitArguments, check_moves};
 use super::quorum::{self, Disruption, ForceArguments};
@@ -213,7 +213,7 @@ async fn set_state(name: &str, state: NodeState, service: &dyn ClusterService) -
 /// Returns a node to service, or allows a removed node's name to rejoin. Returns the message to print.
 async fn uncordon(name: &str, service: &dyn ClusterService) -> Result<String, CliError> {
     if known(service).await?.blocked_nodes.contains(name) {
-        service.submit(Command::AdmitNode(name.to_owned())).await??;
+        allow_rejoin(name, service).await?;
         return Ok(format!("{name} may join again, with an empty data directory."));
     }
     set_state(name, NodeState::Active, service).await?;
@@ -332,27 +332,20 @@ async fn decommission(
         Ok(_) | Err(Rejection::NoSuchNode) => {}
         Err(rejection) => return Err(rejection.into()),
     }
-    let next = if bars_removed_nodes(service).await? && !reuse.reuse_name {
-        format!("A node with this name cannot join until you run `facteur node uncordon {name}`.")
-    } else {
+    let next = if reuse.reuse_name {
         allow_rejoin(name, service).await?;
         "A new node may reuse its name.".to_owned()
+    } else {
+        format!("A node with this name cannot join until you run `facteur node uncordon {name}`.")
     };
     let sentence =
         format!("{name} is no longer part of the cluster; it can be stopped and its disk wiped. {next}");
     confirm(format, console, &sentence)
 }
 
-/// Returns whether the feature level supports barring removed nodes from rejoining.
-async fn bars_removed_nodes(service: &dyn ClusterService) -> Result<bool, CliError> {
-    Ok(known(service).await?.feature_level >= FeatureLevel::NODE_BLOCKING)
-}
-
 /// Allows the next node with this name to join automatically.
 async fn allow_rejoin(name: &str, service: &dyn ClusterService) -> Result<(), CliError> {
-    if bars_removed_nodes(service).await? {
-        service.submit(Command::AdmitNode(name.to_owned())).await??;
-    }
+    service.submit(Command::AdmitNode(name.to_owned())).await??;
     Ok(())
 }
 

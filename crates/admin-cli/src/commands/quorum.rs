@@ -1,5 +1,5 @@
 //! The quorum check as a command makes it: before the prompt, and waiting for voters that are catching up. The server
-//! repeats it, unless it is of an earlier version.
+//! repeats it.
 
 use std::time::Duration;
 

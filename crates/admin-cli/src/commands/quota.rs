@@ -96,10 +96,8 @@ async fn set(
     if limits.given() == 0 {
         return Err(CliError::NothingToSet);
     }
-    // A server of an earlier version sets the kept limits too.
-    let before = service.account_show(account).await?.account.limits;
     let change = QuotaChange {
-        limits: changed(before, limits),
+        limits: given_limits(limits),
         keeps_storage: limits.storage.is_none(),
         keeps_messages: limits.messages.is_none(),
         keeps_mailboxes: limits.mailboxes.is_none(),
@@ -125,12 +123,12 @@ pub(super) fn warn_of_zero(limits: &LimitArguments, console: &mut Console<'_>) {
     }
 }
 
-/// Returns `before` with the given limits replaced.
-pub(super) fn changed(before: QuotaLimits, given: &LimitArguments) -> QuotaLimits {
+/// Returns the limits that the arguments set. The others are unlimited.
+pub(super) fn given_limits(given: &LimitArguments) -> QuotaLimits {
     QuotaLimits {
-        storage_bytes: given.storage.map_or(before.storage_bytes, |limit| limit.0),
-        messages: given.messages.map_or(before.messages, |limit| limit.0),
-        mailboxes: given.mailboxes.map_or(before.mailboxes, |limit| limit.0),
+        storage_bytes: given.storage.and_then(|limit| limit.0),
+        messages: given.messages.and_then(|limit| limit.0),
+        mailboxes: given.mailboxes.and_then(|limit| limit.0),
     }
 }
 

@@ -70,7 +70,7 @@ async fn effects_of_new_domain(
     let old_domain = DomainName::of(&before.account.address);
     let aliases = before.aliases.iter().filter(|alias| DomainName::of(alias) == old_domain);
     warnings.extend(aliases.map(|alias| format!("it still receives the mail for {alias}")));
-    // An earlier version has no borders, and cannot list the entries.
+    // The rename has succeeded, so a failure here must not fail the command.
     let entries = service.acl_list(&AccountSelector::Id(before.account.id)).await;
     let grants = |entry: &AclEntry| !entry.is_blocked && entry.rights != Rights::NONE;
     if entries.is_ok_and(|entries| entries.iter().any(grants)) {

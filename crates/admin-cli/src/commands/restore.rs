@@ -114,7 +114,7 @@ pub(crate) async fn run(
             Format::Table => write_table(&restored, arguments.dry_run, console)?,
         }
     }
-    // The server names the tokens that the backup lists. Earlier versions list none, and no backup those since its last run.
+    // The server names the tokens that the backup lists. An old backup lists none, and no backup those since its last run.
     let names_tokens = restored.iter().any(|step| step.address.is_none() && !step.notes.is_empty());
     let replaces_cluster = arguments.account.is_none() && arguments.cluster.from.is_some();
     if replaces_cluster && !names_tokens && restored.iter().any(|step| step.address.is_some()) {
@@ -300,13 +300,10 @@ pub(super) fn value(step: &RestoreProgress) -> Value {
         "already_present": present,
         "skipped": skipped,
         "failed": failed,
+        "lost": step.lost,
         "removed": 0,
         "failures": step.failures,
         "notes": step.notes,
-        // The keys of earlier releases.
-        "restored": stored,
-        "present": present,
-        "lost": step.lost,
     })
 }
 

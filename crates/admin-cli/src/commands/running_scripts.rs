@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::support::{InventoryItem, InventoryKind};
 
-/// The active script of an account and those of IMAPSIEVE; `None` if the caller's role or the cluster's version cannot list them.
+/// The active script of an account and those of IMAPSIEVE; `None` if they cannot be listed, as for some roles.
 pub(super) struct RunningScripts(Option<Vec<InventoryItem>>);
 
 impl RunningScripts {

@@ -5,7 +5,7 @@ mod takeover;
 
 use clap::{Args, Subcommand};
 use diagnosis::Check;
-use topology::{Command, FeatureLevel, SiteChange};
+use topology::{Command, SiteChange};
 
 use super::layout::WaitArguments;
 use super::node::POLL_INTERVAL;
@@ -94,9 +94,6 @@ pub(crate) async fn run(
         }
         SiteCommand::Remove { site, .. } => (SiteChange::Remove(site.name.clone()), false),
     };
-    if snapshot.topology.feature_level < FeatureLevel::SECOND_SITE {
-        return Err(CliError::InvalidState("a second site needs `facteur cluster finalize-upgrade`"));
-    }
     let submitted = Command::ChangeSites(change.clone());
     snapshot.check_command(&submitted, None)?;
     obtain_consent(command, &snapshot, console)?;
@@ -151,16 +148,13 @@ fn addition(
     let plain = SiteChange::Add(site.to_owned());
     let counted = SiteChange::AddWith(site.to_owned(), standbys.unwrap_or(topology.voters));
     let fits = |change: &SiteChange| snapshot.check_command(&Command::ChangeSites(change.clone()), None);
-    match (standbys, topology.feature_level >= FeatureLevel::STANDBY_SETS) {
-        (Some(count), _) if count > topology.voters => Err(CliError::Explained {
+    match standbys {
+        Some(count) if count > topology.voters => Err(CliError::Explained {
             message: format!("a group has at most as many standbys as voters: {}", topology.voters),
             exit: Exit::Usage,
         }),
-        (Some(_), true) => Ok(counted),
-        (Some(2..), false) => {
-            Err(CliError::InvalidState("several standbys need `facteur cluster finalize-upgrade`"))
-        }
-        (None, true) if topology.sites.standby.is_none() => {
+        Some(_) => Ok(counted),
+        None if topology.sites.standby.is_none() => {
             fits(&plain)?;
             if fits(&counted).is_ok() {
                 return Ok(counted);
@@ -172,7 +166,7 @@ fn addition(
             )?;
             Ok(plain)
         }
-        _ => Ok(plain),
+        None => Ok(plain),
     }
 }
 

@@ -8,7 +8,7 @@ use mailstore::StoreError;
 use mailstore::domain::DomainName;
 use mailstore::time::Timestamp;
 use serde::Serialize;
-use topology::{AdminRole, ApiToken, Command, FeatureLevel};
+use topology::{AdminRole, ApiToken, Command};
 
 use crate::arguments::addresses::parse_domain;
 use crate::cluster_service::Services;
@@ -86,9 +86,6 @@ pub(crate) async fn run(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let topology = known(services.cluster).await?;
-    if topology.feature_level.max(topology.founding_level) < FeatureLevel::REST_API {
-        return Err(CliError::InvalidState("tokens need `facteur cluster finalize-upgrade`"));
-    }
     match command {
         TokenCommand::Add(new) => add(new, format, services, console).await,
         TokenCommand::List => {

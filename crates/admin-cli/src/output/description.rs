@@ -4,7 +4,7 @@ use admin_access::reports::{History, Inventory};
 use mailstore::StoreError;
 use mailstore::ports::{AccountSelector, Administration};
 use mailstore::query::AccountInfo;
-use mailstore::support::{HistoryQuery, NOT_FINALIZED};
+use mailstore::support::HistoryQuery;
 use mailstore::target::TargetList;
 use serde_json::{Map, Value, json};
 
@@ -48,10 +48,10 @@ pub async fn describe_account(
     Ok(sections.into_iter().map(|(key, value)| (key.to_owned(), value)).collect())
 }
 
-/// Returns `None` for a report that this cluster does not keep, because it is switched off or needs a higher feature level.
+/// Returns `None` for a report that this cluster does not keep, because it is switched off.
 fn if_kept<T>(report: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
     match report {
-        Err(error) if error == NOT_FINALIZED || matches!(error, StoreError::Limit(_)) => Ok(None),
+        Err(StoreError::Limit(_)) => Ok(None),
         report => report.map(Some),
     }
 }

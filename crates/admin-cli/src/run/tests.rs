@@ -265,13 +265,22 @@ async fn size_of_a_leaderless_group_is_unknown() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn domain_commands_name_the_missing_step_of_an_upgrade() {
-    for command in
-        ["domain list", "account list --domain example.org", "acl set a@example.org INBOX *@example.org l"]
-    {
-        let text = run_on(&FakeCluster::default().upgraded(), command).await;
-        assert!(text.contains("domains need `facteur cluster finalize-upgrade`"), "{text}");
-    }
+async fn status_below_the_floor_names_the_node_until_it_is_declared_lost() {
+    let cluster = FakeCluster::held_back();
+    let text = run_on(&cluster, "cluster status").await;
+    assert!(
+        text.contains(" 15; no mail is served below 16, which is held back by node-3 (0.1.0)\n"),
+        "{text}"
+    );
+    let text = run_on(&cluster, "cluster members").await;
+    assert!(text.contains("node-3") && !text.contains("\n! "), "{text}");
+    let text = run_on(&cluster, "node replace node-3 --yes").await;
+    assert!(text.contains("node-3 is marked as lost"), "{text}");
+    let text = run_on(&cluster, "cluster status").await;
+    assert!(
+        text.contains(" 15; no mail is served below 16, to which the storage nodes are raising it\n"),
+        "{text}"
+    );
 }
 
 /// Every command that prompts for confirmation, the confirming answer, and the exit code without a terminal. A command
@@ -406,23 +415,6 @@ fn completions_include_commands() {
         write_completions(&arguments, &mut Program::command(), &mut output).expect("memory");
         let text = String::from_utf8(output).expect("text");
         assert!(text.contains("passwd") && text.contains("password-stdin"), "{shell}");
-    }
-}
-
-#[test]
-fn released_command_names_are_aliases() {
-    let names = [
-        ("forward", "proxy", "--to imap.old.example.org"),
-        ("hold", "freeze", "--for 1m"),
-        ("take-over", "cutover", ""),
-        ("give-back", "rollback", ""),
-    ];
-    for (released, primary, options) in names {
-        let parse = |name: &str| {
-            let line = format!("facteur account {name} anna@example.org {options}");
-            format!("{:?}", parsed(line.split_whitespace()).expect("a valid command"))
-        };
-        assert_eq!(parse(released), parse(primary), "{released}");
     }
 }
 

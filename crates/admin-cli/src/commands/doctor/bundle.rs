@@ -62,7 +62,7 @@ fn verdict(cluster: &Diagnosis) -> Value {
         "verdict": cluster.verdict(),
         "checks": checks.into_iter().collect::<Value>(),
         "problems": problems.into_iter().collect::<Value>(),
-        "unchecked": cluster.unchecked,
+        "unchecked": [],
     })
 }
 

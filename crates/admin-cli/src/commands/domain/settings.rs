@@ -45,10 +45,6 @@ pub struct SettingArguments {
 }
 
 impl SettingArguments {
-    pub(crate) fn sets_hosting(&self) -> bool {
-        self.hosted.is_some()
-    }
-
     /// Converts the given options to a change.
     pub(crate) fn change_of(&self, name: &DomainName) -> DomainChange {
         let limit = |given: Option<Limit>| given.and_then(|limit| limit.0);

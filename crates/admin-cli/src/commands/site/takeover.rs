@@ -8,7 +8,7 @@ use mailstore::ports::backup::{Backups, SavedAccounts};
 use mailstore::{Outage, StoreError};
 use rpc::TakeoverRequest;
 use tokio::time::Instant;
-use topology::{FeatureLevel, NodeState, TakeoverPlan};
+use topology::{NodeState, TakeoverPlan};
 
 use super::SiteArgument;
 use crate::arguments::consent::{Answer, ConsentArguments};
@@ -201,9 +201,7 @@ async fn ask_backup(
         let survivor = plan.voters.get(group).and_then(|(replica, node)| snapshot.replica(*node, *replica));
         survivor.is_some_and(|survivor| survivor.last_index < Some(*saved))
     });
-    let remedy = if snapshot.topology.feature_level < FeatureLevel::BACKUP_FORKS {
-        "Afterwards, `facteur restore` gets that mail back"
-    } else if plan.lost.is_empty() {
+    let remedy = if plan.lost.is_empty() {
         "The site catches up from it while it serves"
     } else {
         "Run `facteur backup catch-up` once all groups are restored"

@@ -50,7 +50,7 @@ fn node(number: u64) -> (NodeId, Node) {
         site: topology::DEFAULT_SITE.to_owned(),
         state: NodeState::Active,
         disk: Some(topology::DiskId([1; 16])),
-        feature_level_max: FeatureLevel(5),
+        feature_level_max: FeatureLevel::NEWEST,
         version: "0.1.0".into(),
     };
     (NodeId(number), node)
@@ -67,7 +67,7 @@ impl Default for FakeCluster {
         let founded = Topology {
             cluster: ClusterId([0xab; 16]),
             epoch: Epoch(0),
-            feature_level: FeatureLevel(4),
+            feature_level: FeatureLevel::FLOOR,
             voters: 3,
             next_node: NodeId(4),
             next_replica: ReplicaId(100),
@@ -98,7 +98,7 @@ impl Default for FakeCluster {
             zone: "rack-b".into(),
             site: None,
             disk: DiskId([4; 16]),
-            feature_level_max: FeatureLevel(5),
+            feature_level_max: FeatureLevel::NEWEST,
             version: "0.1.1".into(),
             returning: None,
         };
@@ -118,10 +118,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl FakeCluster {
-    /// Makes it a cluster that an earlier version has bootstrapped.
-    pub(super) fn upgraded(self) -> Self {
-        lock(&self.topology).as_mut().expect("founded").founding_level = FeatureLevel(0);
-        self
+    /// Returns a cluster below the floor, whose unreachable node has not been upgraded.
+    pub(super) fn held_back() -> Self {
+        let cluster = Self::default();
+        if let Some(topology) = lock(&cluster.topology).as_mut() {
+            let old = FeatureLevel(FeatureLevel::FLOOR.0 - 1);
+            topology.feature_level = old;
+            topology.nodes.get_mut(&SILENT).expect("a member").feature_level_max = old;
+        }
+        cluster
     }
 
     /// Starts moving group 1 from the second node to the fourth.
@@ -281,7 +286,7 @@ impl ClusterService for FakeCluster {
             }],
             ..ProcessReport::default()
         };
-        Ok(vec![node("node-1"), node("node-2")])
+        Ok(vec![node("node-1"), node("node-2"), ProcessReport { services: Vec::new(), ..node("node-4") }])
     }
 
     async fn transfer_leader(&self, group: GroupId, node: NodeId) -> Result<(), StoreError> {
