@@ -110,10 +110,10 @@ fn render(settings: &Settings, format: Format) -> String {
     }
 }
 
-/// The value stays in TOML, where durations and sizes keep their units. `key` stays as released.
+/// The value stays in TOML, where durations and sizes keep their units.
 fn as_json(option: &Effective) -> serde_json::Value {
     serde_json::json!({
-        "key": option.released_key(),
+        "key": option.key,
         "primary_key": option.key,
         "value": option.shown_value(),
         "origin": option.origin.to_string(),
@@ -148,9 +148,9 @@ mod tests {
     }
 
     #[test]
-    fn json_keeps_released_keys() {
+    fn json_has_the_name_under_both_keys() {
         let text = render(&settings(), Format::Json);
-        assert!(text.contains(r#""key": "backup.place""#), "{text}");
+        assert!(text.contains(r#""key": "backup.destination""#), "{text}");
         assert!(text.contains(r#""primary_key": "backup.destination""#), "{text}");
     }
 }

@@ -75,7 +75,7 @@ impl FileCheck<'_> {
         let Some(directory) = self.in_data_dir(&self.settings.tls.ca_dir) else {
             return;
         };
-        let key = self.settings.written_key("tls.ca_dir");
+        let key = "tls.ca_dir";
         let has = |name: &str| directory.join(name).exists();
         if has("ca.key") {
             self.pair(&named(&directory, "ca"), CertificateSetting::AuthorityDirectory(key), found);
@@ -120,12 +120,7 @@ impl FileCheck<'_> {
         {
             let problem = file_diagnostics::unreadable(&error, &self.user);
             let hint = "copy it from the directory in which `facteur pki init` created it";
-            found.push(file_diagnostics::line(
-                self.settings.written_key("tls.ca_dir"),
-                &path,
-                &problem,
-                hint,
-            ));
+            found.push(file_diagnostics::line("tls.ca_dir", &path, &problem, hint));
         }
     }
 
@@ -173,7 +168,7 @@ impl FileCheck<'_> {
             if let Some((file, Err(error))) = file.map(|file| (file, File::open(file))) {
                 let problem = file_diagnostics::unreadable(&error, &self.user);
                 found.push(file_diagnostics::line(
-                    self.settings.written_key(setting),
+                    setting,
                     file,
                     &problem,
                     "correct the path or create the file",
