@@ -72,7 +72,7 @@ pub struct BackupStats {
     /// The groups that the node leads and that have their first backup. The new group of a split is in neither list: its
     /// accounts are in the backup of the old one, and the split does not end before its first backup.
     pub saved_groups: Vec<GroupId>,
-    /// Those that lack it. A group is in neither list until the node has read its backup.
+    /// The groups that the node leads and that lack their first backup. A group is in neither list until the node has read its backup.
     pub unsaved_groups: Vec<GroupId>,
 }
 
@@ -100,7 +100,7 @@ pub(crate) struct BackupAgent {
     pub(crate) owes_yield: AtomicBool,
     /// Where each log ended when this process began.
     pub(crate) start_indexes: BTreeMap<GroupId, u64>,
-    /// The same at the machine's boot, if its clock may have been slow.
+    /// Where each log ended at the machine's boot, if its clock may have been slow.
     pub(crate) boot_indexes: std::sync::OnceLock<BTreeMap<GroupId, u64>>,
     /// The rank with which this node has found a copy of its cluster at the destination.
     pub(crate) yielded: Mutex<Option<Writer>>,
@@ -139,7 +139,7 @@ pub(crate) struct GroupBackup {
     pub(crate) requests: Mutex<BackupRequests>,
     pub(crate) times: Mutex<Times>,
     pub(crate) failures: Mutex<Failures>,
-    /// Whether any of its timelines has a complete run; `None` until the backup has been read.
+    /// Whether any of the group's timelines has a complete run; `None` until the backup has been read.
     pub(crate) has_first_run: Mutex<Option<bool>>,
 }
 

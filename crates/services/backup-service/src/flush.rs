@@ -66,7 +66,9 @@ impl BackupAgent {
         let mut needing_run = Vec::new();
         while let Some((id, group, flushed)) = flushes.next().await {
             match flushed {
-                Ok(Flushed::Complete) => drop(unsaved.remove(&id)),
+                Ok(Flushed::Complete) => {
+                    unsaved.remove(&id);
+                }
                 Ok(Flushed::NeedsRun) => needing_run.push((id, group)),
                 Err(error) => tracing::warn!(group = id.0, %error, "failed to flush the backup of a group"),
             }
@@ -79,7 +81,9 @@ impl BackupAgent {
                 self.flush_entries(id, &group).await
             };
             match flushing.await {
-                Ok(Flushed::Complete) => drop(unsaved.remove(&id)),
+                Ok(Flushed::Complete) => {
+                    unsaved.remove(&id);
+                }
                 Ok(Flushed::NeedsRun) => {}
                 Err(error) => tracing::warn!(group = id.0, %error, "failed to flush the backup of a group"),
             }

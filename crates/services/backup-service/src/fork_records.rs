@@ -18,9 +18,10 @@ impl NodeBackups {
     /// Keeps the histories that the cluster has merged or given up from returning in a later recovery or restore. Returns whether that is
     /// done; an open history or an unread destination delays it.
     pub(crate) async fn settle_histories(&self) -> Result<bool, StoreError> {
-        let Some(agent) = self.agent().ok().filter(|_| self.is_writer()) else {
+        let Ok(agent) = self.agent() else { return Ok(false) };
+        if !self.is_writer() {
             return Ok(false);
-        };
+        }
         agent.close_discarded_forks().await.map_err(store_error)?;
         let (settled, is_open) = agent.state(|state| (state.settled, !state.forks.is_empty()));
         if is_open || settled == Takeover::default() {

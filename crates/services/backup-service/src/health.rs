@@ -41,7 +41,7 @@ pub(crate) enum DestinationState {
     /// These nodes write elsewhere or nowhere.
     Split {
         nodes: Vec<String>,
-        /// Whether any of them has a voter. Standbys save nothing.
+        /// Whether any of these nodes has a voter. Standbys save nothing.
         has_voters: bool,
     },
 }
@@ -253,7 +253,7 @@ impl BackupAgent {
         self.first_failure(true)
     }
 
-    /// Likewise, except for unreadable bodies and misconfigured standbys: all other mail is saved nevertheless.
+    /// Returns why mail is not being saved, except for unreadable bodies and misconfigured standbys: all other mail is saved nevertheless.
     pub(crate) fn outage(&self) -> Option<String> {
         self.first_failure(false)
     }
@@ -268,11 +268,9 @@ impl BackupAgent {
             self.groups.lock().iter().find_map(|(id, group)| {
                 let failures = group.failures.lock();
                 let causes = [&failures.entries, &failures.accounts];
-                let cause = causes
-                    .into_iter()
-                    .find_map(Option::as_deref)
-                    .or(failures.bodies.as_deref().filter(|_| counts_all))
-                    .or(failures.pruning)?;
+                let of_bodies = if counts_all { failures.bodies.as_deref() } else { None };
+                let cause =
+                    causes.into_iter().find_map(Option::as_deref).or(of_bodies).or(failures.pruning)?;
                 Some(format!("the backup of group {} failed: {cause}", id.0))
             })
         })

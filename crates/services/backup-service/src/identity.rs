@@ -44,14 +44,15 @@ impl BackupService {
             (holder, _) => {
                 // A restored account may have an address that the backup does not know.
                 let source = holder.as_ref().and_then(|holder| holder.restoration?.of);
-                if let Some(id) = source.filter(|_| listed.is_none())
+                if let Some(id) = source
+                    && listed.is_none()
                     && repository.address_at(id, at).await.map_err(store_error)?.is_some()
                 {
                     return Ok(Resolution { id, former: None });
                 }
                 // A restore resumes from its source, not from a backup of its own partial result. In another cluster's backup,
                 // the holder's ID means that source.
-                let excluded = holder.filter(|_| is_own).map(|holder| holder.id);
+                let excluded = if is_own { holder.map(|holder| holder.id) } else { None };
                 owner_in_backup(repository, address, at, listed, excluded).await?
             }
         };
@@ -151,7 +152,8 @@ async fn owner_in_backup(
         Ok::<_, StoreError>(saved.as_ref() == Some(address))
     };
     // This usual case avoids reading the logs of all groups.
-    if let Some(listed) = listed.filter(|_| listed != excluded)
+    if let Some(listed) = listed
+        && Some(listed) != excluded
         && has_address(listed).await?
     {
         return Ok(listed);

@@ -65,7 +65,7 @@ impl NodeBackups {
         })
     }
 
-    /// Stores those of these bodies that the backup has.
+    /// Stores each of the given bodies that the backup has.
     pub fn recover_bodies(
         &self,
         group: GroupId,
@@ -119,8 +119,8 @@ impl BackupAgent {
         let known = self.replicas.topology_cache().get();
         let known = known.ok_or(StoreError::unavailable("the topology is not known yet"))?;
         let slots = (0..SLOT_COUNT).map(Slot).filter(|slot| known.slots.group_of(*slot) == group);
-        let others = known.groups.keys().copied().filter(|other| ![GroupId(0), group].contains(other));
-        let mut others: Vec<_> = others.into_iter().collect();
+        let mut others: Vec<_> =
+            known.groups.keys().copied().filter(|other| ![GroupId(0), group].contains(other)).collect();
         if u32::try_from(others.len() + 1).is_ok_and(|count| known.slots == SlotMap::even(count)) {
             others.clear();
         }

@@ -13,9 +13,6 @@ use crate::node_backups::NodeBackups;
 const NO_OTHER_CLUSTER: &str = "the backup has no other cluster with accounts";
 
 /// Returns the cluster that a new one with this ID may replace.
-///
-/// # Errors
-/// If the destination cannot be read.
 pub async fn find_predecessor(
     destination: &Destination,
     own: ClusterId,

@@ -80,12 +80,12 @@ pub(crate) struct Restorer {
 struct Saved<'a> {
     id: AccountId,
     account: &'a Account,
-    /// Its state at the requested time.
+    /// The account's state at the requested time.
     state: &'a AccountState,
     group: &'a GroupState,
-    /// The newest state that its clients may have seen.
+    /// The newest state that the account's clients may have seen.
     known: ClientKnowledge<'a>,
-    /// Its purge time, if it is to return as a removed account.
+    /// The account's purge time, if it is to return as a removed account.
     purge_after: Option<Timestamp>,
 }
 
@@ -361,8 +361,9 @@ impl Restorer {
         if let Some(existing) = existing.filter(|existing| !is_served(existing)) {
             return self.finish_removed(target, saved, existing).await;
         }
-        let Some(id) = existing.filter(|_| !self.request.is_dry_run).map(|existing| existing.id) else {
-            return self.restore_content(target, saved, existing, wanted).await;
+        let id = match existing {
+            Some(existing) if !self.request.is_dry_run => existing.id,
+            Some(_) | None => return self.restore_content(target, saved, existing, wanted).await,
         };
         // Another restore may finish the account meanwhile, and remove it again.
         let lease = match RestoreLease::acquire(self, id, target).await {
@@ -454,7 +455,9 @@ impl Restorer {
             self.add_extras(target, saved).await?;
         }
         self.end_earlier_logins(target, saved).await?;
-        if let Some(address) = target.step.address.as_ref().filter(|_| target.withholds_passwords) {
+        if let Some(address) = &target.step.address
+            && target.withholds_passwords
+        {
             target.note(&format!(
                 "the saved account still exists, so the copy has no password or app password; set one with `facteur account passwd {address}`"
             ));

@@ -34,13 +34,22 @@ pub(crate) async fn of_account(
     let mut until = Timestamp(u64::MAX);
     loop {
         let times = of_group(repository, found.group, created..=until).await?;
-        let starts = times.pitr_windows.iter().map(|(since, _)| since).chain(&times.states);
-        let first = starts.min().copied().filter(|first| *first > created);
+        let first = times
+            .pitr_windows
+            .iter()
+            .map(|(since, _)| since)
+            .chain(&times.states)
+            .min()
+            .copied()
+            .filter(|first| *first > created);
         saved.push(times);
         let has_moved = matches!(state.slot_state(id.slot())?, Some(SlotState::Owned { from: Some(_), .. }));
-        let Some(first) = first.filter(|_| has_moved) else {
+        let Some(first) = first else {
             return Ok(saved);
         };
+        if !has_moved {
+            return Ok(saved);
+        }
         until = Timestamp(first.0 - 1);
         (found, state) = match repository.account_at(id, Some(until)).await {
             Err(backup::Error::NoSuchAccount | backup::Error::Unrestorable(_)) => return Ok(saved),
@@ -55,8 +64,10 @@ async fn of_group(
     period: RangeInclusive<Timestamp>,
 ) -> backup::Result<GroupBackups> {
     let overview = repository.group(group).overview().await?;
-    let windows = overview.pitr_windows.into_iter();
-    let clipped = windows.map(|(since, until)| (since.max(*period.start()), until.min(*period.end())));
+    let clipped = overview
+        .pitr_windows
+        .into_iter()
+        .map(|(since, until)| (since.max(*period.start()), until.min(*period.end())));
     Ok(GroupBackups {
         group,
         pitr_windows: clipped.filter(|(since, until)| since <= until).collect(),

@@ -155,7 +155,9 @@ impl BackupAgent {
             return;
         };
         match self.replicas.boot_indexes(since, &self.start_indexes).await {
-            Ok(indexes) => drop(self.boot_indexes.set(indexes)),
+            Ok(indexes) => {
+                self.boot_indexes.get_or_init(|| indexes);
+            }
             Err(error) => {
                 tracing::warn!(%error, "failed to keep where the logs ended at the boot; a slow clock may leave its times in the backup")
             }
@@ -182,8 +184,12 @@ impl BackupAgent {
 
     /// Returns the groups that this node leads.
     pub(crate) fn led_groups(&self) -> Vec<(GroupId, Arc<GroupBackup>)> {
-        let leadership = self.store.replication().leadership().into_iter();
-        let led = leadership.filter_map(|(group, (_, leads))| leads.then_some(group));
+        let led = self
+            .store
+            .replication()
+            .leadership()
+            .into_iter()
+            .filter_map(|(group, (_, leads))| leads.then_some(group));
         let now = self.store.steady_now();
         led.map(|id| (id, self.group(id, now))).collect()
     }
@@ -300,7 +306,9 @@ impl BackupAgent {
         let (run, written) = saved?;
         group.failures.lock().accounts = None;
         self.counters.lock().written_bytes += written;
-        if let Some(archive) = group.archive.lock().await.as_mut().filter(|_| run.is_complete) {
+        if let Some(archive) = group.archive.lock().await.as_mut()
+            && run.is_complete
+        {
             archive.record_run(line, &run);
         }
         // Another node may have become the leader during the run.

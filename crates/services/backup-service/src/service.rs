@@ -102,7 +102,7 @@ impl BackupService {
     pub(crate) fn last_group(&self, repository: &Repository) -> Option<GroupId> {
         let agent = self.backups.agent().ok()?;
         let is_own = agent.replicas.topology_cache().get()?.cluster == repository.cluster();
-        agent.last_group().filter(|_| is_own)
+        if is_own { agent.last_group() } else { None }
     }
 
     /// Returns the backups of this cluster, or of another one at the same destination.
@@ -112,8 +112,12 @@ impl BackupService {
         let Some(other) = from.filter(|from| *from != own.cluster()) else {
             return Ok(own);
         };
-        let mut all = own.clusters().await.map_err(store_error)?.into_iter();
-        let found = all.find(|repository| repository.cluster() == other);
+        let found = own
+            .clusters()
+            .await
+            .map_err(store_error)?
+            .into_iter()
+            .find(|repository| repository.cluster() == other);
         found.ok_or(StoreError::Unavailable(Outage::NoSuchCluster))
     }
 

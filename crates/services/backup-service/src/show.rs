@@ -44,7 +44,9 @@ pub(crate) async fn show_account(
         bytes: mailbox.size_bytes,
     });
     let mut damage: Vec<String> = found.damage.iter().map(ToString::to_string).collect();
-    damage.extend(account.is_being_restored().then(|| SAVED_WHILE_RESTORING.to_owned()));
+    if account.is_being_restored() {
+        damage.push(SAVED_WHILE_RESTORING.to_owned());
+    }
     Ok(BackedUpAccount {
         address: account.address,
         as_of: found.as_of,

@@ -90,9 +90,11 @@ impl BackupAgent {
                     self.replicas.expect_history(group, LogPosition { term, index });
                 }
                 // Until the destination knows of this node's takeover, it has the abandoned history, which is expected to differ.
-                match heads.get(&group).filter(|_| writer.takeover <= takeovers.highest()) {
-                    Some(head) => repository.group(group).check_log_head(head, takeovers).await,
-                    None => Ok(()),
+                match heads.get(&group) {
+                    Some(head) if writer.takeover <= takeovers.highest() => {
+                        repository.group(group).check_log_head(head, takeovers).await
+                    }
+                    Some(_) | None => Ok(()),
                 }
             })
             .await

@@ -26,9 +26,6 @@ const EVERYTHING: StateQuery = StateQuery { at: None, accounts: Accounts::All };
 impl GroupFiles {
     /// Returns where a takeover has left the backup behind: the last term before it, and the last index up to which both logs agree. Returns
     /// `None` if the backup has nothing that the takeover has lost. Without the log's tail, no entry is known to agree.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn fork(&self, takeover: Takeover, tail: Option<&LogTail>) -> Result<Option<Position>> {
         let Some(tail) = tail.filter(|tail| tail.term < takeover.0) else {
             let term = self.last_terms(takeover).await?.pop_last();
@@ -59,13 +56,14 @@ impl GroupFiles {
     }
 
     /// Returns the histories that a takeover from this term has abandoned, the newest first.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn abandoned_histories(&self, takeover: Takeover, term: u64) -> Result<Vec<Takeover>> {
         let takeovers = self.takeovers().await?;
-        let terms = self.last_terms(takeover).await?.into_iter().rev();
-        let terms = terms.filter(|last| !Takeover::lies_between(*last, term));
+        let terms = self
+            .last_terms(takeover)
+            .await?
+            .into_iter()
+            .rev()
+            .filter(|last| !Takeover::lies_between(*last, term));
         let mut histories: Vec<_> = terms.map(|last| takeovers.of_term(last)).collect();
         histories.dedup();
         let newest = histories.first().copied();
@@ -91,9 +89,6 @@ impl GroupFiles {
     }
 
     /// Returns the state at a fork, or the last one before it that the backup still has.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn state_at_fork(&self, fork: Position) -> Result<Option<GroupState>> {
         let catalog = self.history(fork.term, fork.index).await?;
         match GroupReader::of(catalog, self.clone()).state(EVERYTHING).await {
@@ -103,9 +98,6 @@ impl GroupFiles {
     }
 
     /// Returns the addresses that a history has taken from their holders after an index, as far as its log is still there.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn released_after(&self, history: Takeover, index: u64) -> Result<BTreeSet<Address>> {
         let lines = self.history(history.0, u64::MAX).await?.lines;
         let mut segments = Vec::new();
@@ -133,8 +125,14 @@ impl GroupFiles {
 
     /// Returns the last term of each timeline before a takeover.
     async fn last_terms(&self, takeover: Takeover) -> Result<BTreeSet<u64>> {
-        let lines = self.all_files().await?.lines.into_values();
-        Ok(lines.filter_map(|files| Some(files.end()?.term)).filter(|term| *term < takeover.0).collect())
+        Ok(self
+            .all_files()
+            .await?
+            .lines
+            .into_values()
+            .filter_map(|files| Some(files.end()?.term))
+            .filter(|term| *term < takeover.0)
+            .collect())
     }
 
     /// Returns the files of the history that a term belongs to, up to an index.
@@ -229,9 +227,6 @@ impl GroupState {
     }
 
     /// Returns an account in a [state at a fork](GroupFiles::state_at_fork), if the group had it and it can be read.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn account_at_fork(&self, id: AccountId) -> Result<Option<MemoryRows>> {
         let fork = self.reader.catalog.last_index.unwrap_or(u64::MAX);
         let mut current = Some(self);

@@ -74,9 +74,6 @@ pub struct LogArchive {
 impl LogArchive {
     /// Resumes the group's newest timeline, or starts a new one if the log does not continue from its end. A timeline never
     /// spans a takeover or a claim, because the superseded nodes may still extend it.
-    ///
-    /// # Errors
-    /// Source and destination errors.
     pub async fn open(files: GroupFiles, source: &dyn Source) -> Result<Self> {
         let takeovers = files.check_writer().await?;
         if let Some(line) = files.timelines().await?.pop() {
@@ -365,8 +362,11 @@ impl LogArchive {
         if latest <= horizon {
             return Ok(());
         }
-        let setback = step.filter(|step| !step.is_forward()).map(ClockStep::size);
-        let error = setback.unwrap_or_default().max(Duration::from_millis(latest.0 - now.0));
+        let error = step
+            .filter(|step| !step.is_forward())
+            .map(ClockStep::size)
+            .unwrap_or_default()
+            .max(Duration::from_millis(latest.0 - now.0));
         self.redate(|_, time| if time > horizon { time.before(error) } else { time }).await
     }
 
@@ -393,9 +393,6 @@ impl LogArchive {
     }
 
     /// Reconciles the manifest if a write may have undone another node's update.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn reconcile_manifest(&mut self, retention: &Retention, now: Timestamp) -> Result<()> {
         if self.is_contended {
             self.files.reconcile_manifest(retention, now).await?;

@@ -30,9 +30,6 @@ impl GroupBodies {
     }
 
     /// Returns verified bodies in the order of `names`, with `None` for those that the packs lack.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn read(&mut self, names: &[BlobId]) -> Result<Vec<Option<Bytes>>> {
         if !names.iter().all(|name| self.index.contains(name)) {
             self.add_new_packs().await?;
@@ -41,9 +38,6 @@ impl GroupBodies {
     }
 
     /// Reads bodies back, and saves those again that are missing or damaged. Returns the ones that could not be saved.
-    ///
-    /// # Errors
-    /// Source and destination errors.
     pub async fn secure(
         &mut self,
         source: &dyn Source,

@@ -29,7 +29,7 @@ struct Outline {
 
 /// A chain of log files, as far as it has been followed.
 struct Branch {
-    /// Each with its writer. There is at least one.
+    /// The branch's log files, each with its writer. There is at least one.
     files: Vec<(SegmentName, Option<WriterId>)>,
     is_whole: bool,
 }
@@ -176,8 +176,7 @@ impl Search<'_> {
         let (names, writers): (BTreeSet<_>, BTreeSet<_>) = branch.files.iter().copied().unzip();
         self.files.segments.retain(|name| !names.contains(name));
         let is_near = |run: &RunName| {
-            let mut times = names.iter().map(|name| name.time);
-            times.any(|time| {
+            names.iter().map(|name| name.time).any(|time| {
                 (time.before(RUN_DISTANCE_MAX)..time.after(RUN_DISTANCE_MAX)).contains(&run.ended)
             })
         };
@@ -197,8 +196,13 @@ impl Search<'_> {
 
     /// Replaces the files in which two branches overlap. A later run makes the rest of the longer one usable.
     fn leave_gap(&mut self, short: &Branch, long: &Branch) {
-        let files = short.files.iter().chain(&long.files).map(|(name, _)| *name);
-        let names: BTreeSet<_> = files.filter(|name| name.first <= short.last_index()).collect();
+        let names: BTreeSet<_> = short
+            .files
+            .iter()
+            .chain(&long.files)
+            .map(|(name, _)| *name)
+            .filter(|name| name.first <= short.last_index())
+            .collect();
         let last = names.iter().max_by_key(|name| name.last.index);
         let gap = names
             .first()

@@ -21,7 +21,7 @@ pub(crate) struct Catalog {
     pub(crate) manifest_damage: Option<Damage>,
     /// Whether nodes that a recovery had abandoned have written files since. Their runs are left out.
     pub(crate) has_superseded: bool,
-    /// Set if it has only an abandoned history, up to this index. Its runs are then ordered by position.
+    /// Set if the catalog has only an abandoned history, up to this index. Its runs are then ordered by position.
     pub(crate) last_index: Option<u64>,
     /// Where two copies of the cluster have written, and it is unknown which to follow.
     pub(crate) undecided: Vec<Damage>,
@@ -115,9 +115,13 @@ impl Catalog {
     pub(crate) fn unchecked(&self) -> Option<Damage> {
         let mut damage = self.manifest_damage.clone()?;
         let (_, files) = self.lines.last_key_value()?;
-        let runs = files.runs.iter().map(|run| run.from.index);
-        let end = runs.chain(files.segments.iter().map(|segment| segment.last.index));
-        let end = end.max().unwrap_or_default();
+        let end = files
+            .runs
+            .iter()
+            .map(|run| run.from.index)
+            .chain(files.segments.iter().map(|segment| segment.last.index))
+            .max()
+            .unwrap_or_default();
         damage.detail = format!(
             "{}; not checked: whether a run has been lost, or a log file after entry {end}",
             damage.detail
@@ -134,8 +138,7 @@ impl Catalog {
     pub(crate) fn is_in_gap(&self, line: Timeline, run: &RunName, at: Timestamp) -> bool {
         let log = self.log_after(line, run);
         let end = log.iter().map(|segment| segment.last.index).max();
-        let mut runs = self.runs().into_iter();
-        let next = runs.rfind(|(_, next)| next.is_complete && next.ended > at);
+        let next = self.runs().into_iter().rfind(|(_, next)| next.is_complete && next.ended > at);
         at > run.ended
             && log.iter().all(|segment| segment.time < at)
             && next.is_some_and(|(_, next)| next.from.index > end.unwrap_or(run.from.index))
@@ -143,9 +146,8 @@ impl Catalog {
 
     /// Returns all runs, the newest first.
     pub(crate) fn runs(&self) -> Vec<(Timeline, RunName)> {
-        let lines = self.lines.iter();
-        let runs = lines.flat_map(|(line, files)| files.runs.iter().map(|run| (*line, *run)));
-        let mut runs: Vec<_> = runs.collect();
+        let mut runs: Vec<_> =
+            self.lines.iter().flat_map(|(line, files)| files.runs.iter().map(|run| (*line, *run))).collect();
         runs.sort_unstable_by_key(|(_, run)| std::cmp::Reverse(*run));
         if self.last_index.is_some() {
             runs.sort_by_key(|(line, run)| std::cmp::Reverse((*line, run.from.index)));
@@ -182,8 +184,7 @@ impl TimelineFiles {
 
     /// Returns the first and last entry that lie between complete runs and before the first log file.
     fn unlogged_entries(&self) -> Option<(u64, u64)> {
-        let complete = self.runs.iter().filter(|run| run.is_complete);
-        let positions = complete.map(|run| run.from.index);
+        let positions = self.runs.iter().filter(|run| run.is_complete).map(|run| run.from.index);
         let oldest = positions.clone().min()?;
         let newest = positions.max()?;
         let log_start = self.segments.first().map_or(u64::MAX, |segment| segment.first);

@@ -72,9 +72,9 @@ struct SlotSearch {
 /// What the backup of a source says about a slot that it is not known to have had.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum SearchOutcome {
-    /// The source has had it from the beginning.
+    /// The source has had the slot from the beginning.
     FirstOwner,
-    /// Its log has yet to be saved that far.
+    /// The source's log has yet to be saved that far.
     Pending,
     Missing,
 }
@@ -97,9 +97,6 @@ impl Repository {
     }
 
     /// Returns the groups that should be in the backup. `last_group` is the highest one that the caller knows of.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn expected_groups(&self, last_group: Option<GroupId>) -> Result<Vec<GroupId>> {
         let mut recorded = 0;
         let mut retired = BTreeSet::new();
@@ -126,9 +123,6 @@ impl Repository {
 
     /// Reads the state of every group at a point in time, without its accounts, and checks that no slot is left out.
     /// `last_group` is the highest group that the caller knows of.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn coverage(&self, at: Option<Timestamp>, last_group: Option<GroupId>) -> Result<Coverage> {
         let mut coverage = Coverage::default();
         let mut too_late = Vec::new();
@@ -142,7 +136,9 @@ impl Repository {
             match reader.state(StateQuery { at, accounts }).await {
                 Ok(Some(state)) if state.name.is_complete => {
                     coverage.add(*group, &state).await?;
-                    coverage.intact.extend((has_manifest && !state.is_truncated).then_some(*group));
+                    if has_manifest && !state.is_truncated {
+                        coverage.intact.insert(*group);
+                    }
                 }
                 Ok(Some(state)) => {
                     coverage.add(*group, &state).await?;
@@ -154,7 +150,11 @@ impl Repository {
                 Ok(None) if had_unmoved_accounts(&reader).await? => {
                     too_late.push(unsaved(&reader.files, "has no run from that time or before"));
                 }
-                Ok(None) => coverage.intact.extend(has_manifest.then_some(*group)),
+                Ok(None) => {
+                    if has_manifest {
+                        coverage.intact.insert(*group);
+                    }
+                }
                 Err(Error::Unrestorable(files)) => {
                     coverage.damage.extend(files);
                     coverage.damage.insert(unsaved(&reader.files, NO_READABLE_RUN));
@@ -228,9 +228,12 @@ impl Repository {
                     search.outcome = Some(outcome);
                 }
             }
-            let Some(mut state) = state.filter(|_| !slots.is_empty()) else {
+            let Some(mut state) = state else {
                 continue;
             };
+            if slots.is_empty() {
+                continue;
+            }
             state.load_move_sources(&sources, slots.clone(), wanted).await?;
             coverage.damage.extend(state.damage.iter().cloned());
             coverage.pending_moves.extend(state.pending_moves());

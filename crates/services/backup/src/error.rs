@@ -10,9 +10,9 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// A file or directory of a backup that is damaged or missing.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Damage {
-    /// Its path, relative to the backup destination.
+    /// The file's path, relative to the backup destination.
     pub file: String,
-    /// What is wrong with it.
+    /// What is wrong with the file.
     pub detail: String,
 }
 
@@ -36,13 +36,13 @@ pub enum Error {
     /// A referenced file does not exist.
     #[error("{object} is missing")]
     Missing {
-        /// Its name.
+        /// The object's name.
         object: String,
     },
     /// A file is corrupt.
     #[error("{object} is damaged: {detail}")]
     Damaged {
-        /// Its name.
+        /// The object's name.
         object: String,
         /// What is wrong.
         detail: &'static str,

@@ -25,15 +25,15 @@ use crate::state::{AccountState, Accounts, CLOCK_SKEW_MAX, GroupState, StateQuer
 /// Slots that are restored from the group that has released them.
 #[derive(Clone, Debug)]
 pub struct Handover {
-    /// That group.
+    /// The group that released the slots.
     pub from: GroupId,
     /// The group that has got them.
     pub to: GroupId,
     /// The slots.
     pub slots: BTreeSet<Slot>,
-    /// The time of their state.
+    /// The time of the slots' state.
     pub as_of: Timestamp,
-    /// Whether that is their state at the release, and not an earlier one.
+    /// Whether the slots have their state at the release, and not an earlier one.
     pub is_exact: bool,
     pub(crate) cut: Cut,
     /// Shared by the handovers of one [`Coverage`](crate::Coverage).
@@ -65,7 +65,7 @@ pub(crate) struct MoveSource {
 struct Needs {
     /// The slots whose domains and bodies it needs.
     slots: BTreeSet<Slot>,
-    /// Those whose accounts it needs too, because their copy began before a run.
+    /// The slots whose accounts are needed too, because their copy began before a run.
     inherited: BTreeSet<Slot>,
 }
 
@@ -112,9 +112,11 @@ impl Repository {
 impl MoveSource {
     /// Returns the accounts that the later runs and logs may lack.
     pub(crate) fn accounts(&self) -> impl Iterator<Item = AccountId> {
-        let state = self.state.iter().filter(|_| !self.needs.inherited.is_empty());
-        let accounts = state.flat_map(GroupState::accounts);
-        accounts.filter(|id| self.needs.inherited.contains(&id.slot()))
+        let state = if self.needs.inherited.is_empty() { None } else { self.state.as_ref() };
+        state
+            .into_iter()
+            .flat_map(GroupState::accounts)
+            .filter(|id| self.needs.inherited.contains(&id.slot()))
     }
 
     /// Describes the accounts that are unknown because no run precedes the release.
@@ -145,7 +147,7 @@ impl GroupState {
 
     /// Returns whether the state has all that one from a newer run has in these slots, even if earlier moves cannot be read.
     pub(crate) fn can_replace(&self, newer: &Self, slots: &BTreeSet<Slot>) -> bool {
-        let arrival_of = |slot: Slot| self.arrival_of(slot).filter(|_| slots.contains(&slot));
+        let arrival_of = |slot: Slot| if slots.contains(&slot) { self.arrival_of(slot) } else { None };
         let mut domains = newer.run.domains.iter();
         slots.iter().filter_map(|slot| arrival_of(*slot)).all(|arrival| !arrival.spans_run)
             && domains.all(|domain| arrival_of(domain.name.id().slot()).is_none())

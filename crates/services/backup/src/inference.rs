@@ -36,9 +36,9 @@ const FIRST_RUN_DELAY_MAX: u64 = 60_000;
 /// Whether the cluster had groups beyond the highest one in the backup.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum GroupCount {
-    /// It had none, or none that held a slot.
+    /// The cluster had no further groups, or none that held a slot.
     Complete,
-    /// It had at least this many groups.
+    /// The cluster had at least this many groups.
     AtLeast(u32),
     /// The backup fits its own number of groups, and also this greater one.
     Ambiguous(u32),
@@ -86,8 +86,8 @@ impl Evidence {
         };
         let moved: HashSet<Slot> = state.slot_states()?.into_iter().map(|(slot, _)| slot).collect();
         self.has_moves |= !moved.is_empty();
-        let saved = state.run.accounts.iter();
-        let mut subjects: BTreeSet<Subject> = saved.map(|account| Subject::Account(account.id)).collect();
+        let mut subjects: BTreeSet<Subject> =
+            state.run.accounts.iter().map(|account| Subject::Account(account.id)).collect();
         let mut activated = Vec::new();
         if reads_log && state.name.is_complete && state.damage.is_empty() {
             activated = scan_log(reader, &state.name, &mut subjects).await?;
@@ -143,8 +143,8 @@ async fn scan_log(
         return Ok(Vec::new());
     };
     let segments = stream::iter(files.segments.clone());
-    let reads = segments.map(|name| async move { reader.files.segment(*line, &name).await });
-    let mut reads = reads.buffered(REQUESTS_MAX);
+    let mut reads =
+        segments.map(|name| async move { reader.files.segment(*line, &name).await }).buffered(REQUESTS_MAX);
     let mut activated = BTreeMap::new();
     while let Some(entries) = reads.next().await {
         for saved in entries? {
@@ -154,7 +154,9 @@ async fn scan_log(
                     Command::Address(AddressCommand::Activate { account }) => {
                         activated.insert(address.clone(), account);
                     }
-                    Command::Address(AddressCommand::Release { .. }) => drop(activated.remove(address)),
+                    Command::Address(AddressCommand::Release { .. }) => {
+                        activated.remove(address);
+                    }
                     _ => {}
                 }
             }
@@ -203,17 +205,17 @@ impl GroupFiles {
     /// none for a group with a manifest, or if the existing files reach `at`.
     ///
     /// The cluster must have stopped saving: otherwise the record may still be on its way.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn unrecorded_mail(&self, at: Option<Timestamp>) -> Result<Vec<Damage>> {
         let reader = GroupReader::open(self.clone()).await?;
         let lines = &reader.catalog.lines;
         let segments =
             lines.iter().flat_map(|(line, files)| files.segments.iter().map(|segment| (*line, *segment)));
         let records = Records { runs: reader.catalog.runs(), segments: segments.collect() };
-        let run_ends = records.runs.iter().map(|(_, run)| run.ended);
-        let end = run_ends.chain(records.segments.iter().map(|(_, segment)| segment.time));
+        let end = records
+            .runs
+            .iter()
+            .map(|(_, run)| run.ended)
+            .chain(records.segments.iter().map(|(_, segment)| segment.time));
         if reader.catalog.last_group.is_some() || at.is_some_and(|at| Some(at) <= end.max()) {
             return Ok(Vec::new());
         }
@@ -252,8 +254,7 @@ async fn find_unrecorded(reader: &GroupReader, records: &Records) -> Result<Vec<
             WireRows::decode(item.clone()).is_ok_and(|rows| rows.encoded_len() == item.len())
         };
         let items = names.iter().zip(&items);
-        let bodies = items.filter(|(name, item)| !named.contains(&short(name)) && !is_rows(item));
-        let bodies = bodies.count();
+        let bodies = items.filter(|(name, item)| !named.contains(&short(name)) && !is_rows(item)).count();
         if bodies > 0 && !is_full {
             let detail = format!(
                 "{} cannot be restored: a run or log file is missing or was never written",

@@ -31,7 +31,7 @@ pub(crate) struct PackWriter {
 #[derive(Debug, Default)]
 pub(crate) struct Written {
     pub(crate) packs: Vec<PackIndex>,
-    /// Their total size in bytes.
+    /// The items' total size in bytes.
     pub(crate) bytes: u64,
 }
 
@@ -116,9 +116,6 @@ impl ItemReader {
     }
 
     /// Returns the items in the order of `names`, with `None` for damaged or missing ones.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub(crate) async fn read(&self, names: &[BlobId]) -> Result<Vec<Option<Bytes>>> {
         let mut items: Vec<Option<Bytes>> = vec![None; names.len()];
         // Each round tries the next copy of the items that are still unread.
@@ -144,8 +141,11 @@ impl ItemReader {
 
     /// Returns the packs whose index lists an item.
     pub(crate) fn packs_with(&self, name: &BlobId) -> Vec<FileId> {
-        let packs = self.index.find(name).filter_map(|location| self.index.packs.get(location.pack as usize));
-        packs.copied().collect()
+        self.index
+            .find(name)
+            .filter_map(|location| self.index.packs.get(location.pack as usize))
+            .copied()
+            .collect()
     }
 
     async fn read_pack(

@@ -54,8 +54,8 @@ impl GroupFiles {
     /// # Errors
     /// When that run is damaged, or the destination does not respond.
     pub async fn slots_of_last_run(&self, account: Option<AccountId>) -> Result<Vec<(Slot, SlotState)>> {
-        let runs = self.catalog().await?.runs().into_iter();
-        let runs = runs.filter(|(_, run)| run.is_complete || account.is_some());
+        let runs =
+            self.catalog().await?.runs().into_iter().filter(|(_, run)| run.is_complete || account.is_some());
         let Some((line, name)) = runs.max_by_key(|(line, run)| (*line, run.from.index)) else {
             return Ok(Vec::new());
         };
@@ -83,9 +83,6 @@ impl Repository {
     }
 
     /// Returns the login address of an account at a point in time; `None` if it did not exist then, or cannot be read.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn address_at(&self, id: AccountId, at: Option<Timestamp>) -> Result<Option<Address>> {
         match self.newest_state(&self.readers().await?, id, at).await {
             Ok(Some((found, _))) => Ok(read::account(&found.rows)?
@@ -176,9 +173,6 @@ impl Repository {
     }
 
     /// Returns the account that had this login address when it was last backed up before a point in time.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn account_named(&self, address: &Address, at: Option<Timestamp>) -> Result<Option<AccountId>> {
         let mut removed = None;
         for run in runs_before(&self.readers().await?, at) {
@@ -203,8 +197,11 @@ impl Repository {
         for runs in runs_before(&self.readers().await?, at).chunks(REQUESTS_MAX) {
             let reads: Vec<_> = runs.iter().map(readable).collect();
             for (GroupRun { name, .. }, run) in runs.iter().zip(try_join_all(reads).await?) {
-                let accounts = run.unwrap_or_default().accounts.into_iter();
-                let owners = accounts.filter(|account| account.address == *address);
+                let owners = run
+                    .unwrap_or_default()
+                    .accounts
+                    .into_iter()
+                    .filter(|account| account.address == *address);
                 seen.extend(owners.map(|account| (name.ended, account.id)));
             }
         }
@@ -248,7 +245,9 @@ fn assignments(state: &GroupState, address: &Address) -> Result<Vec<(Timestamp, 
                 Command::Account(AccountCommand::SetAddress(new)) => new,
                 _ => continue,
             };
-            found.extend((assigned == *address).then_some((saved.time, id)));
+            if assigned == *address {
+                found.push((saved.time, id));
+            }
         }
     }
     Ok(found)

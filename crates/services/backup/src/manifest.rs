@@ -46,7 +46,7 @@ struct WireTimeline {
 pub(crate) struct Manifest {
     /// The cluster has groups 1 to this one.
     pub(crate) last_group: u32,
-    /// Except for these, which were removed before they had any account.
+    /// The groups up to `last_group` that were removed before they had any account.
     pub(crate) retired_groups: BTreeSet<u32>,
     pub(crate) lines: BTreeMap<Timeline, RecordedTimeline>,
 }
@@ -94,8 +94,8 @@ impl Manifest {
     /// Forgets the runs that have expired, given the existing ones that are kept. A missing run stays listed for as long as
     /// it would have been kept.
     pub(crate) fn retain_runs(&mut self, retention: &Retention, kept: &BTreeSet<RunName>) {
-        let recorded = self.lines.values().flat_map(|line| &line.runs);
-        let all: BTreeSet<RunName> = recorded.chain(kept).copied().collect();
+        let all: BTreeSet<RunName> =
+            self.lines.values().flat_map(|line| &line.runs).chain(kept).copied().collect();
         let due = retention.kept(&all.into_iter().collect::<Vec<_>>());
         for line in self.lines.values_mut() {
             line.runs.retain(|run| kept.contains(run) || due.contains(run));
@@ -162,9 +162,6 @@ impl GroupFiles {
     }
 
     /// Returns how many bodies a timeline was last found to lack; zero once a run has saved all.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn lacking_bodies(&self, line: Timeline) -> Result<u64> {
         match self.manifest().await {
             Err(error) if error.is_loss() => Ok(0),

@@ -11,7 +11,7 @@ use packs::file::FileId;
 pub struct Position {
     /// The term of the entry.
     pub term: u64,
-    /// Its index.
+    /// The entry's index.
     pub index: u64,
 }
 
@@ -19,7 +19,7 @@ pub struct Position {
 /// starts when the log was purged before it was archived.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Timeline {
-    /// When it began.
+    /// When the run began.
     pub began: Timestamp,
     /// Distinguishes timelines that began at the same time.
     pub id: u32,
@@ -131,8 +131,10 @@ pub(crate) fn pack(id: FileId) -> String {
 }
 
 pub(crate) fn pack_id(name: &str) -> Option<FileId> {
-    let id = u128::from_str_radix(name, 16).ok().filter(|_| name.len() == 32)?;
-    Some(id.to_be_bytes())
+    if name.len() != 32 {
+        return None;
+    }
+    u128::from_str_radix(name, 16).ok().map(u128::to_be_bytes)
 }
 
 /// Reads a list of pack ids that were concatenated.

@@ -26,9 +26,6 @@ pub struct Overview {
 
 impl Repository {
     /// Returns the other cluster at this destination that has last served users. One without accounts has not.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn last_other_cluster(&self) -> Result<Option<ClusterId>> {
         let mut others = Vec::new();
         let mut clusters = self.clusters().await?;
@@ -44,9 +41,6 @@ impl Repository {
     }
 
     /// Returns the time of the cluster's newest backup data, if any.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn last_saved(&self) -> Result<Option<Timestamp>> {
         Ok(self.saved_period().await?.map(|(_, last)| last))
     }
@@ -95,9 +89,6 @@ fn last_in_service<T>(mut clusters: Vec<(Period, T)>) -> Option<T> {
 
 impl GroupFiles {
     /// Returns what can be restored of the group.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn overview(&self) -> Result<Overview> {
         let mut overview = Overview::default();
         for (line, TimelineFiles { runs, segments }) in self.catalog().await?.lines {
@@ -152,8 +143,10 @@ mod tests {
             (vec![((500, 600), "drill"), ((1100, 1101), "replacement")], "replacement"),
             (vec![((900, 5000), "migrated")], "migrated"),
         ] {
-            let all = others.into_iter().chain([((0, 1000), "production")]);
-            let all = all.map(|((first, last), name)| ((Timestamp(first), Timestamp(last)), name));
+            let all = others
+                .into_iter()
+                .chain([((0, 1000), "production")])
+                .map(|((first, last), name)| ((Timestamp(first), Timestamp(last)), name));
             assert_eq!(last_in_service(all.collect()), Some(expected));
         }
     }
@@ -172,8 +165,8 @@ mod tests {
             time: Timestamp(time),
         };
         let check = |runs: &[RunName], segments: &[SegmentName], expected: &[(u64, u64)]| {
-            let spans = spans(runs, segments).into_iter();
-            let spans: Vec<_> = spans.map(|(since, upto)| (since.0, upto.0)).collect();
+            let spans: Vec<_> =
+                spans(runs, segments).into_iter().map(|(since, upto)| (since.0, upto.0)).collect();
             assert_eq!(spans, expected);
         };
         check(&[], &[segment(1, 5, 50)], &[]);

@@ -36,9 +36,9 @@ pub(crate) struct PackIndex {
 /// The location of an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ItemLocation {
-    /// The index of its pack in [`Index::packs`].
+    /// The index of the item's pack in [`Index::packs`].
     pub(crate) pack: u32,
-    /// The number of its frame.
+    /// The number of the item's frame.
     pub(crate) number: u32,
     pub(crate) offset: u32,
     pub(crate) length: u32,

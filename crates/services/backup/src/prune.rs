@@ -102,8 +102,10 @@ impl Plan {
         }
         let mut kept: BTreeSet<RunName> = records.runs.iter().map(|(_, run)| *run).collect();
         for (line, recorded) in &manifest.lines {
-            let runs: Vec<_> = recorded.runs.iter().copied().collect();
-            kept.extend(retention.base(&runs, now).filter(|_| self.windows.contains_key(line)));
+            if self.windows.contains_key(line) {
+                let runs: Vec<_> = recorded.runs.iter().copied().collect();
+                kept.extend(retention.base(&runs, now));
+            }
         }
         manifest.retain_runs(retention, &kept);
         manifest.retain_segments(&records.segments, |line, segment| self.is_needed(line, segment));
@@ -131,9 +133,12 @@ impl GroupFiles {
         let read = file::read(self.key(), Kind::Condemned, CONDEMNED, data);
         let list = read.ok().and_then(|(_, frames)| WireCondemned::decode(frames.into_iter().next()?).ok());
         // An unreadable list is rebuilt, which restarts the grace period of all packs.
-        let packs = list.unwrap_or_default().packs.into_iter();
-        let packs = packs.filter_map(|pack| Some((pack.id.as_ref().try_into().ok()?, Timestamp(pack.since))));
-        Ok(packs.collect())
+        Ok(list
+            .unwrap_or_default()
+            .packs
+            .into_iter()
+            .filter_map(|pack| Some((pack.id.as_ref().try_into().ok()?, Timestamp(pack.since))))
+            .collect())
     }
 
     async fn put_condemned(&self, condemned: &Condemned) -> Result<()> {
@@ -197,13 +202,11 @@ impl GroupFiles {
     ///
     /// A destination offers no compare-and-swap, so the slower of two writers undoes the other's update. Both call this
     /// afterwards, and it ends with a pass that finds nothing to change.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn reconcile_manifest(&self, retention: &Retention, now: Timestamp) -> Result<()> {
         match self.manifest().await {
             Err(error) if error.is_loss() => return Ok(()),
-            manifest => drop(manifest?),
+            Err(error) => return Err(error),
+            Ok(_) => {}
         }
         for _ in 0..RECONCILE_PASSES_MAX {
             let plan = self.plan(retention, now).await?;
@@ -226,10 +229,12 @@ impl GroupFiles {
         let segments: BTreeSet<_> = plan.kept.segments.iter().collect();
         Ok(catalog.lines.iter().find_map(|(line, files)| {
             let run = files.runs.iter().find(|run| !runs.contains(&(*line, **run)));
-            let mut needed = files.segments.iter().filter(|segment| plan.is_needed(*line, segment));
-            let segment = needed.find(|segment| !segments.contains(&(*line, **segment)));
-            let run = run.map(|name| run::path(*line, name));
-            run.or(segment.map(|name| log::path(*line, name)))
+            let segment = files
+                .segments
+                .iter()
+                .filter(|segment| plan.is_needed(*line, segment))
+                .find(|segment| !segments.contains(&(*line, **segment)));
+            run.map(|name| run::path(*line, name)).or(segment.map(|name| log::path(*line, name)))
         }))
     }
 

@@ -22,7 +22,7 @@ use crate::sources::SourceGroups;
 pub(crate) struct GroupReader {
     pub(crate) files: GroupFiles,
     pub(crate) catalog: Catalog,
-    /// Their catalogs are read after this one, so they are at least as new.
+    /// The source groups of slot moves. Their catalogs are read after this one, so they are at least as new.
     pub(crate) sources: SourceGroups,
     packs: OnceCell<Packs>,
     missing_packs: OnceCell<Vec<Damage>>,
@@ -123,8 +123,9 @@ impl GroupReader {
             run => run?.packs.into_iter().collect(),
         };
         let segments = stream::iter(self.catalog.log_after(line, &run));
-        let reads = segments.map(|segment| async move { self.files.whole_segment(line, &segment).await });
-        let mut reads = reads.buffer_unordered(REQUESTS_MAX);
+        let mut reads = segments
+            .map(|segment| async move { self.files.whole_segment(line, &segment).await })
+            .buffer_unordered(REQUESTS_MAX);
         while let Some(read) = reads.next().await {
             match read {
                 Err(error) if error.is_loss() => {}

@@ -31,7 +31,7 @@ impl Pack {
 pub(crate) struct Repacked {
     /// The live items without an intact copy in a kept pack. Unless lost, they have a new copy that is not read back yet.
     pub(crate) unverified: HashSet<HashPrefix>,
-    /// Those without any intact copy.
+    /// The items without any intact copy.
     pub(crate) lost: HashSet<HashPrefix>,
     /// The kept packs with a damaged copy.
     pub(crate) damaged: HashSet<FileId>,
@@ -73,7 +73,9 @@ impl GroupFiles {
         while next.is_some() {
             let mut pack = PackBuilder::new(self.key());
             // By stored size: otherwise a full pack that compresses well would count as small, and be merged every day.
-            while let Some((name, item)) = next.take_if(|_| pack.stored_bytes < PACK_BYTES) {
+            while pack.stored_bytes < PACK_BYTES
+                && let Some((name, item)) = next.take()
+            {
                 pack.add(name, &item);
                 next = scan.next().await?;
             }

@@ -62,7 +62,7 @@ pub struct Repository {
     node_marker: Option<NodeMarker>,
     /// The cluster that this node belongs to.
     writer: Option<Writer>,
-    /// What the files that it writes call this node.
+    /// The ID by which written files name this node.
     pub(crate) writer_id: Option<WriterId>,
 }
 
@@ -118,13 +118,13 @@ impl Repository {
     }
 
     /// Returns a handle for each cluster that has backups at this destination.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn clusters(&self) -> Result<Vec<Self>> {
         let names = self.directories(&Path::from(CLUSTERS)).await?;
-        let clusters = names.iter().filter_map(|name| ClusterId::from_hex(name));
-        Ok(clusters.map(|cluster| Self { cluster, ..self.clone() }).collect())
+        Ok(names
+            .iter()
+            .filter_map(|name| ClusterId::from_hex(name))
+            .map(|cluster| Self { cluster, ..self.clone() })
+            .collect())
     }
 
     /// Returns the path of the cluster's groups, relative to the destination.
@@ -227,9 +227,6 @@ impl Repository {
     }
 
     /// Returns the groups that have backup data.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn groups(&self) -> Result<Vec<GroupId>> {
         let names = self.directories(&Path::from(self.groups_path())).await?;
         let mut groups: Vec<_> = names.iter().filter_map(|name| name.parse().ok().map(GroupId)).collect();
@@ -251,8 +248,7 @@ impl Repository {
         let listed = self.files.list_with_delimiter(Some(below)).await;
         let listed = listed.map_err(|source| unreachable(below, source))?;
         self.check_mounted().await?;
-        let names = listed.common_prefixes.iter().filter_map(|path| path.filename());
-        Ok(names.map(str::to_owned).collect())
+        Ok(listed.common_prefixes.iter().filter_map(|path| path.filename()).map(str::to_owned).collect())
     }
 
     async fn put(&self, path: &Path, data: Bytes) -> Result<()> {
@@ -384,9 +380,6 @@ impl GroupFiles {
     }
 
     /// Returns the total size of the group's files in bytes.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn bytes(&self) -> Result<u64> {
         let path = self.path("");
         let listed = self.repository.files.list(Some(&path));
@@ -395,9 +388,6 @@ impl GroupFiles {
     }
 
     /// Returns the group's timelines, oldest first.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn timelines(&self) -> Result<Vec<Timeline>> {
         let names = self.repository.directories(&self.path("lines")).await?;
         let mut timelines: Vec<_> = names.iter().filter_map(|name| Timeline::parse(name)).collect();
@@ -406,31 +396,24 @@ impl GroupFiles {
     }
 
     /// Returns a timeline's runs, oldest first.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn runs(&self, line: Timeline) -> Result<Vec<RunName>> {
         self.names_below(&format!("lines/{line}/runs"), RunName::parse).await
     }
 
     /// Returns a timeline's log segments, in order.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn segments(&self, line: Timeline) -> Result<Vec<SegmentName>> {
         self.names_below(&format!("lines/{line}/log"), SegmentName::parse).await
     }
 
     async fn names_below<T: Ord>(&self, below: &str, parse: fn(&str) -> Option<T>) -> Result<Vec<T>> {
-        let files = self.list(below).await?.into_iter();
-        let mut names: Vec<T> = files.filter_map(|file| parse(file.location.filename()?)).collect();
+        let mut names: Vec<T> =
+            self.list(below).await?.into_iter().filter_map(|file| parse(file.location.filename()?)).collect();
         names.sort_unstable();
         Ok(names)
     }
 
     pub(crate) async fn packs(&self) -> Result<Vec<PackFile>> {
-        let files = self.list("packs").await?.into_iter();
-        let packs = files.filter_map(|file| {
+        let packs = self.list("packs").await?.into_iter().filter_map(|file| {
             let written = u64::try_from(file.last_modified.timestamp_millis()).unwrap_or_default();
             Some(PackFile {
                 id: names::pack_id(file.location.filename()?)?,

@@ -75,7 +75,7 @@ struct WireAccount {
 /// The content of a backup run.
 #[derive(Clone, Debug, Default)]
 pub struct Run {
-    /// When it began.
+    /// When the run began.
     pub began: Timestamp,
     /// Number of message bodies that no replica could provide.
     pub lost: u64,
@@ -96,9 +96,9 @@ pub struct Run {
 /// An account in a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SavedAccount {
-    /// Its id.
+    /// The account's ID.
     pub id: AccountId,
-    /// Its login address.
+    /// The account's login address.
     pub address: Address,
     /// Number of messages.
     pub messages: u64,
@@ -106,7 +106,7 @@ pub struct SavedAccount {
     pub bytes: u64,
     /// Number of bodies that no replica could provide.
     pub lost: u64,
-    /// Whether it was removed and could still be restored; another account may have had the address.
+    /// Whether the account was removed and could still be restored; another account may have had the address.
     pub is_removed: bool,
     /// The entry that last changed it.
     pub(crate) index: u64,

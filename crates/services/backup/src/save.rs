@@ -321,5 +321,6 @@ fn parse_account(rows: &[(Bytes, Bytes)]) -> Result<(Option<mailstore::account::
         bodies.insert(blob);
     })?;
     let is_purged = read::pack_counters(&table)?.is_purged;
-    Ok((read::account(&table)?.filter(|_| !is_purged), bodies))
+    let account = read::account(&table)?;
+    Ok((if is_purged { None } else { account }, bodies))
 }

@@ -22,24 +22,15 @@ pub trait Source: Send + Sync {
     /// Returns up to about `bytes_max` bytes of committed entries after a position, in order, and at least one if there
     /// are any. Returns `None` if the log does not continue from there, because it was purged or has a different entry
     /// at that position.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     async fn entries(&self, after: Position, bytes_max: usize) -> Result<Option<Vec<Committed>>, StoreError>;
 
     /// Returns what the replica has committed at an index.
     async fn logged(&self, index: u64) -> Logged;
 
     /// Returns the next page of accounts after `after`, in ascending order; empty at the end.
-    ///
-    /// # Errors
-    /// When the rows cannot be read.
     async fn accounts(&self, after: Option<AccountId>) -> Result<Vec<AccountId>, StoreError>;
 
     /// Returns the group's domains.
-    ///
-    /// # Errors
-    /// When the rows cannot be read.
     async fn domains(&self) -> Result<Vec<Domain>, StoreError>;
 
     /// Returns the names of the cluster's valid API tokens, so that a restore can list them. Only one group saves them.
@@ -49,9 +40,6 @@ pub trait Source: Send + Sync {
 
     /// Returns a consistent snapshot of the rows of an account or the header, unless `known` is the index of their last
     /// change.
-    ///
-    /// # Errors
-    /// When the rows cannot be read.
     async fn rows(&self, subject: Subject, known: Option<u64>) -> Result<SubjectState, StoreError>;
 
     /// Returns a body that an account references.
@@ -73,7 +61,7 @@ pub trait Source: Send + Sync {
 /// A committed entry.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Its log position.
+    /// The entry's log position.
     pub at: Position,
     /// The state change; `None` for entries that concern only the group itself.
     pub entry: Option<Entry>,
@@ -82,7 +70,7 @@ pub struct Committed {
 /// The rows of an account or of the header.
 #[derive(Clone, Debug)]
 pub enum SubjectState {
-    /// They have not changed since the known index.
+    /// The rows have not changed since the known index.
     Unchanged,
     /// There are none, or another group owns the account.
     Gone,

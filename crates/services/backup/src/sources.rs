@@ -29,9 +29,9 @@ pub(crate) struct SourceGroups(Mutex<BTreeMap<GroupId, SourceGroup>>);
 /// Why the backup of a move's source lacks the last state of the slots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Shortfall {
-    /// Its log has yet to be saved that far.
+    /// The source's log has yet to be saved that far.
     Pending,
-    /// The move preceded its first run, or fell into a period whose log is pruned or was never saved.
+    /// The move preceded the source's first run, or fell into a period whose log is pruned or was never saved.
     Uncovered,
     /// A file is damaged or missing, or may be.
     Damaged,

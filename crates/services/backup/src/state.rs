@@ -93,9 +93,9 @@ pub(crate) struct AfterGap {
 /// An account's state at a point in time.
 #[derive(Debug)]
 pub struct AccountState {
-    /// The group that owned it.
+    /// The group that owned the account.
     pub group: GroupId,
-    /// Its rows, for the functions of [`mailstore_engine::read`].
+    /// The account's rows, for the functions of [`mailstore_engine::read`].
     pub rows: MemoryRows,
     /// The time of this state: the backup has no later change, or none was requested.
     pub as_of: Timestamp,
@@ -258,7 +258,9 @@ impl GroupState {
     }
 
     fn keep(&mut self, entry: SavedEntry, is_contiguous: bool) -> Result<()> {
-        if let Some(cut) = self.cut.filter(|_| self.released.is_none()) {
+        if let Some(cut) = self.cut
+            && self.released.is_none()
+        {
             self.released = cut.is_release(&entry)?.then_some(entry.time);
         }
         if self.released.is_some() {
@@ -285,7 +287,8 @@ impl GroupState {
         };
         if is_contiguous {
             Arc::make_mut(&mut self.entries).entry(subject).or_default().push(entry);
-        } else if let Some(id) = account.filter(|_| is_in_time)
+        } else if let Some(id) = account
+            && is_in_time
             && self.saved(id).is_none_or(|saved| saved.index < entry.index)
         {
             let after_gap = Arc::make_mut(&mut self.after_gap).entry(id).or_default();
@@ -317,9 +320,6 @@ impl GroupState {
     }
 
     /// Returns the domains that had settings. The run may already reflect some of the entries, which set values and can be repeated.
-    ///
-    /// # Errors
-    /// If an entry cannot be decoded.
     pub fn domains(&self) -> Result<Vec<Domain>> {
         self.domains_after(self.inherited_domains()?)
     }
@@ -400,17 +400,11 @@ impl GroupState {
     }
 
     /// Returns whether no file of the group is known to be missing or damaged. It reads no item.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn has_all_files(&self) -> Result<bool> {
         Ok(self.damage.is_empty() && !self.is_truncated && self.reader.has_all_packs().await?)
     }
 
     /// Returns what the group had recorded about a slot; `None` if no move had involved both.
-    ///
-    /// # Errors
-    /// If its header cannot be decoded.
     pub fn slot_state(&self, slot: Slot) -> Result<Option<SlotState>> {
         Ok(read::slot_state(&self.header.before(self.end), slot)?)
     }
@@ -462,7 +456,10 @@ impl GroupState {
                     };
                 };
                 let is_behind = !is_first_choice && read::applied_index(&rows)? < self.last_index_of(id);
-                let listed = self.saved(id).filter(|_| is_behind).map_or(0, |saved| saved.messages);
+                let listed = match self.saved(id) {
+                    Some(saved) if is_behind => saved.messages,
+                    Some(_) | None => 0,
+                };
                 return Ok(Some(AccountState {
                     group: self.reader.files.group(),
                     rows,
@@ -480,9 +477,6 @@ impl GroupState {
     }
 
     /// Returns the rows of an account as they were after an earlier log entry, if the backup still has that state.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn rows_at_index(&self, id: AccountId, index: u64) -> Result<Option<MemoryRows>> {
         let mut current = Some(self);
         while let Some(state) = current {
@@ -507,8 +501,10 @@ impl GroupState {
 
     /// Returns the last entry that is known to have changed an account.
     pub(crate) fn last_index_of(&self, id: AccountId) -> Option<u64> {
-        let logged = self.entries_of(&Subject::Account(id)).last().map(|entry| entry.index);
-        logged.max(self.saved(id).map(|saved| saved.index))
+        self.entries_of(&Subject::Account(id))
+            .last()
+            .map(|entry| entry.index)
+            .max(self.saved(id).map(|saved| saved.index))
     }
 
     pub(crate) async fn fallback(&self) -> Result<Option<&Self>> {
@@ -547,8 +543,11 @@ impl GroupState {
         &'a self,
         subject: &Subject,
     ) -> impl Iterator<Item = &'a SavedEntry> + use<'a> {
-        let entries = self.entries.get(subject).into_iter().flatten();
-        entries.take_while(|entry| entry.index < self.end && self.wanted.includes(entry.time))
+        self.entries
+            .get(subject)
+            .into_iter()
+            .flatten()
+            .take_while(|entry| entry.index < self.end && self.wanted.includes(entry.time))
     }
 
     /// Applies an account's entries up to an index, each under the header as it was then. Also returns the added bodies.
@@ -574,17 +573,11 @@ impl GroupState {
     }
 
     /// Returns the state of every slot that a move has touched.
-    ///
-    /// # Errors
-    /// If its header cannot be decoded.
     pub fn slot_states(&self) -> Result<Vec<(Slot, SlotState)>> {
         Ok(read::slot_states(&self.header.before(self.end))?)
     }
 
     /// Returns message bodies in the order of `names`, with `None` for lost ones.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn bodies(&self, names: &[BlobId]) -> Result<Vec<Option<Bytes>>> {
         let mut bodies = self.reader.packs().await?.items.read(names).await?;
         if bodies.iter().all(Option::is_some) {
@@ -605,9 +598,6 @@ impl GroupState {
     }
 
     /// Returns the files that explain why these bodies cannot be read.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn blame(&self, lost: &[BlobId]) -> Result<BTreeSet<Damage>> {
         self.reader.blame(lost).await
     }

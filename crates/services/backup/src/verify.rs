@@ -44,7 +44,7 @@ pub enum Fault {
     File(Damage),
     /// An account cannot be restored completely.
     Account {
-        /// Its login address.
+        /// The account's login address.
         address: Address,
         /// How many messages are known to be lost; `None` when all are. Zero if the log has a gap whose content is unknown.
         messages: Option<u64>,
@@ -58,9 +58,6 @@ pub enum Fault {
 impl Repository {
     /// Reads the whole backup and returns what is wrong with it. `last_group` is the highest group of the caller's
     /// cluster if the backup is its own.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn verify(&self, last_group: Option<GroupId>, progress: &Progress) -> Result<BTreeSet<Fault>> {
         let mut faults: BTreeSet<_> = self.verify_marker().await?.into_iter().collect();
         for group in self.groups().await? {
@@ -194,8 +191,9 @@ impl Check {
         let files = &reader.files;
         for (line, of_line) in &reader.catalog.lines {
             let segments = stream::iter(of_line.segments.clone());
-            let reads = segments.map(|name| async move { (name, files.segment(*line, &name).await.err()) });
-            let mut reads = reads.buffer_unordered(REQUESTS_MAX);
+            let mut reads = segments
+                .map(|name| async move { (name, files.segment(*line, &name).await.err()) })
+                .buffer_unordered(REQUESTS_MAX);
             while let Some((name, error)) = reads.next().await {
                 self.notice(
                     error.map(|error| files.damage_from(&log::path(*line, &name), error)).transpose()?,
@@ -346,16 +344,21 @@ impl Check {
         }
         self.needed.extend(state.blame(&lost).await?);
         lost_messages += lost.iter().filter_map(|body| messages.get(body)).sum::<u64>();
-        let is_affected = is_truncated || lost_messages > 0;
-        Ok(address.filter(|_| is_affected).map(|address| (address, Some(lost_messages))))
+        if !is_truncated && lost_messages == 0 {
+            return Ok(None);
+        }
+        Ok(address.map(|address| (address, Some(lost_messages))))
     }
 
     fn faults(mut self) -> BTreeSet<Fault> {
         let needed: BTreeMap<_, _> =
             self.needed.into_iter().map(|damage| (damage.file.clone(), damage)).collect();
         // Prefer the more detailed diagnosis from reading the whole file.
-        let needed = needed.into_iter().map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage));
-        let mut faults: BTreeSet<Fault> = needed.map(Fault::File).collect();
+        let mut faults: BTreeSet<Fault> = needed
+            .into_iter()
+            .map(|(file, damage)| self.noticed.remove(&file).unwrap_or(damage))
+            .map(Fault::File)
+            .collect();
         faults.extend(self.accounts.into_values());
         faults.extend(self.reader.catalog.undecided.iter().cloned().map(Fault::File));
         for (address, at) in self.half_restored {

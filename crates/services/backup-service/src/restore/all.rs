@@ -59,9 +59,9 @@ impl Pass {
 
 /// A group in the backup.
 pub(super) struct SavedGroup<'a> {
-    /// Its state at the requested time.
+    /// The group's state at the requested time.
     pub(super) then: GroupState,
-    /// Its newest state, if an earlier time was requested.
+    /// The group's newest state, if an earlier time was requested.
     pub(super) latest: Option<GroupState>,
     /// Mail that a lost last run or log file named, and whose accounts are unknown.
     pub(super) unrecorded: &'a [Damage],

@@ -48,8 +48,8 @@ impl Restorer {
             self.add_part(target, "state of vacation and duplicate", part).await?;
         }
         // These were restored with their subscriptions.
-        let mailboxes = own_mailboxes(rows)?.into_iter();
-        let mailboxes: BTreeSet<_> = mailboxes.map(|(mailbox, _)| mailbox.name).collect();
+        let mailboxes: BTreeSet<_> =
+            own_mailboxes(rows)?.into_iter().map(|(mailbox, _)| mailbox.name).collect();
         let is_restored = |command: &Command| match command {
             Command::Mailbox(MailboxCommand::Subscribe { name, .. }) => mailboxes.contains(name),
             _ => false,
@@ -117,8 +117,7 @@ impl Restorer {
         };
         let unchanged = Counterparts::new();
         let here = by_name(&target.rows, &unchanged)?;
-        let base = target.base.as_ref().map(|base| by_name(base, &target.counterparts));
-        let mut base = base.transpose()?;
+        let mut base = target.base.as_ref().map(|base| by_name(base, &target.counterparts)).transpose()?;
         let is_secured = is_secured_since(&saved.state.rows, target)?;
         for (what, part) in parts_of(&saved.state.rows, id, is_copy, &target.counterparts)? {
             let current = here.get(&what);
@@ -317,7 +316,9 @@ fn is_copy(target: &Target, saved: Saved<'_>) -> bool {
 
 /// Lists the mail that a saved account holds outside its mailboxes.
 fn list_omissions(target: &mut Target, rows: &MemoryRows, is_copy: bool) -> Result<(), StoreError> {
-    if let Some(transfer) = read::next_transfer(rows)?.filter(|_| !is_copy) {
+    if let Some(transfer) = read::next_transfer(rows)?
+        && !is_copy
+    {
         let to = transfer.to;
         target.fail(format!(
             "queued transfers not restored, the first to account {to}: they may have arrived already"

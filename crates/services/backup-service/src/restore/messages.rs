@@ -49,7 +49,7 @@ struct Transfer<'a> {
     new: Option<ImportedMailbox>,
     messages: Messages,
     batches_at_once: usize,
-    /// Whether they keep their EMAILIDs, UIDLs and threads. Beside their originals they must not, or JMAP would delete both at once.
+    /// Whether the messages keep their EMAILIDs, UIDLs and threads. Beside their originals they must not, or JMAP would delete both at once.
     keeps_identities: bool,
 }
 
@@ -145,7 +145,9 @@ impl Restorer {
             None if is_optional => (None, Vec::new()),
             None => (self.import_mailbox(&target.selector(), new.clone()).await?, Vec::new()),
         };
-        if let Some(existing) = existing.as_ref().filter(|_| target.is_outdated) {
+        if let Some(existing) = &existing
+            && target.is_outdated
+        {
             self.update_flags(target, &mailbox, &messages, existing, &present).await?;
         }
         // What the first restore stored counts as present even if the user has since moved or deleted it.
@@ -285,9 +287,9 @@ impl Restorer {
                     }
                 }
             }
-            let into = match new.clone().filter(|_| into.is_none() && !whole.is_empty()) {
-                Some(new) => self.import_mailbox(account, new).await?,
-                None => into,
+            let into = match new.clone() {
+                Some(new) if into.is_none() && !whole.is_empty() => self.import_mailbox(account, new).await?,
+                Some(_) | None => into,
             };
             match into {
                 Some(into) => self.store(account, into, whole, &mut outcome, waits).await?,
@@ -399,8 +401,7 @@ fn is_restored_from(target: &Target, existing: &Mailbox, saved: &Mailbox) -> boo
 
 /// Returns the UIDs that an earlier restore stored in a mailbox under their saved UIDs.
 fn restored_before(target: &Target, mailbox: Option<&Mailbox>) -> Result<UidSet, StoreError> {
-    let imported = mailbox.map(|mailbox| read::imported(&target.rows, mailbox.id));
-    Ok(imported.transpose()?.unwrap_or_default())
+    Ok(mailbox.map(|mailbox| read::imported(&target.rows, mailbox.id)).transpose()?.unwrap_or_default())
 }
 
 fn unnumbered(

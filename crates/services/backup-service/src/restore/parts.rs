@@ -169,7 +169,9 @@ fn add_settings(info: &AccountInfo, is_copy: bool, parts: &mut Parts) {
     if let Some(time) = *last_login {
         add(Setting::LastLogin, AccountCommand::ChangeLogin(LoginChange::RecordLogin(time)));
     }
-    if let Some(time) = last_use.filter(|_| last_use > last_login) {
+    if let Some(time) = *last_use
+        && last_use > last_login
+    {
         add(Setting::LastUse, AccountCommand::ChangeLogin(LoginChange::RecordUse(time)));
     }
     let off = account.marks.protocols_of_customer();

@@ -53,7 +53,9 @@ impl Restorer {
         restoration: Restoration,
         purge_after: Timestamp,
     ) -> Result<(), StoreError> {
-        if let Some(existing) = existing.filter(|_| !self.request.is_dry_run) {
+        if let Some(existing) = existing
+            && !self.request.is_dry_run
+        {
             // If this is interrupted after the removal, the next attempt must know whether the result is partial.
             let unfinished = Restoration { is_complete: false, ..restoration };
             self.set_restoration(target, unfinished).await?;

@@ -16,7 +16,8 @@ const HELD: &str =
     "its queued mail is held, because the cluster of this backup still runs; `facteur backup claim` sends it";
 
 impl Restorer {
-    /// Call it before an entry is queued. Only a restore that has any asks, because silence takes up to a minute.
+    /// Holds restored outgoing mail if the backup's cluster still runs. Call it before an entry is queued.
+    /// Only a restore that has any asks, because silence takes up to a minute.
     pub(super) async fn hold_if_source_runs(&self, target: &mut Target) -> Result<(), StoreError> {
         let backups = &self.service.backups;
         let agent = backups.agent()?;

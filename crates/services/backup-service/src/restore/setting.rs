@@ -86,7 +86,7 @@ impl Setting {
         }
     }
 
-    /// Returns whether it would serve a thief after a new password, with this value. Securing the account ends those.
+    /// Returns whether the setting would serve a thief after a new password, with this value. Securing the account ends those.
     pub(super) fn outlives_password(&self, value: &Part) -> bool {
         match self {
             Self::AppPassword(_)

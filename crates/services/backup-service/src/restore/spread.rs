@@ -48,9 +48,9 @@ struct Part {
 
 /// What another node has left of a part.
 enum Rest {
-    /// The accounts that it was told to leave out.
+    /// The accounts that the node was told to leave out.
     Excepted,
-    /// All but those that it has reported as done.
+    /// All accounts but those that the node has reported as done.
     Unreported(BTreeSet<Address>),
 }
 
@@ -201,7 +201,9 @@ impl Spread<'_> {
                 match timeout(SILENCE_MAX, steps.next()).await {
                     Ok(Some(Ok(ShareStep::Progress(step)))) => {
                         has_begun = true;
-                        done.extend(step.address.clone().filter(|_| step.is_done));
+                        if step.is_done {
+                            done.extend(step.address.clone());
+                        }
                         send_progress(&mut client, step).await?;
                     }
                     Ok(Some(Ok(ShareStep::Running))) => {}
@@ -223,7 +225,9 @@ impl Spread<'_> {
                     break;
                 }
             }
-            rests.extend(has_exceptions.then_some((part, Rest::Excepted)));
+            if has_exceptions {
+                rests.push((part, Rest::Excepted));
+            }
         }
         Ok(rests)
     }

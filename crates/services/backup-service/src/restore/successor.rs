@@ -123,7 +123,7 @@ impl Restorer {
             Some(_) => shares_message(&saved.state.rows, &self.current_rows(existing.id).await?)?,
             None => false,
         };
-        is_related.then_some(()).ok_or_else(|| other_account(existing, saved.id))
+        is_related.ok_or_else(|| other_account(existing, saved.id))
     }
 
     /// Returns the account that another user of the saved cluster has here. `hint` is an address that they once had.

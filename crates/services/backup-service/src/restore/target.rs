@@ -28,7 +28,7 @@ const UID_RANGES_MAX: usize = 1_000;
 pub(super) struct Target {
     /// All zeros until the account exists, which in a dry run it may never.
     pub(super) id: AccountId,
-    /// What it had before the restore.
+    /// What the account had before the restore.
     pub(super) rows: MemoryRows,
     /// The saved state that a partial restore put into it, if the backup still has that state.
     pub(super) base: Option<MemoryRows>,
@@ -36,9 +36,9 @@ pub(super) struct Target {
     pub(super) counterparts: Counterparts,
     /// The saved mailboxes whose counterparts in a catch-up only have their names.
     pub(super) namesakes: BTreeSet<MailboxId>,
-    /// Whether its last securing is a catch-up's repetition of the saved one.
+    /// Whether the account's last securing is a catch-up's repetition of the saved one.
     pub(super) is_secured_again: bool,
-    /// Whether it is a copy of an account that is still served, whose user must not be able to open it.
+    /// Whether the target is a copy of an account that is still served, whose user must not be able to open it.
     pub(super) withholds_passwords: bool,
     /// The current address of each grantee that has an account here, by its address in the saved ACLs.
     pub(super) grantees: BTreeMap<Address, Address>,
@@ -50,7 +50,7 @@ pub(super) struct Target {
     pub(super) is_outdated: bool,
     /// Whether something is left out that repeating the restore may add.
     pub(super) is_partial: bool,
-    /// Whether its last entry has also released the lease.
+    /// Whether the restore's last entry has also released the lease.
     pub(super) has_ended_lease: bool,
     /// The counts so far. Failures and notes are sent with the last step only.
     pub(super) step: RestoreProgress,
@@ -233,7 +233,9 @@ fn bounded(lines: &[String], what: &str) -> Vec<String> {
         }
     }
     let omitted = seen.len() - listed.len();
-    listed.extend((omitted > 0).then(|| format!("{omitted} more {what} are not listed")));
+    if omitted > 0 {
+        listed.push(format!("{omitted} more {what} are not listed"));
+    }
     listed
 }
 

@@ -66,18 +66,12 @@ impl Destination {
     }
 
     /// Records that this node has yielded to a copy. Where both have extended a timeline, readers then follow the copy.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn record_yield(&self, cluster: ClusterId) -> Result<()> {
         self.open(cluster).await?.record_yield(self.blocking(Self::writer_id).await?).await
     }
 
     /// Returns whether a node last wrote to the repository from another place. In the same place, the lock of the data directory proves that
     /// the earlier process has ended.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn has_moved(&self, repository: &Repository, node: NodeId, writer: Writer) -> Result<bool> {
         let place = place(self.blocking(Self::writer_id).await?);
         let prefix = format!("{}-{writer}-", node.0);
@@ -86,9 +80,6 @@ impl Destination {
     }
 
     /// Returns whether this destination is not the one that was last [marked as examined](Self::mark_examined); `None` if none was.
-    ///
-    /// # Errors
-    /// When the data directory cannot be read.
     pub async fn differs_from_examined(&self) -> Result<Option<bool>> {
         self.blocking(|this| {
             let file = this.data_dir.join(EXAMINED);
@@ -105,9 +96,6 @@ impl Destination {
     }
 
     /// Records that the cluster knows which other cluster has saved to this destination.
-    ///
-    /// # Errors
-    /// When the data directory is not writable.
     pub async fn mark_examined(&self) -> Result<()> {
         self.blocking(|this| this.write_record(EXAMINED, this.location.to_string().as_bytes())).await
     }

@@ -19,7 +19,7 @@ const RECORDING: &str = "-recording";
 /// What a backup knows of its cluster's forks.
 #[derive(Clone, Debug, Default)]
 pub struct RecordedForks {
-    /// Those that are neither merged nor discarded.
+    /// The abandoned histories that are neither merged nor discarded.
     pub open: BTreeMap<Takeover, BTreeMap<GroupId, Position>>,
     /// Whether the last takeover may have left some without a record.
     pub may_lack_some: bool,
@@ -27,9 +27,6 @@ pub struct RecordedForks {
 
 impl Repository {
     /// Returns the forks.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn recorded_forks(&self) -> Result<RecordedForks> {
         let names = self.cluster_files(FORKS).await?;
         let takeovers = self.takeovers().await?;
@@ -48,25 +45,16 @@ impl Repository {
     }
 
     /// Records that a history records its forks.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn begin_recording_forks(&self, history: Takeover) -> Result<()> {
         self.put_fork_file(&format!("{}{RECORDING}", history.0)).await
     }
 
     /// Records where a takeover has left a group's backup behind.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn record_fork(&self, takeover: Takeover, group: GroupId, fork: Position) -> Result<()> {
         self.put_fork_file(&format!("{}-{}-{}-{}", takeover.0, group.0, fork.term, fork.index)).await
     }
 
     /// Records that the backup has the merged state of a takeover's forks, or that an operator has discarded them.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn close_forks(&self, takeover: Takeover) -> Result<()> {
         self.put_fork_file(&format!("{}{CLOSED}", takeover.0)).await
     }

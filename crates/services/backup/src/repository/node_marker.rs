@@ -62,9 +62,6 @@ impl Repository {
     }
 
     /// Returns the names of all node markers of the cluster.
-    ///
-    /// # Errors
-    /// When the destination cannot be listed.
     pub async fn node_markers(&self) -> Result<BTreeSet<String>> {
         // Listed, not looked up by name: NFS clients cache that a name does not exist.
         let path = self.nodes_path("");
@@ -76,7 +73,7 @@ impl Repository {
     /// Checks that a directory still holds this node's marker.
     ///
     /// # Errors
-    /// [`Error::Detached`] if it does not.
+    /// [`Error::Detached`] if the node's marker is missing.
     pub async fn check_mounted(&self) -> Result<()> {
         let Some(marker) = self.node_marker.as_ref().filter(|marker| marker.guards_access) else {
             return Ok(());

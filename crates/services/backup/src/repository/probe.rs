@@ -98,7 +98,7 @@ impl Repository {
             let listed = listed.map_err(|source| unreachable(CLUSTERS, source))?;
             let object = path.to_string();
             let is_listed = listed.objects.iter().any(|file| file.location == path);
-            is_listed.then_some(()).ok_or(Error::Missing { object })
+            is_listed.ok_or(Error::Missing { object })
         };
         let listed = step("list the test file", listing).await;
         let deleting = async { self.files.delete(&path).await.map_err(|source| unreachable(&path, source)) };

@@ -21,7 +21,7 @@ pub struct ReportName {
     pub pass: u64,
     /// The number within that pass.
     pub number: u64,
-    /// Whether it lists conflicts.
+    /// Whether the report lists conflicts.
     pub has_conflicts: bool,
 }
 
@@ -75,9 +75,6 @@ struct WireStep {
 
 impl Repository {
     /// Lists the reports, in order.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn reports(&self) -> Result<Vec<ReportName>> {
         let files = self.cluster_files(REPORTS).await?;
         self.check_mounted().await?;
@@ -87,9 +84,6 @@ impl Repository {
     }
 
     /// Writes a report.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn write_report(&self, name: ReportName, steps: Vec<RestoreProgress>) -> Result<()> {
         let steps = steps.into_iter().map(|step| WireStep {
             address: step.address.map(|address| address.as_str().to_owned()),

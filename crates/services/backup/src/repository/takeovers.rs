@@ -38,9 +38,9 @@ const ANSWER_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The rank of a cluster among those with the same ID. Only the highest may write.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Writer {
-    /// Its takeover number.
+    /// The writer's takeover number.
     pub takeover: Takeover,
-    /// Its last claim since then, or zero. Its timelines begin no earlier.
+    /// The writer's last claim since that takeover, or zero. Its timelines begin no earlier.
     pub claim: Timestamp,
 }
 
@@ -179,34 +179,22 @@ impl Succession {
 
 impl Repository {
     /// Returns the recoveries of the cluster.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn takeovers(&self) -> Result<Takeovers> {
         Ok(Takeovers::of(&self.takeover_files().await?))
     }
 
     /// Records a recovery. `is_numbered` says whether the nodes have its number.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn record_takeover(&self, number: Takeover, is_numbered: bool) -> Result<()> {
         let name = format!("{}{}", number.0, if is_numbered { "" } else { UNNUMBERED });
         self.put(&self.takeover_path(&name), Bytes::new()).await
     }
 
     /// Records that a later history has what an abandoned one had.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn record_caught_up(&self, history: Takeover) -> Result<()> {
         self.put(&self.takeover_path(&format!("{CAUGHT_UP}{}", history.0)), Bytes::new()).await
     }
 
     /// Records that the cluster of a takeover needs nothing more of the earlier histories, so that a later recovery merges none of them.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn record_settled(&self, number: Takeover) -> Result<()> {
         self.put(&self.takeover_path(&format!("{SETTLED}{}", number.0)), Bytes::new()).await
     }
@@ -225,9 +213,6 @@ impl Repository {
     }
 
     /// Returns a claim that outranks all others, and follows all timelines.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn next_claim(&self, now: Timestamp) -> Result<Timestamp> {
         let mut last = now.max(self.takeovers().await?.claim());
         for group in self.groups().await? {
@@ -279,9 +264,6 @@ impl Repository {
     }
 
     /// Returns whether a node of the cluster answers or saves a change within `patience`.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn is_in_use(&self, patience: Duration) -> Result<bool> {
         if self.node_markers().await?.is_empty() {
             return Ok(false);
@@ -292,9 +274,6 @@ impl Repository {
     }
 
     /// Returns whether a process that writes here as this node answers within `patience`.
-    ///
-    /// # Errors
-    /// When the destination is not writable.
     pub async fn is_node_alive(&self, node: NodeId, patience: Duration) -> Result<bool> {
         self.is_answered(&node_question(node), patience).await
     }
@@ -365,9 +344,6 @@ impl GroupFiles {
     }
 
     /// Returns the last position of the group's current history in the manifest, which its replicas must have committed.
-    ///
-    /// # Errors
-    /// When the destination does not respond.
     pub async fn end(&self, takeovers: &Takeovers) -> Result<Option<Position>> {
         let manifest = match self.manifest().await {
             Err(error) if error.is_loss() => return Ok(None),
@@ -378,7 +354,9 @@ impl GroupFiles {
             let segments = recorded.log_ends.iter().map(|segment| (segment.last, segment.time));
             runs.chain(segments).map(move |(at, time)| (takeovers.of_term(at.term), line, at, time))
         });
-        let end = ends.max().filter(|(_, line, at, time)| takeovers.is_current(**line, *at, *time));
-        Ok(end.map(|(_, _, at, _)| at))
+        Ok(ends
+            .max()
+            .filter(|(_, line, at, time)| takeovers.is_current(**line, *at, *time))
+            .map(|(_, _, at, _)| at))
     }
 }

@@ -26,11 +26,11 @@ const UNFINISHED: &str = "a recovery has interrupted its restore; repeat that, u
 /// An account in the backup. Its present rows are those of the [`Target`].
 #[derive(Clone, Copy)]
 pub(super) struct Sides<'a> {
-    /// Its last state in the abandoned history.
+    /// The account's last state in the abandoned history.
     pub(super) saved: Saved<'a>,
-    /// Its rows at the fork, if it existed and the backup has them.
+    /// The account's rows at the fork, if it existed and the backup has them.
     pub(super) at_fork: Option<&'a MemoryRows>,
-    /// The same, if the abandoned history is known to descend from them.
+    /// The account's rows at the fork, if the abandoned history is known to descend from them.
     pub(super) ancestor: Option<&'a MemoryRows>,
     /// The rows from which `restore --all` has created the present account, if the history is another cluster's.
     pub(super) restored: Option<&'a MemoryRows>,
@@ -81,7 +81,7 @@ impl CatchUp<'_> {
             return Ok(());
         }
         let at_fork = group.account_at_fork(id).await.map_err(store_error)?;
-        let ancestor = at_fork.as_ref().filter(|_| group.includes_fork);
+        let ancestor = if group.includes_fork { at_fork.as_ref() } else { None };
         let Some(state) = &group.last.account(id).await.map_err(store_error)? else {
             return match ancestor {
                 Some(ancestor) if stage == Stage::Access && group.last.damage().is_empty() => {

@@ -34,7 +34,7 @@ impl Restorer {
         Ok(forks)
     }
 
-    /// Merges them, and returns whether a repeated restore could add nothing.
+    /// Merges the open histories of a restored cluster, and returns whether a repeated restore could add nothing.
     pub(in crate::restore) async fn adopt(
         &self,
         recorded: RecordedForks,

@@ -17,9 +17,9 @@ use crate::restore::target::Target;
 #[derive(Default)]
 pub(super) struct SavedDomains {
     at_fork: BTreeMap<DomainName, Domain>,
-    /// Those of them whose slot ended up in a group that was read. The absence of any other says nothing.
+    /// The domains of `at_fork` whose slot ended up in a group that was read. The absence of any other says nothing.
     expected: BTreeSet<DomainName>,
-    /// Each with whether its state at the fork is known.
+    /// The domains of the abandoned history, each with whether its state at the fork is known.
     abandoned: BTreeMap<DomainName, (Domain, bool)>,
 }
 
@@ -32,7 +32,9 @@ impl SavedDomains {
                     Some(SlotState::Released { .. } | SlotState::Arriving { .. }) => false,
                     None => nth == 0 && group.has_own_fork,
                 };
-                self.expected.extend(is_here.then(|| domain.name.clone()));
+                if is_here {
+                    self.expected.insert(domain.name.clone());
+                }
                 self.at_fork.insert(domain.name.clone(), domain);
             }
         }

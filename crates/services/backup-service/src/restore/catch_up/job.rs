@@ -31,7 +31,7 @@ const SCHEDULE: Schedule = Schedule::new(JobName::CatchUp, Duration::from_secs(1
     .keeping_backoff();
 /// How long a command waits for its pass to begin.
 const START_WAIT_MAX: Duration = Duration::from_secs(60);
-/// How often it lists the reports.
+/// The interval between listings of the reports.
 const LISTING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Catches up with abandoned histories while this node leads group 0.
@@ -266,7 +266,7 @@ async fn read_report(repository: &Repository, name: ReportName) -> Result<Vec<Re
     }
 }
 
-/// Returns whether it has sent a failure. Those of an earlier pass are left out, because the last one has tried again.
+/// Sends a report, and returns whether it had a failure. Failures of an earlier pass are left out, because the last one has tried again.
 async fn send_report(
     repository: &Repository,
     name: ReportName,

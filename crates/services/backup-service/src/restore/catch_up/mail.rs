@@ -139,8 +139,11 @@ fn report_undeleted(
         return Ok(());
     }
     let uids = read::removed_uids(saved)?;
-    let removed = deleted(saved)?.into_iter().filter(|(record, _)| uids.contains(record.uid));
-    let removed: HashSet<EmailId> = removed.map(|(record, _)| record.email_id).collect();
+    let removed: HashSet<EmailId> = deleted(saved)?
+        .into_iter()
+        .filter(|(record, _)| uids.contains(record.uid))
+        .map(|(record, _)| record.email_id)
+        .collect();
     let by_staff = undeleted.iter().filter(|id| removed.contains(id)).count();
     let messages = |count: usize| counted(count as u64, "message");
     if by_staff > 0 {
@@ -286,7 +289,9 @@ fn deleted(rows: &MemoryRows) -> Result<Messages, StoreError> {
 /// Returns the messages that undelete keeps in the present account, and that did not exist at the fork.
 fn deleted_since(at_fork: Option<&MemoryRows>, present: &MemoryRows) -> Result<Messages, StoreError> {
     let mut messages = deleted(present)?;
-    if let Some(at_fork) = at_fork.filter(|_| !messages.is_empty()) {
+    if let Some(at_fork) = at_fork
+        && !messages.is_empty()
+    {
         let mut older: HashSet<EmailId> = emails(at_fork)?.into_keys().collect();
         older.extend(deleted(at_fork)?.iter().map(|(record, _)| record.email_id));
         messages.retain(|(record, _)| !older.contains(&record.email_id));

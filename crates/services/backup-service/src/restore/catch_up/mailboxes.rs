@@ -74,7 +74,9 @@ impl CatchUp<'_> {
             let outcome =
                 self.restorer.import_mailbox(&target.selector(), like(&mailbox, is_subscribed)).await;
             let what = format!("new mailbox {}", mailbox.name);
-            created.extend(matches!(outcome, Ok(Some(_))).then_some(mailbox));
+            if matches!(outcome, Ok(Some(_))) {
+                created.push(mailbox);
+            }
             target.record(&what, outcome.map(drop))?;
         }
         if created.is_empty() {

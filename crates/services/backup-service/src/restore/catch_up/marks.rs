@@ -10,14 +10,14 @@ use mailstore_engine::read;
 use super::{CatchUp, Stage};
 use crate::restore::target::Target;
 
-/// How long an account remembers that.
+/// How long an account keeps a mark.
 const MARK_LIFETIME: Duration = Duration::from_hours(366 * 24);
 
 #[derive(Clone, Copy)]
 pub(super) enum Mark {
     /// The account has passed this stage.
     Passed(Stage),
-    /// The catch-up has secured it, which gave its credentials this version.
+    /// The catch-up has secured the account, which gave its credentials this version.
     Secured(u64),
     /// The catch-up has begun to create this saved mailbox under its own name.
     Mailbox(MailboxId),

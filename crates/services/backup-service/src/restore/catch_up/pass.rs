@@ -32,7 +32,7 @@ pub(super) struct Pass<'a> {
     pub(super) is_adopted: bool,
     /// The addresses of the accounts that have failed; `None` if they are unknown or too many.
     missing: Mutex<Option<BTreeSet<Address>>>,
-    /// Those accounts. It is complete whenever `missing` is.
+    /// The accounts whose catch-up has failed. The set is complete whenever `missing` is.
     failed: Mutex<BTreeSet<AccountId>>,
 }
 
@@ -144,8 +144,13 @@ impl Restorer {
 
     /// A recovery that could not ask the backup lacks the groups that the abandoned history has added.
     async fn with_added_groups(&self, mut forks: Forks) -> Result<Forks, StoreError> {
-        let saved = self.repository.groups().await.map_err(store_error)?.into_iter();
-        let added = saved.filter(|group| Some(*group) > self.service.last_group(&self.repository));
+        let added = self
+            .repository
+            .groups()
+            .await
+            .map_err(store_error)?
+            .into_iter()
+            .filter(|group| Some(*group) > self.service.last_group(&self.repository));
         let empty = ForkPoint { term: 0, index: backup::EMPTY_GROUP_INDEX };
         forks.extend(added.map(|group| (group, Fork::Behind(empty))));
         Ok(forks)
@@ -202,9 +207,12 @@ impl Restorer {
     async fn narrow_deferral(&self, pass: Pass<'_>) -> Result<(), StoreError> {
         let backups = &self.service.backups;
         let state = backups.agent()?.state(Clone::clone);
-        let Some(missing) = pass.missing.into_inner().filter(|_| state.restores.is_empty()) else {
+        let Some(missing) = pass.missing.into_inner() else {
             return Ok(());
         };
+        if !state.restores.is_empty() {
+            return Ok(());
+        }
         tracing::info!(
             addresses = missing.len(),
             "only mail for the addresses that are still missing stays deferred"

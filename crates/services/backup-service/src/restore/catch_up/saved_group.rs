@@ -24,7 +24,7 @@ pub(super) struct SavedGroup {
     pub(super) restored: Option<GroupState>,
     /// The group at the fork, if the backup has that, followed by the groups from which slots have arrived since.
     pub(super) at_fork: Vec<GroupState>,
-    /// Whether the first of those is this group.
+    /// Whether the first state in `at_fork` is this group.
     pub(super) has_own_fork: bool,
     /// The index of the fork, if the history passes through it. That of another recovery may have begun earlier.
     pub(super) common_index: Option<u64>,
@@ -32,7 +32,7 @@ pub(super) struct SavedGroup {
     pub(super) includes_fork: bool,
     /// Whether an earlier command has created its new accounts.
     pub(super) has_accounts: bool,
-    /// The accounts that it had at the fork.
+    /// The accounts that the group had at the fork.
     earlier_accounts: Vec<AccountId>,
 }
 

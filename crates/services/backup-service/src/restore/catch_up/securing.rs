@@ -51,7 +51,10 @@ impl CatchUp<'_> {
                 target.changed("secured again, with the saved password".to_owned());
             }
         }
-        let Some(mut ancestor) = sides.ancestor.filter(|_| target.is_secured_again).cloned() else {
+        if !target.is_secured_again {
+            return Ok(None);
+        }
+        let Some(mut ancestor) = sides.ancestor.cloned() else {
             return Ok(None);
         };
         apply_locally(&mut ancestor, u64::MAX, self.restorer.began, secure)?;
