@@ -44,7 +44,9 @@ pub fn read_accounts(text: &str) -> (Vec<AccountEntry>, Vec<usize>) {
     for account in &mut accounts {
         let address = Address::for_new_account(account.address.as_str());
         let domain = address.as_ref().and_then(Address::domain);
-        account.doubtful_line.take_if(|_| domain.is_some_and(|domain| domains.contains(domain)));
+        if domain.is_some_and(|domain| domains.contains(domain)) {
+            account.doubtful_line = None;
+        }
     }
     (accounts, invalid)
 }
@@ -79,8 +81,7 @@ fn evident_domain(account: &AccountEntry) -> Option<String> {
 /// Returns the map from remote user names to local addresses, used to translate ACLs.
 #[must_use]
 pub fn user_map_of(accounts: &[AccountEntry]) -> UserMap {
-    let user_map = accounts.iter();
-    user_map.map(|account| (account.user.clone(), account.address.clone())).collect()
+    accounts.iter().map(|account| (account.user.clone(), account.address.clone())).collect()
 }
 
 #[cfg(test)]

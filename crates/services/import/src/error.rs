@@ -46,7 +46,7 @@ pub enum ImportError {
     Occupied {
         /// The file or directory.
         path: PathBuf,
-        /// What it holds, and what to do.
+        /// What the path holds, and what to do.
         reason: String,
     },
     /// An export or a state file belongs to another account that had the same address.
@@ -54,7 +54,7 @@ pub enum ImportError {
     OtherAccount {
         /// The directory or file.
         path: PathBuf,
-        /// Both accounts.
+        /// Describes the earlier account and the present one.
         accounts: String,
         /// What to do.
         remedy: &'static str,

@@ -9,7 +9,7 @@ use mailstore::{AccountId, ClusterId};
 
 use crate::error::ImportError;
 
-/// Some file systems round modification times to this.
+/// The coarsest resolution of modification times in a file system.
 const TIME_RESOLUTION: Duration = Duration::from_secs(2);
 
 /// The account that an export or a state file belongs to.
@@ -50,10 +50,12 @@ impl AccountIdentity {
     /// ID; their file is another account's if it is older than this one.
     pub(crate) fn conflict(&self, recorded: Option<&str>, file: &Path) -> Option<String> {
         let other = match recorded {
-            Some(recorded) => {
-                let mut own = self.restored_from.into_iter().chain([self.id]);
-                own.all(|id| id.to_string() != recorded).then(|| format!("account {recorded}"))
-            }
+            Some(recorded) => self
+                .restored_from
+                .into_iter()
+                .chain([self.id])
+                .all(|id| id.to_string() != recorded)
+                .then(|| format!("account {recorded}")),
             None => {
                 let written = file.metadata().ok()?.modified().ok()?;
                 let is_older = written + TIME_RESOLUTION < self.created && self.restored_from.is_none();

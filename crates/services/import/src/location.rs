@@ -186,7 +186,7 @@ impl Url {
     fn parse(text: &str, schemes: &[Scheme]) -> Option<Self> {
         let (scheme, rest) = text.split_once("://")?;
         let (_, port, is_implicit) = schemes.iter().find(|(known, ..)| *known == scheme)?;
-        let rest = rest.strip_suffix('/').unwrap_or(rest);
+        let rest = rest.trim_suffix('/');
         // An IPv6 address contains colons too.
         let named = rest.rsplit_once(':').filter(|(host, _)| !host.contains(':') || host.ends_with(']'));
         let (host, port) = match named {

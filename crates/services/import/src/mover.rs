@@ -51,10 +51,10 @@ const BACKOFF_MAX: Duration = Duration::from_secs(60 * 60);
 /// Whose mail an import brings into an account.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Ownership {
-    /// Its user's, unless the import finds signs to the contrary.
+    /// The source is that of the account's user, unless the import finds signs to the contrary.
     #[default]
     Presumed,
-    /// Its user's, as the operator says.
+    /// The source is that of the account's user, as the operator says.
     Own,
     /// Somebody else's. Nothing that passes mail on is imported.
     Foreign,

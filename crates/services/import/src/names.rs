@@ -185,7 +185,7 @@ pub(crate) fn guess_uses<'a>(mailboxes: impl Iterator<Item = (&'a MailboxName, &
 /// Returns whether a mailbox at the top level or directly below INBOX has this name.
 fn has_name(mailbox: &MailboxName, name: &str) -> bool {
     let text = mailbox.as_str();
-    let text = text.strip_prefix("INBOX/").unwrap_or(text);
+    let text = text.trim_prefix("INBOX/");
     text.to_lowercase() == name
 }
 

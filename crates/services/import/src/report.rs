@@ -91,9 +91,9 @@ impl AddAssign for Balance {
 /// Something that did not arrive unchanged, with the reason.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Finding {
-    /// What happened to it.
+    /// What happened to the item.
     pub kind: FindingKind,
-    /// What it is: a path, a mailbox, `INBOX UID 7`, `script main`.
+    /// The item: a path, a mailbox, `INBOX UID 7`, `script main`.
     pub subject: String,
     /// The reason.
     pub reason: String,
@@ -107,14 +107,14 @@ pub struct Finding {
 /// What happened to the subject of a [`Finding`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum FindingKind {
-    /// It could not be read or written. Use this for everything that may hide mail, such as an unreadable directory: nothing
+    /// The item could not be read or written. Use this for everything that may hide mail, such as an unreadable directory: nothing
     /// is removed from the target on the evidence of a source that was not read completely.
     Failed,
-    /// It was left out because it is not mail or the target cannot hold it.
+    /// The item was left out because it is not mail or the target cannot hold it.
     Skipped,
-    /// It arrived in a different form: without a keyword, under another name, or split by a guess.
+    /// The item arrived in a different form: without a keyword, under another name, or split by a guess.
     Changed,
-    /// It was left out at the operator's request.
+    /// The item was left out at the operator's request.
     Excluded,
     /// Nothing was lost, but the operator should know.
     Notice,
@@ -134,7 +134,7 @@ pub enum Part {
 }
 
 impl FindingKind {
-    /// Returns whether it makes the exit code non-zero.
+    /// Returns whether a finding of this kind makes the exit code non-zero.
     #[must_use]
     pub fn is_loss(self) -> bool {
         match self {
@@ -143,7 +143,7 @@ impl FindingKind {
         }
     }
 
-    /// Returns its name in text and JSON output.
+    /// Returns the kind's name in text and JSON output.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -188,7 +188,7 @@ impl Finding {
         Self { messages, ..self }
     }
 
-    /// Sets the part that it concerns.
+    /// Sets the part that the finding concerns.
     #[must_use]
     pub fn about(self, part: Part) -> Self {
         let part = Some(part);

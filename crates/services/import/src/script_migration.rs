@@ -152,8 +152,7 @@ impl ScriptMigration {
     fn old_shared_root(&self, source: &[u8]) -> Option<String> {
         let source = String::from_utf8_lossy(source);
         let spellings = |root: &str| [root.to_owned(), root.replace(SEPARATOR, ".")];
-        let mut roots = self.shared.renamed_roots().flat_map(spellings);
-        roots.find(|root| source.contains(&format!("\"{root}")))
+        self.shared.renamed_roots().flat_map(spellings).find(|root| source.contains(&format!("\"{root}")))
     }
 
     fn rename(&self, mailbox: MailboxReference<'_>, location: &str, findings: &mut Vec<Finding>) -> String {
@@ -166,7 +165,8 @@ impl ScriptMigration {
         let translated = self.naming.translate(old);
         let is_personal =
             existing.is_some() || (!self.naming.prefix.is_empty() && old.starts_with(&self.naming.prefix));
-        let shared = match self.shared.map(&translated).filter(|_| !is_personal).transpose() {
+        let mapped = if is_personal { None } else { self.shared.map(&translated) };
+        let shared = match mapped.transpose() {
             Ok(shared) => shared,
             Err(cause) => {
                 let reason = format!("the rule for the shared mailbox {old:?} no longer reaches it: {cause}");
@@ -211,8 +211,9 @@ impl ScriptMigration {
             separator: Some(separator),
             shared: None,
         });
+        let fallbacks = if self.is_guessed { usual.as_slice() } else { &[] };
         [name.to_owned(), decoded(name.as_bytes())].iter().find_map(|name| {
-            let mut namings = std::iter::once(&self.naming).chain(usual.iter().filter(|_| self.is_guessed));
+            let mut namings = std::iter::once(&self.naming).chain(fallbacks);
             let exact = self.listed.get(name).or_else(|| self.by_inventory_name.get(name));
             exact.or_else(|| namings.find_map(|naming| self.by_inventory_name.get(&naming.translate(name))))
         })

@@ -36,9 +36,6 @@ pub enum Security {
 #[async_trait]
 pub trait Dial: Debug + Send + Sync {
     /// Connects to `host` on `port`.
-    ///
-    /// # Errors
-    /// Fails if the connection cannot be established.
     async fn dial(&self, host: &str, port: u16) -> io::Result<Box<dyn Transport>>;
 }
 

@@ -86,7 +86,10 @@ impl MailLocation {
             Self::Maildir(path) => {
                 let path = resolved(&path.of(user));
                 // A home directory and the Maildir in it are the same source.
-                let home = path.parent().filter(|_| path.ends_with("Maildir")).unwrap_or(&path);
+                let home = match path.parent() {
+                    Some(parent) if path.ends_with("Maildir") => parent,
+                    Some(_) | None => &path,
+                };
                 SourceId::of(&[b"maildir", home.as_os_str().as_encoded_bytes(), into])
             }
             Self::Mbox(path, inbox) => {

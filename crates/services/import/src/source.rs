@@ -23,26 +23,20 @@ const BATCH_BYTES: usize = 2 * 1024 * 1024;
 #[async_trait]
 pub trait Source: Send + Sync {
     /// Lists the account's mailboxes and extras.
-    ///
-    /// # Errors
-    /// Fails if nothing can be read.
     async fn inventory(&self) -> Result<AccountInventory, ImportError>;
 
     /// Opens a mailbox of the inventory. Several may be open concurrently.
-    ///
-    /// # Errors
-    /// Fails if the mailbox cannot be read.
     async fn open(&self, mailbox: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError>;
 }
 
 /// The inventory of a source account.
 #[derive(Debug, Default)]
 pub struct AccountInventory {
-    /// Its mailboxes.
+    /// The account's mailboxes.
     pub mailboxes: Vec<FoundMailbox>,
-    /// Its subscriptions, scripts, rights and annotations.
+    /// The account's subscriptions, scripts, rights and annotations.
     pub extras: AccountExtras,
-    /// How its Sieve scripts spell mailbox names.
+    /// How the account's Sieve scripts spell mailbox names.
     pub naming: Naming,
     /// Files, names, scripts and rights that were skipped, changed or unreadable.
     pub findings: Vec<Finding>,
@@ -55,13 +49,13 @@ pub struct AccountInventory {
 /// A mailbox of a source.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FoundMailbox {
-    /// Its name at the target.
+    /// The mailbox's name at the target.
     pub name: MailboxName,
-    /// Its source-specific identifier, such as a raw IMAP name or a path.
+    /// The mailbox's source-specific identifier, such as a raw IMAP name or a path.
     pub location: Bytes,
-    /// Its special use.
+    /// The mailbox's special use.
     pub special_use: SpecialUse,
-    /// Whether it is subscribed.
+    /// Whether the mailbox is subscribed.
     pub subscribed: bool,
 }
 
@@ -91,11 +85,11 @@ impl Alteration {
 /// The counters of a source mailbox.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct SourceCounters {
-    /// Its UIDVALIDITY, if its UIDs are persistent.
+    /// The mailbox's UIDVALIDITY, if its UIDs are persistent.
     pub uid_validity: Option<UidValidity>,
-    /// Its UIDNEXT.
+    /// The mailbox's UIDNEXT.
     pub uid_next: Option<Uid>,
-    /// Its HIGHESTMODSEQ; zero if the source has no mod-sequences.
+    /// The mailbox's HIGHESTMODSEQ; zero if the source has no mod-sequences.
     pub highest_modseq: ModSeq,
     /// Number of messages.
     pub messages: u32,
@@ -127,24 +121,18 @@ pub trait Reader: Send {
     }
 
     /// Determines the UIDLs of the messages in files. A server's reader has them from the start.
-    ///
-    /// # Errors
-    /// Fails if the files or the POP3 server cannot be read.
     async fn use_uidls(&mut self, _: &Uidls) -> Result<(), ImportError> {
         Ok(())
     }
 
     /// Lists all messages or, if the source supports it, only those changed after `since`.
-    ///
-    /// # Errors
-    /// Fails if the source does.
     async fn list(&mut self, since: Option<ModSeq>) -> Result<Listing, ImportError>;
 
     /// Reads messages into `batches` in ascending UID order: an account assigns a new UID to a message that arrives out
     /// of order. Expunged messages are omitted, and unreadable ones are reported. May be called more than once.
     ///
     /// # Errors
-    /// Fails if the source does. Messages already added remain valid.
+    /// After a failure, the messages that were already added remain valid.
     async fn read(&mut self, uids: &UidSet, batches: &mut Batches) -> Result<(), ImportError>;
 }
 

@@ -115,9 +115,6 @@ impl Seen {
 
 impl State {
     /// Opens an account's state file, creating it if necessary.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read or written.
     pub fn open(path: &Path) -> Result<Self, ImportError> {
         let mut options = OpenOptions::new();
         let file = options.append(true).create(true).mode(0o600).open(path);
@@ -151,7 +148,7 @@ impl State {
     /// Like [`open_for`](Self::open_for), and binds the file to the local account.
     ///
     /// # Errors
-    /// Also fails if earlier runs were for another account with the same address.
+    /// Fails if earlier runs were for another account with the same address.
     pub fn open_bound(
         path: &Path,
         owner: &str,
@@ -207,19 +204,31 @@ impl State {
         };
         for line in text.split(|byte| *byte == b'\n') {
             match serde_json::from_slice(line) {
-                Ok(Line::Seen(name, seen)) => drop(lines.seen.insert(name, seen)),
-                Ok(Line::Forgotten(name)) => drop(lines.seen.remove(&name)),
-                Ok(Line::Numbering(name, numbering)) => drop(lines.numberings.insert(name, numbering)),
+                Ok(Line::Seen(name, seen)) => {
+                    lines.seen.insert(name, seen);
+                }
+                Ok(Line::Forgotten(name)) => {
+                    lines.seen.remove(&name);
+                }
+                Ok(Line::Numbering(name, numbering)) => {
+                    lines.numberings.insert(name, numbering);
+                }
                 Ok(Line::Sent(name, sent)) => lines.confirm(name, &uids::read(&sent)),
-                Ok(Line::Unsent(name)) => drop(lines.clear_sent(&name)),
+                Ok(Line::Unsent(name)) => {
+                    lines.clear_sent(&name);
+                }
                 Ok(Line::SentValidity(name, validity)) => lines.set_sent_validity(name, validity),
                 Ok(Line::Owner(owner)) => lines.owner = Some(owner),
                 Ok(Line::Account(id)) => lines.account = Some(id),
                 Ok(Line::ExtrasPending(is_pending)) => lines.are_extras_pending = is_pending,
                 Ok(Line::Uidls(origin)) => lines.uidls = Some(origin),
                 Ok(Line::Items(items)) => lines.items = Some(items.into_iter().collect()),
-                Ok(Line::ImportedAs(key, name)) => drop(lines.imported_names.insert(key, name)),
-                Ok(Line::Alias(key, name)) => drop(lines.aliases.insert(key, name)),
+                Ok(Line::ImportedAs(key, name)) => {
+                    lines.imported_names.insert(key, name);
+                }
+                Ok(Line::Alias(key, name)) => {
+                    lines.aliases.insert(key, name);
+                }
                 Ok(Line::Sending(name, uid, floor)) => {
                     lines.in_flight.entry(name).or_default().insert(uid, floor);
                 }
@@ -235,8 +244,7 @@ impl State {
     /// Lists the mailboxes that earlier runs copied.
     pub(crate) fn names(&self) -> Vec<MailboxName> {
         let lines = self.0.lock();
-        let names = lines.seen.keys();
-        names.filter_map(|name| MailboxName::parse(name).ok()).collect()
+        lines.seen.keys().filter_map(|name| MailboxName::parse(name).ok()).collect()
     }
 
     /// Removes the record of a mailbox.

@@ -17,10 +17,10 @@ use crate::source::{AccountInventory, Alteration, FoundMailbox, Reader, SourceCo
 /// Whether a target may write.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Mode {
-    /// It writes.
+    /// The target writes.
     #[default]
     Write,
-    /// It creates and changes nothing, and returns from every call what it would return after writing.
+    /// The target creates and changes nothing, and returns from every call what it would return after writing.
     DryRun,
 }
 
@@ -52,15 +52,9 @@ pub trait Target: Send + Sync {
 
     /// Stores subscriptions without a mailbox, scripts, rights and annotations, after all mailboxes. Returns a finding for
     /// each that it does not store; see `unsupported`.
-    ///
-    /// # Errors
-    /// When none of them can be stored.
     async fn extras(&self, extras: AccountExtras, mode: Mode) -> Result<Vec<Finding>, ImportError>;
 
     /// Like [`extras`](Self::extras), for a target that also handles what the source has removed since an earlier run.
-    ///
-    /// # Errors
-    /// When none of them can be stored.
     async fn sync_extras(
         &self,
         extras: AccountExtras,
@@ -76,9 +70,6 @@ pub trait Target: Send + Sync {
     }
 
     /// Removes the messages copied from a mailbox that the source no longer has. Writes only at the operator's request.
-    ///
-    /// # Errors
-    /// Fails if they cannot be removed.
     async fn retire(&self, name: &MailboxName, _mode: Mode) -> Result<Outcome, ImportError> {
         Ok(Outcome::deferred(Finding::notice(name, "no longer at the source; kept at the target")))
     }
@@ -102,9 +93,6 @@ pub trait Writer: Send {
     }
 
     /// Lets the target read samples of the `listed` messages, to recognize mail of unrecorded origin as present.
-    ///
-    /// # Errors
-    /// When the source or the target fails.
     async fn identify(&mut self, _source: &mut dyn Reader, _listed: &UidSet) -> Result<(), ImportError> {
         Ok(())
     }
@@ -119,23 +107,14 @@ pub trait Writer: Send {
     fn report_waits_to(&mut self, _is_waiting: &Arc<AtomicBool>) {}
 
     /// Sets the current flags of present messages, changed or not.
-    ///
-    /// # Errors
-    /// Fails if the mailbox cannot be updated.
     async fn update(&mut self, flags: Vec<(Uid, NamedFlags)>) -> Result<Outcome, ImportError>;
 
     /// Completes the mailbox. `is_complete` is false if a source message failed, or was skipped without the operator
     /// asking for it.
-    ///
-    /// # Errors
-    /// Fails if the mailbox cannot be written.
     async fn finish(&mut self, numbers: SourceCounters, is_complete: bool) -> Result<Outcome, ImportError>;
 
     /// Removes present messages that the source no longer has, and the [superseded](Outcome::superseded) ones. Called once all
     /// mailboxes are finished, and again after a transient error.
-    ///
-    /// # Errors
-    /// Fails if they cannot be removed.
     async fn remove(&mut self, gone: &UidSet) -> Result<Outcome, ImportError>;
 }
 
@@ -180,6 +159,5 @@ impl Outcome {
 /// Returns a finding for every script, right and annotation. A target first removes those that it stores.
 pub(crate) fn unsupported(extras: &AccountExtras, reason: &str) -> Vec<Finding> {
     let subjects = crate::extras::subjects(extras);
-    let findings = subjects.map(|(part, subject)| Finding::skipped(subject, reason).about(part));
-    findings.collect()
+    subjects.map(|(part, subject)| Finding::skipped(subject, reason).about(part)).collect()
 }

@@ -66,7 +66,7 @@ async fn play(stream: DuplexStream, dialogue: String) {
     let lines = dialogue.lines().map(str::trim_start);
     for line in lines.filter(|line| !line.is_empty()) {
         let (who, text) = line.split_once(':').expect("an S: or C: prefix");
-        let text = text.strip_prefix(' ').unwrap_or(text);
+        let text = text.trim_prefix(' ');
         if who == "S" {
             let sent = format!("{text}\r\n");
             stream.write_all(sent.as_bytes()).await.expect("a client");

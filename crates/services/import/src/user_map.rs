@@ -11,7 +11,7 @@ pub struct UserMap(BTreeMap<String, Address>);
 impl UserMap {
     /// Returns the local address of a user. An unmapped name is used as is if it is an address.
     pub(crate) fn find(&self, name: &str) -> Option<Address> {
-        self.listed(name).or_else(|| Address::parse(name).filter(|_| name.contains('@')))
+        self.listed(name).or_else(|| if name.contains('@') { Address::parse(name) } else { None })
     }
 
     /// Returns the local address of a user in the list of accounts.

@@ -58,7 +58,7 @@ pub struct CompleteReport {
     pub report: Report,
     /// How many of the stored messages are deleted ones.
     pub deleted: usize,
-    /// How many are queued ones.
+    /// How many of the stored messages are queued ones.
     pub queued: usize,
     /// The path of the list of checksums.
     pub checksums: PathBuf,

@@ -62,7 +62,9 @@ impl Context {
                 let written_digest = is_written.then_some(value).or(written_digest);
                 let is_outdated =
                     matches!(item, Item::Grant(..)) && written_digest.is_some_and(|old| old != value);
-                if let Some(why) = self.change_obstacle().filter(|_| is_outdated) {
+                if let Some(why) = self.change_obstacle()
+                    && is_outdated
+                {
                     findings.push(
                         item.finding(
                             FindingKind::Changed,
@@ -128,7 +130,8 @@ impl Context {
             keep_local_scripts(&mut extras, &local.edited, active.as_ref().filter(is_protected));
         let is_switched = !extras.scripts.is_empty() && extras.active_script != active;
         findings.extend(self.add_extras(extras, mode).await?);
-        if let Some(name) = active.filter(|_| is_switched)
+        if let Some(name) = active
+            && is_switched
             && (mode == Mode::DryRun || storage.script_list(selector).await?.active.as_ref() != Some(&name))
         {
             let reason = "deactivated to match the source".to_owned();
@@ -159,9 +162,13 @@ impl Context {
             // A source that shows no scripts may have them behind ManageSieve.
             is_from_sieve: coverage.options.scripts.is_some() || extras.scripts.is_empty(),
         };
-        let items = self.values(&wanted).await?.into_keys();
-        let items = items.filter(|item| matches!(item, Item::Script(_) | Item::Grant(..)));
-        Ok(items.map(|item| (item, record)).collect())
+        Ok(self
+            .values(&wanted)
+            .await?
+            .into_keys()
+            .filter(|item| matches!(item, Item::Script(_) | Item::Grant(..)))
+            .map(|item| (item, record))
+            .collect())
     }
 
     /// Returns whether a mailbox exists here but no longer at the source.
@@ -246,7 +253,9 @@ impl Context {
         let mut values = Values::new();
         let mut ids = BTreeMap::new();
         for entry in storage.mailbox_list(selector).await?.entries {
-            values.extend(entry.subscribed.then(|| (Item::Subscription(entry.name.to_string()), 0)));
+            if entry.subscribed {
+                values.insert(Item::Subscription(entry.name.to_string()), 0);
+            }
             ids.extend(entry.mailbox.map(|mailbox| (entry.name, mailbox.id)));
         }
         for name in storage.script_list(selector).await?.sizes.into_keys() {

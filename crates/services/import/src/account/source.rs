@@ -96,8 +96,11 @@ impl Source for AccountSource {
 
     async fn open(&self, found: &FoundMailbox) -> Result<Box<dyn Reader>, ImportError> {
         let tree = self.account.storage.mailbox_list(&self.account.selector).await?;
-        let mut mailboxes = tree.entries.into_iter().filter_map(|entry| entry.mailbox);
-        let mailbox = mailboxes.find(|mailbox| mailbox.id.0.to_be_bytes() == found.location.as_ref());
+        let mailbox = tree
+            .entries
+            .into_iter()
+            .filter_map(|entry| entry.mailbox)
+            .find(|mailbox| mailbox.id.0.to_be_bytes() == found.location.as_ref());
         let mailbox = mailbox.ok_or(StoreError::Rejected(Rejection::NoSuchMailbox))?;
         Ok(Box::new(AccountReader {
             account: self.account.clone(),

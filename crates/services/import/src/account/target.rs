@@ -82,8 +82,8 @@ impl AccountTarget {
         let load = async || {
             let status = self.account.status(None).await?;
             let tree = self.account.storage.mailbox_list(&self.account.selector).await?;
-            let mailboxes = tree.entries.into_iter().filter_map(|entry| Some((entry.name, entry.mailbox?)));
-            let mailboxes: BTreeMap<_, _> = mailboxes.collect();
+            let mailboxes: BTreeMap<_, _> =
+                tree.entries.into_iter().filter_map(|entry| Some((entry.name, entry.mailbox?))).collect();
             let mut origins = BTreeMap::<_, Vec<_>>::new();
             for record in status.origins.iter().filter(|record| record.origin.source == self.source) {
                 let known = origins.entry(record.origin.mailbox.clone()).or_default();
@@ -143,8 +143,10 @@ impl Target for AccountTarget {
         if let Some(name) = context.renamed(&mailbox.name, origin.as_ref()) {
             mailbox.name = name.clone();
         }
-        if let Some(origin) = origin.clone().filter(|_| mailbox.special_use != SpecialUse::NONE) {
-            self.special.lock().push((origin, mailbox.clone()));
+        if let Some(origin) = &origin
+            && mailbox.special_use != SpecialUse::NONE
+        {
+            self.special.lock().push((origin.clone(), mailbox.clone()));
         }
         let writer = AccountWriter::open(Arc::clone(context), origin, mailbox, mode).await?;
         Ok(Box::new(writer))
@@ -224,8 +226,8 @@ impl Context {
 
     /// Returns the messages that the user may have moved or deleted. They are listed once for all mailboxes.
     pub(super) async fn candidates(&self) -> Result<&Candidates, StoreError> {
-        let real = self.mailboxes.values().filter(|mailbox| !mailbox.is_virtual);
-        let ids = real.map(|mailbox| mailbox.id).collect();
+        let ids =
+            self.mailboxes.values().filter(|mailbox| !mailbox.is_virtual).map(|mailbox| mailbox.id).collect();
         self.candidates.get_or_try_init(|| Candidates::list(&self.account, ids, self.is_supplement)).await
     }
 

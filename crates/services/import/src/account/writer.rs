@@ -42,7 +42,7 @@ pub(super) struct AccountWriter {
     untracked: UidMap,
     /// The origins that this mailbox of the source had under earlier UIDVALIDITY values.
     superseded: Vec<OriginRecord>,
-    /// Number of their messages that are to be removed.
+    /// Number of the superseded origins' messages that are to be removed.
     retirable: u64,
     /// The messages of all other origins.
     foreign: UidSet,
@@ -175,9 +175,12 @@ impl AccountWriter {
 
     /// Unlinks the source UIDs that now refer to other messages, so that those messages are imported.
     async fn unlink_stale(&mut self, source: &mut dyn Reader, listed: &UidSet) -> Result<(), ImportError> {
-        let Some(mailbox) = self.id.filter(|_| !self.uids.is_empty()) else {
+        let Some(mailbox) = self.id else {
             return Ok(());
         };
+        if self.uids.is_empty() {
+            return Ok(());
+        }
         let context = Arc::clone(&self.context);
         let known = self.uids.clone();
         let has_state = self.seen.is_some();
@@ -219,7 +222,9 @@ impl AccountWriter {
         let dropped = flags.keywords.extract_if(.., |keyword| {
             let is_new = !self.keywords.contains(keyword);
             let fits = self.keywords.len() < KEYWORDS_MAX;
-            self.keywords.extend((is_new && fits).then(|| keyword.clone()));
+            if is_new && fits {
+                self.keywords.push(keyword.clone());
+            }
             is_new && !fits
         });
         let why = format!("a mailbox has at most {KEYWORDS_MAX} keywords");
@@ -297,8 +302,10 @@ impl AccountWriter {
 
     /// Compares what this run wrote with what the mailbox has. In an account in use, the user may have changed it since.
     async fn verify(&mut self, id: MailboxId) -> Result<Vec<Finding>, StoreError> {
-        let first = self.expected.iter().map(|expected| expected.uid).min();
-        let Some(first) = first.filter(|_| !matches!(self.protocol, Protocol::DryRun)) else {
+        if matches!(self.protocol, Protocol::DryRun) {
+            return Ok(Vec::new());
+        }
+        let Some(first) = self.expected.iter().map(|expected| expected.uid).min() else {
             return Ok(Vec::new());
         };
         let contents = self.context.account.list(id, first).await?;
@@ -306,8 +313,10 @@ impl AccountWriter {
             self.expected.retain(|expected| contents.contains_key(&expected.uid));
             self.expected.iter_mut().for_each(|expected| expected.flags = None);
         }
-        let wrong = compare(&self.expected, &contents).into_iter();
-        Ok(wrong.map(|error| Finding::failed(&self.mailbox.name, &error)).collect())
+        Ok(compare(&self.expected, &contents)
+            .into_iter()
+            .map(|error| Finding::failed(&self.mailbox.name, &error))
+            .collect())
     }
 }
 
@@ -323,9 +332,12 @@ impl Writer for AccountWriter {
         }
         self.find_vacancies().await?;
         let uids = std::mem::take(&mut self.untracked);
-        let Some(id) = self.id.filter(|_| !uids.is_empty()) else {
+        let Some(id) = self.id else {
             return Ok(());
         };
+        if uids.is_empty() {
+            return Ok(());
+        }
         let context = Arc::clone(&self.context);
         let untracked = Untracked {
             uids,

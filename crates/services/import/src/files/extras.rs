@@ -91,10 +91,16 @@ impl ExtrasWriter<'_> {
     fn subscriptions(&mut self, extras: &AccountExtras) -> Option<u64> {
         let layout = self.manifest.layout;
         let earlier = self.manifest.extras.subscriptions_digest;
-        let mailboxes = self.manifest.mailboxes.values().filter(|record| record.subscribed);
-        let names = mailboxes.filter_map(|record| MailboxName::parse(&record.name).ok());
-        let names = names.chain(extras.subscriptions.iter().cloned());
-        let text: String = names.map(|name| layout.storage_name(&name) + "\n").collect();
+        let names = self
+            .manifest
+            .mailboxes
+            .values()
+            .filter(|record| record.subscribed)
+            .filter_map(|record| MailboxName::parse(&record.name).ok());
+        let text: String = names
+            .chain(extras.subscriptions.iter().cloned())
+            .map(|name| layout.storage_name(&name) + "\n")
+            .collect();
         let path = self.root.join(layout.subscriptions_file());
         match self.replace_own(&path, earlier, Some(text.as_bytes())) {
             Ok(()) => Some(digest(text.as_bytes())),
@@ -111,8 +117,9 @@ impl ExtrasWriter<'_> {
         if extras.scripts.is_empty() {
             // The operator may have left scripts out, or the source may have failed to list them.
             let reason = "this run exported no scripts; those of an earlier run were kept";
-            let notice = Finding::notice(self.root.join(directory).display(), reason);
-            self.findings.extend((!recorded.is_empty()).then_some(notice));
+            if !recorded.is_empty() {
+                self.findings.push(Finding::notice(self.root.join(directory).display(), reason));
+            }
             return recorded;
         }
         let mut wanted: BTreeMap<String, Option<&[u8]>> =
@@ -123,7 +130,9 @@ impl ExtrasWriter<'_> {
         for ((name, content), target) in wanted.into_iter().zip(&targets) {
             let path = self.root.join(target);
             match (self.replace_own(&path, recorded.get(&name).copied(), content), content) {
-                (Ok(()), Some(content)) => drop(recorded.insert(name, digest(content))),
+                (Ok(()), Some(content)) => {
+                    recorded.insert(name, digest(content));
+                }
                 (Ok(()), None) => {
                     recorded.remove(&name);
                     self.findings.push(Finding::notice(

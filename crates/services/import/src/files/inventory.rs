@@ -21,7 +21,7 @@ use crate::state::digest;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Candidate {
     pub(crate) levels: Vec<String>,
-    /// Its file or directory. A Gmail label has a path that does not exist.
+    /// The mailbox's file or directory. A Gmail label has a path that does not exist.
     pub(crate) path: PathBuf,
     pub(crate) special_use: SpecialUse,
 }
@@ -115,8 +115,12 @@ impl InventoryBuilder {
         if file.is_ok_and(|text| Some(digest(&text)) != manifest.extras.subscriptions_digest) {
             return None;
         }
-        let mailboxes = manifest.mailboxes.values().filter(|record| record.subscribed);
-        let names = mailboxes.map(|record| &record.name).chain(&manifest.extras.subscriptions);
+        let names = manifest
+            .mailboxes
+            .values()
+            .filter(|record| record.subscribed)
+            .map(|record| &record.name)
+            .chain(&manifest.extras.subscriptions);
         Some(names.filter_map(|name| MailboxName::parse(name).ok()).collect())
     }
 

@@ -144,8 +144,10 @@ impl Manifest {
         account: &AccountIdentity,
         remedy: &'static str,
     ) -> Result<(), ImportError> {
-        let conflict = account.conflict(self.owner.id.as_deref(), &root.join(MANIFEST));
-        match conflict.filter(|_| self.account == account.address.as_str()) {
+        if self.account != account.address.as_str() {
+            return Ok(());
+        }
+        match account.conflict(self.owner.id.as_deref(), &root.join(MANIFEST)) {
             Some(accounts) => Err(ImportError::OtherAccount { path: root.to_owned(), accounts, remedy }),
             None => Ok(()),
         }
@@ -171,8 +173,8 @@ impl Manifest {
     pub(super) fn rewrite(&self, root: &Path) -> io::Result<()> {
         let account = self.account.clone();
         let layout = self.layout;
-        let mailboxes = self.mailboxes.iter();
-        let mailboxes = mailboxes.map(|(path, record)| Line::Mailbox(path.clone(), Some(record.clone())));
+        let mailboxes =
+            self.mailboxes.iter().map(|(path, record)| Line::Mailbox(path.clone(), Some(record.clone())));
         let lines = [
             Line::Export { account, layout, owner: self.owner.clone(), absent: self.absent.clone() },
             Line::Extras(self.extras.clone()),
@@ -193,8 +195,12 @@ impl Manifest {
     fn apply(&mut self, line: Line) {
         match line {
             Line::Export { .. } => {}
-            Line::Mailbox(path, Some(record)) => drop(self.mailboxes.insert(path, record)),
-            Line::Mailbox(path, None) => drop(self.mailboxes.remove(&path)),
+            Line::Mailbox(path, Some(record)) => {
+                self.mailboxes.insert(path, record);
+            }
+            Line::Mailbox(path, None) => {
+                self.mailboxes.remove(&path);
+            }
             Line::Extras(extras) => self.extras = extras,
         }
     }

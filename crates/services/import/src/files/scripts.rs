@@ -94,9 +94,9 @@ fn homes(root: &Path, manifest: Option<&Manifest>) -> Vec<PathBuf> {
     if manifest.is_none() {
         let is_below_home =
             root.file_name().is_some_and(|name| matches(name.as_encoded_bytes(), MAIL_DIRECTORIES));
-        let parent = root.parent().filter(|_| is_below_home);
-        let parent = parent.map(|parent| if parent == Path::new("") { Path::new(".") } else { parent });
-        homes.splice(..0, parent.map(Path::to_owned));
+        if is_below_home && let Some(parent) = root.parent() {
+            homes.insert(0, if parent == Path::new("") { Path::new(".") } else { parent }.to_owned());
+        }
         // docker-mailserver has the home directory inside the Maildir.
         homes.extend(Some(root.join("home")).filter(|home| walk::metadata(home).is_ok()));
     }
@@ -127,8 +127,11 @@ struct Finder<'w> {
 
 impl Finder<'_> {
     fn read_directory(&mut self, directory: &Path, active: &[PathBuf]) {
-        let own_files = active.iter().filter(|path| path.parent() == Some(directory) && !path.is_symlink());
-        let mut paths: Vec<PathBuf> = own_files.cloned().collect();
+        let mut paths: Vec<PathBuf> = active
+            .iter()
+            .filter(|path| path.parent() == Some(directory) && !path.is_symlink())
+            .cloned()
+            .collect();
         for entry in self.walk.list(directory).into_iter().filter(|entry| !entry.is_dir) {
             if matches(&entry.name, "*.sieve") {
                 paths.push(entry.path);
@@ -157,7 +160,7 @@ impl Finder<'_> {
     fn read(&mut self, path: &Path, named: &Path) -> Option<ScriptName> {
         self.walk.handle(path);
         let file = named.file_name().unwrap_or_default().to_string_lossy();
-        let stem = file.strip_suffix(".sieve").unwrap_or(&file).trim_start_matches('.');
+        let stem = file.trim_suffix(".sieve").trim_start_matches('.');
         let stem = if stem.is_empty() { "dovecot" } else { stem };
         let wanted = self.recorded.remove(file.as_ref()).unwrap_or_else(|| stem.to_owned());
         let added = read_script(path).and_then(|content| self.add(&wanted, content));

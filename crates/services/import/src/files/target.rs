@@ -98,8 +98,12 @@ impl Target for FileTarget {
 
     fn earlier_mailboxes(&self) -> Vec<MailboxName> {
         let manifest = self.0.manifest.lock();
-        let created = manifest.mailboxes.values().filter(|record| record.uid_validity.is_some());
-        created.filter_map(|record| MailboxName::parse(&record.name).ok()).collect()
+        manifest
+            .mailboxes
+            .values()
+            .filter(|record| record.uid_validity.is_some())
+            .filter_map(|record| MailboxName::parse(&record.name).ok())
+            .collect()
     }
 
     async fn retire(&self, name: &MailboxName, mode: Mode) -> Result<Outcome, ImportError> {
@@ -148,8 +152,7 @@ impl Export {
     fn unverified(&self, name: &MailboxName, files: &dyn MailboxFiles) -> UidSet {
         let manifest = self.manifest.lock();
         let record = manifest.mailboxes.get(&self.layout.path(name));
-        let recorded = record.map(|record| uids::read(&record.unverified));
-        recorded.unwrap_or_default().intersection(&files.present())
+        record.map(|record| uids::read(&record.unverified)).unwrap_or_default().intersection(&files.present())
     }
 
     /// Refuses a directory inside another export: importing the outer export would mistake the inner one for mailboxes.
@@ -213,8 +216,9 @@ impl Export {
         let key = self.layout.path(name);
         let path = self.root.join(&key);
         let record = self.manifest.lock().mailboxes.get(&key).cloned();
-        let record = record.filter(|record| record.name == name.as_str());
-        let record = record.ok_or_else(|| refuse(&path, "it belongs to another mailbox"))?;
+        let record = record
+            .filter(|record| record.name == name.as_str())
+            .ok_or_else(|| refuse(&path, "it belongs to another mailbox"))?;
         let earlier = record.uid_validity.and_then(UidValidity::new);
         if let Some(earlier) = earlier.filter(|earlier| *earlier != validity)
             && !self.files(name, earlier)?.present().is_empty()

@@ -116,7 +116,9 @@ impl Walk {
     pub(crate) fn recognize(&mut self, entry: &Entry) -> bool {
         if entry.is_dir {
             let is_known = matches(&entry.name, METADATA_DIRECTORIES);
-            self.handled.extend(is_known.then(|| entry.path.clone()));
+            if is_known {
+                self.handled.insert(entry.path.clone());
+            }
             return is_known;
         }
         let unconverted = UNCONVERTED.iter().find(|(names, ..)| matches(&entry.name, names));
@@ -126,11 +128,16 @@ impl Walk {
             entry.name == b"msgFilterRules.dat"
                 && read(&entry.path).is_ok_and(|text| memchr::memmem::find(&text, b"name=").is_none())
         };
-        if let Some((_, part, reason)) = unconverted.filter(|_| !is_empty() && !has_no_rules()) {
+        if let Some((_, part, reason)) = unconverted
+            && !is_empty()
+            && !has_no_rules()
+        {
             self.report(Finding::skipped(entry.path.display(), reason).about(*part));
         }
         let is_known = unconverted.is_some() || is_metadata(&entry.name);
-        self.handled.extend(is_known.then(|| entry.path.clone()));
+        if is_known {
+            self.handled.insert(entry.path.clone());
+        }
         is_known
     }
 
@@ -218,9 +225,9 @@ pub(crate) fn read_text(path: &Path) -> io::Result<Option<Vec<u8>>> {
         }
         text => text?,
     };
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&text);
+    let text = text.trim_prefix("\u{feff}".as_bytes());
     let lines = text.split(|byte| *byte == b'\n');
-    let lines: Vec<_> = lines.map(|line| line.strip_suffix(b"\r").unwrap_or(line)).collect();
+    let lines: Vec<_> = lines.map(|line| line.trim_suffix(b"\r")).collect();
     Ok(Some(lines.join(&b'\n')))
 }
 

@@ -35,9 +35,6 @@ pub(crate) trait MailboxFiles: Send {
 }
 
 /// Creates a directory and its parents, accessible only to their owner.
-///
-/// # Errors
-/// Fails if a directory cannot be created.
 pub fn make_private(directory: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)
 }

@@ -34,12 +34,13 @@ impl Fetched {
         let [_, fetch, Value::List(items)] = values else {
             return None;
         };
-        let item = |name: &str| {
-            let mut pairs = items.as_chunks().0.iter();
-            pairs.find_map(|[key, value]| key.is(name).then_some(value))
-        };
+        let item =
+            |name: &str| items.as_chunks().0.iter().find_map(|[key, value]| key.is(name).then_some(value));
         let bytes = |name: &str| item(name).and_then(Value::bytes);
-        let uid = item("UID").and_then(Value::number).filter(|_| fetch.is("FETCH"))?;
+        if !fetch.is("FETCH") {
+            return None;
+        }
+        let uid = item("UID").and_then(Value::number)?;
         let (flags, dropped) =
             item("FLAGS").map(|flags| parse(flags.items().iter().filter_map(Value::bytes))).unzip();
         let saved = bytes("SAVEDATE").and_then(|text| date(text));

@@ -52,8 +52,10 @@ impl Listed {
     }
 
     fn special_use(&self) -> SpecialUse {
-        let uses = self.attributes.iter().filter_map(|name| SpecialUse::named(name));
-        uses.fold(SpecialUse::NONE, |all, one| SpecialUse(all.0 | one.0))
+        self.attributes
+            .iter()
+            .filter_map(|name| SpecialUse::named(name))
+            .fold(SpecialUse::NONE, |all, one| SpecialUse(all.0 | one.0))
     }
 }
 
@@ -61,7 +63,7 @@ impl Listed {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub(crate) struct Namespaces {
     own: Vec<Bytes>,
-    /// Those of other users, and then the public ones.
+    /// The prefixes of other users' namespaces, and then the public ones.
     others: Vec<Bytes>,
     public: Vec<Bytes>,
 }
@@ -70,8 +72,7 @@ impl Namespaces {
     /// Parses the arguments of a NAMESPACE response.
     pub(crate) fn of(values: &[Value]) -> Self {
         let prefixes = |kind: &Value| -> Vec<Bytes> {
-            let prefixes = kind.items().iter().filter_map(|one| one.items().first()?.bytes());
-            prefixes.cloned().collect()
+            kind.items().iter().filter_map(|one| one.items().first()?.bytes()).cloned().collect()
         };
         let mut kinds = values.iter().map(prefixes);
         let [own, users, public] = [(); 3].map(|()| kinds.next().unwrap_or_default());
@@ -115,8 +116,7 @@ impl Namespaces {
     /// because Cyrus has an empty one for shared mailboxes.
     fn own_name<'a>(&self, name: &'a [u8]) -> Option<&'a [u8]> {
         let longest = |prefixes: &[Bytes]| {
-            let fitting = prefixes.iter().filter(|prefix| has_prefix(name, prefix));
-            fitting.map(Bytes::len).max()
+            prefixes.iter().filter(|prefix| has_prefix(name, prefix)).map(Bytes::len).max()
         };
         let own = longest(&self.own);
         match longest(&self.others) {

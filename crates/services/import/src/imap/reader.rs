@@ -31,7 +31,7 @@ const PIPELINE_DEPTH: usize = 2;
 
 /// A selected remote mailbox.
 pub(super) struct MailboxReader {
-    /// `None` only after it was returned to the pool.
+    /// `None` only after the connection was returned to the pool.
     connection: Option<Connection>,
     pool: Arc<Pool>,
     /// Whether all commands have completed, so that the connection can be reused.
@@ -54,7 +54,9 @@ enum KnownUidls {
 
 impl Drop for MailboxReader {
     fn drop(&mut self) {
-        if let Some(connection) = self.connection.take().filter(|_| self.is_idle) {
+        if let Some(connection) = self.connection.take()
+            && self.is_idle
+        {
             self.pool.keep(connection);
         }
     }
@@ -274,12 +276,12 @@ impl Reader for MailboxReader {
         if self.numbers.messages == 0 {
             return Ok(Listing::default());
         }
-        let since = since.filter(|_| !self.is_gmail_archive);
+        let since = if self.is_gmail_archive { None } else { since };
         let has_qresync = self.connection()?.offers("QRESYNC");
-        let (words, is_complete) = match since.filter(|_| has_qresync) {
-            Some(since) => (format!("1:* (FLAGS) (CHANGEDSINCE {} VANISHED)", since.0), false),
-            None if self.is_gmail_archive => ("1:* (FLAGS X-GM-LABELS)".to_owned(), true),
-            None => ("1:* (FLAGS)".to_owned(), true),
+        let (words, is_complete) = match since {
+            Some(since) if has_qresync => (format!("1:* (FLAGS) (CHANGEDSINCE {} VANISHED)", since.0), false),
+            _ if self.is_gmail_archive => ("1:* (FLAGS X-GM-LABELS)".to_owned(), true),
+            _ => ("1:* (FLAGS)".to_owned(), true),
         };
         let is_gmail_archive = self.is_gmail_archive;
         let mut messages = BTreeMap::new();
@@ -340,7 +342,7 @@ fn numbers(response: &Completion) -> SourceCounters {
     // RFC 4315 §2: the mailbox's UIDs are not persistent.
     let is_sticky = response.code("UIDNOTSTICKY").is_none();
     SourceCounters {
-        uid_validity: short("UIDVALIDITY").and_then(UidValidity::new).filter(|_| is_sticky),
+        uid_validity: if is_sticky { short("UIDVALIDITY").and_then(UidValidity::new) } else { None },
         uid_next: short("UIDNEXT").and_then(Uid::new),
         highest_modseq: ModSeq(number("HIGHESTMODSEQ").unwrap_or(0)),
         messages: exists.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),

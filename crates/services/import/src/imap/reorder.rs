@@ -34,7 +34,9 @@ impl<'a> ReorderBuffer<'a> {
     /// Accepts a message; `None` skips its UID.
     pub(super) async fn put(&mut self, uid: Uid, arrival: Option<Arrival>) {
         match arrival {
-            None => drop(self.pending.remove(&uid)),
+            None => {
+                self.pending.remove(&uid);
+            }
             Some(arrival) => {
                 let bytes = self.early_bytes + arrival.0.content.len();
                 let fits = self.pending.first() == Some(&uid) || bytes <= EARLY_BYTES_MAX;

@@ -153,10 +153,10 @@ fn literal_prefix(line: &[u8]) -> Option<(usize, usize)> {
     let inner = line.strip_suffix(b"}")?;
     let start = memchr::memrchr(b'{', inner)?;
     let digits = inner.get(start + 1..)?;
-    let digits = digits.strip_suffix(b"+").unwrap_or(digits);
+    let digits = digits.trim_suffix(b"+");
     let length = std::str::from_utf8(digits).ok()?.parse().ok()?;
     let before = line.get(..start)?;
-    Some((before.strip_suffix(b"~").unwrap_or(before).len(), length))
+    Some((before.trim_suffix(b"~").len(), length))
 }
 
 /// The stack of open lists, outermost first.

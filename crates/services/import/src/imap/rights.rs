@@ -106,7 +106,9 @@ impl Acl {
             *rights = known.fold(*rights, Rights::with);
             let unknown: String =
                 letters.chars().filter(|letter| Rights::parse(&letter.to_string()).is_none()).collect();
-            self.unknown.extend((!unknown.is_empty()).then(|| (name.to_owned(), unknown)));
+            if !unknown.is_empty() {
+                self.unknown.push((name.to_owned(), unknown));
+            }
         }
     }
 }

@@ -182,7 +182,7 @@ fn listed(line: &[u8]) -> Option<(Uid, &[u8], Option<Uidl>)> {
         }
         rest = word.get(end + 1..)?;
     }
-    let name = rest.strip_prefix(b":").unwrap_or(rest);
+    let name = rest.trim_prefix(b":");
     let uidl = uidl.map(|uidl: Uidl| match position {
         Some(position) => uidl.at(position),
         None => uidl,

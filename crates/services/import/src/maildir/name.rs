@@ -60,10 +60,9 @@ impl Exported {
     /// Returns the name without flags.
     pub(super) fn base(self) -> String {
         let InternalDate { seconds, zone_minutes } = self.date;
-        let mut name =
-            format!("{}.{}.facteur-{:016x},S={}", seconds.max(0), self.uid.get(), self.owner, self.size);
-        name.extend((seconds < 0).then(|| format!(",T={seconds}")));
-        name.extend((zone_minutes != 0).then(|| format!(",Z={zone_minutes}")));
-        name
+        let early = if seconds < 0 { format!(",T={seconds}") } else { String::new() };
+        let zone = if zone_minutes == 0 { String::new() } else { format!(",Z={zone_minutes}") };
+        let Self { uid, owner, size, .. } = self;
+        format!("{}.{}.facteur-{owner:016x},S={size}{early}{zone}", seconds.max(0), uid.get())
     }
 }

@@ -86,7 +86,7 @@ fn inventory(folder: &Path) -> Result<MailboxInventory<MessageFile>, ImportError
     for (base, paths) in files {
         for (index, path) in distinct(paths, &mut walk).into_iter().enumerate() {
             let is_first = index == 0;
-            let stored = metadata.of(&base).filter(|_| is_first);
+            let stored = if is_first { metadata.of(&base) } else { None };
             let (flags, dropped_flags) = flags(&metadata, &path);
             let relative = path.strip_prefix(folder).unwrap_or(&path).as_os_str();
             messages.push(Listed {
@@ -141,7 +141,8 @@ fn files(folder: &Path, walk: &mut Walk) -> Result<Files, ImportError> {
         let directory = folder.join(part);
         match walk::metadata(&directory).and_then(|_| fs::read_dir(&directory)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            readable => drop(readable.map_err(ImportError::file(&directory))?),
+            Err(error) => return Err(ImportError::file(&directory)(error)),
+            Ok(_) => {}
         }
         for entry in walk.list(&directory) {
             if entry.is_dir {
@@ -202,10 +203,10 @@ fn flags(metadata: &MaildirMetadata, path: &Path) -> (NamedFlags, Vec<Alteration
             letter => metadata.keyword(*letter),
         };
         names.extend(name);
-        let why = || format!("this letter of the file name is not defined in {KEYWORDS}");
-        unknown.extend(
-            name.is_none().then(|| Alteration::flag_dropped(&char::from(*letter).to_string(), &why())),
-        );
+        if name.is_none() {
+            let why = format!("this letter of the file name is not defined in {KEYWORDS}");
+            unknown.push(Alteration::flag_dropped(&char::from(*letter).to_string(), &why));
+        }
     }
     let recorded = metadata.of(file).into_iter().flat_map(|stored| &stored.keywords);
     let (flags, invalid) = flags::parse(names.into_iter().chain(recorded.map(String::as_str)));

@@ -79,7 +79,9 @@ fn visit(builder: &mut InventoryBuilder, directory: &Path, levels: &[String]) {
             builder.walk.fail(&entry.path, &ImportError::InvalidName);
         } else if hidden.is_some() && !is_mailbox {
             builder.walk.skip_rest(&entry.path, NOT_MAILDIR);
-        } else if let Some(dotted) = hidden.filter(|_| levels.is_empty()) {
+        } else if let Some(dotted) = hidden
+            && levels.is_empty()
+        {
             let levels: Vec<String> = dotted.split(|byte| *byte == b'.').map(level).collect();
             visit(builder, &entry.path, &levels);
         } else {
@@ -96,7 +98,7 @@ fn level(name: &[u8]) -> String {
 
 /// Thunderbird keeps the children of `Work` in `Work.sbd`. Earlier versions of `facteur salvage` put `%` before a reserved name.
 fn nested_level(name: &[u8]) -> String {
-    let name = name.strip_suffix(b".sbd").unwrap_or(name);
+    let name = name.trim_suffix(b".sbd");
     level(name.strip_prefix(b"%").filter(|rest| matches(rest, "cur new tmp .*")).unwrap_or(name))
 }
 

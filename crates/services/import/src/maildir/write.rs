@@ -153,8 +153,13 @@ impl MaildirFiles {
         let known = self.letters.iter().position(|known| known.eq_ignore_ascii_case(keyword.as_str()));
         let index = known.unwrap_or(self.letters.len());
         if known.is_none() && index < LETTERS_MAX {
-            let keywords = self.letters.iter().map(String::as_str).chain([keyword.as_str()]).enumerate();
-            let keywords = keywords.filter(|(_, keyword)| !keyword.is_empty());
+            let keywords = self
+                .letters
+                .iter()
+                .map(String::as_str)
+                .chain([keyword.as_str()])
+                .enumerate()
+                .filter(|(_, keyword)| !keyword.is_empty());
             let lines: String = keywords.map(|(index, keyword)| format!("{index} {keyword}\n")).collect();
             replace(&self.folder.join(KEYWORDS), lines.as_bytes())?;
             self.letters.push(keyword.to_string());

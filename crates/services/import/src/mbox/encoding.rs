@@ -66,9 +66,9 @@ pub(super) fn encode(
         } else if is_header && (is_status(line) || starts_with(line, QUOTED) || starts_with(line, MARKER)) {
             out.write_all(QUOTED.as_bytes())?;
         }
-        match line.strip_suffix(b"\r\n").filter(|_| !encoding.is_raw) {
-            Some(text) => out.write_all(text).and_then(|()| out.write_all(b"\n"))?,
-            None => out.write_all(line)?,
+        match line.strip_suffix(b"\r\n") {
+            Some(text) if !encoding.is_raw => out.write_all(text).and_then(|()| out.write_all(b"\n"))?,
+            Some(_) | None => out.write_all(line)?,
         }
     }
     out.write_all(if encoding.is_unterminated { b"\n\n" } else { b"\n" })
@@ -138,7 +138,7 @@ impl Encoding {
             if is_dropped || (is_header && starts_with(line, MARKER)) {
                 continue;
             }
-            let field = line.strip_prefix(QUOTED.as_bytes()).filter(|_| is_header);
+            let field = if is_header { line.strip_prefix(QUOTED.as_bytes()) } else { None };
             message.extend_from_slice(field.unwrap_or_else(|| unquoted(line)));
         }
         message.pop_if(|last| self.is_unterminated && *last == b'\n');

@@ -131,13 +131,15 @@ pub(super) fn scan(file: &mut (impl BufRead + Seek)) -> io::Result<Contents> {
         *copy += 1;
         identity.extend(copy.to_be_bytes());
         // A later run must not mistake the complete message for this part of it.
-        identity.extend(body.is_truncated.then(|| (body.end - start).to_be_bytes()).iter().flatten());
+        if body.is_truncated {
+            identity.extend((body.end - start).to_be_bytes());
+        }
         contents.entries.push(Entry {
             start,
             end: body.end,
             from,
             flags: status.flags,
-            uid: status.uid.filter(|_| !body.is_truncated),
+            uid: if body.is_truncated { None } else { status.uid },
             writer: status.writer,
             is_counted: body.is_counted,
             header_digest,
@@ -266,8 +268,8 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
     fn next_line(&mut self) -> io::Result<Option<Position>> {
         let before = self.position;
         self.line.clear();
-        let mut limited = self.file.by_ref().take(DIGEST_BYTES_MAX as u64);
-        let mut length = limited.read_until(b'\n', &mut self.line)?;
+        let mut length =
+            self.file.by_ref().take(DIGEST_BYTES_MAX as u64).read_until(b'\n', &mut self.line)?;
         if length == DIGEST_BYTES_MAX && !self.line.ends_with(b"\n") {
             length += self.file.skip_until(b'\n')?;
         }
@@ -290,7 +292,7 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
     fn first(&mut self) -> io::Result<Option<FromLine>> {
         let mut is_start = true;
         while self.next_line()?.is_some() {
-            let line = self.line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&self.line);
+            let line = self.line.trim_prefix("\u{feff}".as_bytes());
             let from = FromLine::parse(line);
             let is_empty = line.trim_ascii().is_empty();
             if let Some(from) = from {
@@ -337,8 +339,8 @@ impl<'f, F: BufRead + Seek> Scanner<'f, F> {
         let has_body = self.next_line()?.is_some() && is_blank(&self.line);
         let start = if has_body { self.position } else { header_end };
         self.go_to(start)?;
-        let claimed = status.length.filter(|_| has_body);
-        let claimed = claimed.map(|length| start.offset.saturating_add(length));
+        let claimed =
+            if has_body { status.length.map(|length| start.offset.saturating_add(length)) } else { None };
         let counted = match claimed {
             Some(end) => self.is_message_end(end)?.then_some(end),
             None => None,

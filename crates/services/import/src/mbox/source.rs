@@ -86,7 +86,7 @@ impl MboxSource {
         // No other file may take the name INBOX.
         builder.candidates.sort_by_key(|candidate| candidate.levels != ["INBOX"]);
         let labels = split_takeout(root, &mut builder);
-        let level = |level: &Vec<u8>| decoded(level.strip_suffix(b".sbd").unwrap_or(level));
+        let level = |level: &Vec<u8>| decoded(level.trim_suffix(b".sbd"));
         let subscriptions =
             subscriptions.map(|names| names.iter().map(|name| name.iter().map(level).collect()).collect());
         let (inventory, records) = builder.finish(subscriptions)?;
@@ -197,7 +197,9 @@ fn split_takeout(root: &Path, builder: &mut InventoryBuilder) -> Labels {
             if let Sender::Gmail(id) = message.location.entry.from.sender {
                 message.digest ^= digest(&id.to_be_bytes());
             }
-            messages.extend(seen.insert(message.digest).then_some(message));
+            if seen.insert(message.digest) {
+                messages.push(message);
+            }
         }
     }
     file_by_labels(root, messages, builder)

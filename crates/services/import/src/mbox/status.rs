@@ -250,7 +250,7 @@ pub(super) fn is_one_of(name: &[u8], names: &[&str]) -> bool {
 
 /// Returns whether a line is the separator of an mbox file that the message passed through earlier.
 pub(super) fn is_envelope(line: &[u8]) -> bool {
-    let rest = line.strip_prefix(b">").unwrap_or(line).strip_prefix(b"From ");
+    let rest = line.trim_prefix(b">").strip_prefix(b"From ");
     // `From : x` is the obsolete form of a field (RFC 5322 §4.5.2).
     rest.is_some_and(|rest| !rest.trim_ascii_start().starts_with(b":"))
 }

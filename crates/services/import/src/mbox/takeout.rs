@@ -85,8 +85,7 @@ pub(super) fn split(value: &str) -> Vec<String> {
         }
     }
     labels.push(label);
-    let labels = labels.iter().map(|label| label.trim().to_owned());
-    labels.filter(|label| !label.is_empty()).collect()
+    labels.iter().map(|label| label.trim().to_owned()).filter(|label| !label.is_empty()).collect()
 }
 
 impl Language {
@@ -154,7 +153,9 @@ pub(super) fn file(labels: &[String], language: Option<&Language>) -> Filing {
     if mailboxes.is_empty() {
         mailboxes.push(("Archive".to_owned(), SpecialUse::ARCHIVE));
     }
-    flags.extend(is_seen.then_some("\\Seen"));
+    if is_seen {
+        flags.push("\\Seen");
+    }
     Filing { mailboxes, flags: named(flags) }
 }
 

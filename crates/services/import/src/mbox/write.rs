@@ -62,7 +62,9 @@ impl MboxFile {
         let is_own = contents.uid_validity == Some(uid_validity) && contents.entries.iter().all(is_own);
         // A message that was cut off is written again.
         mbox.is_changed = contents.ambiguities.remove(&Ambiguity::Truncated).is_some();
-        contents.entries.pop_if(|_| mbox.is_changed);
+        if mbox.is_changed {
+            contents.entries.pop();
+        }
         let has_uids = contents.entries.iter().all(|entry| entry.uid.is_some());
         if size > 0 && !(is_own && has_uids && contents.ambiguities.is_empty() && contents.expunged == 0) {
             return Ok(None);

@@ -78,9 +78,11 @@ impl Mover<'_> {
     fn check_uidls(&self, present: &UidSet) -> Result<Option<Finding>, ImportError> {
         let wanted = self.options.uidls.as_deref().unwrap_or_default();
         let used = self.state.uidls(present.is_empty().then_some(wanted))?;
-        let differs = used.is_some_and(|used| used != wanted) && !wanted.is_empty();
+        if wanted.is_empty() || used.is_none_or(|used| used == wanted) {
+            return Ok(None);
+        }
         let cause = "an earlier run copied them without this --uidl; import them into a new account";
-        Ok(uidl::lost(usize::try_from(present.len()).unwrap_or(usize::MAX), cause).filter(|_| differs))
+        Ok(uidl::lost(usize::try_from(present.len()).unwrap_or(usize::MAX), cause))
     }
 
     /// Returns the last run's record of the mailbox, unless the source's UIDVALIDITY has changed since.

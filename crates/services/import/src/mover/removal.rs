@@ -25,7 +25,7 @@ pub(super) struct Pending {
 pub(super) struct Removal {
     pub(super) writer: Box<dyn Writer>,
     pub(super) gone: UidSet,
-    /// Their number, including the superseded ones.
+    /// Number of the messages to remove, including the superseded ones.
     pub(super) count: u64,
 }
 
@@ -49,7 +49,9 @@ impl Mover<'_> {
                 .await
                 .unwrap_or_else(|error| Outcome::deferred(Finding::failed(name, &error))),
         };
-        pending.seen.take_if(|_| outcome.is_deferred);
+        if outcome.is_deferred {
+            pending.seen = None;
+        }
         report.balance.removed += outcome.removed;
         report.record(outcome.findings);
     }

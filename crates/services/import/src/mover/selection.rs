@@ -9,9 +9,9 @@ use crate::source::{AccountInventory, FoundMailbox};
 /// Mailboxes of an inventory that are not copied.
 #[derive(Default)]
 pub(super) struct LeftOut {
-    /// Those that `--exclude` matches.
+    /// The mailboxes that `--exclude` matches.
     pub(super) excluded: Vec<FoundMailbox>,
-    /// Those whose name is too long or too deep below `--into`.
+    /// The mailboxes whose name is too long or too deep below `--into`.
     pub(super) nameless: Vec<FoundMailbox>,
 }
 
@@ -37,9 +37,12 @@ impl MoveOptions {
                 left_out.nameless.push(found);
             }
         }
-        let rename = |name: &mut MailboxName| {
-            let new = self.target_name(name).filter(|_| !self.excludes(name.as_str()));
-            new.map(|new| *name = new).is_some()
+        let rename = |name: &mut MailboxName| match self.target_name(name) {
+            Some(new) if !self.excludes(name.as_str()) => {
+                *name = new;
+                true
+            }
+            Some(_) | None => false,
         };
         let extras = &mut inventory.extras;
         extras.subscriptions.retain_mut(rename);

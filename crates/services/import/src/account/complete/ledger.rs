@@ -24,11 +24,11 @@ pub(super) enum Identity {
 
 /// A listed message that a pass has not written.
 struct Miss {
-    /// Its mailbox, or its entry in the queue.
+    /// The message's mailbox, or its entry in the queue.
     place: String,
     uid: Option<Uid>,
     identity: Identity,
-    /// `None` if it was no longer there.
+    /// The error; `None` if the message was no longer there.
     error: Option<String>,
 }
 

@@ -46,8 +46,10 @@ impl AccountWriter {
             let Some(held) = self.contents().await?.get(&local).map(|held| held.flags.clone()) else {
                 continue;
             };
-            let alterations = self.limit_keywords(&mut flags).into_iter().filter(|_| obstacle.is_none());
-            dropped.extend(alterations.map(|alteration| alteration.reason));
+            let alterations = self.limit_keywords(&mut flags);
+            if obstacle.is_none() {
+                dropped.extend(alterations.into_iter().map(|alteration| alteration.reason));
+            }
             if !are_same(&flags, &held) {
                 expected.push(Expected { uid: local, flags: Some(flags.clone()), size: None });
                 changed.push((uid, flags));
@@ -62,15 +64,15 @@ impl AccountWriter {
         outcome
             .findings
             .extend(dropped.iter().map(|reason| Finding::changed(name, reason).about(Part::Keywords)));
-        match obstacle.filter(|_| !changed.is_empty()) {
-            Some(why) => outcome.defer(
+        match obstacle {
+            Some(why) if !changed.is_empty() => outcome.defer(
                 name,
                 format!(
                     "kept the flags of {}, although they differ from the source: {why}",
                     counted(changed.len(), "message")
                 ),
             ),
-            None => self.expected.append(&mut expected),
+            Some(_) | None => self.expected.append(&mut expected),
         }
         Ok(())
     }
@@ -103,8 +105,8 @@ impl AccountWriter {
     /// Removes the messages that [`check_superseded`](Self::check_superseded) has released.
     pub(super) async fn retire_superseded(&self, outcome: &mut Outcome) -> Result<(), StoreError> {
         let writes = self.retirable > 0 && matches!(self.protocol, Protocol::Tracked(_));
-        match self.id.filter(|_| writes) {
-            Some(id) if !self.context.retire(id, &self.superseded).await? => {
+        match self.id {
+            Some(id) if writes && !self.context.retire(id, &self.superseded).await? => {
                 self.keep_superseded(self.retirable, IN_USE, outcome);
             }
             Some(_) | None => outcome.removed += self.retirable,
@@ -134,12 +136,12 @@ impl AccountWriter {
         if obstacle.is_none() && !self.change(Vec::new(), gone.clone()).await? {
             obstacle = Some(IN_USE);
         }
-        match obstacle.filter(|_| count > 0) {
-            Some(why) => outcome.defer(
+        match obstacle {
+            Some(why) if count > 0 => outcome.defer(
                 &self.mailbox.name,
                 format!("kept {} that the source no longer has: {why}", counted(count, "message")),
             ),
-            None => outcome.removed += count,
+            Some(_) | None => outcome.removed += count,
         }
         Ok(())
     }

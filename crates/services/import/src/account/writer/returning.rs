@@ -75,8 +75,11 @@ impl AccountWriter {
             return Ok(());
         }
         // A forced run puts messages into undelete itself, so a copy there proves nothing.
-        let vacancies = returning.vacancies.iter().filter(|_| !context.force);
-        let links: UidMap = copies.iter().zip(vacancies).collect();
+        let links = if context.force {
+            UidMap::new()
+        } else {
+            copies.iter().zip(returning.vacancies.iter()).collect()
+        };
         returning.vacancies = returning.vacancies.difference(&links.values().copied().collect());
         messages.retain(|message| message.uid.is_none_or(|uid| !links.contains_key(&uid)));
         for uid in messages.iter().filter_map(|message| message.uid) {
@@ -120,8 +123,12 @@ impl AccountWriter {
         }
         let contents = self.context.account.list(mailbox, Uid::MIN).await?;
         for record in &self.superseded {
-            let vacant = record.uids.iter().filter(|(_, local)| !contents.contains_key(local));
-            let uids: UidSet = vacant.map(|(uid, _)| *uid).collect();
+            let uids: UidSet = record
+                .uids
+                .iter()
+                .filter(|(_, local)| !contents.contains_key(local))
+                .map(|(uid, _)| *uid)
+                .collect();
             if !uids.is_empty() {
                 self.context.step(&record.origin, ImportStep::Unlink { mailbox, uids }).await?;
             }
