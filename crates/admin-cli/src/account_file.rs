@@ -214,10 +214,11 @@ impl Fields<'_> {
     }
 
     fn account(&self, options: &FileOptions) -> Result<ListedAccount, LineError> {
-        let domain = options.domain.as_deref().filter(|_| !self.address.contains('@'));
-        let address = match domain {
-            Some(domain) => Address::for_new_account(&format!("{}@{domain}", self.address)),
-            None => Address::for_new_account(self.address),
+        let address = match &options.domain {
+            Some(domain) if !self.address.contains('@') => {
+                Address::for_new_account(&format!("{}@{domain}", self.address))
+            }
+            Some(_) | None => Address::for_new_account(self.address),
         };
         let address = address.ok_or(LineError::Address)?;
         for (switch, text) in &self.switches {
@@ -289,7 +290,8 @@ fn protocols(text: &str) -> Result<Protocols, LineError> {
         return Err(LineError::Protocol);
     }
     // An empty list means all protocols.
-    let is_named = split_list(text).next().is_some();
-    let named = Protocols::named(split_list(text)).filter(|_| is_named);
-    Ok(named.unwrap_or(Protocols::ALL))
+    if split_list(text).next().is_none() {
+        return Ok(Protocols::ALL);
+    }
+    Ok(Protocols::named(split_list(text)).unwrap_or(Protocols::ALL))
 }

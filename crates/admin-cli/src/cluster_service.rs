@@ -21,10 +21,6 @@ pub(crate) const TOPOLOGY_TIMEOUT: Duration = Duration::from_secs(3);
 #[async_trait]
 pub trait ClusterService: Send + Sync {
     /// Returns the topology, or `None` if the node has none yet.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node does not respond.
     async fn topology(&self) -> Result<Option<Topology>, StoreError>;
 
     /// Submits a topology change and returns once it is durable on a quorum.
@@ -37,10 +33,6 @@ pub trait ClusterService: Send + Sync {
     }
 
     /// Like [`submit`](Self::submit); `force` skips the server's quorum check.
-    ///
-    /// # Errors
-    ///
-    /// As [`submit`](Self::submit).
     async fn submit_with(
         &self,
         command: Command,
@@ -48,17 +40,9 @@ pub trait ClusterService: Send + Sync {
     ) -> Result<Result<CommandApplied, Rejection>, StoreError>;
 
     /// Returns the status of every node and its replicas.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node does not respond.
     async fn report(&self) -> Result<Vec<NodeReport>, StoreError>;
 
     /// Returns what each process finds when it checks itself and its external services.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the node does not respond.
     async fn processes(&self, with_metrics: bool) -> Result<Vec<ProcessReport>, StoreError>;
 
     /// Transfers a group's leadership to its replica on `node`.

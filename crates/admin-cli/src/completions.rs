@@ -14,10 +14,6 @@ pub struct CompletionsArguments {
 }
 
 /// Writes completions for all commands of the binary.
-///
-/// # Errors
-///
-/// Fails if the output cannot be written.
 pub fn write_completions(
     arguments: &CompletionsArguments,
     program: &mut Command,

@@ -153,17 +153,20 @@ impl<'a> Subject<'a> {
         };
         let is_about_address =
             matches!(rejection, Rejection::AddressTaken | Rejection::NoSuchAddress | Rejection::Domain(_));
-        let address = self.address.filter(|_| is_about_address || self.account.is_none());
-        let (object, remedy) = match (address, self.account) {
-            (Some(address), _) => (address.to_string(), address_remedy(rejection, address, service).await),
-            (None, Some(account)) => {
-                let object = match self.item.as_ref().filter(|_| *rejection != Rejection::NoSuchAccount) {
-                    Some(item) => format!("{item} of {}", named(account)),
-                    None => named(account),
+        let (object, remedy) = match (self.address, self.account) {
+            (Some(address), account) if is_about_address || account.is_none() => {
+                (address.to_string(), address_remedy(rejection, address, service).await)
+            }
+            (_, Some(account)) => {
+                let object = match &self.item {
+                    Some(item) if *rejection != Rejection::NoSuchAccount => {
+                        format!("{item} of {}", named(account))
+                    }
+                    Some(_) | None => named(account),
                 };
                 (object, account_remedy(rejection, account, service).await)
             }
-            (None, None) => return error,
+            (_, None) => return error,
         };
         let remedy = remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default();
         CliError::Explained { message: format!("{object}: {rejection}{remedy}"), exit: error.exit() }

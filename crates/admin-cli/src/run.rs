@@ -46,10 +46,6 @@ pub fn run<'a>(
 }
 
 /// Runs a command against the given services.
-///
-/// # Errors
-///
-/// Fails if a service rejects the request or fails, or if the output cannot be written.
 pub async fn execute(
     command: &AdminCommand,
     services: Services<'_>,

@@ -27,10 +27,6 @@ use crate::arguments::WebhookCommand;
 use crate::arguments::{Arguments, Command, SettingsArguments, SieveCommand};
 
 /// Runs the command.
-///
-/// # Errors
-///
-/// Returns the command's failure.
 pub fn run(arguments: Arguments, build: Build) -> Result<ExitCode, Failure> {
     let Arguments { settings, command } = arguments;
     match command {

@@ -36,10 +36,6 @@ const DELIVERED_FILE: &str = "demo-mail";
 
 /// Creates the demo account and its mail if necessary, and prints the banner with this warning. `sink` is the directory
 /// that outgoing mail ends in.
-///
-/// # Errors
-///
-/// Fails on a storage error.
 pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>) -> Result<(), Failure> {
     let context = server.context();
     let storage = server.storage();
@@ -52,7 +48,7 @@ pub async fn seed(server: &Server, sink: Option<PathBuf>, warning: Option<&str>)
     let addresses = server.addresses();
     let pages = banner::Pages {
         status: addresses.metrics.first().copied(),
-        console: addresses.api.first().copied().filter(|_| context.settings.console.enabled),
+        console: if context.settings.console.enabled { addresses.api.first().copied() } else { None },
     };
     let token = staff_token::replace(addresses.admin_socket.as_deref(), pages).await;
     let banner = banner::Banner {

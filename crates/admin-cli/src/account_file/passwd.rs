@@ -36,7 +36,7 @@ fn entry(line: &str, number: usize, options: &FileOptions) -> Line {
     let extra = parts.nth(5).unwrap_or_default();
     let value = |name: &str| {
         let mut fields = extra.split_whitespace().filter_map(|field| field.split_once('='));
-        let found = fields.find(|(known, _)| known.strip_prefix("userdb_").unwrap_or(known) == name);
+        let found = fields.find(|(known, _)| known.trim_prefix("userdb_") == name);
         found.map(|(_, value)| value).unwrap_or_default()
     };
     let is_blocked = extra.split_whitespace().any(|field| field.starts_with("nologin"));

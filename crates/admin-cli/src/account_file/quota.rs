@@ -16,8 +16,10 @@ pub(super) fn limits(text: &str, unit: Option<u64>) -> Result<Option<QuotaLimits
         return Ok(None);
     }
     if let Some((mailbox, rule)) = text.split_once(':') {
-        let limits = rule_limits(rule).filter(|_| mailbox == "*");
-        return limits.map(Some).ok_or(LineError::Quota);
+        if mailbox != "*" {
+            return Err(LineError::Quota);
+        }
+        return rule_limits(rule).map(Some).ok_or(LineError::Quota);
     }
     let is_unlimited = ["none", "unlimited", "-1", "-1.0"].iter().any(|word| text.eq_ignore_ascii_case(word));
     let storage_bytes = if is_unlimited { None } else { size(text, unit)? };

@@ -41,7 +41,7 @@ impl Columns {
         let [password, hash, ..] = others;
         password.or(hash)?;
         let switch = |(column, name): (usize, &String)| {
-            let word = name.strip_prefix("is_").unwrap_or(name);
+            let word = name.trim_prefix("is_");
             let name = name.clone();
             let is_negative = INACTIVE.contains(&word);
             (is_negative || ACTIVE.contains(&word)).then_some((column, Switch { name, is_negative }))

@@ -16,7 +16,7 @@ pub(super) fn boolean(text: &str) -> Option<bool> {
     let text = text.to_lowercase();
     let is_among = |words: &str| words.split(' ').any(|word| word == text);
     // Microsoft Access writes true as -1.
-    match decimal(text.strip_prefix('-').unwrap_or(&text)) {
+    match decimal(text.trim_prefix('-')) {
         Some((0, _)) => Some(false),
         Some((numerator, denominator)) => (numerator == denominator).then_some(true),
         None if is_among(TRUE) => Some(true),

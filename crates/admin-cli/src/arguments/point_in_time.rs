@@ -19,14 +19,11 @@ pub(crate) fn until(text: &str) -> Result<PointInTime, &'static str> {
 }
 
 /// Parses the start of a period, which may be in the future.
-///
-/// # Errors
-/// Describes what is expected.
 pub fn start_of_period(text: &str) -> Result<Timestamp, &'static str> {
     absolute(parse_point_in_time(text))
 }
 
-/// Parses the end of such a period. A date means the end of that day.
+/// Parses the end of a period. A date means the end of that day.
 pub(crate) fn end_of_period(text: &str) -> Result<Timestamp, &'static str> {
     absolute(until(text))
 }

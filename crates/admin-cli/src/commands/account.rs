@@ -469,13 +469,18 @@ fn show(account: &AccountView, format: Format, console: &mut Console<'_>) -> Res
         ("Created", account.created.clone()),
     ]);
     fields.extend(account.last_login.clone().map(|time| ("Last login", time)));
-    let later_use = account.last_use.clone().filter(|_| account.last_use != account.last_login);
-    fields.extend(later_use.map(|time| ("Last use", time)));
-    fields.extend(account.from_source.then(|| ("Password", "in an identity source".to_owned())));
+    if account.last_use != account.last_login {
+        fields.extend(account.last_use.clone().map(|time| ("Last use", time)));
+    }
+    if account.from_source {
+        fields.push(("Password", "in an identity source".to_owned()));
+    }
     if !account.login_names.is_empty() {
         fields.push(("Login names", account.login_names.join(", ")));
     }
-    fields.extend((!account.forward.is_empty()).then(|| ("Forward", account.forward.join(", "))));
+    if !account.forward.is_empty() {
+        fields.push(("Forward", account.forward.join(", ")));
+    }
     if let Some(protocols) = &account.protocols {
         fields.push(("Protocols", protocols.join(", ")));
     }

@@ -139,7 +139,9 @@ async fn add_all(
             }
         }
         left.pop();
-        if let Some(progress) = progress.as_mut().filter(|_| left.len().is_multiple_of(PROGRESS_STEP)) {
+        if let Some(progress) = &mut progress
+            && left.len().is_multiple_of(PROGRESS_STEP)
+        {
             progress.show(&left, console)?;
         }
     }

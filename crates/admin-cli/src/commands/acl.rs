@@ -140,8 +140,11 @@ async fn stored(
     let spellings = Address::candidates(entry.grantee.as_str());
     let is_grantee =
         |stored: &AclEntry| stored.to.as_ref().map_or(entry.to().is_none(), |to| spellings.contains(to));
-    let mut entries = service.acl_list(&entry.account.account).await?.into_iter();
-    Ok(entries.find(|stored| stored.mailbox == entry.mailbox && is_grantee(stored)))
+    Ok(service
+        .acl_list(&entry.account.account)
+        .await?
+        .into_iter()
+        .find(|stored| stored.mailbox == entry.mailbox && is_grantee(stored)))
 }
 
 async fn change(
@@ -191,8 +194,10 @@ fn row(view: AclView) -> [String; 6] {
 fn parse_rights(text: &str) -> Result<Rights, &'static str> {
     // These words consist of letters of rights, and would grant far more than they say.
     let is_word = ["all", "create", "delete", "edit", "list", "read", "readwrite", "write"].contains(&text);
-    let rights = Rights::parse(text).filter(|_| !is_word);
-    rights.ok_or("expected letters from lrswipkxtea, such as lrs for reading")
+    match Rights::parse(text) {
+        Some(rights) if !is_word => Ok(rights),
+        Some(_) | None => Err("expected letters from lrswipkxtea, such as lrs for reading"),
+    }
 }
 
 fn parse_grantee(text: &str) -> Result<Address, &'static str> {

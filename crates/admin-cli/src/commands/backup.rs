@@ -167,7 +167,7 @@ pub(crate) async fn run(
             for damage in &account.damage {
                 writeln!(console.errors, "{damage}")?;
             }
-            account.damage.is_empty().then_some(()).ok_or(CliError::BackupIncomplete)
+            account.damage.is_empty().ok_or(CliError::BackupIncomplete)
         }
         Some(BackupCommand::Verify { cluster, groups }) => {
             let (bytes, faults) = verify(cluster.from, groups.count, service, console).await?;

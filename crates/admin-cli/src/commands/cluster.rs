@@ -245,8 +245,13 @@ async fn finalize(
     let topology = announced(service).await?;
     let level = topology.feature_level;
     let possible = topology.feature_level_possible();
-    let present = topology.nodes.values().filter(|node| node.state != NodeState::Lost);
-    let highest = present.map(|node| node.feature_level_max).max().unwrap_or(level);
+    let highest = topology
+        .nodes
+        .values()
+        .filter(|node| node.state != NodeState::Lost)
+        .map(|node| node.feature_level_max)
+        .max()
+        .unwrap_or(level);
     if let Some(behind) = nodes_below(highest, &topology) {
         writeln!(console.errors, "facteur: level {} is held back by {behind}", highest.0)?;
     }

@@ -86,7 +86,7 @@ struct DomainView {
     accounts: u64,
     accounts_limit: Option<u64>,
     unlimited_accounts: u64,
-    /// Omitted if it has no team addresses.
+    /// Number of team addresses; omitted if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     teams: Option<u64>,
     assigned_bytes: u64,
@@ -96,7 +96,7 @@ struct DomainView {
     default_mailboxes: Option<u64>,
     sharing: Option<&'static str>,
     alias_of: Option<String>,
-    /// Whether MTAs deliver its mail here.
+    /// Whether MTAs deliver the domain's mail here.
     hosted: bool,
     /// Whether the state or the sharing policy has yet to reach some accounts.
     pending: bool,
@@ -339,9 +339,9 @@ async fn show(
     fields.extend(
         view.aliases.filter(|aliases| !aliases.is_empty()).map(|aliases| ("Aliases", aliases.join(", "))),
     );
-    fields.extend(
-        view.pending.then(|| ("Pending", "state or sharing has yet to reach some accounts".to_owned())),
-    );
+    if view.pending {
+        fields.push(("Pending", "state or sharing has yet to reach some accounts".to_owned()));
+    }
     Ok(write_fields(console.output, &fields)?)
 }
 

@@ -165,7 +165,9 @@ fn change(snapshot: &ClusterSnapshot, group: &Group) -> Option<String> {
     let mut words = vec![change.reason.as_str().to_owned()];
     words.extend(name(change.remove).map(|node| format!("from {node}")));
     words.extend(name(change.add).map(|node| format!("to {node}")));
-    words.extend(change.abandoned.then(|| "(being undone)".to_owned()));
+    if change.abandoned {
+        words.push("(being undone)".to_owned());
+    }
     Some(words.join(" "))
 }
 
@@ -294,8 +296,8 @@ async fn add(
         let is_reachable = reports.get(node).is_some_and(|report| report.reachable);
         is_reachable && topology.nodes.get(node).map(|node| node.state) == Some(NodeState::Active)
     };
-    let nodes = topology.primary_nodes().filter(takes_more);
-    let on = nodes.min_by_key(|node| topology.replicas_on(*node).count());
+    let on =
+        topology.primary_nodes().filter(takes_more).min_by_key(|node| topology.replicas_on(*node).count());
     let on = on.ok_or(CliError::InvalidState(
         "no node accepts new replicas; `facteur cluster members` shows their states",
     ))?;

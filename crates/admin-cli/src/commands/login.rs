@@ -126,9 +126,10 @@ fn parse_protocols(text: &str) -> Result<Protocols, &'static str> {
     if text.eq_ignore_ascii_case("all") {
         return Ok(Protocols::ALL);
     }
-    let named = Protocols::named(split_list(text));
-    let named = named.filter(|_| split_list(text).next().is_some());
-    named.ok_or("expected imap, pop3, managesieve or submission")
+    match Protocols::named(split_list(text)) {
+        Some(named) if split_list(text).next().is_some() => Ok(named),
+        Some(_) | None => Err("expected imap, pop3, managesieve or submission"),
+    }
 }
 
 fn parse_network_list(text: &str) -> Result<NetworkList, String> {

@@ -193,7 +193,9 @@ async fn follow(
     while let Some(step) = steps.try_next().await.map_err(refused)? {
         let is_last = step.is_count == is_count;
         let label = if step.is_count { "counted" } else { "done" };
-        if let Some(failure) = step.failure.as_ref().filter(|_| is_last) {
+        if let Some(failure) = &step.failure
+            && is_last
+        {
             let account = if step.address.is_empty() { "some accounts" } else { &step.address };
             writeln!(console.errors, "{account}: {failure}")?;
         }

@@ -152,8 +152,8 @@ async fn print_join_instructions(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let topology = known(service).await?;
-    let nodes = topology.nodes.values();
-    let seeds = nodes.filter(|node| node.state == NodeState::Active && !node.address.is_empty());
+    let seeds =
+        topology.nodes.values().filter(|node| node.state == NodeState::Active && !node.address.is_empty());
     let seeds: Vec<String> = seeds.map(|node| format!("{:?}", node.address)).collect();
     if seeds.is_empty() {
         return Err(CliError::InvalidState(
@@ -174,8 +174,12 @@ async fn print_join_instructions(
 
 /// Returns a `cluster.node_id` above those of all members and blocked nodes.
 fn unused_number(topology: &Topology) -> u64 {
-    let names = topology.nodes.values().map(|node| &node.name).chain(&topology.blocked_nodes);
-    let numbers = names.filter_map(|name| name.strip_prefix("node-")?.parse::<u64>().ok());
+    let numbers = topology
+        .nodes
+        .values()
+        .map(|node| &node.name)
+        .chain(&topology.blocked_nodes)
+        .filter_map(|name| name.strip_prefix("node-")?.parse::<u64>().ok());
     numbers.max().unwrap_or(0).saturating_add(1)
 }
 
@@ -276,11 +280,11 @@ fn successor(snapshot: &ClusterSnapshot, id: GroupId, group: &Group, from: NodeI
     let preferred =
         topology.preferred_leaders().get(&id).and_then(|replica| group.replicas.get(replica).copied());
     let voters = group.voters().into_values();
-    let candidates = preferred.into_iter().chain(voters).filter(|node| *node != from);
-    let reachable_nodes = candidates.filter_map(|node| {
-        let report = snapshot.reports.get(&node)?;
-        report.reachable.then_some((report.disk_at_reserve, node))
-    });
+    let reachable_nodes =
+        preferred.into_iter().chain(voters).filter(|node| *node != from).filter_map(|node| {
+            let report = snapshot.reports.get(&node)?;
+            report.reachable.then_some((report.disk_at_reserve, node))
+        });
     // Ties go to the first candidate.
     reachable_nodes.min_by_key(|(disk_at_reserve, _)| *disk_at_reserve).map(|(_, node)| node)
 }

@@ -19,7 +19,7 @@ use crate::snapshot::ClusterSnapshot;
 
 /// How long a command waits for voters that are catching up, as they do after a restart or an election.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long it looks for the effect of a change whose reply was lost.
+/// How long a command looks for the effect of a change whose reply was lost.
 const OUTCOME_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Whether to skip the safety check.

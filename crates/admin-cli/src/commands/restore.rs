@@ -191,8 +191,10 @@ async fn restore(
         if let Some(address) = &step.address {
             let messages = counted(step.messages, "message");
             let waiting = step.waiting;
-            let note = step.notes.first().filter(|_| !step.is_done);
-            let note = note.map(|note| format!("; {note}")).unwrap_or_default();
+            let note = match step.notes.first() {
+                Some(note) if !step.is_done => format!("; {note}"),
+                Some(_) | None => String::new(),
+            };
             let account = format!("{address}: {messages}, {waiting} pending{note}");
             line.show(with_outlook(account, step.outlook), console)?;
         }
@@ -208,8 +210,11 @@ fn with_outlook(account: String, outlook: Option<RestoreOutlook>) -> String {
     let Some(RestoreOutlook { stage, done, total, remaining }) = outlook else {
         return account;
     };
-    let remaining = remaining.filter(|time| !time.is_zero()).map(humantime::format_duration);
-    let left = remaining.map(|time| format!(", about {time} left")).unwrap_or_default();
+    let left = remaining
+        .filter(|time| !time.is_zero())
+        .map(humantime::format_duration)
+        .map(|time| format!(", about {time} left"))
+        .unwrap_or_default();
     match stage {
         RestoreStage::Accounts => format!("step 1 of 2, creating accounts: {done} of {total}{left}"),
         RestoreStage::Mail => {

@@ -62,8 +62,12 @@ pub(crate) async fn run(
                 futures::try_join!(service.session_list(account.as_ref()), service.status())?;
             let views = sessions.iter().map(SessionView::from);
             list_all(views, COLUMNS, row, format, console)?;
-            let members = known(services.cluster).await?.nodes.into_values();
-            let expected = members.filter(|node| node.state != NodeState::Lost).map(|node| node.name);
+            let expected = known(services.cluster)
+                .await?
+                .nodes
+                .into_values()
+                .filter(|node| node.state != NodeState::Lost)
+                .map(|node| node.name);
             let silent = expected.filter(|name| nodes.iter().all(|status| status.node != *name));
             check_complete(silent, console)
         }
@@ -94,7 +98,9 @@ async fn kick(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let ended = service.session_kick(account, session).await?;
-    if let Some(session) = session.filter(|_| ended == 0) {
+    if let Some(session) = session
+        && ended == 0
+    {
         let account = named(account);
         return Err(CliError::NoSuchSession { account, session });
     }

@@ -189,7 +189,9 @@ async fn check_bucket(
     // An outage of the bucket must not keep the mail in a site that is about to fail.
     let has_bucket = topology.primary_nodes().all(|node| bucket_problem(node).is_none());
     for node in topology.nodes_in(site) {
-        if let Some(problem) = bucket_problem(node).filter(|_| has_bucket) {
+        if let Some(problem) = bucket_problem(node)
+            && has_bucket
+        {
             let message = format!("{}: {problem}; nothing was changed", snapshot.name(node));
             return Err(CliError::Explained { message, exit: Exit::Configuration });
         }
@@ -275,7 +277,9 @@ async fn await_completion(
                 return Ok(());
             }
             let obstacle = now.obstacle_to_sites();
-            if let Some(cause) = obstacle.as_ref().filter(|_| obstacle != reported) {
+            if let Some(cause) = &obstacle
+                && obstacle != reported
+            {
                 writeln!(console.errors, "facteur: this may have to wait, because {cause} (site status)")?;
             }
             reported = obstacle;

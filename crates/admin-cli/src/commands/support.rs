@@ -144,7 +144,9 @@ fn print(inventory: Inventory, format: Format, console: &mut Console<'_>) -> Res
 }
 
 fn row(mut item: InventoryItem) -> [String; 5] {
-    item.targets.extend(item.unknown_targets.then(|| "(computed)".to_owned()));
+    if item.unknown_targets {
+        item.targets.push("(computed)".to_owned());
+    }
     let targets = (!item.targets.is_empty()).then(|| item.targets.join(", "));
     let cells = [
         Some(item.kind),

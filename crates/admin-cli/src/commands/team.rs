@@ -108,7 +108,7 @@ struct TeamView {
     state: &'static str,
     from_source: bool,
     targets: Vec<String>,
-    /// Those of `targets` that do not exist yet.
+    /// The entries of `targets` that do not exist yet.
     pending: Vec<String>,
     /// Targets that are skipped, and not in `targets`.
     inactive: Vec<String>,
@@ -221,8 +221,8 @@ async fn check_are_targets(
     given: &Targets,
     service: &dyn Administration,
 ) -> Result<(), CliError> {
-    let targets = team.forwarding.forward.targets.iter();
-    let known: Targets = targets.map(|target| target.address.clone()).collect();
+    let known: Targets =
+        team.forwarding.forward.targets.iter().map(|target| target.address.clone()).collect();
     for other in given.difference(&known) {
         let is_known =
             |owner: AccountInfo| known.contains(&owner.account.address) || !known.is_disjoint(&owner.aliases);
@@ -328,11 +328,13 @@ fn show(view: TeamView, format: Format, console: &mut Console<'_>) -> Result<(),
         return Ok(json::write_value(console.output, &view)?);
     }
     let mut fields = vec![("Address", view.address), ("Id", view.id), ("State", view.state.to_owned())];
-    fields
-        .extend(view.from_source.then(|| ("Source", "an identity source determines the targets".to_owned())));
-    fields.extend((view.kept_messages > 0).then(|| {
-        ("Kept", format!("{} (undeliverable messages, and the reports about them)", view.kept_messages))
-    }));
+    if view.from_source {
+        fields.push(("Source", "an identity source determines the targets".to_owned()));
+    }
+    if view.kept_messages > 0 {
+        let kept = format!("{} (undeliverable messages, and the reports about them)", view.kept_messages);
+        fields.push(("Kept", kept));
+    }
     let TeamView { targets, pending, inactive, .. } = view;
     fields.extend(described(TargetList { targets, pending, inactive }).map(|target| ("Target", target)));
     Ok(write_fields(console.output, &fields)?)

@@ -190,6 +190,7 @@ fn parse_role(text: &str) -> Result<AdminRole, &'static str> {
 
 fn parse_lifetime(text: &str) -> Result<Duration, &'static str> {
     let lifetime = humantime::parse_duration(text).ok();
-    let lifetime = lifetime.filter(|lifetime| (Duration::from_secs(1)..=LIFETIME_MAX).contains(lifetime));
-    lifetime.ok_or("expected a duration from 1s to 10years, such as 90d")
+    lifetime
+        .filter(|lifetime| (Duration::from_secs(1)..=LIFETIME_MAX).contains(lifetime))
+        .ok_or("expected a duration from 1s to 10years, such as 90d")
 }

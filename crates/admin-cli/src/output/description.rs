@@ -11,9 +11,6 @@ use serde_json::{Map, Value, json};
 use crate::output::views::{AccountView, AppPasswordView, ScriptView, time};
 
 /// Describes an account as the commands that show its parts do. None of them has a password hash or a key.
-///
-/// # Errors
-/// If a part cannot be read.
 pub async fn describe_account(
     info: &AccountInfo,
     service: &dyn Administration,

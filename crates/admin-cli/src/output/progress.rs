@@ -22,7 +22,7 @@ pub(crate) struct Part {
     pub(crate) bytes: u64,
     /// Bytes copied so far.
     pub(crate) copied: u64,
-    /// Whether work on it has started.
+    /// Whether work on the part has started.
     pub(crate) begun: bool,
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct AccountView {
     /// Allowed client networks; empty if all are allowed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) networks: Vec<String>,
-    /// Whether it is only suspended because its domain is; omitted if not.
+    /// Whether the account is only suspended because its domain is; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) suspended_by_domain: bool,
     /// Accurate to a day; omitted if none is recorded.
@@ -53,10 +53,10 @@ pub(crate) struct AccountView {
     /// Whether an identity source holds its password; omitted if not.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) from_source: bool,
-    /// The names under which it follows that source; omitted if it has none.
+    /// The names under which the account follows its identity source; omitted if it has none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) login_names: Vec<String>,
-    /// The targets of its forward; omitted if it has none.
+    /// The targets of the account's forward; omitted if it has none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) forward: Vec<String>,
 }
@@ -244,8 +244,7 @@ fn special_use(uses: SpecialUse) -> Vec<&'static str> {
         (SpecialUse::TRASH, "trash"),
         (SpecialUse::IMPORTANT, "important"),
     ];
-    let named = names.into_iter().filter(|(bit, _)| uses.contains(*bit));
-    named.map(|(_, name)| name).collect()
+    names.into_iter().filter(|(bit, _)| uses.contains(*bit)).map(|(_, name)| name).collect()
 }
 
 /// Deleted mail. `messages` is the total count and `last` lists the most recent.

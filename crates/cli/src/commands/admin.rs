@@ -46,7 +46,10 @@ pub fn run(arguments: &SettingsArguments, command: &AdminCommand) -> Result<Exit
     };
     let exit = runtime.block_on(admin_cli::run(command, &socket, &mut console));
     let is_unreachable = exit == admin_cli::Exit::Unavailable && file.is_none();
-    if let Some(file) = socket_discovery::settings_file(run).filter(|_| is_unreachable && !has_target) {
+    if let Some(file) = socket_discovery::settings_file(run)
+        && is_unreachable
+        && !has_target
+    {
         let file = file.display();
         output::print_error(&format!("to reach the service on this machine, pass --config {file}"));
     }

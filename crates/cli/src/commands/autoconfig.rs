@@ -11,10 +11,6 @@ use crate::arguments::{AutoconfigCommand, SettingsArguments};
 use crate::commands;
 
 /// Prints the DNS records for client autoconfiguration.
-///
-/// # Errors
-///
-/// Fails if the settings are invalid or stdout cannot be written.
 pub fn run(arguments: &SettingsArguments, command: &AutoconfigCommand) -> Result<(), Failure> {
     let settings = commands::load(arguments, None)?;
     options::check(&settings)?;

@@ -8,10 +8,6 @@ use host::output;
 use crate::arguments::Arguments;
 
 /// Prints a shell's completion script.
-///
-/// # Errors
-///
-/// Fails if stdout cannot be written.
 pub fn run(arguments: &CompletionsArguments) -> Result<(), Failure> {
     output::print(&script(arguments)?)
 }

@@ -15,10 +15,6 @@ use crate::commands;
 use files::FileCheck;
 
 /// Validates, shows or documents settings.
-///
-/// # Errors
-///
-/// Returns the problems found.
 pub fn run(arguments: &SettingsArguments, command: &ConfigCommand) -> Result<(), Failure> {
     let text = match command {
         ConfigCommand::Sample => settings::sample(),
@@ -76,10 +72,6 @@ fn check(arguments: &SettingsArguments, settings: &Settings, connect: bool) -> R
 }
 
 /// Checks the options and the files with the permissions of this process.
-///
-/// # Errors
-///
-/// Returns the problems found.
 pub(super) fn check_as_server(arguments: &SettingsArguments, settings: &Settings) -> Result<(), Failure> {
     let file_check = FileCheck {
         settings,
@@ -94,8 +86,7 @@ pub(super) fn check_as_server(arguments: &SettingsArguments, settings: &Settings
 /// Fails if the components' options have problems, or the files have these.
 fn with_options(settings: &Settings, of_files: Vec<String>) -> Result<(), Failure> {
     let parts = server::options::check(settings).err();
-    let parts = parts.iter().flat_map(Failure::lines).cloned();
-    let problems: Vec<String> = parts.chain(of_files).collect();
+    let problems: Vec<String> = parts.iter().flat_map(Failure::lines).cloned().chain(of_files).collect();
     if problems.is_empty() { Ok(()) } else { Err(Failure::of_lines(Exit::Config, problems)) }
 }
 

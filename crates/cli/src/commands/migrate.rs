@@ -59,7 +59,7 @@ struct Job {
 struct Cluster {
     id: Option<ClusterId>,
     backups: Box<dyn Backups>,
-    /// The other clusters with backups at its destination, once they are needed.
+    /// The other clusters with backups at this cluster's destination, once they are needed.
     predecessors: OnceCell<Result<Vec<String>, StoreError>>,
 }
 
@@ -126,9 +126,6 @@ pub fn import(settings: &SettingsArguments, arguments: &ImportArguments) -> Resu
 }
 
 /// Exports accounts.
-///
-/// # Errors
-/// See [`import()`].
 pub fn export(settings: &SettingsArguments, arguments: &ExportArguments) -> Result<ExitCode, Failure> {
     if arguments.complete {
         return complete::export(settings, arguments);

@@ -15,10 +15,6 @@ use crate::arguments::{CertificateSubject, PkiCommand, SECRET_NODES_MAX, Setting
 use crate::commands;
 
 /// Creates or rotates the CA, or issues certificates.
-///
-/// # Errors
-///
-/// Fails if a file cannot be read or written.
 pub fn run(arguments: &SettingsArguments, command: PkiCommand) -> Result<(), Failure> {
     match command {
         PkiCommand::Init { directory } => init(&ca_directory(arguments, directory)?),

@@ -167,8 +167,12 @@ fn effect_on_backup(recover: &RecoverArguments, witnessed: &Witnessed) -> &'stat
 }
 
 fn loss(placement: &Placement, name: &str) -> String {
-    let others = placement.nodes.iter().filter(|(node, _)| **node != placement.this);
-    let others: Vec<&str> = others.map(|(_, node)| node.name.as_str()).collect();
+    let others: Vec<&str> = placement
+        .nodes
+        .iter()
+        .filter(|(node, _)| **node != placement.this)
+        .map(|(_, node)| node.name.as_str())
+        .collect();
     if others.is_empty() {
         return format!(
             "{name} will continue from the data that it has now.\nEvery mailbox gets a new UIDVALIDITY, so clients will download their \
@@ -259,7 +263,9 @@ async fn force_single_node(
     storage.close().await;
     // Otherwise the started node first asks there whether the original still runs.
     let may_publish = witnessed.has_asked_backup || witnessed.is_overruled;
-    if let Some(known) = context.known.get().filter(|_| renewed.is_ok() && may_publish)
+    if let Some(known) = context.known.get()
+        && renewed.is_ok()
+        && may_publish
         && let Err(cause) = original::record_takeover(&context.settings, &known, takeover).await
     {
         output::print_error(&format!(

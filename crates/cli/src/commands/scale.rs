@@ -18,7 +18,7 @@ use crate::commands;
 ///
 /// # Errors
 ///
-/// Fails only if a node says that it has. An outage must not block its own repair.
+/// Fails only if a node reports such a member. An outage must not block its own repair.
 pub fn run(arguments: &SettingsArguments, kept: &RangeInclusive<u64>, build: &Build) -> Result<(), Failure> {
     let dropped = match ask(commands::load(arguments, None)?, build) {
         Ok(known) => dropped(&known, kept).join(", "),

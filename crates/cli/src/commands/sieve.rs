@@ -30,7 +30,7 @@ use report::TestReport;
 ///
 /// # Errors
 ///
-/// Returns its compile errors.
+/// Returns the script's compile errors.
 pub fn check(arguments: &SettingsArguments, script: &Path) -> Result<(), Failure> {
     compiled(&commands::load(arguments, None)?, script)?;
     output::print("script is valid\n")
@@ -40,7 +40,7 @@ pub fn check(arguments: &SettingsArguments, script: &Path) -> Result<(), Failure
 ///
 /// # Errors
 ///
-/// Returns its compile or runtime errors.
+/// Returns the script's compile or runtime errors.
 pub fn test(arguments: &SettingsArguments, test: &SieveTestArguments) -> Result<(), Failure> {
     let report = dry_run(&commands::load(arguments, None)?, test)?;
     output::print(&report.text(test.output))?;
@@ -182,8 +182,9 @@ mod tests {
         }
         let (script, message) = (path("own.sieve"), path("message"));
         let words = ["facteur", "sieve", "test"].map(OsString::from).into_iter();
-        let words = words.chain([script.into_os_string(), message.into_os_string()]);
-        let words = words.chain(arguments.split_whitespace().map(OsString::from));
+        let words = words
+            .chain([script.into_os_string(), message.into_os_string()])
+            .chain(arguments.split_whitespace().map(OsString::from));
         let parsed = Arguments::try_parse_from(words).expect("valid arguments");
         let Command::Sieve(SieveCommand::Test(test)) = parsed.command else {
             panic!("no test");

@@ -21,10 +21,6 @@ const PASSWORD_FILE: &str = "demo-password";
 const ALPHABET: &[u8; 32] = b"abcdefghijkmnopqrstuvwxyz2345678";
 
 /// Returns the password, which is generated at the first start and stored in an owner-only file.
-///
-/// # Errors
-///
-/// Fails if the file cannot be read or created.
 pub fn password(data: &DataDir) -> Result<String, Failure> {
     let path = data.join(PASSWORD_FILE);
     match fs::read_to_string(&path) {
@@ -47,20 +43,12 @@ fn choose() -> String {
 }
 
 /// Returns the account, creating it if necessary.
-///
-/// # Errors
-///
-/// Fails on a storage error.
 pub async fn ensure(router: &AccountRouter, password: &str) -> Result<AccountId, Failure> {
     let address = Address::parse(USER).expect("invariant: the demo address is valid");
     ensure_user(router, address, password).await.or_exit(Exit::Unavailable, "demo account")
 }
 
 /// Returns the account with this address, creating it if necessary.
-///
-/// # Errors
-///
-/// Fails on a storage error.
 pub async fn ensure_user(
     router: &AccountRouter,
     address: Address,

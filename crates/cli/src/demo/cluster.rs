@@ -37,10 +37,6 @@ pub use layout::is_cluster;
 const SITE_ADDED_FILE: &str = "demo-site-added";
 
 /// Runs the cluster demo until a signal arrives.
-///
-/// # Errors
-///
-/// Returns the cause of a failed startup.
 pub fn run(
     arguments: &SettingsArguments,
     size: DemoSize,

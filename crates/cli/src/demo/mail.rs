@@ -63,10 +63,6 @@ pub struct Destination<'a> {
 }
 
 /// Stores the sample mail. Each mailbox is filled by one command, so an interrupted start creates no duplicates.
-///
-/// # Errors
-///
-/// Fails on a storage error.
 pub async fn deliver(destination: &Destination<'_>) -> Result<(), Failure> {
     let mut mailboxes: Vec<&str> = SAMPLES.iter().map(|(mailbox, ..)| *mailbox).collect();
     mailboxes.dedup();

@@ -12,10 +12,6 @@ pub struct ReservedPorts(Vec<TcpSocket>);
 
 impl ReservedPorts {
     /// Reserves free ports on an address.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the address cannot be bound.
     pub fn pick<const N: usize>(&mut self, address: impl Into<IpAddr>) -> io::Result<[u16; N]> {
         let address = SocketAddr::new(address.into(), 0);
         let mut ports = [0; N];
@@ -26,10 +22,6 @@ impl ReservedPorts {
     }
 
     /// Reserves an address, and returns its port.
-    ///
-    /// # Errors
-    ///
-    /// Fails if it cannot be bound.
     pub fn reserve(&mut self, address: SocketAddr) -> io::Result<u16> {
         let socket = match address {
             SocketAddr::V4(_) => TcpSocket::new_v4(),

@@ -91,7 +91,7 @@ fn store(input: &mut impl BufRead, envelope: &[u8], directory: &Path) -> io::Res
     loop {
         match read_line(input)?.as_slice() {
             b".\r\n" => break,
-            line => file.write_all(line.strip_prefix(b".").unwrap_or(line))?,
+            line => file.write_all(line.trim_prefix(b"."))?,
         }
     }
     file.flush()?;

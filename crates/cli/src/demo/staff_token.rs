@@ -11,7 +11,9 @@ use super::banner::Pages;
 /// Replaces the token of the last start, so that a link in an old log opens nothing, and returns the new secret. Returns `None` without
 /// a console, or after a warning.
 pub async fn replace(admin_socket: Option<&Path>, pages: Pages) -> Option<String> {
-    let socket = admin_socket.filter(|_| pages.console.is_some())?;
+    let (Some(socket), Some(_)) = (admin_socket, pages.console) else {
+        return None;
+    };
     let program = std::env::current_exe().ok()?;
     let run = async |arguments: &[&str]| {
         let mut command = Command::new(&program);

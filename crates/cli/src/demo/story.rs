@@ -59,10 +59,6 @@ impl<'a> Stage<'a> {
     }
 
     /// Creates the customers. It can be repeated after an interruption.
-    ///
-    /// # Errors
-    ///
-    /// Fails on a storage error.
     pub async fn tell(&self) -> Result<(), StoreError> {
         self.lose_mail(self.add(CARELESS, 3).await?).await?;
         self.steal(self.add(STOLEN, 9).await?).await?;

@@ -16,7 +16,7 @@ pub(super) enum Outcome {
     Added(Address, PasswordWarning),
     /// The account already exists, for example from an earlier run.
     Existing,
-    /// The file marks it as inactive.
+    /// The file marks the account as inactive.
     Skipped,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// Fails only if the service does.
+    /// Applies a row. A rejection is an outcome; only a failure of the service is an error.
     pub(super) async fn apply(
         &mut self,
         account: Result<ListedAccount, LineError>,

@@ -253,8 +253,10 @@ fn shares(state: &ClusterState, plan: &RebalancePlan) -> [Option<Shares>; 2] {
 }
 
 fn percent(state: &ClusterState, shares: Option<&Shares>, node: NodeId) -> Option<u64> {
-    let shares = shares.filter(|_| state.is_reachable(node))?;
-    Some(shares.used(node).as_percent())
+    if !state.is_reachable(node) {
+        return None;
+    }
+    Some(shares?.used(node).as_percent())
 }
 
 #[cfg(test)]

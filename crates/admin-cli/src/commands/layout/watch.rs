@@ -66,8 +66,11 @@ fn obstacle(now: &ClusterSnapshot, step: &ReplicaChange) -> Option<String> {
     if let Some(node) = step.to.filter(|node| !now.is_reachable(*node)) {
         return Some(format!("{} does not respond", now.name(node)));
     }
+    if now.leader(step.group).is_some() {
+        return None;
+    }
     let mut others = now.topology.groups.get(&step.group)?.replicas.values();
     let is_needed = |node: &&NodeId| Some(**node) != step.from && !now.is_reachable(**node);
-    let node = others.find(is_needed).filter(|_| now.leader(step.group).is_none())?;
+    let node = others.find(is_needed)?;
     Some(format!("a group has no leader, and {} does not respond", now.name(*node)))
 }

@@ -151,6 +151,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
     let numbers = |groups: Vec<GroupId>| groups.into_iter().map(|group| group.0).collect::<Vec<_>>();
     let has_standbys = topology.sites.standby.is_some();
     let is_unfilled = |standby: Standby| has_standbys && standby.recovery_point().is_none();
+    let groups = if has_standbys { topology.groups.keys().map(group).collect() } else { Vec::new() };
     json!({
         "primary": topology.sites.primary,
         "standby": topology.sites.standby,
@@ -163,7 +164,7 @@ fn value(snapshot: &ClusterSnapshot) -> Value {
         "missing_blobs": bodies_in_transit(snapshot),
         "unfilled_groups": numbers(snapshot.groups_with_standby(is_unfilled)),
         "switching_groups": numbers(topology.switching_groups()),
-        "groups": topology.groups.keys().filter(|_| has_standbys).map(group).collect::<Vec<_>>(),
+        "groups": groups,
     })
 }
 
@@ -174,14 +175,19 @@ fn node_counts(snapshot: &ClusterSnapshot, site: &str) -> [usize; 2] {
 }
 
 fn standby_nodes(snapshot: &ClusterSnapshot, id: GroupId) -> Vec<String> {
-    let standbys = snapshot.topology.groups.get(&id).into_iter().flat_map(|group| group.standbys.values());
-    standbys.map(|node| snapshot.name(*node)).collect()
+    snapshot
+        .topology
+        .groups
+        .get(&id)
+        .into_iter()
+        .flat_map(|group| group.standbys.values())
+        .map(|node| snapshot.name(*node))
+        .collect()
 }
 
 /// Returns the total of all mail groups, if all their standbys report.
 fn bodies_in_transit(snapshot: &ClusterSnapshot) -> Option<u64> {
-    let groups = snapshot.topology.groups.keys().filter(|id| id.0 != 0);
-    groups.map(|id| snapshot.bodies_in_transit(*id)).sum()
+    snapshot.topology.groups.keys().filter(|id| id.0 != 0).map(|id| snapshot.bodies_in_transit(*id)).sum()
 }
 
 fn point_cell(point: Option<RecoveryPoint>) -> String {

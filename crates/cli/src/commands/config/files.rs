@@ -137,34 +137,34 @@ impl FileCheck<'_> {
         let uses_tls = sends && submission.tls != SmarthostTls::None;
         let forwards = self.has_any_role(&[Role::Proxy]) && options::passthrough::is_enabled(self.settings);
         let files = [
-            ("tls.client_ca_file", tls.client_ca_file.as_ref()),
-            ("oauth.client_secret_file", oauth.client_secret_file.as_ref().filter(|_| uses_oauth)),
-            ("console.client_secret_file", console.client_secret_file.as_ref().filter(|_| has_console)),
-            ("console.logo_file", console.logo_file.as_ref().filter(|_| has_console)),
-            ("oauth.ca_file", uses_oauth.then_some(&oauth.ca_file)),
-            ("submission.ca_file", uses_tls.then_some(&submission.ca_file)),
-            ("submission.password_file", submission.password_file.as_ref().filter(|_| sends)),
-            ("submission.srs_secret_file", submission.srs_secret_file.as_ref().filter(|_| stores)),
-            ("passthrough.ca_file", forwards.then_some(&passthrough.ca_file)),
-            (
-                "passthrough.master_password_file",
-                passthrough.master_password_file.as_ref().filter(|_| forwards),
-            ),
-            ("webhook.ca_file", posts.then_some(&webhook.ca_file)),
-            ("webhook.secret_file", webhook.secret_file.as_ref().filter(|_| posts)),
-            ("rspamd.ca_file", uses_rspamd.then_some(&rspamd.ca_file)),
-            ("rspamd.password_file", rspamd.password_file.as_ref().filter(|_| uses_rspamd)),
+            (true, "tls.client_ca_file", tls.client_ca_file.as_ref()),
+            (uses_oauth, "oauth.client_secret_file", oauth.client_secret_file.as_ref()),
+            (has_console, "console.client_secret_file", console.client_secret_file.as_ref()),
+            (has_console, "console.logo_file", console.logo_file.as_ref()),
+            (uses_oauth, "oauth.ca_file", Some(&oauth.ca_file)),
+            (uses_tls, "submission.ca_file", Some(&submission.ca_file)),
+            (sends, "submission.password_file", submission.password_file.as_ref()),
+            (stores, "submission.srs_secret_file", submission.srs_secret_file.as_ref()),
+            (forwards, "passthrough.ca_file", Some(&passthrough.ca_file)),
+            (forwards, "passthrough.master_password_file", passthrough.master_password_file.as_ref()),
+            (posts, "webhook.ca_file", Some(&webhook.ca_file)),
+            (posts, "webhook.secret_file", webhook.secret_file.as_ref()),
+            (uses_rspamd, "rspamd.ca_file", Some(&rspamd.ca_file)),
+            (uses_rspamd, "rspamd.password_file", rspamd.password_file.as_ref()),
         ];
-        files.into_iter()
+        files.into_iter().filter(|(is_used, ..)| *is_used).map(|(_, setting, file)| (setting, file))
     }
 
     /// Checks the CA, password and key files for external services.
     fn others(&self, found: &mut Vec<String>) {
         let stores = self.has_any_role(&[Role::Storage]);
-        let of_users = user_sources::files(self.settings);
-        let files = self.service_files().chain(of_users.into_iter().filter(|_| stores));
+        let mut files: Vec<_> = self.service_files().collect();
+        if stores {
+            files.extend(user_sources::files(self.settings));
+            files.extend(options::destination::files(self.settings));
+        }
         let before = found.len();
-        for (setting, file) in files.chain(options::destination::files(self.settings).filter(|_| stores)) {
+        for (setting, file) in files {
             if let Some((file, Err(error))) = file.map(|file| (file, File::open(file))) {
                 let problem = file_diagnostics::unreadable(&error, &self.user);
                 found.push(file_diagnostics::line(
@@ -173,7 +173,8 @@ impl FileCheck<'_> {
                     &problem,
                     "correct the path or create the file",
                 ));
-            } else if let Some(file) = file.filter(|_| REQUIRED_SECRETS.contains(&setting))
+            } else if let Some(file) = file
+                && REQUIRED_SECRETS.contains(&setting)
                 && let Err(failure) = options::read_required_secret(setting, file)
             {
                 found.push(failure.lines().join("; "));
@@ -192,8 +193,7 @@ impl FileCheck<'_> {
     pub fn expiries(&self) -> Vec<String> {
         let kept = self.in_data_dir(&self.settings.tls.ca_dir);
         let kept = kept.iter().flat_map(|directory| {
-            let names = self.names().into_iter().chain(["ca".to_owned()]);
-            names.map(|name| named(directory, &name))
+            self.names().into_iter().chain(["ca".to_owned()]).map(|name| named(directory, &name))
         });
         let now = host::now();
         let files = self.given().into_iter().chain(kept);
@@ -227,8 +227,13 @@ impl FileCheck<'_> {
             return Ok(Vec::new());
         }
         let name = name_in_cluster(self.settings, &host_name(self.settings))?;
-        let roles = self.settings.server.roles.iter();
-        Ok(roles.map(|role| format!("{}-{}", role.word(), name.as_str())).collect())
+        Ok(self
+            .settings
+            .server
+            .roles
+            .iter()
+            .map(|role| format!("{}-{}", role.word(), name.as_str()))
+            .collect())
     }
 
     fn pair(&self, files: &CertificateFiles, named_by: CertificateSetting<'_>, found: &mut Vec<String>) {
@@ -373,8 +378,7 @@ mod tests {
             is_service: true,
             user: "this user".to_owned(),
         };
-        let lines = check.problems().into_iter();
-        lines.map(|line| line.replace(&path, "DIR")).collect()
+        check.problems().into_iter().map(|line| line.replace(&path, "DIR")).collect()
     }
 
     #[test]

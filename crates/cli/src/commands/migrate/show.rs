@@ -32,8 +32,10 @@ pub struct Reporter {
 impl Reporter {
     /// Starts with the findings about the list of accounts itself.
     pub fn begin(list: &AccountList, format: Format, mode: Mode) -> Self {
-        for finding in list.findings.iter().filter(|_| format == Format::Table) {
-            output::print_error(&finding_line(finding));
+        if format == Format::Table {
+            for finding in &list.findings {
+                output::print_error(&finding_line(finding));
+            }
         }
         Self {
             gauge: Gauge::begin(io::stderr().is_terminal()),
@@ -69,9 +71,6 @@ impl Reporter {
     }
 
     /// Prints the result of an account.
-    ///
-    /// # Errors
-    /// Fails if standard output cannot be written.
     pub fn account(&mut self, address: &str, result: Result<Report, ImportError>) -> Result<(), Failure> {
         let has_balance = result.is_ok();
         let mut report = result.unwrap_or_else(|error| {

@@ -24,13 +24,15 @@ pub(super) struct Missing(Vec<String>);
 ///
 /// # Errors
 ///
-/// Fails if the node cannot do without it.
+/// Fails if the node cannot do without a missing part.
 pub(super) fn find(data: &DataDir, settings: &Settings) -> Result<Missing, Failure> {
     let parts = missing_parts(data.path());
     let mut lines: Vec<_> = parts.iter().map(ToString::to_string).collect();
     match open_blobs(Arc::new(OverlayDisk::new(data.disk())), settings, false) {
         Err(error @ blobstore::Error::MissingSegments(_)) => lines.push(format!("blobs: {error}")),
-        opened => drop(opened.or_exit(Exit::Io, "blobs")?),
+        opened => {
+            opened.or_exit(Exit::Io, "blobs")?;
+        }
     }
     for line in &lines {
         output::print(&format!("{line}\n"))?;

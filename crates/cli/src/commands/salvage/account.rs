@@ -107,7 +107,9 @@ async fn write(
         }
         report += copy.report;
     }
-    if let Some(mut extras) = extras.filter(|_| has_extras) {
+    if let Some(mut extras) = extras
+        && has_extras
+    {
         report.record(restrict_extras(&found, &mut extras));
         let written = target.extras(extras, mode).await;
         report.record(written.unwrap_or_else(|error| vec![Finding::failed(subject, &error)]));

@@ -94,9 +94,9 @@ impl Summary {
             return Ok(());
         }
         let mut line = format!("{incomplete} of {accounts} accounts are incomplete");
-        line.extend(
-            (groups > 0).then(|| format!(", and {} could not be read completely", counted(groups, "group"))),
-        );
+        if groups > 0 {
+            line = format!("{line}, and {} could not be read completely", counted(groups, "group"));
+        }
         Err(Failure::new(Exit::Data, line)
             .advise("a salvage of another node to the same directory adds the messages that it has; queued mail must be sent by hand, or after a takeover by `facteur queue import`; offloaded mail needs `[offload]` in the settings"))
     }

@@ -20,10 +20,6 @@ const DIRECTORY: &str = "tls";
 const LIFETIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Creates the CA at the first start and issues every process's certificates.
-///
-/// # Errors
-///
-/// Fails if a file cannot be read or written.
 pub fn issue(layout: &DemoLayout) -> Result<(), Failure> {
     let directory = layout.data.join(DIRECTORY);
     let authority = LocalCa::open(&directory, host::now());

@@ -33,10 +33,6 @@ pub struct ClusterBanner {
 
 impl ClusterBanner {
     /// Gathers the banner's contents from every process's settings.
-    ///
-    /// # Errors
-    ///
-    /// Fails if any settings are invalid.
     pub fn new(layout: &DemoLayout, arguments: &SettingsArguments) -> Result<Self, Failure> {
         let mut proxies = Vec::new();
         let mut first_proxy = None;
@@ -51,7 +47,7 @@ impl ClusterBanner {
                 let socket = listen.admin_socket.map(|socket| node.directory.join(socket));
                 let pages = Pages {
                     status: listen.metrics.first().copied(),
-                    console: listen.api.first().copied().filter(|_| console.enabled),
+                    console: if console.enabled { listen.api.first().copied() } else { None },
                 };
                 (socket, pages)
             }

@@ -38,10 +38,6 @@ impl Launch {
 
     /// Spawns a process in its own process group, because Ctrl-C signals the whole group and the demo stops its
     /// processes in sequence. The process is killed on drop.
-    ///
-    /// # Errors
-    ///
-    /// Fails if its log cannot be opened or it cannot be spawned.
     pub fn start(&self, member: &Member) -> Result<Child, Failure> {
         let log = member.log_file();
         let (output, errors) = open_log(member).or_exit(Exit::CannotCreate, log.display())?;

@@ -42,9 +42,9 @@ pub enum ProcessKind {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub part: ProcessKind,
-    /// Its number among the processes of its kind, starting at 1.
+    /// The process's number among the processes of its kind, starting at 1.
     pub number: u8,
-    /// Its data directory.
+    /// The process's data directory.
     pub directory: PathBuf,
 }
 
@@ -56,12 +56,12 @@ impl Member {
         (1..=count).map(member).collect()
     }
 
-    /// Returns its name, for output and for its directory.
+    /// Returns the process's name, for output and for its directory.
     pub fn name(&self) -> String {
         name(self.part, self.number)
     }
 
-    /// Returns its own loopback address.
+    /// Returns the process's own loopback address.
     pub fn address(&self) -> Ipv4Addr {
         let tens: u8 = match self.part {
             ProcessKind::Storage => 10,
@@ -71,7 +71,7 @@ impl Member {
         Ipv4Addr::new(127, 0, 0, tens.saturating_add(self.number))
     }
 
-    /// Returns its name in certificates.
+    /// Returns the process's name in certificates.
     pub fn node(&self) -> NodeName {
         let name = match self.part {
             ProcessKind::Storage | ProcessKind::SecondSite => node_name(self.node_id()),
@@ -84,17 +84,17 @@ impl Member {
         u64::from(self.number) + if self.part == ProcessKind::SecondSite { 10 } else { 0 }
     }
 
-    /// Returns its settings file.
+    /// Returns the process's settings file.
     pub fn settings_file(&self) -> PathBuf {
         self.directory.join(SETTINGS_FILE)
     }
 
-    /// Returns its log file.
+    /// Returns the process's log file.
     pub fn log_file(&self) -> PathBuf {
         self.directory.join(LOG_FILE)
     }
 
-    /// Loads its effective settings, or returns `None` if it has no settings file yet.
+    /// Loads the process's effective settings, or returns `None` if it has no settings file yet.
     ///
     /// # Errors
     ///
@@ -112,7 +112,7 @@ impl Member {
         commands::load(&own, None).map(Some)
     }
 
-    /// Writes its settings, with free ports, for a cluster of these storage nodes.
+    /// Writes the process's settings, with free ports, for a cluster of these storage nodes.
     ///
     /// # Errors
     ///

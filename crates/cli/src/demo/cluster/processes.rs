@@ -25,10 +25,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A process that has exited.
 pub struct ExitedProcess {
     pub name: String,
-    /// Its exit status, as text.
+    /// The process's exit status, as text.
     pub how: String,
     pub log: PathBuf,
-    /// The command that restarts it.
+    /// The command that restarts the process.
     pub line: String,
 }
 
@@ -55,10 +55,6 @@ struct Stage {
 
 impl Processes {
     /// Starts every process.
-    ///
-    /// # Errors
-    ///
-    /// Fails if one cannot be spawned.
     pub fn start(layout: &DemoLayout, launch: &Launch) -> Result<Self, Failure> {
         let mut processes = Self { nodes: Stage::default(), proxies: Stage::default(), started: Vec::new() };
         for member in layout.members() {

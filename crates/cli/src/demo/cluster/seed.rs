@@ -25,10 +25,6 @@ const START_TIME_MAX: Duration = Duration::from_secs(120);
 const START_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the supervisor's context as a cluster administrator.
-///
-/// # Errors
-///
-/// Fails if the settings or certificates are unusable.
 pub fn context(layout: &DemoLayout, of_proxy: Settings) -> Result<ProcessContext, Failure> {
     let mut settings = of_proxy;
     settings.server.data_dir = layout.data.path().to_owned();
