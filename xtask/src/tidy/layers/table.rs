@@ -113,16 +113,7 @@ pub const TABLE: &[Row] = &[
     row(
         4,
         "authentication",
-        &[
-            "account-store",
-            "accounts",
-            "mailstore",
-            "mailstore-engine",
-            "replicas",
-            "sasl",
-            "throttle",
-            "topology",
-        ],
+        &["account-store", "accounts", "mailstore", "mailstore-engine", "replicas", "sasl", "throttle"],
     ),
     row(
         4,
@@ -158,7 +149,6 @@ pub const TABLE: &[Row] = &[
             "sieve",
             "smarthost",
             "throttle",
-            "topology",
             "webhook",
         ],
     ),
