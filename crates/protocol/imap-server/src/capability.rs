@@ -1,7 +1,7 @@
 //! The capabilities advertised to a connection, which also determine the commands it may use.
 
 use imap_wire::types::{Capability, SaslMechanism};
-use logins::{Mechanisms, StorageLevel};
+use logins::Mechanisms;
 
 use crate::convert;
 use crate::options::CommandLimits;
@@ -21,15 +21,15 @@ pub(crate) struct Offer {
     /// The client may log out and log in again.
     pub(crate) unauthenticate: bool,
     pub(crate) append_bytes_max: u32,
-    /// The feature level that all storage nodes support.
-    pub(crate) storage: StorageLevel,
     /// URL of the ManageSieve server.
     pub(crate) sieve_server: Option<&'static str>,
 }
 
 /// Usable, and therefore advertised, in every state.
 const ALWAYS: &[Capability] = &[
+    // RFC 9051 §6.1.1: IMAP4rev1 stays for clients that know nothing newer.
     Capability::Imap4Rev1,
+    Capability::Imap4Rev2,
     Capability::SaslIr,
     Capability::LiteralPlus,
     Capability::Enable,
@@ -74,52 +74,40 @@ const AFTER_LOGIN: &[Capability] = &[
     Capability::QuotaResMessage,
     Capability::Utf8Accept,
     Capability::ObjectId,
-];
-
-/// Like `AFTER_LOGIN`, but only if all storage nodes support the given level.
-const WITH_STORAGE: &[(StorageLevel, Capability)] = &[
     // RFC 5255 §4.4. A superset of I18NLEVEL=1, which is still advertised for clients that check for it.
-    (StorageLevel::Sharing, Capability::I18NLevel2),
-    (StorageLevel::Queries, Capability::Notify),
-    (StorageLevel::Queries, Capability::Metadata),
-    (StorageLevel::Queries, Capability::MetadataServer),
-    (StorageLevel::Queries, Capability::ListMetadata),
-    (StorageLevel::Sharing, Capability::Acl),
-    (StorageLevel::Sharing, Capability::Rights),
-    (StorageLevel::Sharing, Capability::ListMyRights),
-    (StorageLevel::Queries, Capability::Sort),
-    (StorageLevel::Queries, Capability::SortDisplay),
-    (StorageLevel::Queries, Capability::ESort),
-    (StorageLevel::Queries, Capability::ContextSort),
-    (StorageLevel::Queries, Capability::ThreadOrderedSubject),
-    (StorageLevel::Queries, Capability::ThreadReferences),
-    (StorageLevel::Queries, Capability::ThreadRefs),
-    (StorageLevel::Sharing, Capability::SearchFuzzy),
-    (StorageLevel::Sharing, Capability::Filters),
-    (StorageLevel::Queries, Capability::Replace),
+    Capability::I18NLevel2,
+    Capability::Notify,
+    Capability::Metadata,
+    Capability::MetadataServer,
+    Capability::ListMetadata,
+    Capability::Acl,
+    Capability::Rights,
+    Capability::ListMyRights,
+    Capability::Sort,
+    Capability::SortDisplay,
+    Capability::ESort,
+    Capability::ContextSort,
+    Capability::ThreadOrderedSubject,
+    Capability::ThreadReferences,
+    Capability::ThreadRefs,
+    Capability::SearchFuzzy,
+    Capability::Filters,
+    Capability::Replace,
     // RFC 9208 §1 ties this to SETQUOTA, which rejects users who may not set limits.
-    (StorageLevel::Sharing, Capability::QuotaSet),
-    (StorageLevel::Sharing, Capability::QuotaResMailbox),
-    (StorageLevel::Sharing, Capability::UrlAuth),
-    (StorageLevel::Sharing, Capability::UrlAuthBinary),
-    (StorageLevel::Newest, Capability::FilterSieve),
+    Capability::QuotaSet,
+    Capability::QuotaResMailbox,
+    Capability::UrlAuth,
+    Capability::UrlAuthBinary,
+    Capability::FilterSieve,
 ];
 
 impl Offer {
     /// Lists the capabilities in the order in which they are advertised.
     pub(crate) fn capabilities(&self) -> Vec<Capability> {
         let mut list = ALWAYS.to_vec();
-        if self.storage >= StorageLevel::Sharing {
-            // RFC 9051 §6.1.1: IMAP4rev1 stays for clients that know nothing newer. Older storage nodes do not describe
-            // messages as IMAP4rev2 requires.
-            list.insert(1, Capability::Imap4Rev2);
-        }
         if self.logged_in {
             list.extend(AFTER_LOGIN);
-            let supported = WITH_STORAGE.iter().filter(|(level, _)| self.storage >= *level);
-            list.extend(supported.map(|(_, capability)| *capability));
-            let sieve_server = self.sieve_server.filter(|_| self.storage >= StorageLevel::Newest);
-            list.extend(sieve_server.map(Capability::ImapSieve));
+            list.extend(self.sieve_server.map(Capability::ImapSieve));
             list.push(Capability::AppendLimit(Some(self.append_bytes_max)));
             if self.unauthenticate {
                 list.push(Capability::Unauthenticate);
@@ -197,7 +185,6 @@ pub fn can_be_hidden(name: &str) -> bool {
         compressed: false,
         unauthenticate: true,
         append_bytes_max: 0,
-        storage: StorageLevel::Newest,
         sieve_server: Some(""),
     };
     let mut list = richest.capabilities();
@@ -234,7 +221,6 @@ mod tests {
         compressed: false,
         unauthenticate: false,
         append_bytes_max: 1,
-        storage: StorageLevel::Newest,
         sieve_server: None,
     };
 
@@ -271,37 +257,13 @@ mod tests {
         assert!(!never.has(Capability::CompressDeflate));
     }
 
-    /// RFC 9051 §6.1.1, appendix A: both in every state, but IMAP4rev2 only if the storage fully supports it.
+    /// RFC 9051 §6.1.1, appendix A: both in every state.
     #[test]
     fn both_revisions_are_advertised() {
         for logged_in in [false, true] {
             let offer = Offer { logged_in, ..BARE };
             let list = offer.capabilities();
             assert!(list.starts_with(&[Capability::Imap4Rev1, Capability::Imap4Rev2]));
-            let upgrading = Offer { storage: StorageLevel::Queries, ..offer };
-            let list = upgrading.capabilities();
-            assert!(list.starts_with(&[Capability::Imap4Rev1, Capability::SaslIr]));
-            assert!(!list.contains(&Capability::Imap4Rev2));
-        }
-    }
-
-    /// The storage nodes behind this proxy may run any of three versions, or a mix of two.
-    #[test]
-    fn capabilities_follow_storage_level() {
-        let has = |storage, capability| {
-            let offer = Offer { logged_in: true, storage, ..BARE };
-            offer.has(capability)
-        };
-        for (level, capability) in [
-            (StorageLevel::First, Capability::MultiSearch),
-            (StorageLevel::Queries, Capability::Sort),
-            (StorageLevel::Sharing, Capability::Acl),
-        ] {
-            for storage in
-                [StorageLevel::First, StorageLevel::Queries, StorageLevel::Sharing, StorageLevel::Newest]
-            {
-                assert_eq!(has(storage, capability), storage >= level, "{capability:?}, {storage:?}");
-            }
         }
     }
 
@@ -311,12 +273,8 @@ mod tests {
         let url = "sieve://sieve.example.com";
         let offer = Offer { logged_in: true, sieve_server: Some(url), ..BARE };
         assert!(offer.has(Capability::ImapSieve(url)));
-        let upgrading = Offer { storage: StorageLevel::Sharing, ..offer };
-        let nowhere = Offer { sieve_server: None, ..offer };
-        for offer in [upgrading, nowhere] {
-            let list = offer.capabilities();
-            assert!(!list.iter().any(|one| matches!(one, Capability::ImapSieve(_))));
-        }
+        let list = Offer { sieve_server: None, ..offer }.capabilities();
+        assert!(!list.iter().any(|one| matches!(one, Capability::ImapSieve(_))));
     }
 
     #[test]

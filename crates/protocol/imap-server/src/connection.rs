@@ -77,17 +77,15 @@ impl Connection {
     /// Returns the inputs that currently determine the capabilities.
     pub(crate) fn offer(&self) -> Offer {
         let options = &self.services.options;
-        let storage = self.services.storage_level();
         let logins = &self.services.logins.options;
         Offer {
             logged_in: self.session.login.is_some(),
             starttls: self.security.starttls.is_some() && !self.security.encrypted,
-            logins: Mechanisms::offered(logins, &self.peer, &self.security, storage),
+            logins: Mechanisms::offered(logins, &self.peer, &self.security),
             compress: options.compress,
             compressed: self.session.compressed,
             unauthenticate: options.unauthenticate,
             append_bytes_max: options.command.append_bytes_max,
-            storage,
             sieve_server: options.sieve_server,
         }
     }

@@ -12,7 +12,7 @@ use listener::{
     AcceptOptions, ByteStream, Connections, Environment, Limit, Listener, Load, OverloadSignal, Peer,
     PreAuthConnection, Security, ServeError,
 };
-use logins::{LoginMetrics, Logins, Stage, StorageLevelSignal};
+use logins::{LoginMetrics, Logins, Stage};
 use mailstore::ports::{Authentication, Mail};
 use opentelemetry::metrics::Meter;
 use parking_lot::Mutex;
@@ -76,7 +76,6 @@ impl Proxy {
             mail,
             environment,
             metrics: Metrics::new(&meter),
-            storage_sign: None,
         };
         Self { services: Arc::new(services) }
     }
@@ -86,15 +85,6 @@ impl Proxy {
     pub fn with_overload_sign(mut self, sign: OverloadSignal) -> Self {
         if let Some(services) = Arc::get_mut(&mut self.services) {
             services.connections.load.storage = Some(sign);
-        }
-        self
-    }
-
-    /// Offers newer features only while `sign` reports that all storage nodes support them. Call this before serving.
-    #[must_use]
-    pub fn with_storage_sign(mut self, sign: StorageLevelSignal) -> Self {
-        if let Some(services) = Arc::get_mut(&mut self.services) {
-            services.storage_sign = Some(sign);
         }
         self
     }

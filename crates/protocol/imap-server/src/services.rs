@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use listener::{Connections, Environment};
-use logins::{Logins, StorageLevel, StorageLevelSignal};
+use logins::Logins;
 use mailstore::AccountId;
 use mailstore::ports::Mail;
 use parking_lot::Mutex;
@@ -31,19 +31,4 @@ pub(crate) struct Services {
     /// Owns every task of the proxy: connections, commits in flight, watches.
     pub(crate) connections: Connections,
     pub(crate) metrics: Metrics,
-    /// Reports the feature level that all storage nodes support; `None` means the newest.
-    pub(crate) storage_sign: Option<StorageLevelSignal>,
-}
-
-impl Services {
-    /// Returns the feature level that all storage nodes support.
-    pub(crate) fn storage_level(&self) -> StorageLevel {
-        let sign = self.storage_sign.as_ref();
-        sign.map_or(StorageLevel::Newest, |sign| sign())
-    }
-
-    /// Returns whether all storage nodes support at least the sharing level.
-    pub(crate) fn has_new_storage(&self) -> bool {
-        self.storage_level() >= StorageLevel::Sharing
-    }
 }

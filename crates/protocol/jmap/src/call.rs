@@ -17,7 +17,6 @@ use serde_json::{Map, Value};
 use crate::error::{Failure, MethodError};
 use crate::login::User;
 use crate::memory::Reservation;
-use crate::server::StorageSupport;
 use crate::sharing::Visit;
 
 pub(crate) type Arguments = Map<String, Value>;
@@ -179,15 +178,6 @@ pub(crate) fn own_modseq(reply: &Reply) -> Option<ModSeq> {
 }
 
 impl User {
-    /// Returns whether the storage takes edits in one entry, and guards that are narrower than the account.
-    pub(crate) fn has_atomic_edits(&self) -> bool {
-        (self.service.parts.support)() >= StorageSupport::Atomic
-    }
-
-    pub(crate) fn has_submission_records(&self) -> bool {
-        (self.service.parts.support)() >= StorageSupport::Recording
-    }
-
     pub(crate) async fn snapshot(&self, selection: Selection) -> Result<Snapshot, MethodError> {
         let emails = &self.service.parts.emails;
         let selection = &selection;

@@ -30,4 +30,4 @@ mod transfers;
 
 pub use methods::method_names;
 pub use request::check_request;
-pub use server::{JmapOptions, JmapParts, StorageSupport, server};
+pub use server::{JmapOptions, JmapParts, server};

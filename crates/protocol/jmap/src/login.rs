@@ -25,7 +25,7 @@ use crate::credentials::Credentials;
 use crate::error::{Failure, MethodError, Problem, SetError};
 use crate::limits::{CONCURRENT_REQUESTS_MAX, EVENT_SOURCES_MAX, OPEN_REQUESTS_MAX, WAIT_MAX};
 use crate::memory::{Budget, Reservation, SPARED_SHARES};
-use crate::server::{Service, StorageSupport};
+use crate::server::Service;
 use crate::sharing::Owner;
 
 /// One account has at most this share of the memory of requests, but enough for so many copies of the largest message.
@@ -122,15 +122,8 @@ impl FromRequestParts<Arc<Service>> for User {
                 "send a password with Basic, or an access token with Bearer",
             )
         })?;
-        match (service.parts.support)() {
-            StorageSupport::Unknown => return Err(unavailable("no storage node reached yet")),
-            StorageSupport::None => {
-                return Err(Problem::unavailable("JMAP needs `facteur cluster finalize-upgrade`"));
-            }
-            StorageSupport::Stepwise
-            | StorageSupport::Atomic
-            | StorageSupport::Recording
-            | StorageSupport::Sharing => {}
+        if !(service.parts.has_reached_storage)() {
+            return Err(unavailable("no storage node reached yet"));
         }
         let authorization = parts.headers.get(AUTHORIZATION).map_or(&[][..], |value| value.as_bytes());
         let mut key = blake3::Hasher::new_keyed(&service.sessions.key);

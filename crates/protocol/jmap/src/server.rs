@@ -70,25 +70,8 @@ pub struct JmapParts {
     pub emails: Arc<dyn Emails>,
     /// Time and randomness.
     pub environment: Arc<dyn Environment>,
-    /// Returns what the feature level allows.
-    pub support: Box<dyn Fn() -> StorageSupport + Send + Sync>,
-}
-
-/// What all storage nodes can do for JMAP. It never decreases.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum StorageSupport {
-    /// This process has not reached any yet.
-    Unknown,
-    /// Nothing, below feature level 12.
-    None,
-    /// IMAP's commands, guarded by the whole account.
-    Stepwise,
-    /// Edits in one entry and narrow guards, from feature level 13 on.
-    Atomic,
-    /// Also records of submissions and scheduled mail, from feature level 14 on.
-    Recording,
-    /// Also the mailboxes that other accounts share, from feature level 15 on.
-    Sharing,
+    /// Returns whether this process has reached a storage node since it started. Until then, requests fail at once.
+    pub has_reached_storage: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
 pub(crate) struct Service {

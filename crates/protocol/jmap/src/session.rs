@@ -116,7 +116,6 @@ pub(crate) fn state(user: &User) -> String {
     ids::digest(&json!([
         user.account_id(),
         user.session.storage.address(),
-        user.has_submission_records(),
         options.url,
         options.message_bytes_max
     ]))

@@ -17,7 +17,6 @@ use tokio::time::timeout;
 use crate::error::MethodError;
 use crate::ids::{self, MailboxIds};
 use crate::login::User;
-use crate::server::StorageSupport;
 
 /// Maximum number of owners in a session, besides the public account.
 const OWNERS_MAX: usize = 32;
@@ -94,14 +93,9 @@ pub(crate) fn silent_owner() -> MethodError {
 }
 
 impl User {
-    fn has_shared_accounts(&self) -> bool {
-        (self.service.parts.support)() >= StorageSupport::Sharing
-    }
-
     /// Returns the user in the account with this ID, if it can be one of theirs. The storage decides at each call whether it is.
     pub(crate) fn named_account(&self, id: &str) -> Option<Self> {
-        let user = self.in_account(ids::parse_account(id)?);
-        (!user.is_guest() || self.has_shared_accounts()).then_some(user)
+        Some(self.in_account(ids::parse_account(id)?))
     }
 
     pub(crate) fn mailbox_ids(&self) -> MailboxIds {
@@ -142,9 +136,6 @@ impl User {
     /// Returns the public account, the accounts that have the user as a member, the owners to whom the user subscribes, and then those
     /// who have granted by name.
     pub(crate) async fn owners(&self) -> Result<Owners, MethodError> {
-        if !self.has_shared_accounts() {
-            return Ok(Owners::default());
-        }
         let tree = self.tree().await?;
         let public = self.service.options.public_account.as_ref();
         let subscribed = tree.entries.iter().filter(|entry| entry.subscribed && entry.mailbox.is_none());

@@ -141,7 +141,7 @@ impl Connection {
 
     fn offered(&self) -> Mechanisms {
         let shared = &self.shared;
-        Mechanisms::offered(&shared.logins.options, &self.client, &self.protection, (shared.storage)())
+        Mechanisms::offered(&shared.logins.options, &self.client, &self.protection)
     }
 
     /// Marks the connection as authenticated.

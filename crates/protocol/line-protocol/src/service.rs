@@ -8,7 +8,7 @@ use listener::{
     AcceptOptions, ByteStream, ConnectionMetrics, Connections, Environment, Limit, Listener, Load,
     OverloadSignal, Peer, Security, ServeError,
 };
-use logins::{LoginMetrics, Logins, StorageLevelSignal};
+use logins::{LoginMetrics, Logins};
 use mailstore::ErrorKind;
 use mailstore::ports::Authentication;
 use opentelemetry::metrics::Meter;
@@ -28,8 +28,6 @@ pub struct ServiceParts {
     pub environment: Arc<dyn Environment>,
     /// Reports whether the storage backlog is too large to admit new connections.
     pub overload: OverloadSignal,
-    /// Reports which features all storage nodes currently support.
-    pub storage: StorageLevelSignal,
     /// Creates the metric instruments.
     pub meter: Meter,
 }
@@ -38,7 +36,6 @@ pub struct ServiceParts {
 pub(crate) struct Shared {
     pub(crate) options: ServiceOptions,
     pub(crate) environment: Arc<dyn Environment>,
-    pub(crate) storage: StorageLevelSignal,
     pub(crate) logins: Logins,
     pub(crate) metrics: ConnectionMetrics,
     /// Also owns the cleanup tasks that outlive a connection.
@@ -88,7 +85,6 @@ impl Service {
             },
             options,
             environment: parts.environment,
-            storage: parts.storage,
             metrics: ConnectionMetrics::new(&parts.meter),
             connections,
         };

@@ -26,7 +26,7 @@ mod traced;
 
 pub use exchange::{Admitted, Exchange, Logins, SaslPrompter, Verdict};
 pub use mail_log::ChangeContext;
-pub use mechanisms::{Mechanisms, StorageLevel, StorageLevelSignal};
+pub use mechanisms::Mechanisms;
 pub use metrics::{LoginMetrics, Stage};
 pub use options::{LacksScramSignal, LoginOptions};
 pub use outcome::{explain, explain_limit, is_guess};

@@ -1,27 +1,9 @@
 //! Decides which SASL mechanisms a client is offered.
 
-use std::sync::Arc;
-
 use listener::{Client, Protection};
 use sasl::Mechanism;
 
 use crate::options::LoginOptions;
-
-/// The features that all storage nodes support. Each level includes the previous ones.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum StorageLevel {
-    /// The features of the first release.
-    First,
-    /// Sort, thread and annotation queries, and passwordless logins.
-    Queries,
-    /// Shared and virtual mailboxes, and all remaining IMAP features.
-    Sharing,
-    /// Everything that this version uses, including Sieve scripts.
-    Newest,
-}
-
-/// Reports which features all storage nodes currently support.
-pub type StorageLevelSignal = Arc<dyn Fn() -> StorageLevel + Send + Sync>;
 
 /// The mechanisms that a client may currently use.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -39,20 +21,13 @@ pub struct Mechanisms {
 impl Mechanisms {
     /// Returns the mechanisms for a client, given its connection's TLS state.
     #[must_use]
-    pub fn offered(
-        options: &LoginOptions,
-        client: &Client,
-        protection: &Protection,
-        storage: StorageLevel,
-    ) -> Self {
+    pub fn offered(options: &LoginOptions, client: &Client, protection: &Protection) -> Self {
         let binding = &protection.binding;
-        // Storage nodes of the first release support no passwordless mechanism.
-        let knows_all = storage >= StorageLevel::Queries;
         Self {
             passwords: protection.encrypted || (options.plaintext_on_loopback && client.is_local),
             channel_binding: binding.tls_exporter.is_some() || binding.tls_server_end_point.is_some(),
-            access_tokens: options.access_tokens && knows_all,
-            certificate: protection.certificate.is_some() && knows_all,
+            access_tokens: options.access_tokens,
+            certificate: protection.certificate.is_some(),
         }
     }
 
@@ -88,6 +63,8 @@ impl Mechanisms {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use mailstore::ports::{ChannelBinding, ClientCertificate};
 
     use super::*;
@@ -107,7 +84,7 @@ mod tests {
         let mut options = LoginOptions { access_tokens: true, ..LoginOptions::default() };
         let offered = |options: &LoginOptions, address| {
             let protection = Protection::default();
-            names(Mechanisms::offered(options, &client(address), &protection, StorageLevel::Newest))
+            names(Mechanisms::offered(options, &client(address), &protection))
         };
         assert_eq!(offered(&options, "127.0.0.1"), "");
         options.plaintext_on_loopback = true;
@@ -117,7 +94,7 @@ mod tests {
 
     /// RFC 7628 §3, RFC 4422 appendix A: offered only if the credentials can be verified.
     #[test]
-    fn passwordless_mechanisms_need_storage_support() {
+    fn passwordless_mechanisms_need_their_verifier() {
         let certificate = ClientCertificate {
             chain: Vec::new(),
             signed: "signed".into(),
@@ -130,16 +107,12 @@ mod tests {
             certificate: Some(Arc::new(certificate)),
             ..Protection::default()
         };
-        let offered = |access_tokens, storage| {
+        let offered = |access_tokens| {
             let options = LoginOptions { access_tokens, ..LoginOptions::default() };
-            names(Mechanisms::offered(&options, &client("192.0.2.1"), &protection, storage))
+            names(Mechanisms::offered(&options, &client("192.0.2.1"), &protection))
         };
         let by_password = "PLAIN LOGIN SCRAM-SHA-256 SCRAM-SHA-256-PLUS";
-        assert_eq!(offered(true, StorageLevel::First), by_password);
-        for storage in [StorageLevel::Queries, StorageLevel::Sharing, StorageLevel::Newest] {
-            assert_eq!(offered(false, storage), format!("{by_password} EXTERNAL"));
-            let all = format!("{by_password} OAUTHBEARER XOAUTH2 EXTERNAL");
-            assert_eq!(offered(true, storage), all);
-        }
+        assert_eq!(offered(false), format!("{by_password} EXTERNAL"));
+        assert_eq!(offered(true), format!("{by_password} OAUTHBEARER XOAUTH2 EXTERNAL"));
     }
 }

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use line_protocol::Connection;
-use logins::StorageLevel;
 use mailstore::script::{ScriptCommand, ScriptName};
 
 use crate::check::{ScriptChecker, warning};
@@ -15,15 +14,11 @@ use crate::wire::{write_literal_length, write_string};
 const PIECE_BYTES: usize = 64 * 1024;
 
 impl ManageSieve {
-    /// Returns the logged-in user's scripts, if all storage nodes support scripts.
+    /// Returns the logged-in user's scripts.
     fn scripts(&self) -> Result<&AccountScripts, Failure> {
         let Some(open) = &self.open else {
             return Err(Reply::no("Log in first").into());
         };
-        if (self.shared.storage)() < StorageLevel::Newest {
-            let text = "Scripts are unavailable until the cluster upgrade is complete, try again later";
-            return Err(Reply::no(text).with(Code::TryLater).into());
-        }
         Ok(&open.scripts)
     }
 

@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::{self, BoxFuture};
 use line_protocol::{Connection, LINE_BYTES_MAX, Next, Service, ServiceParts, Session};
 use listener::Environment;
-use logins::{StorageLevelSignal, StorageSession};
+use logins::StorageSession;
 use mailstore::StoreError;
 use mailstore::ports::{Login, Scripts};
 use sasl::Secret;
@@ -32,7 +32,6 @@ pub fn service(options: ManageSieveOptions, scripts: Arc<dyn Scripts>, parts: Se
         options: options.clone(),
         scripts,
         environment: Arc::clone(&parts.environment),
-        storage: Arc::clone(&parts.storage),
     });
     let begin = move || ManageSieve { shared: Arc::clone(&shared), framer: Framer::default(), open: None };
     Service::new(options.service, parts, begin)
@@ -43,7 +42,6 @@ pub(crate) struct Shared {
     pub(crate) options: ManageSieveOptions,
     pub(crate) scripts: Arc<dyn Scripts>,
     pub(crate) environment: Arc<dyn Environment>,
-    pub(crate) storage: StorageLevelSignal,
     pub(crate) checker: ScriptChecker,
 }
 

@@ -17,7 +17,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use listener::{Client, Protection, take_line};
-use logins::{Admitted, Logins, Mechanisms, SaslPrompter, StorageLevelSignal};
+use logins::{Admitted, Logins, Mechanisms, SaslPrompter};
 use mailstore::StoreError;
 use mailstore::address::Address;
 use mailstore::ports::LoginFailure;
@@ -38,7 +38,6 @@ const DONE: &str = "SPID\t1\nCUID\t1\nCOOKIE\t00000000000000000000000000000000\n
 /// Authenticates users for MTAs.
 pub(crate) struct Sasl {
     pub(crate) logins: Logins,
-    pub(crate) storage: StorageLevelSignal,
 }
 
 /// A line, which may contain a password.
@@ -87,7 +86,7 @@ impl AuthConnection<'_> {
     fn greet(&mut self) {
         let options = &self.sasl.logins.options;
         let secured = Protection { encrypted: true, ..Protection::default() };
-        let offered = Mechanisms::offered(options, &self.client(None), &secured, (self.sasl.storage)());
+        let offered = Mechanisms::offered(options, &self.client(None), &secured);
         let mut text = "VERSION\t1\t2\n".to_owned();
         for name in offered.announced(options) {
             // Postfix filters mechanisms by these properties (`smtpd_sasl_security_options`).
@@ -125,11 +124,11 @@ impl AuthConnection<'_> {
 
     /// Authenticates a client and returns the address of its account.
     async fn log_in(&mut self, login: &Login<'_>) -> Result<Address, Failure> {
-        let Sasl { logins, storage } = self.sasl;
+        let logins = &self.sasl.logins;
         let connections = self.channel.connections;
         let protection = Protection { encrypted: login.is_secured, ..Protection::default() };
         let client = self.client(login.client).at_port(login.client.and(login.port));
-        let offered = Mechanisms::offered(&logins.options, &client, &protection, storage());
+        let offered = Mechanisms::offered(&logins.options, &client, &protection);
         let Some(mechanism) = login.mechanism.filter(|one| offered.has(*one)) else {
             // RFC 8314 §4.1: no password without TLS.
             let reason = if offered.passwords { "Mechanism is not available" } else { "Start TLS first" };

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use listener::{
     ByteStream, ConnectionMetrics, Connections, Listener, OverloadSignal, Peer, ServeError, Transport,
 };
-use logins::{LoginMetrics, LoginOptions, Logins, StorageLevelSignal};
+use logins::{LoginMetrics, LoginOptions, Logins};
 use mailstore::ports::{Authentication, Delivery, MtaDirectory};
 use opentelemetry::metrics::Meter;
 
@@ -25,8 +25,6 @@ pub struct LoginParts {
     pub authentication: Arc<dyn Authentication>,
     /// Reports whether storage is too overloaded to admit new logins.
     pub overload: OverloadSignal,
-    /// Reports the feature level that all storage nodes currently support.
-    pub storage: StorageLevelSignal,
     /// The meter for metrics.
     pub meter: Meter,
 }
@@ -74,7 +72,6 @@ impl MtaService {
                 metrics: LoginMetrics::new(&parts.meter),
                 repeats: Default::default(),
             },
-            storage: parts.storage,
         };
         let mut service = Shared::new(options, Handler::Logins(Box::new(sasl)), &parts.meter);
         service.connections.load.storage = Some(parts.overload);

@@ -57,7 +57,6 @@ impl Inbox {
         for uidls in maildrop.uidls_to_pin().chunks(PINS_PER_ENTRY) {
             let uidls = uidls.to_vec();
             if let Err(error) = self.submit(MessageCommand::PinUidls { mailbox, uidls }).await {
-                // Expected below feature level 8.
                 tracing::debug!(%error, "failed to store the UIDLs of copies; the next login tries again");
                 break;
             }

@@ -11,7 +11,7 @@ use imap_server::Proxy;
 use line_protocol::{Service, ServiceParts};
 use listener::{Load, OverloadSignal, Security};
 use lmtp::{Lmtp, LmtpParts};
-use logins::{LacksScramSignal, LoginOptions, PassthroughConnector, StorageLevel, StorageLevelSignal};
+use logins::{LacksScramSignal, LoginOptions, PassthroughConnector};
 use mailstore::ports::BackendDelivery;
 use mta_services::{LoginParts, LookupParts, MtaService};
 use observability::Metrics;
@@ -20,7 +20,6 @@ use router::{Router, TopologyReceiver};
 use settings::Role;
 use storage_node::Node;
 use tls::MailServer;
-use topology::FeatureLevel;
 
 use super::clients::Clients;
 use super::listeners::Listeners;
@@ -91,7 +90,6 @@ impl Frontends {
                 context,
                 router: Arc::new(Router::clone(&router)),
                 metrics,
-                storage: storage_level_probe(access),
                 topology: access.known.clone(),
                 backends: clients.backend_logins.clone().map(|connector| PassthroughConnector(connector)),
             };
@@ -255,34 +253,11 @@ fn with_tls_mode(
     plain.chain(secured.into_iter().map(implicit))
 }
 
-/// Returns a probe for the features that all storage nodes support. Until the topology is known after startup it
-/// assumes the newest level, so that a client with an OAuth token finds its mechanism in the greeting.
-fn storage_level_probe(access: &StorageAccess<'_>) -> StorageLevelSignal {
-    let known = access.known.clone();
-    Arc::new(move || {
-        let known = known.borrow();
-        known.as_ref().map_or(StorageLevel::Newest, |topology| storage_level(topology.feature_level))
-    })
-}
-
-fn storage_level(level: FeatureLevel) -> StorageLevel {
-    if level >= FeatureLevel::SCRIPTS {
-        StorageLevel::Newest
-    } else if level >= FeatureLevel::SHARING {
-        StorageLevel::Sharing
-    } else if level >= FeatureLevel::QUERIES {
-        StorageLevel::Queries
-    } else {
-        StorageLevel::First
-    }
-}
-
 /// Shared inputs of the services that users log in to.
 struct LoginServices<'a> {
     context: &'a ProcessContext,
     router: Arc<Router>,
     metrics: Option<&'a Metrics>,
-    storage: StorageLevelSignal,
     topology: TopologyReceiver,
     /// Passthrough to the backends, for users who have not been migrated.
     backends: Option<PassthroughConnector>,
@@ -295,8 +270,7 @@ impl LoginServices<'_> {
         options.sieve_server = options::managesieve::url(&self.context.settings, &self.context.host);
         let mail = Arc::clone(&self.router);
         let logins = Arc::clone(&self.router);
-        let proxy = Proxy::new(options, mail, logins, Arc::new(Machine));
-        let proxy = proxy.with_overload_sign(self.overload()).with_storage_sign(Arc::clone(&self.storage));
+        let proxy = Proxy::new(options, mail, logins, Arc::new(Machine)).with_overload_sign(self.overload());
         match self.metrics {
             Some(metrics) => proxy.with_meter(&metrics.meter("proxy")),
             None => proxy,
@@ -325,14 +299,7 @@ impl LoginServices<'_> {
             emails: Arc::clone(&self.router) as _,
             scripts: Arc::clone(&self.router) as _,
             environment: Arc::new(Machine),
-            support: Box::new(move || match topology.borrow().as_ref().map(|known| known.feature_level) {
-                Some(level) if level >= FeatureLevel::SHARED_EMAILS => jmap::StorageSupport::Sharing,
-                Some(level) if level >= FeatureLevel::SUBMISSIONS => jmap::StorageSupport::Recording,
-                Some(level) if level >= FeatureLevel::EMAIL_EDITS => jmap::StorageSupport::Atomic,
-                Some(level) if level >= FeatureLevel::JMAP => jmap::StorageSupport::Stepwise,
-                Some(_) => jmap::StorageSupport::None,
-                None => jmap::StorageSupport::Unknown,
-            }),
+            has_reached_storage: Box::new(move || topology.borrow().is_some()),
         };
         let options = options::jmap::jmap(&context.settings, context.name.as_str(), &context.host);
         jmap::server(options, parts, &meter(self.metrics, "jmap"))
@@ -343,7 +310,6 @@ impl LoginServices<'_> {
             authentication: Arc::clone(&self.router) as _,
             environment: Arc::new(Machine),
             overload: self.overload(),
-            storage: Arc::clone(&self.storage),
             meter: meter(self.metrics, role),
         }
     }
@@ -353,7 +319,6 @@ impl LoginServices<'_> {
         let parts = LoginParts {
             authentication: Arc::clone(&self.router) as _,
             overload: self.overload(),
-            storage: Arc::clone(&self.storage),
             meter: meter(self.metrics, "sasl"),
         };
         let settings = &self.context.settings;
@@ -405,28 +370,4 @@ fn lookup_service(context: &ProcessContext, router: AccountRouter, metrics: Opti
 
 pub fn meter(metrics: Option<&Metrics>, role: &'static str) -> Meter {
     metrics.map_or_else(|| opentelemetry::global::meter(role), |metrics| metrics.meter(role))
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::sync::watch;
-
-    use super::*;
-
-    #[test]
-    fn unknown_topology_enables_all_features() {
-        let (_directory, known) = watch::channel(None);
-        let sign = storage_level_probe(&StorageAccess { local: None, known });
-        assert_eq!(sign(), StorageLevel::Newest);
-    }
-
-    #[test]
-    fn storage_level_follows_feature_level() {
-        let before = |level: FeatureLevel| storage_level(FeatureLevel(level.0 - 1));
-        assert_eq!(before(FeatureLevel::QUERIES), StorageLevel::First);
-        assert_eq!(storage_level(FeatureLevel::QUERIES), StorageLevel::Queries);
-        assert_eq!(before(FeatureLevel::SHARING), StorageLevel::Queries);
-        assert_eq!(before(FeatureLevel::SCRIPTS), StorageLevel::Sharing);
-        assert_eq!(storage_level(FeatureLevel::NEWEST), StorageLevel::Newest);
-    }
 }

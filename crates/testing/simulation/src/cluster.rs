@@ -149,9 +149,6 @@ impl ClusterRun {
         if options.checks_service {
             world.filter_deliveries(&crate::sieve_options::sieve_filter());
         }
-        if options.mutation == Some(Mutation::StepwiseEdits) {
-            world.proxies.edit_stepwise();
-        }
         let bucket = options.has_bucket.then(|| SimBucket::new(options.seed));
         if let (Some(bucket), Some(Mutation::SkipReadBack)) = (&bucket, options.mutation) {
             bucket.echo_writes();

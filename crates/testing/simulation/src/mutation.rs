@@ -73,8 +73,6 @@ pub enum Mutation {
     RenewQueueId,
     /// Only one node is asked for a body of another group.
     AskOneHolder,
-    /// Proxies build JMAP's edits from IMAP's commands.
-    StepwiseEdits,
     /// A takeover renews UIDVALIDITY, but skips no counter.
     NoSkipAhead,
     /// Nothing waits for a standby before it relies on it.
@@ -92,7 +90,7 @@ pub(crate) struct MutatedNode {
 
 impl Mutation {
     /// All mutations that need no takeover.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 26] = [
         Self::SkipLogSync,
         Self::AcknowledgeEarly,
         Self::LoseBlob,
@@ -119,7 +117,6 @@ impl Mutation {
         Self::SkipTeamMember,
         Self::RenewQueueId,
         Self::AskOneHolder,
-        Self::StepwiseEdits,
     ];
 
     pub(crate) fn of_disk(mutation: Option<Self>, disk: Arc<dyn Disk>) -> Arc<dyn Disk> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
@@ -26,7 +25,6 @@ const WIRE_BYTES: usize = 64 * 1024;
 #[derive(Clone, Default)]
 pub struct Proxies {
     running: Arc<Mutex<BTreeMap<String, RunningProxy>>>,
-    edits_stepwise: Arc<AtomicBool>,
     jmap_memory_bytes: Arc<OnceLock<usize>>,
 }
 
@@ -54,7 +52,6 @@ pub(crate) fn options(name: &str, public: Option<&str>) -> ProxyOptions {
 fn jmap_server(
     (logins, router, environment): (LoginOptions, Router, Arc<SimEnvironment>),
     public_account: Option<mailstore::address::Address>,
-    edits_stepwise: Arc<AtomicBool>,
     memory_bytes_max: usize,
 ) -> HttpServer {
     let options = jmap::JmapOptions {
@@ -78,13 +75,7 @@ fn jmap_server(
         scripts: router.clone(),
         emails: router,
         environment,
-        support: Box::new(move || {
-            if edits_stepwise.load(Ordering::Relaxed) {
-                jmap::StorageSupport::Stepwise
-            } else {
-                jmap::StorageSupport::Sharing
-            }
-        }),
+        has_reached_storage: Box::new(|| true),
     };
     jmap::server(options, parts, &opentelemetry::global::meter("simulation"))
 }
@@ -102,22 +93,14 @@ impl Proxies {
         let parts = (options.logins.clone(), router.clone(), Arc::clone(&environment));
         let public_account = options.public_account.clone();
         let proxy = Proxy::new(options, Arc::new(router.clone()), Arc::new(router), environment);
-        let edits_stepwise = Arc::clone(&self.edits_stepwise);
         let memory_bytes = self.jmap_memory_bytes.get().copied().unwrap_or(256 << 20);
         let running = RunningProxy {
             proxy,
-            jmap: LazyLock::new(Box::new(move || {
-                jmap_server(parts, public_account, edits_stepwise, memory_bytes)
-            })),
+            jmap: LazyLock::new(Box::new(move || jmap_server(parts, public_account, memory_bytes))),
             connections: JoinSet::new(),
             process,
         };
         self.running.lock().insert(name, running);
-    }
-
-    /// Makes all proxies edit mail for JMAP as they do below feature level 13, and as version 0.2.0 does.
-    pub fn edit_stepwise(&self) {
-        self.edits_stepwise.store(true, Ordering::Relaxed);
     }
 
     /// Sets the memory for JMAP of the proxies that are started later. Only the first call counts.

@@ -22,10 +22,7 @@ pub(super) async fn copy(connection: &mut Connection, copy: CopyOrMove) -> Comma
     let (uids, target) = arguments(connection, &copy).await?;
     limit::check_copy(connection, &uids)?;
     let requires_all = copy.addressing == Addressing::Sequence;
-    let (copied, _) = execute(connection, TransferKind::Copy, uids.clone(), &target, requires_all).await?;
-    if requires_all && copied.source != uids {
-        return expunge_issued(connection, !copied.uids.is_empty()).await;
-    }
+    let (copied, _) = execute(connection, TransferKind::Copy, uids, &target, requires_all).await?;
     let completion = Completion::ok("Copied");
     Ok(match copied {
         copied if copied.uids.is_empty() => completion,
@@ -61,7 +58,7 @@ pub(super) async fn move_messages(connection: &mut Connection, copy: CopyOrMove)
 /// (RFC 2180 §4.4.1).
 ///
 /// If the expunge commits between the check in [`arguments`] and the entry, a MOVE has moved the other messages
-/// (RFC 6851 §3.3), and below feature level 8 a COPY has copied them: `is_partial`.
+/// (RFC 6851 §3.3): `is_partial`.
 async fn expunge_issued<T>(connection: &mut Connection, is_partial: bool) -> Result<T, Failure> {
     connection.sync(Expunges::Requested).await?;
     let text = if is_partial {

@@ -19,7 +19,6 @@ use std::sync::Arc;
 
 use imap_wire::command::{Addressing, Fetch};
 use imap_wire::response::{self, Expunged, ResponseCode};
-use logins::StorageLevel;
 use mailstore::message::MessageState;
 use mailstore::query::{MailboxRef, Vanished};
 use mailstore::{ModSeq, Rejection, StoreError, Uid, UidSet};
@@ -55,7 +54,6 @@ pub(super) async fn fetch(connection: &mut Connection, fetch: Fetch) -> CommandR
     plan.rev2 = enabled.rev2;
     // RFC 9586 §3: UIDFETCH carries the UID anyway, so the item is included only on request.
     plan.uid |= !enabled.uid_only && (fetch.addressing == Addressing::Uid || enabled.qresync);
-    plan.knows_threads = connection.services.storage_level() >= StorageLevel::Queries;
     plan.modseq |= fetch.changed_since.is_some();
     let expunges = match fetch.addressing {
         Addressing::Sequence => Expunges::Held,

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use imap_wire::command::{GetMetadata, SetMetadata};
 use imap_wire::response::{self, ResponseCode};
 use imap_wire::types::{self as wire, MailboxName};
-use logins::StorageLevel;
 use mailstore::annotation::{
     Annotate, Annotation, AnnotationChange, AnnotationQuery, AnnotationScope, EntryDepth, EntryName,
 };
@@ -88,10 +87,6 @@ pub(super) async fn set_metadata(connection: &mut Connection, set: SetMetadata) 
     for (entry, value) in set.values {
         let entry = entry_name(&entry)?;
         let names_script = entry.as_str() == IMAPSIEVE_SCRIPT_ENTRY;
-        if names_script && connection.services.storage_level() < StorageLevel::Newest {
-            // Older storage nodes would store the annotation but never run the script.
-            return Err(StoreError::unavailable("not all storage nodes support IMAPSIEVE yet").into());
-        }
         if annotate.mailbox.is_none() && !entry.is_private() && !names_script {
             // Shared server entries would affect the users of all accounts.
             return Ok(Completion::no(

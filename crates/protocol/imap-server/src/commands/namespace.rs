@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use imap_wire::response::{NamespaceResponse, NamespaceRoot};
-use imap_wire::types::Capability;
 
 use crate::completion::Completion;
 use crate::connection::Connection;
@@ -20,15 +19,13 @@ pub(super) fn report(connection: &mut Connection) {
     let names = connection.session.enabled.names();
     let style = connection.name_style().clone();
     let separator = style.separator();
-    let shares = connection.offer().has(Capability::Acl);
-    let is_public = shares && connection.services.options.public_account.is_some();
-    let prefix = |there: bool, level: &str| there.then(|| format!("{level}{separator}"));
-    let others = prefix(shares, OTHERS);
-    let public = prefix(is_public, PUBLIC);
+    let others = format!("{OTHERS}{separator}");
+    let public = connection.services.options.public_account.is_some().then(|| format!("{PUBLIC}{separator}"));
+    let public = public.as_deref().map(|prefix| NamespaceRoot { prefix });
     let response = NamespaceResponse {
         personal: &[NamespaceRoot { prefix: style.prefix() }],
-        other_users: &roots(others.as_deref()),
-        shared: &roots(public.as_deref()),
+        other_users: &[NamespaceRoot { prefix: &others }],
+        shared: public.as_slice(),
         delimiter: separator,
     };
     // RFC 5255 §3.4.
@@ -38,8 +35,4 @@ pub(super) fn report(connection: &mut Connection) {
         Some(Cow::Owned(format!("{level}{separator}")))
     };
     response.encode(connection.out(), names, translate);
-}
-
-fn roots(prefix: Option<&str>) -> Vec<NamespaceRoot<'_>> {
-    prefix.map(|prefix| NamespaceRoot { prefix }).into_iter().collect()
 }

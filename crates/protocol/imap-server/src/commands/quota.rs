@@ -29,10 +29,7 @@ pub(super) async fn get_quota(connection: &mut Connection, root: &[u8]) -> Comma
     let Some(store) = account_of(connection, root).await? else {
         return Ok(no_such_root());
     };
-    let usages = usages(&store, &store.quota().await?);
-    if usages.is_empty() {
-        return Ok(no_such_root());
-    }
+    let usages = usages(&store.quota().await?);
     response::quota(connection.out(), root, &usages);
     Ok(Completion::ok("Listed"))
 }
@@ -68,13 +65,12 @@ pub(super) async fn get_quota_root(connection: &mut Connection, mailbox: &Mailbo
     }
     let root = location.level.as_deref().unwrap_or(ROOT);
     let quota = location.store.quota().await?;
-    let usages = usages(&location.store, &quota);
     let names = connection.session.enabled.names();
-    if usages.is_empty() || quota.limits == QuotaLimits::default() {
+    if quota.limits == QuotaLimits::default() {
         response::quota_root(connection.out(), mailbox, &[], names);
     } else {
         response::quota_root(connection.out(), mailbox, &[root], names);
-        response::quota(connection.out(), root, &usages);
+        response::quota(connection.out(), root, &usages(&quota));
     }
     Ok(Completion::ok("Listed"))
 }
@@ -116,7 +112,7 @@ pub(super) async fn set_quota(
         }
         changed => changed?,
     }
-    let usages = usages(&store, &store.quota().await?);
+    let usages = usages(&store.quota().await?);
     response::quota(connection.out(), root, &usages);
     Ok(Completion::ok("Limits are set"))
 }
@@ -157,12 +153,9 @@ fn requested(list: &[(Atom, u64)]) -> Result<QuotaLimits, Failure> {
 }
 
 /// Lists the limited resources; the others are omitted (RFC 9208 §4.2.1).
-fn usages(store: &AccountHandle, quota: &Quota) -> Vec<QuotaUsage> {
+fn usages(quota: &Quota) -> Vec<QuotaUsage> {
     let mut usages = of_messages(quota);
-    // Storage nodes of the first release do not report the mailbox count.
-    if store.services().has_new_storage() {
-        usages.push(of_mailboxes(quota));
-    }
+    usages.push(of_mailboxes(quota));
     usages
 }
 

@@ -258,11 +258,7 @@ pub(super) fn compile_among(
     if !text::is_known(&search.charset) {
         return Err(Completion::no(ResponseCode::BadCharset(text::CHARSETS), "Charset is not known").into());
     }
-    let terms = program::CompileContext {
-        messages,
-        now: connection.services.environment.now(),
-        storage: connection.services.storage_level(),
-        fuzzy: false,
-    };
+    let terms =
+        program::CompileContext { messages, now: connection.services.environment.now(), fuzzy: false };
     program::compile(&search.key, &search.charset, &terms)
 }

@@ -108,9 +108,7 @@ impl Connection {
     pub(crate) async fn location(&self, mailbox: &wire::MailboxName) -> Result<MailboxLocation, Failure> {
         let own = self.own_store()?;
         let name = self.stored_name(mailbox).await?;
-        let shares = self.services.has_new_storage();
-        let owner = split_owner(&name, &self.services.options).filter(|_| shares);
-        let Some((owner, rest)) = owner else {
+        let Some((owner, rest)) = split_owner(&name, &self.services.options) else {
             return Ok(MailboxLocation::own(own, name));
         };
         let rest = MailboxName::parse(rest).map_err(Rejection::Name)?;
@@ -132,9 +130,7 @@ impl Connection {
         let Ok(below) = MailboxName::parse(&format!("{level}{SEPARATOR}{ANY}")) else {
             return Ok(None);
         };
-        let shares = self.services.has_new_storage();
-        let owner = split_owner(&below, &self.services.options).filter(|(_, rest)| shares && *rest == ANY);
-        let Some((owner, _)) = owner else {
+        let Some((owner, ANY)) = split_owner(&below, &self.services.options) else {
             return Ok(None);
         };
         let account = self.services.logins.authentication.account_at(&owner).await?;
@@ -160,7 +156,6 @@ impl Connection {
 /// Returns the top-level names of the shared namespaces.
 pub(crate) fn shared_namespaces(services: &Services) -> &'static [&'static str] {
     match services.options.public_account {
-        _ if !services.has_new_storage() => &[],
         Some(_) => &[OTHERS, PUBLIC],
         None => &[OTHERS],
     }

@@ -362,12 +362,10 @@ fn lost_mailbox(error: StoreError) -> Failure {
     }
 }
 
-/// Ends a session whose UIDs are no longer valid. Below feature level 7, RENAME of INBOX renames the mailbox itself and
-/// creates a new INBOX, which a session that has it selected cannot follow. Any other mailbox stays selected when renamed.
+/// Ends a session whose UIDs are no longer valid. A mailbox stays selected when it is renamed.
 fn check_identity(selected: &Selected, mailbox: &Mailbox) -> Result<(), Failure> {
-    let same = mailbox.uid_validity == selected.uid_validity;
-    if same && (!selected.name.is_inbox() || mailbox.name.is_inbox()) {
+    if mailbox.uid_validity == selected.uid_validity {
         return Ok(());
     }
-    Err(Disconnect::Bye(Some(ResponseCode::NonExistent), "Selected mailbox was renamed").into())
+    Err(Disconnect::Bye(Some(ResponseCode::NonExistent), "Selected mailbox has a new UIDVALIDITY").into())
 }

@@ -49,9 +49,6 @@ pub(crate) struct VisibleMailboxes {
 impl VisibleMailboxes {
     /// Loads a user's own mailboxes and those shared with them. Takes one request if none are shared.
     pub(crate) async fn load(own: &Arc<AccountHandle>) -> Result<Self, StoreError> {
-        if !own.services().has_new_storage() {
-            return Self::load_own(own).await;
-        }
         let (tree, public) = join(own.mailbox_tree(), public_account(own.services())).await;
         let mut visible = Self::without_others(own, tree?);
         visible.has_unknown_owner = public.is_err();

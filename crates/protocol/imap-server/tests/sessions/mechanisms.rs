@@ -14,10 +14,10 @@ use testkit::FixedEnvironment;
 use crate::support::{Server, local_options, tagged};
 
 /// A storage node that lacks the proxy's settings.
-struct Older;
+struct Unconfigured;
 
 #[async_trait]
-impl Authentication for Older {
+impl Authentication for Unconfigured {
     async fn begin_login(&self, _: LoginRequest) -> Result<Box<dyn SaslExchange>, StoreError> {
         Ok(Box::new(Self))
     }
@@ -30,7 +30,7 @@ impl Authentication for Older {
 }
 
 #[async_trait]
-impl SaslExchange for Older {
+impl SaslExchange for Unconfigured {
     async fn respond(&mut self, _: Bytes) -> Result<SaslOutcome, StoreError> {
         Ok(SaslOutcome::Failure(LoginFailure::Mechanism))
     }
@@ -44,7 +44,7 @@ async fn login_fails_temporarily_during_settings_rollout() {
     options.logins.access_tokens = true;
     let mail = Arc::new(server.replicas.router());
     let environment = Arc::new(FixedEnvironment::default());
-    let proxy = Proxy::new(options, mail, Arc::new(Older), environment);
+    let proxy = Proxy::new(options, mail, Arc::new(Unconfigured), environment);
     let server = Server { proxy, ..server };
     let mut peer = server.greeted().await;
     // `user=u`, `auth=Bearer x`

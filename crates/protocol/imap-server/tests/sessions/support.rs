@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use imap_server::{Proxy, ProxyOptions};
 use listener::{OverloadSignal, Security};
-use logins::{LoginOptions, StorageLevel};
+use logins::LoginOptions;
 use mailstore::account::QuotaLimits;
 use router::{Router, SpoolOptions};
 use testkit::transcript::{Connect, Credentials, Peer, ServerEvent, Stream};
@@ -66,12 +66,6 @@ impl Server {
 
     pub fn with_overload_sign(self, sign: OverloadSignal) -> Self {
         let proxy = self.proxy.with_overload_sign(sign);
-        Self { proxy, ..self }
-    }
-
-    /// Limits the storage nodes to this feature level.
-    pub fn with_storage(self, level: StorageLevel) -> Self {
-        let proxy = self.proxy.with_storage_sign(Arc::new(move || level));
         Self { proxy, ..self }
     }
 

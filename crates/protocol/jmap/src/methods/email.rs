@@ -11,7 +11,6 @@ mod properties;
 mod query;
 mod read;
 mod set;
-mod stepwise;
 
 use mailstore::emails::ObjectType;
 

@@ -65,17 +65,12 @@ impl Identities {
     }
 
     async fn of(user: &User, profile: &Profile) -> Result<Self, MethodError> {
-        let mut guard = Guard::default();
-        if !user.has_atomic_edits() {
-            guard.modseq = Some(user.snapshot(Default::default()).await?.modseq);
-        }
         let value = user.annotation(ENTRY).await?;
         // IMAP can write it too, so an invalid one counts as absent.
         let parsed = value.as_ref().and_then(|value| serde_json::from_slice(value).ok());
         let mut stored: BTreeMap<String, Identity> = parsed.unwrap_or_default();
-        if guard.modseq.is_none() {
-            guard.conditions.extend(EntryName::parse(ENTRY).map(|entry| Condition::Annotation(entry, value)));
-        }
+        let unchanged = EntryName::parse(ENTRY).map(|entry| Condition::Annotation(entry, value));
+        let guard = Guard { modseq: None, conditions: unchanged.into_iter().collect() };
         let login = profile.addresses.first().map(|address| address.as_str().to_owned());
         if let Some(login) = &login
             && let Some(inherited) = of_former_login(&stored, profile, login).cloned()
@@ -152,7 +147,7 @@ fn of_former_login<'a>(
     if let Some(own) = stored.get(&own_id(login)) {
         return Some(own);
     }
-    // Version 0.2.0 wrote no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
+    // Old data has no marker. Of the addresses that the account has lost, a rename most likely changed the most similar one.
     let is_current = |email: &str| profile.addresses.iter().any(|address| address.as_str() == email);
     let similarity =
         |email: &str| email.split('@').zip(login.split('@')).map(|(old, new)| old == new).collect::<Vec<_>>();

@@ -223,14 +223,6 @@ async fn update(
     let current = object(&list, &from, &content);
     let wanted = patched(current.clone(), patch, &SETTABLE)?;
     let to = free_name(&list, &property::<String>(&wanted, "name")?, Some(&from))?;
-    if to != from && !call.user.has_atomic_edits() {
-        // The script's ID would change.
-        return Err(SetError::new(
-            "forbidden",
-            "scripts cannot be renamed until the server's upgrade is complete",
-        )
-        .into());
-    }
     let is_saved_again = list.withheld.contains(&from) && patch.contains_key("blobId");
     if is_saved_again || wanted["blobId"] != current["blobId"] {
         content = checked(call, &property::<String>(&wanted, "blobId")?).await?;

@@ -86,7 +86,7 @@ pub(super) async fn set(call: &mut Call<'_>, mut arguments: Arguments) -> Method
             continue;
         }
         // An Email that is submitted twice must outlast the first submission.
-        let is_filed_at_once = call.user.has_atomic_edits() && submissions.get(&email) == Some(&1);
+        let is_filed_at_once = submissions.get(&email) == Some(&1);
         let mut at_once = email::Records::default();
         if is_filed_at_once {
             on_success.add_to(&mut at_once, call, &format!("#{name}"), email.as_deref());
@@ -176,7 +176,7 @@ async fn send(
     let mut envelope = property::<Option<Envelope>>(&record, "envelope")?;
     let now = user.service.parts.environment.steady_now();
     let parameters = envelope.as_mut().and_then(|envelope| envelope.mail_from.parameters.as_mut());
-    let hold_until = future_release::take(parameters.filter(|_| user.has_submission_records()), now)?;
+    let hold_until = future_release::take(parameters, now)?;
     let identity_id = call.id(&property::<String>(&record, "identityId")?).to_owned();
     let profile = user.profile().await?;
     let identity = identity::address(user, &profile, &identity_id).await?;
@@ -209,13 +209,7 @@ async fn send(
         hold_until: hold_until.map(|time| time.0),
     };
     let created = records::created(&label);
-    let submission = Submission {
-        label: user.has_submission_records().then_some(label),
-        content,
-        sender: sender.clone(),
-        authors,
-        recipients,
-    };
+    let submission = Submission { label: Some(label), content, sender: sender.clone(), authors, recipients };
     let refusals = email::send(call, submission, edits).await?.map_err(refusal)?;
     tracing::info!(
         target: "facteur::mail_log",

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use line_protocol::{Service, ServiceParts};
 use listener::{Peer, Security};
-use logins::StorageLevel;
 use mailstore::account::QuotaLimits;
 use managesieve::ManageSieveOptions;
 use sieve::Extension;
@@ -37,11 +36,6 @@ pub struct Server {
 
 impl Server {
     pub fn new(options: ManageSieveOptions) -> Self {
-        Self::with_storage_level(options, StorageLevel::Newest)
-    }
-
-    /// Returns a server whose storage nodes support only this level.
-    pub fn with_storage_level(options: ManageSieveOptions, storage: StorageLevel) -> Self {
         let store = MemoryStore::new();
         let _ = store.add_account("demo@example.org", "secret", QuotaLimits::default());
         let ports = Arc::new(store.clone());
@@ -49,7 +43,6 @@ impl Server {
             authentication: ports.clone(),
             environment: Arc::new(FixedEnvironment::default()),
             overload: Arc::new(|| false),
-            storage: Arc::new(move || storage),
             meter: opentelemetry::global::meter("managesieve"),
         };
         Self { store, role: managesieve::service(options, ports, parts) }

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use logins::StorageLevel;
 use mailstore::StoreError;
 use mailstore::ports::SessionNotice;
 use managesieve::ManageSieveOptions;
@@ -91,16 +90,6 @@ async fn oversized_script_is_refused_before_and_after_upload() {
         assert!(refused.starts_with("NO (QUOTA/MAXSIZE) \"") && refused.lines().count() == 1, "{refused}");
     }
     assert_eq!(client.ask("NOOP").await, "OK \"NOOP completed\"\r\n");
-}
-
-/// During a rolling upgrade, some nodes do not support scripts.
-#[tokio::test(start_paused = true)]
-async fn scripts_require_storage_support() {
-    let server = Server::with_storage_level(options(), StorageLevel::Sharing);
-    let mut client = server.logged_in().await;
-    for command in ["LISTSCRIPTS", "PUTSCRIPT \"mine\" \"keep;\"", "SETACTIVE \"\""] {
-        client.expect(&[(command, "NO (TRYLATER) \"Scripts are unavailable until")]).await;
-    }
 }
 
 /// RFC 5804 §1.2: after at least 30 minutes.

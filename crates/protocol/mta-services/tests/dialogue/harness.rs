@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use listener::Peer;
-use logins::{LoginOptions, StorageLevel};
+use logins::LoginOptions;
 use mailstore::account::QuotaLimits;
 use mailstore::ports::Authentication;
 use mta_services::{LoginParts, LookupParts, MtaService, RecipientRules, ServiceOptions};
@@ -28,7 +28,6 @@ pub fn logins(authentication: Arc<dyn Authentication>) -> MtaService {
     let parts = LoginParts {
         authentication,
         overload: Arc::new(|| false),
-        storage: Arc::new(|| StorageLevel::Newest),
         meter: opentelemetry::global::meter("mta"),
     };
     MtaService::logins(ServiceOptions::default(), logins, parts)

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use line_protocol::{Service, ServiceParts};
 use listener::{Peer, Security};
-use logins::StorageLevel;
 use mailstore::account::QuotaLimits;
 use mailstore::command::Command;
 use mailstore::flags::NamedFlags;
@@ -45,7 +44,6 @@ impl Server {
             authentication: ports.clone(),
             environment: Arc::new(FixedEnvironment::default()),
             overload: Arc::new(|| false),
-            storage: Arc::new(|| StorageLevel::Newest),
             meter: opentelemetry::global::meter("pop3"),
         };
         Self { store, role: pop3::service(options, ports, parts), account }

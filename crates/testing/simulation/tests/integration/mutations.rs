@@ -50,13 +50,6 @@ fn play(mutation: Mutation, seed: u64) -> Outcome {
         Mutation::AskOneHolder => {
             run_cluster(&ClusterOptions { mutation: Some(mutation), ..ClusterOptions::of_service(seed) })
         }
-        Mutation::StepwiseEdits => run_cluster(&ClusterOptions {
-            mutation: Some(mutation),
-            has_jmap: true,
-            fault_episodes: 0,
-            operations: 20,
-            ..ClusterOptions::of_seed(seed)
-        }),
         Mutation::NoSkipAhead | Mutation::NoBarrier => unreachable!("the tests of the takeover play these"),
         Mutation::RetryUnderNewId => play_script(Script::LostAnswers, mutation, seed),
         Mutation::VoteAtOnce => play_script(Script::BrokenLeases, mutation, seed),
@@ -137,7 +130,6 @@ found! {
     finds_voter_that_forgets_its_lease: VoteAtOnce in seed 0 by of(Check::Order);
     finds_flags_ordered_by_wall_clock: LastWriteByClock in seed 0 by of(Check::Order);
     finds_copy_that_waits_for_a_node_of_another_group: AskOneHolder in seed 6 by of(Check::Service);
-    finds_edits_in_several_entries: StepwiseEdits in seed 0 by saying(&["keeps changing", "one is lost", "half done"]);
 }
 
 /// About one seed in eight removes a node that is receiving a replica, so only the campaign has time for this search.

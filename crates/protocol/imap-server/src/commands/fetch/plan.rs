@@ -23,8 +23,6 @@ pub(crate) struct Plan {
     pub(crate) thread_id: bool,
     pub(crate) save_date: bool,
     pub(crate) preview: Option<Preview>,
-    /// Whether threads have ids; THREADID is NIL otherwise.
-    pub(crate) knows_threads: bool,
     pub(crate) envelope: bool,
     pub(crate) body: bool,
     pub(crate) body_structure: bool,
@@ -106,7 +104,7 @@ impl Plan {
     pub(crate) fn fails_without_summary(&self) -> bool {
         let in_parts = self.sections.iter().any(|section| !section.is_whole());
         let preview = self.preview == Some(Preview::Always);
-        self.envelope || self.body || self.body_structure || in_parts || preview || self.reports_thread()
+        self.envelope || self.body || self.body_structure || in_parts || preview || self.thread_id
     }
 
     /// Returns whether the only section is the text of the message, without its header.
@@ -118,11 +116,6 @@ impl Plan {
     pub(crate) fn has_too_many_slices(&self) -> bool {
         let is_slice = |item: &&SectionItem| matches!(item.label, Label::Binary(_, Some(_)));
         self.sections.iter().filter(is_slice).count() > DECODED_SLICES_MAX
-    }
-
-    /// Returns whether THREADID is requested and supported. It is derived from the summary.
-    pub(crate) fn reports_thread(&self) -> bool {
-        self.thread_id && self.knows_threads
     }
 
     /// Returns whether anything is needed beyond the view.
@@ -246,9 +239,7 @@ mod tests {
         assert_eq!(needs(&[FetchItem::Rfc822]), (true, true, false));
         assert_eq!(needs(&[FetchItem::Rfc822Text]), (true, true, true));
         assert_eq!(needs(&[FetchItem::Rfc822Header]), (false, true, true));
-        assert_eq!(needs(&[FetchItem::ThreadId]), (false, false, false));
-        let plan = Plan { knows_threads: true, ..Plan::new(&[FetchItem::ThreadId]) };
-        assert!(plan.needs_summary() && plan.needs_record());
+        assert_eq!(needs(&[FetchItem::ThreadId]), (false, true, true));
         assert_eq!(needs(&[FetchItem::SaveDate]), (false, true, false));
         assert_eq!(needs(&[FetchItem::BinarySize { part: Vec::new() }]), (false, true, false));
     }

@@ -126,9 +126,6 @@ pub(super) fn head(
     if plan.email_id {
         writer.email_id(out, &convert::email_id(record.email_id));
     }
-    if plan.thread_id && !plan.reports_thread() {
-        writer.thread_id(out, None);
-    }
     if plan.save_date {
         writer.save_date(out, convert::wire_time(record.saved));
     }
@@ -143,7 +140,7 @@ pub(super) fn summary(
     out: &mut Vec<u8>,
 ) {
     if let Some(summary) = summary {
-        if plan.reports_thread() {
+        if plan.thread_id {
             // RFC 8474 §5.2.
             let thread = record.thread(summary.thread_keys().first());
             writer.thread_id(out, Some(&convert::thread_id(thread)));

@@ -1,7 +1,6 @@
 //! Compiles search keys into the storage's form, resolving numbers, charsets and saved results.
 
 use imap_wire::types::{Charset, Date, Flag, MessageSet, SearchKey as Wire};
-use logins::StorageLevel;
 use mailstore::flags::{Keyword, SystemFlag};
 use mailstore::search::{Comparison, DateField, SearchKey, TextScope};
 use mailstore::time::Timestamp;
@@ -17,8 +16,6 @@ use crate::convert;
 pub(super) struct CompileContext<'a> {
     pub(super) messages: Messages<'a>,
     pub(super) now: Timestamp,
-    /// The feature level that all storage nodes support.
-    pub(super) storage: StorageLevel,
     /// Whether text keys match approximately.
     pub(super) fuzzy: bool,
 }
@@ -34,11 +31,8 @@ pub(super) fn compile(
         Wire::And(keys) => SearchKey::And(keys.iter().map(below).collect::<Result<_, _>>()?),
         Wire::Or(left, right) => SearchKey::Or(Box::new((below(left)?, below(right)?))),
         Wire::Not(key) => not(below(key)?),
-        // RFC 6203 §5: non-text keys match exactly, as do all keys on older storage nodes.
-        Wire::Fuzzy(key) => {
-            let fuzzy = terms.storage >= StorageLevel::Sharing;
-            compile(key, charset, &CompileContext { fuzzy, ..*terms })?
-        }
+        // RFC 6203 §5: non-text keys match exactly.
+        Wire::Fuzzy(key) => compile(key, charset, &CompileContext { fuzzy: true, ..*terms })?,
         // RFC 8514 §4.3: every mailbox supports save dates.
         Wire::All | Wire::SaveDateSupported => SearchKey::All,
         Wire::Sequence(set) => SearchKey::Uids(terms.messages.named(set, Numbering::Sequence)),
@@ -52,11 +46,7 @@ pub(super) fn compile(
         Wire::NoFlag(name) => not(flag(name)),
         Wire::ModSeq(_, modseq) => SearchKey::ModSeq(convert::modseq(*modseq)),
         Wire::EmailId(id) => convert::parse_email_id(id).map_or_else(nothing, SearchKey::EmailId),
-        // If THREADID is NIL for every message, the key matches nothing (RFC 8474 §5.2).
-        Wire::ThreadId(id) if terms.storage >= StorageLevel::Queries => {
-            convert::parse_thread_id(id).map_or_else(nothing, SearchKey::ThreadId)
-        }
-        Wire::ThreadId(_) => nothing(),
+        Wire::ThreadId(id) => convert::parse_thread_id(id).map_or_else(nothing, SearchKey::ThreadId),
         other => by_content(other, charset, terms)?,
     })
 }

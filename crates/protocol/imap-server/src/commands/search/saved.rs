@@ -6,11 +6,11 @@ use imap_wire::command::{Addressing, MailboxFilter, Search};
 use imap_wire::parse;
 use imap_wire::response::ResponseCode;
 use imap_wire::types::{self as wire, Charset, SearchKey};
+use mailstore::UidSet;
 use mailstore::annotation::EntryDepth;
 use mailstore::name::MailboxName;
 use mailstore::time::Timestamp;
 use mailstore::virtual_mailbox::{SavedSearch, SearchChange, SearchedMailboxes};
-use mailstore::{StoreError, UidSet};
 
 use super::super::message_set::Messages;
 use super::{filters, program};
@@ -24,17 +24,10 @@ use crate::session::sequence_map::SequenceMap;
 pub(in crate::commands) const SAVED_SEARCH: &str = "/private/vendor/facteur/search";
 
 /// Parses a virtual mailbox's new search. Filters are expanded with their current definitions.
-///
-/// # Errors
-///
-/// Fails with a retryable error while older storage nodes remain, which would store the annotation and show nothing.
 pub(in crate::commands) async fn search_change(
     connection: &Connection,
     value: Option<&[u8]>,
 ) -> Result<SearchChange, Failure> {
-    if !connection.services.has_new_storage() {
-        return Err(StoreError::unavailable("not all storage nodes support virtual mailboxes yet").into());
-    }
     let Some(value) = value else {
         return Ok(SearchChange::Remove);
     };
@@ -59,7 +52,6 @@ pub(in crate::commands) async fn search_change(
         messages: Messages { sequence: &sequence, saved: &none, recent: &none },
         // The current time is substituted on each access to the mailbox.
         now: Timestamp(0),
-        storage: connection.services.storage_level(),
         fuzzy: false,
     };
     let key = program::compile(&search.key, &search.charset, &terms)?;

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use mailstore::emails::edit::{EditRequest, Edits, Operation};
+use mailstore::command::{Command, MessageCommand};
+use mailstore::emails::edit::{EditRequest, Edits, NewEmail, Operation};
 use mailstore::emails::{Selection, SendRefusal, Submission};
 use mailstore::message::EmailId;
+use mailstore::policy::Guard;
 use mailstore::{Rejection, StoreError};
 
-use super::stepwise;
 use crate::call::Call;
 use crate::error::{Failure, MethodError, SetError};
 use crate::ids;
+use crate::methods::mailbox::Tree;
 use crate::methods::standard::{SetResponse, without_conflict};
 
 /// The edits that have changed nothing.
@@ -22,9 +24,6 @@ pub(super) async fn edit(
     response: &mut SetResponse,
     mut edits: Edits,
 ) -> Result<Refusals, MethodError> {
-    if !call.user.has_atomic_edits() {
-        return Box::pin(stepwise::commit(call, response, edits)).await;
-    }
     let mut refusals = Refusals::new();
     while !edits.is_empty() {
         let mut request = EditRequest { edits: edits.take_entry(), ..EditRequest::default() };
@@ -52,7 +51,7 @@ async fn append_to_suspended(
 ) -> Result<(), MethodError> {
     // A second mailbox would need a COPY.
     for new in edits.create.iter().filter(|new| new.mailboxes.len() == 1) {
-        let appended = without_conflict!(stepwise::append(call, response, new).await);
+        let appended = without_conflict!(append(call, response, new).await);
         let creation = (Operation::Create, new.message.email_id);
         match response.of_record(appended)? {
             Ok(()) => refusals.remove(&creation),
@@ -62,19 +61,29 @@ async fn append_to_suspended(
     Ok(())
 }
 
-/// Queues a message and edits its Email in one entry, or returns why the user may not send it. Below feature level 13 there must be no edits.
+/// Appends a new Email to its only mailbox.
+async fn append(call: &mut Call<'_>, response: &mut SetResponse, new: &NewEmail) -> Result<(), Failure> {
+    let (tree, snapshot) = Tree::read(call.user).await?;
+    response.observe(call, ids::state(snapshot.states.email))?;
+    let mailbox = new.mailboxes.first().and_then(|id| tree.0.get(id)).ok_or_else(SetError::no_mailbox)?;
+    let append = MessageCommand::Append {
+        mailbox: mailbox.name.clone(),
+        messages: vec![new.message.clone()],
+        create: false,
+    };
+    call.submit(Command::Message(append), Guard::at(Some(snapshot.modseq)), Default::default()).await?;
+    Ok(())
+}
+
+/// Queues a message and edits its Email in one entry, or returns why the user may not send it.
 pub(in crate::methods) async fn send(
     call: &mut Call<'_>,
     submission: Submission,
     edits: Edits,
 ) -> Result<Result<Refusals, SendRefusal>, Failure> {
     let before = call.may_have_changed;
-    let outcome = if edits.is_empty() && !call.user.has_atomic_edits() {
-        stepwise::send(call, &submission).await?.map_or(Ok(Refusals::new()), Err)
-    } else {
-        let request = EditRequest { edits, modseq: None, submission: Some(submission) };
-        commit(call, &request).await?
-    };
+    let request = EditRequest { edits, modseq: None, submission: Some(submission) };
+    let outcome = commit(call, &request).await?;
     if outcome.is_err() {
         call.may_have_changed = before;
     }

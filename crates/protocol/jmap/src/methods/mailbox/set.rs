@@ -123,13 +123,9 @@ fn wanted_use(
 impl Editor<'_, '_> {
     /// Returns the guard of a command that was planned at a modification sequence, and depends on these conditions.
     fn guard(&self, modseq: ModSeq, conditions: impl IntoIterator<Item = Condition>) -> Guard {
-        if self.call.user.has_atomic_edits() {
-            Guard {
-                modseq: self.response.is_conditional(self.call).then_some(modseq),
-                conditions: conditions.into_iter().collect(),
-            }
-        } else {
-            Guard::at(Some(modseq))
+        Guard {
+            modseq: self.response.is_conditional(self.call).then_some(modseq),
+            conditions: conditions.into_iter().collect(),
         }
     }
 
@@ -287,8 +283,8 @@ impl Editor<'_, '_> {
         Ok(differences(&actual, &requested))
     }
 
-    /// Checks a patch, and gives the mailbox its name. Subscriptions are those of names, so below feature level 13 they have to follow,
-    /// and so do those of another user.
+    /// Checks a patch, and gives the mailbox its name. The entry moves the owner's subscriptions. Those of another user are
+    /// stored by name in that user's account, so they follow one by one.
     async fn rename(&mut self, id: &str, patch: &Object) -> Result<(MailboxId, Wanted, Value), Failure> {
         let (tree, modseq) = self.read().await?;
         let current = tree.find(id).ok_or_else(SetError::not_found)?;
@@ -299,7 +295,7 @@ impl Editor<'_, '_> {
             let to = wanted.name.clone();
             let guard = self.guard(modseq, wanted.parent.clone().into_iter().chain([named(current)]));
             self.submit(MailboxCommand::Rename { from, to }, guard, Some(current.id)).await?;
-            if self.call.user.has_atomic_edits() && tree.1.is_none() {
+            if tree.1.is_none() {
                 return Ok((current.id, wanted, requested));
             }
             let moved = tree

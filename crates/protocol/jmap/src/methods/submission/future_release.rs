@@ -14,9 +14,6 @@ const DELAY_MAX: Duration = Duration::from_hours(366 * 24);
 
 /// Returns the account's capability for sending (RFC 8621 §1.3.2).
 pub(crate) fn capability(user: &User) -> Value {
-    if !user.has_submission_records() {
-        return json!({ "maxDelayedSend": 0, "submissionExtensions": {} });
-    }
     let seconds = DELAY_MAX.as_secs();
     let latest = dates::utc(user.service.now() + seconds.cast_signed());
     json!({ "maxDelayedSend": seconds, "submissionExtensions": { "FUTURERELEASE": [seconds.to_string(), latest] } })

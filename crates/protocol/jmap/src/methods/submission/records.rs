@@ -1,4 +1,4 @@
-//! Reads, cancels and destroys the records of submissions. Below feature level 14, there are none.
+//! Reads, cancels and destroys the records of submissions.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -48,9 +48,6 @@ pub(super) fn new_id(now: Timestamp, random: [u8; 6]) -> Bytes {
 
 /// Reads the records with these IDs, or all.
 async fn read(call: &Call<'_>, ids: Option<&[String]>) -> Result<SubmissionList, MethodError> {
-    if !call.user.has_submission_records() {
-        return Ok(SubmissionList::default());
-    }
     let parsed = ids.into_iter().flatten().filter_map(|id| ids::parse_hex::<12>(ID_PREFIX, call.id(id)));
     let selection = &SubmissionSelection {
         is_all: ids.is_none(),

@@ -1,11 +1,10 @@
-//! A user's changes beside other clients, and in a cluster that has not finalized its upgrade.
+//! A user's changes beside other clients.
 
 use std::cell::Cell;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use topology::FeatureLevel;
 
 use super::{Site, User, text};
 use crate::sharing_fixture::MESSAGE;
@@ -80,22 +79,5 @@ async fn concurrent_patches_of_a_mailbox_keep_each_others_properties() {
         tokio::join!(ordering, subscribing);
         let mailbox = other.ok("Mailbox/get", json!({ "ids": [&id] })).await["list"][0].take();
         assert_eq!(json!([mailbox["sortOrder"], mailbox["isSubscribed"]]), json!([round, is_subscribed]));
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_stepwise_path_works_below_feature_level_13_and_for_older_proxies() {
-    for level in [FeatureLevel::VERSION_0_2, FeatureLevel::NEWEST] {
-        let mut site = Site::adjusted(3, true, |world| {
-            world.proxies.edit_stepwise();
-            for name in world.names().to_vec() {
-                world.machine_mut(&name).options.feature_level = level;
-            }
-        })
-        .await;
-        Box::pin(site.user.work(0)).await;
-        sleep(Duration::from_secs(60)).await;
-        assert_eq!(site.smarthost.taken().len(), 1);
-        assert_eq!(site.world.topology().expect("a topology").feature_level, level);
     }
 }

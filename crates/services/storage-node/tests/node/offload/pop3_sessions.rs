@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use line_protocol::{Service, ServiceParts};
 use listener::{Peer, Security};
-use logins::StorageLevel;
 use pop3::Pop3Options;
 use simulation::BucketState;
 use testkit::FixedEnvironment;
@@ -24,7 +23,6 @@ fn role(site: &Site) -> Service {
         authentication: router.clone(),
         environment: Arc::new(FixedEnvironment::default()),
         overload: Arc::new(|| false),
-        storage: Arc::new(|| StorageLevel::Newest),
         meter: opentelemetry::global::meter("pop3"),
     };
     pop3::service(options, router, parts)
