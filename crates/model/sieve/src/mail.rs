@@ -90,8 +90,7 @@ impl<'m> Mail<'m> {
 
     /// Returns the undecoded body; `None` for a header-only message.
     pub fn raw_body(&self) -> Option<&[u8]> {
-        let body = self.bytes().get(self.blank.end..);
-        body.filter(|_| !self.blank.is_empty())
+        if self.blank.is_empty() { None } else { self.bytes().get(self.blank.end..) }
     }
 
     /// Returns the fields of the header in their order.

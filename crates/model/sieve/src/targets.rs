@@ -9,7 +9,8 @@ impl Script {
     pub fn targets(&self) -> Vec<Option<String>> {
         let literal = |text: &Text| text.constant().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
         let targets = self.actions().into_iter().filter_map(|action| match action {
-            Action::Redirect(redirect) => Some(literal(&redirect.address).filter(|_| !redirect.is_list)),
+            Action::Redirect(redirect) if redirect.is_list => Some(None),
+            Action::Redirect(redirect) => Some(literal(&redirect.address)),
             Action::Notify(notify) => Some(literal(&notify.method)),
             _ => None,
         });

@@ -347,7 +347,7 @@ async fn finish(
     }
     // After the storage was unavailable, do not wait for it a second time to fetch updates.
     if over.is_none() && completion.code != Some(Code::Plain(ResponseCode::Unavailable)) {
-        let sync = sync.filter(|_| completion.condition != Condition::Bad);
+        let sync = if completion.condition == Condition::Bad { None } else { sync };
         over = post_command::send_updates(connection, sync).await;
     }
     connection.correct_resume_point();

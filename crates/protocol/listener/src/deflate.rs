@@ -213,7 +213,7 @@ impl ByteStream for DeflateStream {
         let inner = take_stream(&mut self.inner);
         let rest = self.received.get(self.consumed..).unwrap_or_default();
         // If the last command exactly filled the read buffer, the end of its flush may still be unconsumed.
-        let left = self.more.then(|| flush_end(self.last, rest)).flatten();
+        let left = if self.more { flush_end(self.last, rest) } else { None };
         let rest = rest.get(left.unwrap_or(0)..).unwrap_or_default();
         let rest = rest.strip_prefix(LAST_BLOCK).unwrap_or(rest).to_vec();
         Some((inner, rest))

@@ -127,7 +127,8 @@ impl Logins {
         protection: &Protection,
         mechanism: Mechanism,
     ) -> Exchange<'a> {
-        let certificate = protection.certificate.clone();
+        let certificate =
+            if mechanism == Mechanism::External { protection.certificate.clone() } else { None };
         let request = LoginRequest {
             user: String::new(),
             mechanism: mechanism.as_str().to_owned(),
@@ -137,7 +138,7 @@ impl Logins {
             secure: protection.encrypted,
             binding: protection.binding.clone(),
             proxy: Arc::clone(&self.options.name),
-            certificate: certificate.filter(|_| mechanism == Mechanism::External),
+            certificate,
             handoff_token: None,
             supports_passthrough: self.options.backends.is_some(),
             default_backend: None,
@@ -330,7 +331,10 @@ impl Exchange<'_> {
         }
         let begin = in_span(storage_span!("login"), self.logins.authentication.begin_login(request));
         let begun = match client {
-            Some(client) => client.unless_reset(begin).await.ok().filter(|_| !client.is_reset()),
+            Some(client) => match client.unless_reset(begin).await {
+                Ok(begun) if !client.is_reset() => Some(begun),
+                _ => None,
+            },
             None => Some(begin.await),
         };
         let Some(begun) = begun else {
@@ -428,8 +432,8 @@ impl Exchange<'_> {
         if let Some(limit) = limit {
             metrics.limit(limit);
         }
-        let refused = self.fingerprint.filter(|_| outcome == LoginOutcome::Credentials);
-        let repeated = refused.is_some_and(|fingerprint| self.logins.repeats.record(fingerprint));
+        let repeated = outcome == LoginOutcome::Credentials
+            && self.fingerprint.is_some_and(|fingerprint| self.logins.repeats.record(fingerprint));
         tracing::info!(
             target: "facteur::auth",
             result = if outcome == LoginOutcome::Ok { "ok" } else { "failed" },

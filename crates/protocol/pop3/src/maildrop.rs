@@ -42,7 +42,7 @@ impl From<FetchedMessage> for Message {
             uid: fetched.record.uid,
             size: fetched.record.size,
             id: own.unwrap_or(fetched.record.email_id),
-            stored_uidl: fetched.uidl.filter(|_| own.is_none()).map(Box::new),
+            stored_uidl: if own.is_some() { None } else { fetched.uidl.map(Box::new) },
             needs_pin: false,
             is_deleted: false,
             is_read: false,

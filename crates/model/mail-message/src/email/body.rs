@@ -78,7 +78,9 @@ impl BodyPart {
                 let count = values.iter().take_while(|value| value.starts_with(b"(")).count();
                 let mut children = Vec::new();
                 let mut next = index + 1;
-                while let Some(child) = values.get(children.len()).filter(|_| next < part.next()) {
+                while next < part.next()
+                    && let Some(child) = values.get(children.len())
+                {
                     children.push(Self::at(parts, next, child)?);
                     next = parts.get(next)?.next().max(next + 1);
                 }
@@ -89,15 +91,18 @@ impl BodyPart {
             PartKind::Leaf => (None, PARAMETERS_AT, FIELDS_END + 1 + usize::from(main == b"text")),
         };
         // If its boundary never occurs, a multipart's text would otherwise be in no part.
-        let (main, sub) = if part.is_undivided(index) { (&b"text"[..], &b"plain"[..]) } else { (main, sub) };
-        let children = children.filter(|_| !part.is_undivided(index));
+        let (main, sub, children) = if part.is_undivided(index) {
+            (&b"text"[..], &b"plain"[..], None)
+        } else {
+            (main, sub, children)
+        };
         let value = |at: usize| values.get(at).copied().unwrap_or_default();
         let disposition = list(value(extension));
         let languages = value(extension + 1);
         let languages: Vec<_> = list(languages).into_iter().chain([languages]).filter_map(text).collect();
         let file_name = disposition.get(1).and_then(|parameters| parameter(parameters, "filename"));
         let charset = Some(decode(b"", part.charset())).filter(|charset| !charset.is_empty());
-        let cid = text(value(ID_AT)).filter(|_| part.kind() != PartKind::Multipart);
+        let cid = if part.kind() == PartKind::Multipart { None } else { text(value(ID_AT)) };
         Some(Self {
             index,
             media_type: format!("{}/{}", decode(b"", main), decode(b"", sub)),
@@ -182,11 +187,17 @@ impl<'a> BodyLists<'a> {
             } else {
                 around.feeds_html &= !(around.is_in_alternative && media_type == "text/plain");
                 around.feeds_text &= !(around.is_in_alternative && media_type == "text/html");
-                self.text.extend(around.feeds_text.then_some(part));
-                self.html.extend(around.feeds_html.then_some(part));
+                if around.feeds_text {
+                    self.text.push(part);
+                }
+                if around.feeds_html {
+                    self.html.push(part);
+                }
                 let feeds = u8::from(around.feeds_text) + u8::from(around.feeds_html);
                 // A part that neither list takes must not vanish.
-                self.attachments.extend((feeds == 0 || (feeds == 1 && part.is_media())).then_some(part));
+                if feeds == 0 || (feeds == 1 && part.is_media()) {
+                    self.attachments.push(part);
+                }
             }
         }
         // An alternative with only one form is shown whichever is preferred.

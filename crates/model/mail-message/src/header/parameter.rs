@@ -30,10 +30,17 @@ fn percent_decode(value: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(value.len());
     let mut rest = value;
     while let Some((&byte, behind)) = rest.split_first() {
-        let octet = behind.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let octet = octet.filter(|_| byte == b'%').and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        out.push(octet.unwrap_or(byte));
-        rest = behind.get(if octet.is_some() { 2 } else { 0 }..).unwrap_or_default();
+        if byte == b'%'
+            && let Some((digits, after)) = behind.split_at_checked(2)
+            && let Ok(digits) = std::str::from_utf8(digits)
+            && let Ok(octet) = u8::from_str_radix(digits, 16)
+        {
+            out.push(octet);
+            rest = after;
+        } else {
+            out.push(byte);
+            rest = behind;
+        }
     }
     out
 }

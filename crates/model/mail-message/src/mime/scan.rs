@@ -103,7 +103,7 @@ impl<'m> Scanner<'m> {
         });
         // A delimiter that truncated the header belongs to an enclosing part, even if this part declares the same
         // boundary.
-        let boundary = boundary.filter(|_| kind == PartKind::Multipart && !is_cut);
+        let boundary = if kind == PartKind::Multipart && !is_cut { boundary } else { None };
         self.open.push(Open { node, body: self.here(), boundary });
         kind
     }

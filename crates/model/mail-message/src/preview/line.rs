@@ -122,13 +122,17 @@ impl PlainText {
             (None, "-----BEGIN PGP SIGNED MESSAGE-----") => self.armor = Some(Armor::Header),
             (None, begin) if begin.starts_with("-----BEGIN PGP ") => self.armor = Some(Armor::Data),
             (None, quoted) if quoted.starts_with('>') && self.scope == Scope::Fresh => {}
-            (None, _) => match text.strip_suffix(' ').filter(|_| self.deletes_space && text != "-- ") {
-                Some(wrapped) => line.push(wrapped),
-                None => {
+            (None, _) => {
+                if self.deletes_space
+                    && text != "-- "
+                    && let Some(wrapped) = text.strip_suffix(' ')
+                {
+                    line.push(wrapped);
+                } else {
                     line.push(text);
                     line.push(" ");
                 }
-            },
+            }
         }
     }
 }

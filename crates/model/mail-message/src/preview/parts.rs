@@ -33,8 +33,10 @@ fn collect<'n>(
         disposition.is_some_and(|disposition| disposition.kind.eq_ignore_ascii_case(b"attachment"));
     if node.kind == PartKind::Leaf {
         let is_file = disposition.is_some_and(|disposition| disposition.parameters.iter().any(is_file_name));
-        let format = format(node).filter(|_| !is_attachment);
-        return found.extend(format.map(|format| (is_enclosed || is_file, (node, format))));
+        if !is_attachment && let Some(format) = format(node) {
+            found.push((is_enclosed || is_file, (node, format)));
+        }
+        return;
     }
     let mut children: Vec<&Node> = node.children.iter().filter_map(|child| nodes.get(*child)).collect();
     if is(node, "multipart", "alternative") {

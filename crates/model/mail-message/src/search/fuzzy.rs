@@ -111,7 +111,10 @@ impl<'w> FuzzyMatch<'w> {
 
     /// Returns the relevancy score, from 1 to 100 (RFC 6203 §4). `None` if a word is missing.
     pub fn relevancy(&self) -> Option<u8> {
-        let count = u32::try_from(self.seen.len()).ok().filter(|_| self.is_complete())?;
+        if !self.is_complete() {
+            return None;
+        }
+        let count = u32::try_from(self.seen.len()).ok()?;
         let sum: u32 = self.seen.iter().map(|seen| seen.weight()).sum();
         u8::try_from((sum / count).clamp(1, 100)).ok()
     }

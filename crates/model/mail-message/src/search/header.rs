@@ -130,7 +130,7 @@ fn plain_text(value: &[u8]) -> Option<&str> {
     let starts_word = |at: usize| value.get(at + 1) == Some(&b'?');
     let is_plain =
         value.is_ascii() && !memchr::memchr_iter(b'=', value).any(starts_word) && !is_raw_iso_2022(value);
-    is_plain.then(|| std::str::from_utf8(value).ok()).flatten()
+    if is_plain { std::str::from_utf8(value).ok() } else { None }
 }
 
 fn has_run(text: &str) -> bool {

@@ -18,7 +18,11 @@ pub fn fold_into(text: &str, out: &mut String) {
             '‘' | '’' | '‚' | '′' => out.push('\''),
             '“' | '”' | '„' | '«' | '»' => out.push('"'),
             '\u{2010}'..='\u{2015}' | '\u{2212}' => out.push('-'),
-            space if space.is_whitespace() => out.extend((!out.ends_with(' ')).then_some(' ')),
+            space if space.is_whitespace() => {
+                if !out.ends_with(' ') {
+                    out.push(' ');
+                }
+            }
             other => push_plain(other, out),
         }
     }

@@ -11,7 +11,7 @@ const LEGACY_NAME_BYTES_MAX: usize = 6;
 
 /// Appends the text of `&` followed by `reference`, and by a semicolon if `is_terminated`.
 pub(super) fn push_reference(reference: &str, is_terminated: bool, out: &mut String) {
-    let exact = || named(reference).filter(|_| is_terminated).map(|character| (character, ""));
+    let exact = || if is_terminated { Some((named(reference)?, "")) } else { None };
     let (character, rest) = match numeric(reference).or_else(exact).or_else(|| legacy(reference)) {
         Some(('\u{a0}', rest)) => (' ', rest),
         Some(found) => found,
@@ -37,7 +37,8 @@ fn numeric(reference: &str) -> Option<(char, &str)> {
     let character = match u8::try_from(code) {
         // Browsers read these control codes as Windows-1252, and senders rely on it.
         Ok(byte @ 0x80..=0x9f) => WINDOWS_1252.decode_without_bom_handling(&[byte]).0.chars().next(),
-        _ => char::from_u32(code).filter(|_| code != 0),
+        Ok(0) => None,
+        _ => char::from_u32(code),
     };
     Some((character.unwrap_or(char::REPLACEMENT_CHARACTER), rest))
 }
@@ -46,7 +47,8 @@ fn named(name: &str) -> Option<char> {
     let mut text = String::new();
     add_html_token(&mut text, format!("&{name};").as_bytes(), false);
     let mut characters = text.chars();
-    characters.next().filter(|_| characters.next().is_none())
+    let first = characters.next()?;
+    characters.next().is_none().then_some(first)
 }
 
 /// Returns the character of the longest leading name that needs no semicolon, and what follows it.

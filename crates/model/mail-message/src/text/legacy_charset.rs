@@ -23,7 +23,7 @@ pub(super) fn upper_half(label: &[u8]) -> Option<Vec<char>> {
 fn page_number(label: &[u8]) -> Option<u16> {
     let (name, digits) = label.split_at_checked(label.iter().position(u8::is_ascii_digit)?)?;
     let is_page = [b"cp".as_slice(), b"ibm"].iter().any(|known| name.eq_ignore_ascii_case(known));
-    is_page.then(|| std::str::from_utf8(digits).ok()?.parse().ok()).flatten()
+    if is_page { std::str::from_utf8(digits).ok()?.parse().ok() } else { None }
 }
 
 /// The characters for bytes 128 to 255 of each DOS code page.

@@ -132,7 +132,9 @@ impl MarkupFilter {
             (State::TagOpen, '!' | '?') => self.kept(next, State::Declaration),
             (State::TagOpen, '/' | 'a'..='z' | 'A'..='Z') => self.kept(next, State::Tag),
             (State::TagOpen, _) => {
-                out.extend((!self.elements.is_skipping()).then_some('<'));
+                if !self.elements.is_skipping() {
+                    out.push('<');
+                }
                 self.text(next, out)
             }
             (State::Tag | State::BeforeValue, '>') => self.end_tag(out),

@@ -159,7 +159,8 @@ impl Compiler<'_> {
         let is_list = arguments.has("list");
         let literal = arguments.next_literal("an address")?;
         let address = self.text(literal)?;
-        if let Some(address) = address.constant().filter(|_| !is_list)
+        if !is_list
+            && let Some(address) = address.constant()
             && crate::mail::address::outbound(address).is_none()
         {
             let message = format!("\"{}\" is not a valid email address.", String::from_utf8_lossy(address));

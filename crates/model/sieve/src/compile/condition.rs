@@ -206,8 +206,9 @@ impl Compiler<'_> {
             })?;
             self.need(extension, literal.at, &format!("The envelope part \"{name}\""))?;
             // RFC 6009 §4, §5
-            let mut parts = ADDRESS.iter().filter(|_| !item.is_address());
-            if let Some(tag) = parts.find(|tag| arguments.has(tag.name)) {
+            if !item.is_address()
+                && let Some(tag) = ADDRESS.iter().find(|tag| arguments.has(tag.name))
+            {
                 let message = format!(
                     "The envelope part \"{name}\" is not an address and does not accept \":{}\".",
                     tag.name

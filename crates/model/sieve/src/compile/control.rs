@@ -57,9 +57,9 @@ impl Compiler<'_> {
         let name = arguments.literal("name").map(|name| self.constant(name, "A loop name"));
         let name = name.transpose()?;
         arguments.finish()?;
-        let commands = node.block.as_deref().filter(|_| node.tests == Tests::None);
-        let commands = commands
-            .ok_or_else(|| Diagnostic::new(node.span.end, "\"foreverypart\" requires a block in braces."))?;
+        let (Some(commands), Tests::None) = (node.block.as_deref(), &node.tests) else {
+            return Err(Diagnostic::new(node.span.end, "\"foreverypart\" requires a block in braces."));
+        };
         self.loops.push(name);
         let block = self.block(commands);
         self.loops.pop();

@@ -105,8 +105,10 @@ pub(crate) fn decoded(text: &str) -> Option<String> {
     while let Some((byte, behind)) = rest.split_first() {
         if *byte == b'%' {
             let digits = std::str::from_utf8(behind.get(..2)?).ok()?;
-            let is_hex = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-            bytes.push(u8::from_str_radix(digits, 16).ok().filter(|_| is_hex)?);
+            if !digits.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+                return None;
+            }
+            bytes.push(u8::from_str_radix(digits, 16).ok()?);
             rest = behind.get(2..)?;
         } else {
             bytes.push(*byte);

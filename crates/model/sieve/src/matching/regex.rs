@@ -218,7 +218,9 @@ fn is_bracket_escape(rest: &str, before: &str) -> bool {
         Some(']') => {
             while let Some(character) = following.next() {
                 match character {
-                    '\\' => drop(following.next()),
+                    '\\' => {
+                        following.next();
+                    }
                     '[' => return false,
                     ']' => return true,
                     _ => {}

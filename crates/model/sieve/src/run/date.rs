@@ -99,8 +99,10 @@ pub(crate) fn zone_minutes(zone: &[u8]) -> Option<i16> {
         (b'-', digits) => (-1, digits),
         _ => return None,
     };
-    let is_number = digits.len() == 4 && digits.iter().all(u8::is_ascii_digit);
-    let number: i16 = std::str::from_utf8(digits).ok().filter(|_| is_number)?.parse().ok()?;
+    if digits.len() != 4 || !digits.iter().all(u8::is_ascii_digit) {
+        return None;
+    }
+    let number: i16 = std::str::from_utf8(digits).ok()?.parse().ok()?;
     let hours = number / 100;
     let minutes = number % 100;
     (hours < 24 && minutes < 60).then_some(sign * (hours * 60 + minutes))

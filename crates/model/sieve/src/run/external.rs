@@ -210,7 +210,10 @@ impl Run<'_, '_> {
             }
         };
         let seconds = test.seconds.unwrap_or(DUPLICATE_SECONDS);
-        let Some(id) = id.filter(|_| seconds > 0) else {
+        if seconds == 0 {
+            return Ok(false);
+        }
+        let Some(id) = id else {
             return Ok(false);
         };
         let handle = test.handle.as_ref().map(|handle| self.value(handle)).transpose()?;

@@ -82,7 +82,7 @@ impl Plan {
 
     /// Keeps the message. Edits to an already stored message are dropped (RFC 6785 §3.1).
     pub fn keep(&mut self, flags: Vec<String>, message: Option<Edited>) {
-        self.kept = Some((flags, message.filter(|_| !self.is_stored)));
+        self.kept = Some((flags, if self.is_stored { None } else { message }));
     }
 
     /// Stores the message. Stores to the same mailbox are merged and the last flags win (RFC 5228 §2.10.3,

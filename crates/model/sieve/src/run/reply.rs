@@ -100,20 +100,27 @@ impl Run<'_, '_> {
         let reason = self.text(reason)?;
         let envelope = self.context.envelope();
         // Never send a report to the null sender (§2.2.1).
-        let sender = envelope.filter(|envelope| !envelope.from.is_empty() && by == Extension::Reject);
-        let report = sender.filter(|_| !reason.is_ascii()).map(|envelope| Outgoing {
-            kind: OutgoingKind::Rejection,
-            from: String::new(),
-            to: vec![envelope.from.clone()],
-            message: Report {
-                reason: &reason,
-                date: self.date_now(),
-                address: self.own_address(),
-                sender: &self.context.written_address(&envelope.from),
-            }
-            .message(self.message),
-            copy: None,
-        });
+        let report = if by == Extension::Reject
+            && !reason.is_ascii()
+            && let Some(envelope) = envelope
+            && !envelope.from.is_empty()
+        {
+            Some(Outgoing {
+                kind: OutgoingKind::Rejection,
+                from: String::new(),
+                to: vec![envelope.from.clone()],
+                message: Report {
+                    reason: &reason,
+                    date: self.date_now(),
+                    address: self.own_address(),
+                    sender: &self.context.written_address(&envelope.from),
+                }
+                .message(self.message),
+                copy: None,
+            })
+        } else {
+            None
+        };
         let reason = if reason.is_ascii() { reason } else { REFUSED.to_owned() };
         self.plan.reject(Reject { reason, report })
     }

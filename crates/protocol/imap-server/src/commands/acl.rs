@@ -64,7 +64,10 @@ pub(super) async fn delete_acl(
 
 /// Returns whether an identifier is the address of this account.
 async fn is_user(connection: &Connection, identifier: &str, account: AccountId) -> Result<bool, Failure> {
-    let Some(address) = Address::prepared(identifier).filter(|_| !identifier.starts_with(DENIED)) else {
+    if identifier.starts_with(DENIED) {
+        return Ok(false);
+    }
+    let Some(address) = Address::prepared(identifier) else {
         return Ok(false);
     };
     Ok(connection.services.logins.authentication.account_at(&address).await? == Some(account))

@@ -356,7 +356,10 @@ async fn receive_literal(
 /// Base64-encodes a message containing NUL if it arrived as a literal8 (RFC 3516 §4.4). This needs the whole message,
 /// so streamed ones are rejected.
 fn encoded(literal: Literal, message: &[u8]) -> Option<Received> {
-    let encoded = literal.binary.then(|| mail_message::encode_binary(message)).flatten()?;
+    if !literal.binary {
+        return None;
+    }
+    let encoded = mail_message::encode_binary(message)?;
     Some(Received { upload: None, bytes: encoded.len() as u64, rest: encoded.into() })
 }
 

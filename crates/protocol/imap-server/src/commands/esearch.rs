@@ -288,7 +288,9 @@ async fn find(
     } else {
         let mut known = UnselectedMessages::default();
         // `\Recent` applies only to the owner, as in SELECT.
-        if let Some(first) = target.mailbox.first_recent_uid.filter(|_| store.is_own()) {
+        if store.is_own()
+            && let Some(first) = target.mailbox.first_recent_uid
+        {
             known.recent = UidSet::range(first, Uid::MAX);
         }
         if search.key.any(&mut names_messages) {

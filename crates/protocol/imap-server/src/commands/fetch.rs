@@ -158,7 +158,9 @@ pub(super) struct FetchJob {
 impl FetchJob {
     /// Prepares responses that set no flag.
     fn begin(connection: &mut Connection, plan: Plan, view: Option<Arc<Snapshot>>) -> Result<Self, Failure> {
-        if let Some(view) = view.as_ref().filter(|_| plan.modseq) {
+        if plan.modseq
+            && let Some(view) = &view
+        {
             connection.selected_mut()?.resume_point.record_sent(view.modseq());
         }
         Ok(Self { plan, view, marking: Marking::default() })

@@ -242,7 +242,10 @@ fn asked_for(query: &AnnotationQuery, entry: &str) -> Option<EntryName> {
 /// Returns a mailbox's special use as an annotation, if it is requested and set.
 fn special_use(query: &AnnotationQuery, uses: SpecialUse) -> Option<(EntryName, Option<Bytes>)> {
     let names: Vec<_> = convert::wire_special_uses(uses).map(wire::SpecialUse::name).collect();
-    let entry = asked_for(query, SPECIAL_USE).filter(|_| !names.is_empty())?;
+    if names.is_empty() {
+        return None;
+    }
+    let entry = asked_for(query, SPECIAL_USE)?;
     Some((entry, Some(Bytes::from(names.join(" ")))))
 }
 

@@ -29,7 +29,8 @@ pub(super) async fn rename(
     ]);
     // The selected mailbox keeps its id under its new name (RFC 8474 §4). INBOX does not move.
     let is_there = connection.store()?.account() == source.store.account();
-    if let Some(selected) = connection.session.selected_mut().filter(|_| is_there)
+    if is_there
+        && let Some(selected) = connection.session.selected_mut()
         && !source.name.is_inbox()
         && let Some(name) = selected.name.rebased(&source.name, &target.name)
     {

@@ -196,8 +196,9 @@ impl Opened {
     fn describe_as_rev1(&self, enabled: Enabled, out: &mut Vec<u8>) {
         response::recent(out, self.recent);
         // RFC 9586 §3: it would be a sequence number.
-        let first_unseen = self.first_unseen.filter(|_| !enabled.uid_only);
-        if let Some(number) = first_unseen.and_then(convert::wire_seq) {
+        if !enabled.uid_only
+            && let Some(number) = self.first_unseen.and_then(convert::wire_seq)
+        {
             untagged_ok(ResponseCode::Unseen(number), "First message without \\Seen").encode(out);
         }
     }

@@ -78,7 +78,7 @@ pub(super) async fn write(
     let limit = connection.services.options.command.append_bytes_max;
     let id = convert::mailbox_id(store, mailbox.id);
     let is_selected = connection.selected_key() == Some((store.account(), mailbox.id));
-    let selected = connection.session.selected().filter(|_| is_selected);
+    let selected = if is_selected { connection.session.selected() } else { None };
     let value = |item: &StatusItem| match item {
         StatusItem::MailboxId => Some(StatusValue::MailboxId(&id)),
         StatusItem::AppendLimit => Some(StatusValue::AppendLimit(Some(limit))),
@@ -97,11 +97,14 @@ pub(super) async fn write(
 /// Returns how many bytes EXPUNGE would free (RFC 9208 §5.1). Computed on demand: few clients ask, and few messages are
 /// `\Deleted` at a time.
 async fn deleted_bytes(store: &AccountHandle, mailbox: &Mailbox) -> Result<u64, StoreError> {
+    if mailbox.deleted == 0 {
+        return Ok(0);
+    }
     let last = match mailbox.uid_next {
         Some(next) => Uid::new(next.get() - 1),
         None => Some(Uid::MAX),
     };
-    let Some(last) = last.filter(|_| mailbox.deleted > 0) else {
+    let Some(last) = last else {
         return Ok(0);
     };
     let program = SearchProgram {

@@ -121,7 +121,7 @@ impl Connection {
             Err(error) => return Err(error.into()),
         }
         let store = own.for_account(account?.unwrap_or_else(|| decoy_account(owner.as_str())));
-        let level = owners_level(&name, &self.services.options).filter(|_| !store.is_own());
+        let level = if store.is_own() { None } else { owners_level(&name, &self.services.options) };
         Ok(MailboxLocation { store, name: rest, level: level.map(Arc::from) })
     }
 

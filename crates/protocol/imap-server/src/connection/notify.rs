@@ -230,7 +230,7 @@ impl OtherMailboxes {
     /// Returns the latest view of the account, if events may be pending.
     pub(crate) fn take_view(&mut self) -> Option<(Arc<AccountView>, u64)> {
         let is_due = std::mem::take(&mut self.due);
-        is_due.then(|| self.watching.newest()).flatten()
+        if is_due { self.watching.newest() } else { None }
     }
 
     /// Records that everything up to this view was reported.

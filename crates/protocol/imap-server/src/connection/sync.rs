@@ -56,9 +56,11 @@ impl Connection {
             self.in_progress(store.small_read(&read)).await?.map_err(lost_mailbox)?
         };
         let response = response.unwrap_or_default();
-        let changes = response.changes.filter(|_| needs_view || self.wants_updates(expunges));
-        let merge = |changes: &MailboxChanges| self.services.views.merge(store.account(), changes);
-        let snapshot = changes.as_ref().filter(|_| view_modseq.is_some()).and_then(merge);
+        let changes = if needs_view || self.wants_updates(expunges) { response.changes } else { None };
+        let snapshot = match &changes {
+            Some(changes) if view_modseq.is_some() => self.services.views.merge(store.account(), changes),
+            _ => None,
+        };
         let view = match (snapshot, changes) {
             (Some(snapshot), _) => Some(self.report_snapshot(snapshot, expunges).await?),
             (None, Some(changes)) if view_modseq.is_none() => {
@@ -68,7 +70,7 @@ impl Connection {
             _ if needs_view => Some(self.sync_view(expunges).await?),
             _ => self.sync(expunges).await.map(|()| None)?,
         };
-        Ok((view.filter(|_| needs_view), response.messages))
+        Ok((if needs_view { view } else { None }, response.messages))
     }
 
     /// Returns whether any of these messages is expunged without the client having been notified. Sends nothing and leaves

@@ -122,7 +122,10 @@ impl Contexts {
     /// Returns a context's FETCH items and the new messages among its added results.
     pub(crate) fn new_among(&self, index: usize, added: &UidSet) -> Option<(Vec<FetchItem>, MailboxChanges)> {
         let items = &self.searches.get(index)?.search.update_items;
-        let mut new = self.new.as_deref().filter(|_| !items.is_empty())?.clone();
+        if items.is_empty() {
+            return None;
+        }
+        let mut new = self.new.as_deref()?.clone();
         new.changed.retain(|state| added.contains(state.uid));
         (!new.changed.is_empty()).then(|| (items.clone(), new))
     }

@@ -50,7 +50,9 @@ pub(crate) fn encode(
         response::exists(out, count);
     }
     // RFC 3501 §7.3.2: sent whenever the count changes. Removed by RFC 9051 appendix E.
-    if let Some(count) = report.recent.filter(|_| !enabled.rev2) {
+    if !enabled.rev2
+        && let Some(count) = report.recent
+    {
         response::recent(out, count);
     }
     if report.keywords {
@@ -102,7 +104,9 @@ pub(crate) fn encode_flag_list(keywords: &[Keyword], access: Access, is_at_limit
             rights.contains(Rights::WRITE)
         }
     };
-    flags.extend((may_create && !is_at_limit).then_some(FlagRef::NewKeywords));
+    if may_create && !is_at_limit {
+        flags.push(FlagRef::NewKeywords);
+    }
     let status = Status {
         tag: None,
         condition: Condition::Ok,

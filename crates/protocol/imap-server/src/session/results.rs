@@ -111,10 +111,13 @@ impl Results {
         if returns.all || returns.count || !some {
             return self.uids.clone();
         }
-        let page = returns.partial.map(|range| self.page(range).uids);
-        let mut returned = page.unwrap_or_default();
-        returned.extend(self.first().filter(|_| returns.min));
-        returned.extend(self.last().filter(|_| returns.max));
+        let mut returned = returns.partial.map(|range| self.page(range).uids).unwrap_or_default();
+        if returns.min {
+            returned.extend(self.first());
+        }
+        if returns.max {
+            returned.extend(self.last());
+        }
         returned
     }
 

@@ -84,7 +84,10 @@ impl SequenceMap {
         let first = *numbers.start().max(&1);
         let last = *numbers.end().min(&self.count);
         let mut set = UidSet::new();
-        let Some(begin) = self.run_of_number(first).filter(|_| first <= last) else {
+        if first > last {
+            return set;
+        }
+        let Some(begin) = self.run_of_number(first) else {
             return set;
         };
         for run in self.runs.iter().skip(begin).take_while(|run| run.start <= last) {

@@ -20,7 +20,9 @@ pub(crate) fn status_items<'a>(context: &Context, input: &'a [u8]) -> Parsed<'a,
     let mut seen = Vec::with_capacity(StatusItem::ALL.len());
     items.retain(|item| {
         let new = !seen.contains(item);
-        seen.extend(new.then_some(*item));
+        if new {
+            seen.push(*item);
+        }
         new
     });
     Ok((rest, items))

@@ -168,7 +168,10 @@ fn zone_minutes(text: &str) -> Option<i16> {
     }
     let (sign, offset) = text.split_at_checked(1)?;
     let [hours, minutes] = numbers(offset, ':', [2, 2])?;
-    let minutes = i16::try_from(hours * 60 + minutes).ok().filter(|_| minutes < 60)?;
+    if minutes >= 60 {
+        return None;
+    }
+    let minutes = i16::try_from(hours * 60 + minutes).ok()?;
     Some(if sign == "-" { -minutes } else { minutes })
 }
 

@@ -74,7 +74,7 @@ pub(super) fn optional<'a>(text: &'a str, name: &str) -> (&'a str, Option<&'a st
 /// Accepts only digits: `parse` alone would allow a sign.
 pub(super) fn number<T: FromStr>(text: &str) -> Option<T> {
     let is_plain = text.bytes().all(|byte| byte.is_ascii_digit());
-    text.parse().ok().filter(|_| is_plain)
+    if is_plain { text.parse().ok() } else { None }
 }
 
 /// `enc-mailbox`: UTF-8, percent-encoded (RFC 5092 §2).

@@ -203,9 +203,9 @@ pub(super) async fn get(call: &mut Call<'_>, arguments: Arguments) -> MethodResu
 pub(super) async fn changes(call: &mut Call<'_>, arguments: Arguments) -> MethodResult {
     let request: Changes = call.parse(arguments)?;
     let identities = Identities::read(call.user).await?;
-    let Some(listed) = request.since_state.strip_prefix('L').filter(|_| identities.all.len() <= LISTED_MAX)
-    else {
-        return request.unless_changed(&identities.state());
+    let listed = match request.since_state.strip_prefix('L') {
+        Some(listed) if identities.all.len() <= LISTED_MAX => listed,
+        _ => return request.unless_changed(&identities.state()),
     };
     let items = listed.as_bytes().chunks(ID_CHARS + HASH_CHARS).map(|item| {
         let (id, hash) = std::str::from_utf8(item).ok()?.split_at_checked(ID_CHARS)?;

@@ -166,7 +166,9 @@ impl Tree {
         }
         let mut matching = BTreeSet::new();
         for mailbox in self.0.values() {
-            matching.extend(self.matches(mailbox, call, filter)?.then_some(mailbox.id));
+            if self.matches(mailbox, call, filter)? {
+                matching.insert(mailbox.id);
+            }
         }
         let paths = matching.iter().filter_map(|id| self.0.get(id)).map(|mailbox| self.path(mailbox));
         let mut paths: Vec<_> = paths
@@ -257,10 +259,11 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         }
         let found = tree.list(call, &request.filter, &request.sort, shape)?;
         let set = |ids: Vec<ObjectId>| {
-            ids.into_iter()
-                .map(ObjectId::mailbox)
-                .filter(|_| !changes.has_only_counts)
-                .collect::<BTreeSet<_>>()
+            if changes.has_only_counts {
+                BTreeSet::new()
+            } else {
+                ids.into_iter().map(ObjectId::mailbox).collect()
+            }
         };
         let created = set(changes.created);
         let updated = set(changes.updated);

@@ -40,13 +40,19 @@ async fn read(call: &Call<'_>) -> Result<(Vec<Value>, String), MethodError> {
     ];
     // A client is not told of types whose capability it does not use (RFC 9425 §4.1).
     let knows_mail = call.using.iter().any(|used| used == MAIL);
-    let objects = QUOTAS.into_iter().zip(numbers).map(|((id, resource, of), (limit, used))| {
-        Some(json!({
-            "id": id, "resourceType": resource, "used": used, "hardLimit": limit.filter(|_| knows_mail)?, "scope": "account",
-            "name": id, "types": [of], "warnLimit": null, "softLimit": null, "description": null,
-        }))
-    });
-    let objects: Vec<_> = objects.into_iter().collect();
+    let objects: Vec<_> = QUOTAS
+        .into_iter()
+        .zip(numbers)
+        .map(|((id, resource, of), (limit, used))| {
+            if !knows_mail {
+                return None;
+            }
+            Some(json!({
+                "id": id, "resourceType": resource, "used": used, "hardLimit": limit?, "scope": "account",
+                "name": id, "types": [of], "warnLimit": null, "softLimit": null, "description": null,
+            }))
+        })
+        .collect();
     let state = objects
         .iter()
         .map(|object| object.as_ref().map(ids::digest).unwrap_or_default())

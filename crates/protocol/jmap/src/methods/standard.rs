@@ -495,7 +495,9 @@ impl SetResponse {
     ) -> Result<(), MethodError> {
         match self.of_record(outcome)? {
             Ok(()) => self.destroyed.push(id),
-            Err(error) => drop(self.not_destroyed.insert(id, error.into_value())),
+            Err(error) => {
+                self.not_destroyed.insert(id, error.into_value());
+            }
         }
         Ok(())
     }

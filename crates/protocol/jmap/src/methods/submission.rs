@@ -131,7 +131,9 @@ async fn update(
     let mut failed = Vec::new();
     for (id, patch) in patches {
         let email = records::update(call, &id, &patch).await;
-        failed.extend(email.is_err().then(|| id.clone()));
+        if email.is_err() {
+            failed.push(id.clone());
+        }
         on_success.add_to(edits, call, &id, email.as_deref().ok());
         response.record_update(id, email.map(|_| Value::Null))?;
     }

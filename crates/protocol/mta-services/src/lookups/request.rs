@@ -157,8 +157,10 @@ fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     let Some((comma, remaining)) = end.split_first() else {
         return Ok(None);
     };
-    let asked = split(text, b' ').filter(|_| *comma == b',');
-    let (map, key) = asked.ok_or(CloseReason::ProtocolViolation)?;
+    if *comma != b',' {
+        return Err(CloseReason::ProtocolViolation);
+    }
+    let (map, key) = split(text, b' ').ok_or(CloseReason::ProtocolViolation)?;
     let text = std::str::from_utf8(key).ok();
     let directory =
         |query| LookupRequest { directory: Some(query), ..LookupRequest::new(Form::Socketmap, b"") };

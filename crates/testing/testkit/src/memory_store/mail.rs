@@ -56,8 +56,10 @@ impl MemoryStore {
             return Err(StoreError::Unauthorized);
         }
         // ACLs are enforced by storage nodes. Here users can access only their own mail.
-        let own = state.accounts.get(&caller.owner).filter(|_| caller.owner == caller.actor);
-        let rows = own.ok_or(StoreError::Unauthorized)?;
+        if caller.owner != caller.actor {
+            return Err(StoreError::Unauthorized);
+        }
+        let rows = state.accounts.get(&caller.owner).ok_or(StoreError::Unauthorized)?;
         query(&state, rows)
     }
 
@@ -262,7 +264,8 @@ impl Mail for MemoryStore {
     ) -> Result<BoxStream<Result<Vec<FetchedMessage>, StoreError>>, StoreError> {
         self.query_rows(caller, |state, rows| {
             let records = read::messages(rows, mailbox, &uids, usize::MAX).map_err(internal)?;
-            let summary = |blob: &BlobId| state.summaries.get(blob).filter(|_| parts.summary).cloned();
+            let summary =
+                |blob: &BlobId| if parts.summary { state.summaries.get(blob).cloned() } else { None };
             let mut uidls = if parts.uidl {
                 read::uidls(rows, mailbox, &uids).map_err(internal)?
             } else {
@@ -352,7 +355,10 @@ impl Mail for MemoryStore {
                     UrlAuthAudience::Submission => state.submission_users.contains(&caller.actor),
                 };
             let target = read::urlauth_target(rows, link).map_err(internal)?;
-            Ok(target.filter(|_| is_good).map(|(mailbox, record)| UrlAuthMessage {
+            if !is_good {
+                return Ok(None);
+            }
+            Ok(target.map(|(mailbox, record)| UrlAuthMessage {
                 mailbox,
                 message: FetchedMessage {
                     summary: state.summaries.get(&record.blob).cloned(),
@@ -435,7 +441,7 @@ impl Mail for MemoryStore {
             };
             // A change in any mailbox can affect a virtual mailbox.
             let is_virtual = known.is_some_and(|known| known.is_virtual);
-            Ok((state.watches.clone(), mailbox.filter(|_| !is_virtual)))
+            Ok((state.watches.clone(), if is_virtual { None } else { mailbox }))
         })?;
         let account = caller.owner;
         let wanted = move |event: &Event| match event {

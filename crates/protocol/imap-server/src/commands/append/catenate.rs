@@ -150,9 +150,10 @@ async fn find(connection: &mut Connection, url: &[u8]) -> Result<Option<SectionR
         Err(StoreError::Rejected(_)) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    let is_other = |validity| validity != convert::wire_uid_validity(mailbox.uid_validity);
-    let uid = Uid::new(url.uid.0.get()).filter(|_| !url.uid_validity.is_some_and(is_other));
-    let Some(uid) = uid else {
+    if url.uid_validity.is_some_and(|validity| validity != convert::wire_uid_validity(mailbox.uid_validity)) {
+        return Ok(None);
+    }
+    let Some(uid) = Uid::new(url.uid.0.get()) else {
         return Ok(None);
     };
     // An expunged message stays readable for a while, so check that it still exists.

@@ -118,7 +118,9 @@ async fn write_batch(
     for fetched in batch.iter().filter(|fetched| uids.contains(fetched.record.uid)) {
         let uid = fetched.record.uid;
         let is_gone = job.view.is_some() && job.state(uid).0.is_none();
-        if let Some(number) = walk.number(uid).and_then(convert::wire_seq).filter(|_| !is_gone) {
+        if let Some(number) = walk.number(uid).and_then(convert::wire_seq)
+            && !is_gone
+        {
             let message = prepare(job, number, fetched, selected.last_slice);
             if message.pieces.contains(&Piece::Undecodable) {
                 counts.undecodable += 1;

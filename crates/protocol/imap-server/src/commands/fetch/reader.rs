@@ -178,8 +178,10 @@ impl ContentReader {
 
     async fn read(&mut self) -> Result<ContentChunk, StoreError> {
         // An open stream has all remaining ranges.
-        let next = self.rest.front().filter(|_| self.stream.is_none());
-        if let Some(chunk) = next.and_then(|range| self.prefetched.chunk_of(range)) {
+        if self.stream.is_none()
+            && let Some(range) = self.rest.front()
+            && let Some(chunk) = self.prefetched.chunk_of(range)
+        {
             self.advance(&chunk);
             return Ok(chunk);
         }

@@ -68,7 +68,9 @@ impl Marking {
 
     /// Records that a message was sent as it was read.
     pub(super) fn record_streamed(&mut self, uid: Uid) {
-        self.streamed.extend(self.unseen.contains(uid).then_some(uid));
+        if self.unseen.contains(uid) {
+            self.streamed.insert(uid);
+        }
     }
 
     /// Marks those messages, and returns whether there is a change to report.

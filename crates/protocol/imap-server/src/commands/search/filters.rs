@@ -128,7 +128,7 @@ impl Filters {
             if key.is_none() {
                 missing = Some(name.clone());
             }
-            key.filter(|_| bytes <= BYTES_MAX).cloned()
+            if bytes <= BYTES_MAX { key.cloned() } else { None }
         });
         match missing {
             Some(name) => Err(undefined(&name, "There is no such filter")),

@@ -179,7 +179,9 @@ impl<'a> Comparison<'a> {
             if known.is_some_and(|known| known.special_use != mailbox.special_use) {
                 let value = Some(Fingerprint::of(&[mailbox.special_use.0]));
                 let is_own = self.own.explain_annotation(Some(&entry.name), SPECIAL_USE, value);
-                changed.extend((!is_own).then_some(SPECIAL_USE));
+                if !is_own {
+                    changed.push(SPECIAL_USE);
+                }
             }
             notices.push(Notice::Annotations(entry.name.as_str(), changed));
         }

@@ -198,7 +198,9 @@ async fn read_blobs(
                     }
                     blobs.insert((id, is_message), content);
                 }
-                None => drop(missing.insert(id)),
+                None => {
+                    missing.insert(id);
+                }
             }
         }
         let text = part["partId"].as_str().and_then(|id| values?[id]["value"].as_str()).map(str::len);
@@ -263,7 +265,9 @@ impl<'a> Builder<'a> {
             ("Content-Type", contents)
         };
         let mut headers: Fields<'a> = vec![(type_field.into(), content_type.into())];
-        headers.extend(is_message.then(|| ("Content-Transfer-Encoding".into(), Raw::new("8bit").into())));
+        if is_message {
+            headers.push(("Content-Transfer-Encoding".into(), Raw::new("8bit").into()));
+        }
         headers.extend(
             describing_fields(part, name)
                 .ok_or("the disposition, cid, language or location of a part is invalid")?,
@@ -285,13 +289,11 @@ impl<'a> Builder<'a> {
             }
             (Some(id), None, None) => {
                 let value = &self.values[id];
-                let text = value["value"]
-                    .as_str()
-                    .filter(|_| value["isEncodingProblem"] != true && value["isTruncated"] != true);
-                (
-                    "text/plain",
-                    BodyPart::Text(text.ok_or("bodyValues lacks the whole value of a part")?.into()),
-                )
+                let is_whole = value["isEncodingProblem"] != true && value["isTruncated"] != true;
+                match value["value"].as_str() {
+                    Some(text) if is_whole => ("text/plain", BodyPart::Text(text.into())),
+                    _ => return Err("bodyValues lacks the whole value of a part"),
+                }
             }
             (None, None, None) if part["type"] == "text/plain" => ("text/plain", BodyPart::Text("".into())),
             _ => return Err("a part has one of partId, blobId and subParts"),

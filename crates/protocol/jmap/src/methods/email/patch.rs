@@ -62,7 +62,10 @@ fn extend_patch<T: Ord>(
         (None, Value::Object(members)) => {
             patch.replaces = true;
             for (member, value) in members.iter().filter(|(_, value)| **value != false) {
-                patch.added.insert(parse(member).filter(|_| *value == true)?);
+                if *value != true {
+                    return None;
+                }
+                patch.added.insert(parse(member)?);
             }
         }
         _ => return None,

@@ -75,12 +75,15 @@ pub(super) struct Described<'a> {
 impl Wanted {
     /// Removes the arguments that `Email/get` and `Email/parse` have in common. Only the first has metadata by default.
     pub(super) fn take(arguments: &mut Arguments, is_stored: bool) -> Result<Self, MethodError> {
-        let defaults = METADATA.iter().filter(|_| is_stored).chain(&DEFAULT_CONTENT);
-        let mut of_email = take::<Option<Vec<String>>>(arguments, "properties")?
-            .unwrap_or_else(|| defaults.map(|name| (*name).to_owned()).collect());
+        let metadata: &[&str] = if is_stored { &METADATA } else { &[] };
+        let mut of_email = take::<Option<Vec<String>>>(arguments, "properties")?.unwrap_or_else(|| {
+            metadata.iter().chain(&DEFAULT_CONTENT).map(|name| (*name).to_owned()).collect()
+        });
         let of_part = take::<Option<Vec<String>>>(arguments, "bodyProperties")?
             .unwrap_or_else(|| DEFAULT_OF_PART.map(str::to_owned).into());
-        of_email.extend(is_stored.then(|| "id".to_owned()));
+        if is_stored {
+            of_email.push("id".to_owned());
+        }
         let is_of_email = |name: &str| {
             METADATA.contains(&name)
                 || DEFAULT_CONTENT.contains(&name)
@@ -134,11 +137,13 @@ impl Wanted {
         let has_fields = |list: &[Property]| header_scans(list) > 0;
         let of_parts = self.has_parts() && has_fields(&self.of_part);
         let inline = if self.accepts_slim() { summary.listing_fields() } else { summary.header() };
-        let mut spans: Vec<_> = ((of_parts || has_fields(&self.of_email)) && inline.is_none())
-            .then_some(root.header)
-            .into_iter()
-            .collect();
-        spans.extend(root.all().into_iter().skip(1).filter(|_| of_parts).map(|part| part.header));
+        let mut spans = Vec::new();
+        if (of_parts || has_fields(&self.of_email)) && inline.is_none() {
+            spans.push(root.header);
+        }
+        if of_parts {
+            spans.extend(root.all().into_iter().skip(1).map(|part| part.header));
+        }
         spans.extend(self.valued_parts(root).into_iter().map(|part| self.value_span(part)));
         spans.retain(|span| !span.is_empty());
         spans
@@ -321,12 +326,14 @@ impl Described<'_> {
     fn header_of(&self, part: &BodyPart) -> &[u8] {
         // The message's own header has been read if its summary lacks a wanted field.
         let read = self.bytes(part.header);
-        let inline = self
-            .summary
-            .as_ref()
-            .and_then(|(summary, _)| summary.listing_fields())
-            .filter(|_| part.index == 0 && read.is_empty());
-        inline.unwrap_or(read)
+        if part.index == 0
+            && read.is_empty()
+            && let Some((summary, _)) = &self.summary
+        {
+            summary.listing_fields().unwrap_or(read)
+        } else {
+            read
+        }
     }
 
     fn simple(&self, property: &Property) -> Value {

@@ -151,7 +151,9 @@ impl Builder<'_> {
     fn search(&mut self, text: &str, key: impl Fn(String) -> SearchKey) -> Result<Filter, MethodError> {
         let mut keys: Vec<_> = terms(text).into_iter().map(&key).collect();
         // An empty text still asks for the field.
-        keys.extend(keys.is_empty().then(|| key(String::new())));
+        if keys.is_empty() {
+            keys.push(key(String::new()));
+        }
         self.searches += keys.len();
         if text.len() <= TEXT_BYTES_MAX && self.searches <= SEARCHES_MAX {
             Ok(Filter::Found(SearchKey::And(keys)))
@@ -236,7 +238,9 @@ fn terms(text: &str) -> Vec<String> {
     let text = text.replace(is_invisible, "").replace(['“', '”', '„', '«', '»'], "\"");
     let mut terms = Vec::new();
     let mut rest = text.trim_start();
-    while let Some(first) = rest.chars().next().filter(|_| terms.len() <= SEARCHES_MAX) {
+    while terms.len() <= SEARCHES_MAX
+        && let Some(first) = rest.chars().next()
+    {
         let (term, after) = phrase(rest, first).unwrap_or_else(|| {
             let (word, after) = rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len()));
             // Punctuation is searched for only if the text has nothing else. French puts a space before some of it.
@@ -244,7 +248,9 @@ fn terms(text: &str) -> Vec<String> {
             let is_all = bare.is_empty() && word == text.trim();
             (if is_all { word.trim_end_matches('*') } else { bare }.to_owned(), after)
         });
-        terms.extend(Some(term.trim().to_owned()).filter(|term| !term.is_empty()));
+        if !term.trim().is_empty() {
+            terms.push(term.trim().to_owned());
+        }
         // What follows a closing quotation mark at once belongs to the sentence around it.
         rest = after.trim_start_matches(['.', ',', ';', ':', '!', '?', ')']).trim_start();
     }

@@ -188,7 +188,7 @@ pub(in crate::methods) async fn parse(call: &mut Call<'_>, mut arguments: Argume
             continue;
         };
         let content = without_bom(&content);
-        let summary = Summary::of(&content).ok().filter(|_| is_message(&content));
+        let summary = if is_message(&content) { Summary::of(&content).ok() } else { None };
         let Some((summary, root)) =
             summary.as_ref().and_then(|summary| Some((summary.view(), root_part(&summary.view())?)))
         else {

@@ -105,7 +105,9 @@ impl Records {
         let parsed =
             self.find(call, given).and_then(|id| Ok((id, patch::parse(call, &ids::email(id), patch)?)));
         match parsed {
-            Ok((id, patch)) => drop(self.edits.update.insert(id, patch)),
+            Ok((id, patch)) => {
+                self.edits.update.insert(id, patch);
+            }
             Err(error) => self.invalid.push((Operation::Update, call.id(given).to_owned(), error)),
         }
     }

@@ -374,7 +374,9 @@ impl Editor<'_, '_> {
         let name = mailbox.name.clone();
         let mut conditions = vec![named(mailbox)];
         // Neither must hidden children, which stay as in IMAP.
-        conditions.extend(tree.1.is_none().then(|| Condition::Childless(name.clone())));
+        if tree.1.is_none() {
+            conditions.push(Condition::Childless(name.clone()));
+        }
         if !removes_emails {
             conditions.push(Condition::Empty(mailbox.id));
         }

@@ -164,7 +164,9 @@ fn changed_since(list: &SubmissionList, state: &str) -> Result<[Vec<String>; 3],
     for record in list.records.iter().filter(|record| record.changed > since) {
         let id = ids::hex(ID_PREFIX, record.id());
         if record.created > since {
-            created.extend((!record.is_destroyed).then_some(id));
+            if !record.is_destroyed {
+                created.push(id);
+            }
         } else if record.is_destroyed {
             destroyed.push(id);
         } else {
@@ -229,7 +231,9 @@ async fn matching(
     is_match(call, filter, &SubmissionLabel::default(), &SubmissionRecord::default())?;
     let mut found = Vec::new();
     for (label, record) in visible(list) {
-        found.extend(is_match(call, filter, label, record)?.then_some(label));
+        if is_match(call, filter, label, record)? {
+            found.push(label);
+        }
         tokio::task::consume_budget().await;
     }
     found.sort_by(|one, other| {
