@@ -122,9 +122,9 @@ pub(crate) fn decoded_parameter(parameter: &Parameter) -> (String, String) {
 pub struct Entity {
     /// The kind of part.
     pub kind: PartKind,
-    /// Its header block with the blank line.
+    /// The entity's header block with the blank line.
     pub header: Span,
-    /// Its body.
+    /// The entity's body.
     pub body: Span,
     /// How the body is encoded.
     pub encoding: TransferEncoding,

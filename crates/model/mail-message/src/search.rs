@@ -26,7 +26,7 @@ const PIECE_BYTES: usize = 16 << 10;
 pub struct Needle {
     finder: memchr::memmem::Finder<'static>,
     casemap: Casemap,
-    /// Whether it contains a space, so that white space normalisation matters.
+    /// Whether the search string contains a space, so that white space normalisation matters.
     has_space: bool,
 }
 

@@ -55,7 +55,7 @@ pub struct ThreadMessages {
 #[derive(Debug, Clone, Copy)]
 struct Message {
     id: Option<ThreadHash>,
-    /// How many references it has.
+    /// The number of the message's references.
     references: u32,
     /// The base subject, `None` if it is empty.
     subject: Option<ThreadHash>,

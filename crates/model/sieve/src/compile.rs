@@ -67,7 +67,7 @@ impl Script {
         self.extensions
     }
 
-    /// Returns the scripts that it may include, so that the caller can prefetch them.
+    /// Returns the scripts that this script may include, so that the caller can prefetch them.
     pub fn includes(&self) -> &[(Location, String)] {
         &self.includes
     }

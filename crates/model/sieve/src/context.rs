@@ -65,65 +65,37 @@ pub trait ScriptContext {
     }
 
     /// Returns whether the mailbox exists and the user may store messages in it (RFC 5490 §3.1).
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn has_mailbox(&mut self, _which: WhichMailbox<'_>) -> Result<bool, Unavailable> {
         Ok(false)
     }
 
     /// Returns an annotation of a mailbox, or of the server (RFC 5490 §3.3, §4.1).
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn annotation(&mut self, _mailbox: Option<&str>, _name: &str) -> Result<Option<String>, Unavailable> {
         Ok(None)
     }
 
     /// Returns whether an unexpired tracking entry exists.
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn is_remembered(&mut self, _key: TrackingKey) -> Result<bool, Unavailable> {
         Ok(false)
     }
 
     /// Returns whether a list with this absolute URI exists (RFC 6134 §2.5). Address book names are percent-decoded;
     /// the default is `urn:ietf:params:sieve:addrbook:default`.
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn has_list(&mut self, _list: &str) -> Result<bool, Unavailable> {
         Ok(false)
     }
 
     /// Returns the list entry that matches a value (RFC 6134 §2.2). Only called for existing lists.
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn find_in_list(&mut self, _list: &str, _value: &str) -> Result<Option<String>, Unavailable> {
         Ok(None)
     }
 
     /// Returns the addresses of a list, for `redirect` (RFC 6134 §2.3). Only called for existing lists.
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn list_addresses(&mut self, _list: &str) -> Result<Vec<String>, Unavailable> {
         Ok(Vec::new())
     }
 
     /// Returns a script to include, or `None` if it does not exist (RFC 6609).
-    ///
-    /// # Errors
-    ///
-    /// If the data is temporarily unavailable.
     fn script(&mut self, _location: Location, _name: &str) -> Result<Option<Arc<Script>>, Unavailable> {
         Ok(None)
     }
@@ -175,13 +147,13 @@ pub struct DeliverBy {
 /// Which mailbox a script asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhichMailbox<'a> {
-    /// The one with this name (RFC 5490 §3.1).
+    /// The mailbox with this name (RFC 5490 §3.1).
     Named(&'a str),
-    /// The one with this id (RFC 9042).
+    /// The mailbox with this id (RFC 9042).
     WithId(&'a str),
     /// One with this use, such as `\Junk` (RFC 8579).
     WithUse(&'a str),
-    /// The one with this name, if it has this use (RFC 8579).
+    /// The mailbox with this name, if it has this use (RFC 8579).
     NamedWithUse(&'a str, &'a str),
 }
 
@@ -205,11 +177,11 @@ pub struct ImapEvent {
 /// The cause of an IMAP event (RFC 6785 §4.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ImapCause {
-    /// It was added by APPEND.
+    /// The message was added by APPEND.
     Append,
-    /// It was copied or moved there.
+    /// The message was copied or moved there.
     Copy,
-    /// Its flags were changed.
+    /// The message's flags were changed.
     Flag,
 }
 

@@ -135,7 +135,7 @@ pub struct Outgoing {
     pub to: Vec<String>,
     /// The message with its header. Lines end with CRLF.
     pub message: Vec<u8>,
-    /// Where a copy of it is stored, and with which flags (RFC 8580).
+    /// Where a copy of the message is stored, and with which flags (RFC 8580).
     pub copy: Option<(MailboxChoice, Vec<String>)>,
 }
 

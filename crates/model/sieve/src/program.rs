@@ -15,7 +15,7 @@ use crate::extension::Extensions;
 /// A compiled command.
 #[derive(Debug, Clone)]
 pub(crate) struct Command {
-    /// Its source span, excluding its block.
+    /// The command's source span, excluding its block.
     pub span: Range<usize>,
     /// Extensions that `ihave` must have enabled first (RFC 5463 §4).
     pub needs: Extensions,

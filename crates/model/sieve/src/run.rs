@@ -154,7 +154,7 @@ struct Run<'r, 'm> {
 struct Loop {
     /// The current part.
     part: usize,
-    /// Whether a script replaced it. If so, the loop does not descend into it (RFC 5703 §5).
+    /// Whether a script replaced the part. If so, the loop does not descend into it (RFC 5703 §5).
     is_replaced: bool,
     /// The index after the last part.
     end: usize,
@@ -164,7 +164,7 @@ struct Loop {
 #[derive(Debug, Clone, Default)]
 struct Frame {
     script: usize,
-    /// The name, if it was included.
+    /// The script's name, if it was included.
     name: Option<String>,
     source: Arc<[u8]>,
     /// The offset of the current command.

@@ -45,7 +45,7 @@ pub(crate) struct Argument {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Value {
-    /// Without its colon, in lower case.
+    /// A tag without its colon, in lower case.
     Tag(Box<str>),
     Number(u64),
     Text(Literal),

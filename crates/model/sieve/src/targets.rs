@@ -17,7 +17,7 @@ impl Script {
         targets.collect()
     }
 
-    /// Returns whether it has a `vacation`.
+    /// Returns whether the script has a `vacation`.
     #[must_use]
     pub fn replies(&self) -> bool {
         self.actions().iter().any(|action| matches!(action, Action::Vacation(_)))

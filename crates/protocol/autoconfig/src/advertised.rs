@@ -14,13 +14,13 @@ pub struct AdvertisedServers {
 /// A server advertised to mail clients.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AdvertisedServer {
-    /// The service that it provides.
+    /// The service that the server provides.
     pub service: Service,
-    /// Its TLS mode.
+    /// The server's TLS mode.
     pub socket_type: SocketType,
-    /// Its host name.
+    /// The server's host name.
     pub host: String,
-    /// Its port.
+    /// The server's port.
     pub port: u16,
 }
 

@@ -263,7 +263,7 @@ mod tests {
         assert_eq!(parse_email_id("Mé0010203040506070809abf"), None);
     }
 
-    /// A name that only one of them accepts could be listed but not selected.
+    /// A name that only the parser or only the model accepts could be listed but not selected.
     #[test]
     fn wire_and_model_accept_same_names() {
         let separators = ["a\u{2028}b", "a\u{2029}b", "a\u{85}b", "a\u{7f}b", "a\tb"];

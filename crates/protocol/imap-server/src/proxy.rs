@@ -99,7 +99,7 @@ impl Proxy {
         self
     }
 
-    /// Returns the load of its connections.
+    /// Returns the load of all connections.
     #[must_use]
     pub fn load(&self) -> &Load {
         &self.services.connections.load

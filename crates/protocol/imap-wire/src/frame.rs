@@ -64,7 +64,7 @@ pub enum Event<'i> {
     Body(&'i [u8]),
     /// The message is complete.
     BodyEnd {
-        /// Whether it contained a NUL, which only a literal8 may (RFC 3501 §9, RFC 3516 §7).
+        /// Whether the data contained a NUL, which only a literal8 may (RFC 3501 §9, RFC 3516 §7).
         nul: bool,
     },
     /// Another message of the same APPEND (MULTIAPPEND, RFC 3502). Accept or refuse it like the first.

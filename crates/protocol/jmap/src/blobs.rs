@@ -106,9 +106,9 @@ impl fmt::Display for BlobName {
 
 /// A blob that is being read.
 pub(crate) struct Blob {
-    /// Its size, unless that is only known at its end.
+    /// The blob's size, unless that is only known at its end.
     pub(crate) size: Option<u64>,
-    /// Its maximum size.
+    /// The blob's maximum size.
     bytes_max: usize,
     pub(crate) pieces: Pieces,
 }
@@ -118,7 +118,7 @@ impl Blob {
         Self { size: Some(size as u64), bytes_max: size, pieces }
     }
 
-    /// Reads all of it. The result holds its memory.
+    /// Reads the whole blob. The result holds the memory that it takes.
     pub(crate) async fn read(mut self, memory: &Reservation) -> Result<Bytes, MethodError> {
         let reserved = memory.sibling(self.bytes_max)?;
         let mut data = Vec::with_capacity(self.bytes_max);

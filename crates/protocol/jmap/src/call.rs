@@ -26,9 +26,9 @@ pub(crate) type MethodResult = Result<Value, MethodError>;
 pub(crate) struct Call<'a> {
     /// The user, in the account of the current call.
     pub(crate) user: &'a User,
-    /// The same in their own account, and then in each other one that the request names.
+    /// The user in their own account, and then in each other one that the request names.
     accounts: &'a [User],
-    /// Whether one of the others has turned out to share nothing, so that the client's session is out of date.
+    /// Whether another account has turned out to share nothing, so that the client's session is out of date.
     pub(crate) has_lost_account: bool,
     /// Holds the request and its responses.
     pub(crate) memory: Reservation,

@@ -19,7 +19,7 @@ use crate::server::Service;
 
 /// How long new requests use a login by a JWT.
 const REUSE_TIME_MAX: Duration = Duration::from_mins(5);
-/// The same for a password or an opaque token, which an identity source revokes without telling the storage.
+/// How long new requests use a login by a password or an opaque token, which an identity source revokes without telling the storage.
 const REVOCABLE_REUSE_TIME: Duration = Duration::from_secs(30);
 /// The storage may allow a token some leeway after its expiry.
 const REUSE_TIME_MIN: Duration = Duration::from_secs(1);

@@ -22,7 +22,7 @@ const NO_ACCOUNT: &str = "accountNotFound";
 #[derive(Debug)]
 pub(crate) struct Problem {
     pub(crate) status: StatusCode,
-    /// The last part of its type, for those that RFC 8620 §3.6.1 defines.
+    /// The last part of the problem's type, if RFC 8620 §3.6.1 defines it.
     kind: Option<&'static str>,
     limit: Option<&'static str>,
     pub(crate) detail: Text,
@@ -149,7 +149,7 @@ impl MethodError {
         self.kind == TOO_LARGE
     }
 
-    /// Returns the `error.type` of its span, unless the client has caused it.
+    /// Returns the `error.type` of the span, unless the client has caused the error.
     pub(crate) fn fault(&self) -> Option<&'static str> {
         match self.kind {
             UNAVAILABLE | "serverPartialFail" => Some("unavailable"),
@@ -259,7 +259,7 @@ fn described(kind: &str, description: Option<Text>) -> Value {
 /// Why a record was not changed.
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// It alone is refused.
+    /// Only the record is refused.
     Record(SetError),
     /// The account has changed since the change was planned.
     Conflict,

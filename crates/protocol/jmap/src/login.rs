@@ -61,7 +61,7 @@ pub(crate) struct AccountShare {
     pub(crate) requests: Arc<Semaphore>,
     pub(crate) uploads: Arc<Semaphore>,
     pub(crate) event_sources: Arc<Semaphore>,
-    /// Only one of its requests at a time works on large messages, or waits for their memory.
+    /// Only one of the account's requests at a time works on large messages, or waits for their memory.
     pub(crate) large_messages: Arc<Semaphore>,
     /// The accounts that were last found to share mailboxes with it, which stay listed while they cannot be asked.
     pub(crate) owners: Mutex<Vec<Owner>>,
@@ -89,7 +89,7 @@ impl Session {
 /// The sender of a request, in one of the accounts that they can use.
 #[derive(Clone)]
 pub(crate) struct User {
-    /// Their own account, or one that shares mailboxes with them.
+    /// The user's own account, or one that shares mailboxes with them.
     pub(crate) owner: AccountId,
     pub(crate) service: Arc<Service>,
     pub(crate) session: Arc<Session>,

@@ -69,7 +69,7 @@ impl Reservation {
         self.credit = Some(Budget::new(bytes));
     }
 
-    /// Returns another one of the same request.
+    /// Returns another reservation of the same request.
     pub(crate) fn sibling(&self, bytes: usize) -> Result<Self, MethodError> {
         let mut sibling = Self {
             account: Arc::clone(&self.account),

@@ -182,9 +182,9 @@ async fn sizes_in(user: &User, emails: &[EmailId]) -> Result<BTreeMap<EmailId, u
 /// What a record puts into a message.
 #[derive(Default, PartialEq, Debug)]
 struct Content {
-    /// The size of its text and uploads.
+    /// The size of the record's text and uploads.
     bytes: usize,
-    /// The Emails that it sends, copies, or has parts of.
+    /// The Emails that the record sends, copies, or has parts of.
     emails: BTreeSet<EmailId>,
 }
 

@@ -81,7 +81,7 @@ pub(crate) struct Service {
     pub(crate) logins: Logins,
     /// Checks that the credentials are also good for sending.
     pub(crate) submission_logins: Logins,
-    /// Likewise for Sieve scripts.
+    /// Checks that the credentials are also good for managing Sieve scripts.
     pub(crate) sieve_logins: Logins,
     pub(crate) checker: ScriptChecker,
     pub(crate) sessions: SessionCache,

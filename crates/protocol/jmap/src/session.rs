@@ -98,7 +98,8 @@ fn as_ordered_object<S: Serializer>(members: &[(String, Value)], serializer: S) 
     serializer.collect_map(members.iter().map(|(name, value)| (name, value)))
 }
 
-/// They have only mail. Except for a member, that is only below the mailboxes that are shared.
+/// Returns the accounts that others share with the user, which have only mail. Except for a member, that is only below
+/// the shared mailboxes.
 async fn shared_accounts(user: &User, mut mail: Value) -> Result<Map<String, Value>, Problem> {
     let accounts = Box::pin(user.owners()).await?.found.into_iter().map(|owner| {
         mail["mayCreateTopLevelMailbox"] = owner.has_member.into();
@@ -110,7 +111,7 @@ async fn shared_accounts(user: &User, mut mail: Value) -> Result<Map<String, Val
     Ok(accounts.collect())
 }
 
-/// It leaves out the shared accounts, for which every request would have to ask the storage.
+/// Returns the session's state. It leaves out the shared accounts, for which every request would have to ask the storage.
 pub(crate) fn state(user: &User) -> String {
     let options = &user.service.options;
     ids::digest(&json!([

@@ -30,11 +30,11 @@ const CHANGING: Rights =
 #[derive(Clone)]
 pub(crate) struct Owner {
     pub(crate) account: AccountId,
-    /// `None` if it has never answered.
+    /// The owner's address; `None` if the account has never answered.
     pub(crate) address: Option<Address>,
     pub(crate) is_public: bool,
     pub(crate) is_read_only: bool,
-    /// Whether the user is its member, and so may create mailboxes at its top level.
+    /// Whether the user is a member of the account, and so may create mailboxes at its top level.
     pub(crate) has_member: bool,
 }
 

@@ -91,7 +91,7 @@ async fn receive(user: &User, body: Body) -> Result<StoredBlob, Problem> {
 pub(crate) struct Download {
     account: String,
     blob: String,
-    /// Clients that save no file leave it empty.
+    /// The file name. Clients that save no file leave it empty.
     #[serde(default)]
     name: String,
 }

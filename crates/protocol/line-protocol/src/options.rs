@@ -14,7 +14,7 @@ pub struct ServiceOptions {
     pub connections: ConnectionLimits,
     /// Maximum number of consecutive invalid commands before the connection is closed.
     pub bad_commands_max: u32,
-    /// The same limit before login.
+    /// Maximum number of consecutive invalid commands before login.
     pub bad_commands_before_login_max: u32,
     /// Maximum bytes of buffered output per connection.
     pub output_bytes_max: usize,

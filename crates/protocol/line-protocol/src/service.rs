@@ -38,7 +38,7 @@ pub(crate) struct Shared {
     pub(crate) environment: Arc<dyn Environment>,
     pub(crate) logins: Logins,
     pub(crate) metrics: ConnectionMetrics,
-    /// Also owns the cleanup tasks that outlive a connection.
+    /// Owns the connections, and the cleanup tasks that outlive a connection.
     pub(crate) connections: Connections,
 }
 
@@ -102,7 +102,7 @@ impl Service {
         }
     }
 
-    /// Returns the load of its connections.
+    /// Returns the load of all connections.
     #[must_use]
     pub fn load(&self) -> &Load {
         &self.shared.connections.load

@@ -19,7 +19,7 @@ pub struct ConnectionLimits {
     pub total_max: usize,
     /// Maximum number of unauthenticated connections per address.
     pub before_login_per_peer_max: usize,
-    /// The same limit for a shared address; never lower than that for an unshared one.
+    /// Maximum number of unauthenticated connections per shared address; never lower than the limit for an unshared one.
     pub before_login_per_shared_peer_max: usize,
     /// Maximum number of sessions per account and unshared address.
     pub per_account_and_peer_max: usize,

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 pub struct Client {
     /// The address used for limits and logs.
     pub address: IpAddr,
-    /// Its TCP port at that address, if known. Behind carrier NAT, only both together name a subscriber.
+    /// The client's TCP port, if known. Behind carrier NAT, only address and port together name a subscriber.
     pub port: Option<u16>,
     /// Whether the connection's traffic never leaves this machine.
     pub is_local: bool,

@@ -28,7 +28,7 @@ impl CpuGate {
         self.0.is_shedding()
     }
 
-    /// Returns the log of those refusals.
+    /// Returns the log of the newcomers that were refused for lack of CPU.
     pub(crate) fn waits(&self) -> &WaitLog {
         self.0.waits()
     }

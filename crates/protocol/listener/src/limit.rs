@@ -17,7 +17,7 @@ pub enum Limit {
     StorageRequests,
     /// A PROXY header is missing, invalid or from an untrusted address.
     ProxyHeader,
-    /// The same for LMTP.
+    /// The PROXY header of an LMTP connection is missing, invalid or from an untrusted address.
     ProxyHeaderOfLmtp,
     /// The login timeout.
     TimeBeforeLogin,

@@ -18,7 +18,7 @@ pub(crate) struct PrefacedStream {
 }
 
 enum First {
-    /// These bytes were already read and are replayed.
+    /// The first bytes, which were already read and are replayed.
     Read(BytesMut),
     /// Not read yet; they must not be a PROXY header.
     Unread,

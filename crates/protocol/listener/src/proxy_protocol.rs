@@ -200,7 +200,7 @@ mod tests {
     }
 
     proptest! {
-        /// However it is split into packets, and whatever follows it.
+        /// The header ends at the same byte however it is split into packets, and whatever follows it.
         #[test]
         fn header_is_complete_exactly_at_its_end(
             client: IpAddr, port: u16, version_1: bool, added in prop::collection::vec(any::<u8>(), 0..64),

@@ -300,7 +300,7 @@ impl Transport {
         self.count_held();
     }
 
-    /// Also releases the idle memory of the stream's layers, before a long wait.
+    /// Releases the buffers and the idle memory of the stream's layers, before a long wait.
     pub fn release_memory(&mut self) {
         self.release_buffers();
         self.stream.release_memory();

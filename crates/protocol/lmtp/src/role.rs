@@ -37,7 +37,7 @@ pub(crate) struct Shared {
     pub(crate) environment: Arc<dyn Environment>,
     pub(crate) starttls: Option<Arc<MailServer>>,
     pub(crate) instruments: Instruments,
-    /// Also owns deliveries, which may outlive their connections.
+    /// Owns the connections and the deliveries, which may outlive their connections.
     pub(crate) connections: Connections,
 }
 

@@ -9,11 +9,11 @@ use crate::options::OverQuota;
 /// Why a message was not fully received.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Failure {
-    /// It exceeds the size limit.
+    /// The message exceeds the size limit.
     TooLarge,
     /// A mail loop was detected.
     Loop,
-    /// The storage failed to accept it.
+    /// The storage failed to accept the message.
     Store(StoreError),
 }
 

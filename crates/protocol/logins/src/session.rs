@@ -96,10 +96,6 @@ impl StorageSession {
     }
 
     /// Makes a call on behalf of the session. Retries once if the token expired in flight and has been renewed.
-    ///
-    /// # Errors
-    ///
-    /// Returns the call's error.
     pub async fn call<T, F, Fut>(&self, name: &'static str, call: F) -> Result<T, StoreError>
     where
         F: Fn(Arc<Caller>) -> Fut,

@@ -23,9 +23,6 @@ pub struct AccountScripts {
 
 impl AccountScripts {
     /// Lists the scripts.
-    ///
-    /// # Errors
-    /// Those of the storage.
     pub async fn list(&self) -> Result<ScriptList, StoreError> {
         let storage = &self.storage;
         let result = self.session.call("scripts", |caller| async move { storage.scripts(&caller).await });
@@ -33,9 +30,6 @@ impl AccountScripts {
     }
 
     /// Reads a script.
-    ///
-    /// # Errors
-    /// Those of the storage.
     pub async fn content(&self, name: &ScriptName) -> Result<Bytes, StoreError> {
         let storage = &self.storage;
         let result = self.session.call("script", |caller| async move { storage.script(&caller, name).await });
@@ -43,9 +37,6 @@ impl AccountScripts {
     }
 
     /// Commits a change.
-    ///
-    /// # Errors
-    /// Those of the storage.
     pub async fn change(&self, command: ScriptCommand) -> Result<(), StoreError> {
         let storage = &self.storage;
         let request = self.session.next_request(self.environment.steady_now());

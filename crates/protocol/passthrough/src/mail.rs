@@ -108,7 +108,7 @@ impl BackendMailRelay {
     ///
     /// # Errors
     ///
-    /// The line of the first that does not work.
+    /// The line of the first backend that does not work.
     pub async fn probe(&self) -> Result<Vec<String>, String> {
         let clients = self.servers.iter().filter_map(|backend| self.client(backend));
         let probes = clients.map(|client| async move {

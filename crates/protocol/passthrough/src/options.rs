@@ -12,11 +12,11 @@ use tls::MailClient;
 pub struct BackendOptions {
     /// The servers to which passwords may be sent.
     pub servers: BTreeSet<BackendServer>,
-    /// Their ports.
+    /// The backends' ports.
     pub ports: Ports,
-    /// Their TLS mode.
+    /// The backends' TLS mode.
     pub tls_mode: BackendTlsMode,
-    /// Verifies their certificates.
+    /// Verifies the backends' certificates.
     pub tls: MailClient,
     /// The master user on the backends.
     pub master: Option<BackendMasterUser>,

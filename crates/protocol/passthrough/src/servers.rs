@@ -69,7 +69,7 @@ impl TcpBackendConnector {
     ///
     /// # Errors
     ///
-    /// The line of the first that does not work.
+    /// The line of the first backend that does not work.
     pub async fn probe(&self) -> Result<Vec<String>, String> {
         let BackendOptions { servers, tls, tls_mode, ports, .. } = &self.options;
         let probes = servers.iter().map(|backend| async move {

@@ -22,7 +22,7 @@ enum Line {
     /// Only a carriage return: the line is empty if LF follows.
     Return,
     Text {
-        /// Whether it ends with a carriage return so far.
+        /// Whether the line ends with a carriage return so far.
         returned: bool,
     },
 }

@@ -15,7 +15,7 @@ const WIRE_BYTES: usize = 64 * 1024;
 
 /// A client on simulated time.
 pub struct Client<S = DuplexStream> {
-    /// Its connection.
+    /// The client's connection.
     pub stream: S,
 }
 

@@ -330,10 +330,6 @@ impl MemoryStore {
     }
 
     /// Applies a command as a leader does after commit.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the command is rejected.
     pub fn apply(
         &self,
         account: AccountId,

@@ -22,38 +22,38 @@ pub type Outcome = Result<Reply, Rejection>;
 /// A message.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct MessageModel {
-    /// Its content.
+    /// The message's content.
     pub blob: BlobId,
-    /// Its size.
+    /// The message's size.
     pub size: u32,
-    /// Identifies its content within the account.
+    /// Identifies the message's content within the account.
     pub email_id: EmailId,
-    /// Its system flags.
+    /// The message's system flags.
     pub flags: FlagBits,
-    /// Its keywords, in lower case.
+    /// The message's keywords, in lower case.
     pub keywords: BTreeSet<String>,
-    /// The MODSEQ of its last change.
+    /// The MODSEQ of the message's last change.
     pub modseq: u64,
 }
 
 /// A mailbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct MailboxModel {
-    /// Its id.
+    /// The mailbox's id.
     pub id: MailboxId,
-    /// Its UIDVALIDITY.
+    /// The mailbox's UIDVALIDITY.
     pub uid_validity: u32,
     /// The UID that the next message gets.
     pub uid_next: u32,
     /// The first UID that no session has claimed as recent.
     pub first_recent: u32,
-    /// Its HIGHESTMODSEQ.
+    /// The mailbox's HIGHESTMODSEQ.
     pub highest: u64,
-    /// Its special-use attributes.
+    /// The mailbox's special-use attributes.
     pub special_use: SpecialUse,
-    /// Every keyword ever used in it, in its first spelling.
+    /// Every keyword ever used in the mailbox, in its first spelling.
     pub keywords: Vec<Keyword>,
-    /// Its messages, by UID.
+    /// The mailbox's messages, by UID.
     pub messages: BTreeMap<u32, MessageModel>,
     /// Expunged UIDs, with the MODSEQ of the expunge.
     pub expunged: BTreeMap<u32, u64>,
@@ -70,11 +70,11 @@ impl Hash for MailboxModel {
 /// An account.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct AccountModel {
-    /// Its mailboxes, by name.
+    /// The account's mailboxes, by name.
     pub mailboxes: BTreeMap<MailboxName, Arc<MailboxModel>>,
     /// Subscribed names.
     pub subscribed: BTreeSet<MailboxName>,
-    /// The limits of its quota.
+    /// The limthe account's of its quota.
     pub limits: QuotaLimits,
     /// The last assigned MODSEQ.
     pub modseq: u64,

@@ -16,7 +16,7 @@ const FIELDS_END: usize = 7;
 /// A part. An encapsulated message has no parts of its own here.
 #[derive(Debug, Clone)]
 pub struct BodyPart {
-    /// Its index among the [parts of the summary](SummaryRef::parts).
+    /// The part's index among the [parts of the summary](SummaryRef::parts).
     pub index: usize,
     /// Type and subtype, in lower case.
     pub media_type: String,
@@ -32,9 +32,9 @@ pub struct BodyPart {
     pub languages: Option<Vec<String>>,
     /// Content-Location.
     pub location: Option<String>,
-    /// Its header block.
+    /// The part's header block.
     pub header: Span,
-    /// Its body.
+    /// The part's body.
     pub body: Span,
     /// How that is encoded.
     pub encoding: TransferEncoding,

@@ -24,7 +24,7 @@ pub struct EmailAddress {
 pub struct AddressGroup {
     /// The display name of a group.
     pub name: Option<String>,
-    /// Its mailboxes.
+    /// The group's mailboxes.
     pub addresses: Vec<EmailAddress>,
 }
 

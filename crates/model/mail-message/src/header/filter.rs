@@ -5,9 +5,9 @@ use super::field::fields;
 /// Which fields to keep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldSelection {
-    /// HEADER.FIELDS: those whose name is listed.
+    /// HEADER.FIELDS: the fields whose name is listed.
     Listed,
-    /// HEADER.FIELDS.NOT: those whose name is not listed.
+    /// HEADER.FIELDS.NOT: the fields whose name is not listed.
     NotListed,
 }
 

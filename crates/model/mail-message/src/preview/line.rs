@@ -60,12 +60,13 @@ impl Line {
     }
 }
 
-/// Newsletters pad their first line with hundreds of these characters.
+/// Returns whether a character is invisible. Newsletters pad their first line with hundreds of them.
 fn is_invisible(character: char) -> bool {
     matches!(character, '\u{ad}' | '\u{34f}' | '\u{200b}' | '\u{2060}' | '\u{2800}' | '\u{feff}')
 }
 
-/// These are padding too, but inside a word they shape Persian, Indic scripts and emoji.
+/// Returns whether a character is a joiner. Newsletters pad with joiners too, but inside a word they shape Persian,
+/// Indic scripts and emoji.
 fn is_joiner(character: char) -> bool {
     matches!(character, '\u{200c}'..='\u{200f}')
 }

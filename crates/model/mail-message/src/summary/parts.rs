@@ -60,17 +60,17 @@ impl<'a> PartRef<'a> {
         self.kind
     }
 
-    /// Returns how its body is encoded.
+    /// Returns how the part's body is encoded.
     pub fn encoding(&self) -> TransferEncoding {
         self.encoding
     }
 
-    /// Returns its header block with the blank line.
+    /// Returns the part's header block with the blank line.
     pub fn header(&self) -> Span {
         self.header
     }
 
-    /// Returns its body.
+    /// Returns the part's body.
     pub fn body(&self) -> Span {
         self.body
     }
@@ -90,7 +90,7 @@ impl<'a> PartRef<'a> {
         self.names[2]
     }
 
-    /// Returns whether its top-level media type is `main`.
+    /// Returns whether the part's top-level media type is `main`.
     pub fn is_of_type(&self, main: &str) -> bool {
         self.names[0] == main.as_bytes()
     }

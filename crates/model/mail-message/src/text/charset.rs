@@ -17,7 +17,7 @@ pub(crate) struct CharsetDecoder {
 }
 
 enum State {
-    /// No charset, or US-ASCII: read as UTF-8, and byte by byte as Latin-1 where it is not.
+    /// No charset, or US-ASCII: read as UTF-8, and byte by byte as Latin-1 where the text is not UTF-8.
     Guess {
         carry: Vec<u8>,
     },

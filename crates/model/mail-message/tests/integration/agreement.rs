@@ -194,7 +194,7 @@ fn message_global_is_parsed_in_rev2() {
     assert_eq!((old.envelope(), old.header()), (new.envelope(), new.header()));
 }
 
-/// RFC 6532 §3.7: it may be encoded, in which case its parts have no offsets.
+/// RFC 6532 §3.7: a `message/global` may be encoded, in which case its parts have no offsets.
 #[test]
 fn an_encoded_global_message_is_opaque_in_rev2() {
     let message =

@@ -28,7 +28,7 @@ pub(crate) enum Action {
     Redirect(Box<Redirect>),
     Reject {
         reason: Text,
-        /// Which of `reject` and `ereject` it is.
+        /// Whether the command is `reject` or `ereject`.
         by: Extension,
     },
     Vacation(Box<Vacation>),

@@ -99,7 +99,7 @@ pub(crate) enum Scope {
     Message,
     /// `:mime`: the current part's.
     Part,
-    /// `:mime :anychild`: those of the current part and its descendants.
+    /// `:mime :anychild`: the headers of the current part and its descendants.
     Parts,
 }
 

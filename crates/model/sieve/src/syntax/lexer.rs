@@ -20,7 +20,7 @@ pub(super) enum TokenKind {
     Tag(Box<str>),
     Number(u64),
     Text(Literal),
-    /// One of `[](){},;`.
+    /// A character out of `[](){},;`.
     Punctuation(u8),
     End,
 }

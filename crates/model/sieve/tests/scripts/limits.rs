@@ -136,7 +136,7 @@ fn diagnostics_are_capped() {
     assert_eq!(errors.all().len(), 20);
 }
 
-/// Each of them is small.
+/// Each expression alone is within the limit.
 #[test]
 fn regular_expressions_share_their_memory() {
     let keys = |key: &str, count: usize| vec![format!("\"{key}\""); count].join(", ");

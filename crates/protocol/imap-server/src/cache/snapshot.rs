@@ -24,7 +24,7 @@ pub(crate) struct Snapshot {
     view: MailboxView,
     sequence: Arc<SequenceMap>,
     first_unseen: Option<Uid>,
-    /// When all of its messages were last read.
+    /// When all of the mailbox's messages were last read.
     loaded: Instant,
 }
 
@@ -84,7 +84,7 @@ impl Snapshot {
             && changes.since <= self.modseq()
     }
 
-    /// Returns whether its messages agree with the counters of its mailbox.
+    /// Returns whether the snapshot's messages agree with the counters of its mailbox.
     pub(crate) fn matches_counts(&self) -> bool {
         let messages = self.view.messages();
         let mailbox = &self.mailbox;
@@ -332,7 +332,7 @@ mod tests {
         assert_same(&view, &before);
     }
 
-    /// Its result carries the MODSEQ of the other change.
+    /// The result of a STORE that changed nothing carries the MODSEQ of the other change.
     #[test]
     fn no_op_store_result_is_ignored() {
         let mut store = Store::new();

@@ -134,7 +134,7 @@ struct SearchScope<'a> {
 
 /// A mailbox to search.
 struct Target {
-    /// Named as the user sees it.
+    /// The mailbox, named as the user sees it.
     mailbox: Mailbox,
     store: Arc<AccountHandle>,
     is_selected: bool,

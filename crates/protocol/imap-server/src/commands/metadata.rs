@@ -313,7 +313,7 @@ mod tests {
         }
     }
 
-    /// An entry that only one of them accepts could be requested but never set.
+    /// An entry that only the parser or only the model accepts could be requested but never set.
     #[test]
     fn wire_and_model_accept_same_entries() {
         for text in [

@@ -16,7 +16,7 @@ use crate::connection::location::MailboxLocation;
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(500));
 /// How long the client waits for a transfer. The transfer still completes after a timeout.
 const WAIT_MAX: Duration = Duration::from_secs(300);
-/// How much longer it waits for each message.
+/// How much longer a transfer is awaited for each message.
 const WAIT_PER_MESSAGE: Duration = Duration::from_millis(15);
 
 /// Transfers messages to a mailbox in another account, subject to the user's rights at both ends. A copy is atomic. A

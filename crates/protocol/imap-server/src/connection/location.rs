@@ -33,7 +33,7 @@ pub(crate) type MailboxKey = (AccountId, MailboxId);
 #[derive(Clone)]
 pub(crate) struct MailboxLocation {
     pub(crate) store: Arc<AccountHandle>,
-    /// Its name in that account.
+    /// The mailbox's name in its owner's account.
     pub(crate) name: MailboxName,
     /// The prefix under which the user sees that account's mailboxes; `None` for their own account.
     pub(crate) level: Option<Arc<str>>,

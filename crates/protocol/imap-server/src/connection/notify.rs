@@ -38,7 +38,7 @@ struct SelectedWatch {
     mailbox: MailboxKey,
     /// The mailbox as last reported to the client, or an older state.
     reported: Option<Arc<Mailbox>>,
-    /// `None` if no events are requested for it.
+    /// The subscription to the mailbox; `None` if no events are requested for it.
     watching: Option<MailboxSubscription>,
     /// Changes must be fetched from the storage.
     due: bool,

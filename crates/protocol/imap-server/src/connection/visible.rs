@@ -25,7 +25,7 @@ use crate::status;
 
 /// Maximum number of accounts queried concurrently for shared mailboxes.
 const ACCOUNTS_AT_ONCE: usize = 8;
-/// Timeout for those queries, so that an unreachable account does not block the user's own mailboxes.
+/// Timeout for a query for shared mailboxes, so that an unreachable account does not block the user's own mailboxes.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the public account's id is cached.
 const PUBLIC_ACCOUNT_TTL: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ const MISSING_OWNERS_MAX: usize = 64;
 pub(crate) struct VisibleMailboxes {
     own: Arc<AccountHandle>,
     pub(crate) tree: Arc<MailboxTree>,
-    /// Those that belong to other accounts.
+    /// The mailboxes that belong to other accounts.
     others: HashMap<MailboxName, (MailboxLocation, Rights)>,
     /// Accounts that may share mailboxes but did not respond.
     unreachable: BTreeSet<AccountId>,

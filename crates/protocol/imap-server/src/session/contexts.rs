@@ -13,8 +13,8 @@ use super::sequence_map::SequenceMap;
 
 /// Maximum number of search contexts per session.
 const CONTEXTS_MAX: usize = 16;
-/// Maximum total size of their results, in ranges or sorted messages (a few megabytes). One unsorted context is always
-/// allowed, whatever its size (RFC 5267 §4.3.1).
+/// Maximum total size of the results of a session's contexts, in ranges or sorted messages (a few megabytes). One
+/// unsorted context is always allowed, whatever its size (RFC 5267 §4.3.1).
 const RESULTS_MAX: usize = 256 * 1024;
 /// Maximum results of a sorted context, since one new message can require re-sorting all of them.
 pub(crate) const SORTED_MAX: u64 = 10_000;
@@ -25,7 +25,7 @@ pub(crate) struct Contexts {
     searches: Vec<Context>,
     /// Messages added or with changed flags since the results were last reported.
     touched: UidSet,
-    /// The new messages among them, if a context requests FETCH items for new matches.
+    /// The messages added since the last report, if a context requests FETCH items for new matches.
     new: Option<Box<MailboxChanges>>,
 }
 

@@ -17,7 +17,7 @@ pub(crate) enum Mailboxes {
     Personal,
     Subscribed,
     Subtrees(HashSet<MailboxName>),
-    /// These mailboxes and their direct children.
+    /// The named mailboxes and their direct children.
     WithChildren(HashSet<MailboxName>),
     Named(HashSet<MailboxName>),
     /// A `Subtrees` or `WithChildren` that also names the prefix of the personal namespace.

@@ -39,7 +39,7 @@ pub(crate) struct Events {
     /// Creation, deletion and renaming.
     pub(crate) names: bool,
     pub(crate) subscriptions: bool,
-    /// Changes to its annotations.
+    /// Changes to the mailbox's annotations.
     pub(crate) annotations: bool,
     /// Changes to server annotations, whichever mailboxes they were requested with (RFC 5465 §5.7).
     server_annotations: bool,

@@ -25,7 +25,7 @@ pub(crate) struct Results {
 /// The mailbox that results belong to, if it is reported with them (RFC 7377 §2.1).
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Source {
-    /// Its name as the user sees it.
+    /// The mailbox's name as the user sees it.
     name: String,
     uid_validity: UidValidity,
     names: NameEncoding,

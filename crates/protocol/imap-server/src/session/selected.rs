@@ -102,7 +102,7 @@ pub(crate) struct Report {
 pub(crate) struct ExpungedRun {
     pub(crate) first: mailstore::Uid,
     pub(crate) last: mailstore::Uid,
-    /// Sequence number of `first` before any of them was removed.
+    /// Sequence number of `first` before any message of the range was removed.
     pub(crate) number: u32,
 }
 

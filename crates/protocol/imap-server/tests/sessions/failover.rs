@@ -114,7 +114,7 @@ async fn failover_at_any_point_yields_same_responses() {
     }
 }
 
-/// The same for a login.
+/// The leader fails at each point of a login.
 #[tokio::test(start_paused = true)]
 async fn login_survives_failover_at_any_point() {
     for loss in Loss::ALL {

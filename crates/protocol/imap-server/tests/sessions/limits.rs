@@ -96,7 +96,7 @@ async fn unread_responses_are_bounded_before_login() {
     assert!(held.len() < WIRE_BYTES + 32 * 1024, "{} bytes", held.len());
 }
 
-/// The same after login, with the session limit.
+/// After login, the session's limit bounds the responses that a client does not read.
 #[tokio::test(start_paused = true)]
 async fn unread_responses_are_bounded_after_login() {
     let server = Server::local();

@@ -31,13 +31,13 @@ const NOT_HERE: StoreError = StoreError::unavailable("not supported in these tes
 /// How a leader loses its leadership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Loss {
-    /// It is killed before executing the request; connections and streams break.
+    /// The leader is killed before executing the request; connections and streams break.
     KilledBefore,
-    /// It is killed after executing the request; the response is lost.
+    /// The leader is killed after executing the request; the response is lost.
     KilledAfter,
     /// Leadership is transferred gracefully, and this node becomes a follower.
     Transferred,
-    /// It is partitioned: calls fail, and hint streams stay open but silent.
+    /// The leader is partitioned: calls fail, and hint streams stay open but silent.
     Partitioned,
 }
 
@@ -74,11 +74,11 @@ struct State {
 #[derive(Clone, Default)]
 struct NodeState {
     lost: Option<Loss>,
-    /// Cancelled when its streams break.
+    /// Cancelled when the node's streams break.
     broken: CancellationToken,
 }
 
-/// One of the nodes.
+/// A storage node of the test's cluster.
 #[derive(Clone)]
 struct Replica {
     replicas: Replicas,
@@ -334,7 +334,7 @@ mailstore::mail_calls!(
             self.stream(self.store().content(caller, mailbox, ranges)).await
         }
 
-        /// Any reachable node serves it.
+        /// Any reachable node serves content that has a permit.
         async fn content_by_permit(
             &self,
             caller: &Caller,

@@ -17,7 +17,7 @@ use crate::replicas::Replicas;
 
 /// The one user of these tests.
 pub const USER: &str = "demo@example.org";
-/// That user's password.
+/// The password of [`USER`].
 pub const PASSWORD: &str = "secret";
 /// Buffer size of an in-memory stream, in bytes.
 const WIRE_BYTES: usize = 64 * 1024;

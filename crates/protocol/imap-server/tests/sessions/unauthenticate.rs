@@ -67,7 +67,7 @@ async fn connection_outlives_session() {
     assert_eq!(peer.receive().await, ServerEvent::Response("* BYE Kicked".to_owned()));
 }
 
-/// The same deadline and line limit apply as after the greeting.
+/// After UNAUTHENTICATE, the deadline and the line limit are those that follow the greeting.
 #[tokio::test(start_paused = true)]
 async fn pre_login_limits_apply_again() {
     let server = Server::local();

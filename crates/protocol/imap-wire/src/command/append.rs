@@ -48,7 +48,7 @@ pub enum MessageData {
     Literal {
         /// The literal's header.
         literal: Literal,
-        /// Whether it was sent as `UTF8 (~{n})` (RFC 9755 §4), so that headers may contain UTF-8. The caller must check
+        /// Whether the message was sent as `UTF8 (~{n})` (RFC 9755 §4), so that headers may contain UTF-8. The caller must check
         /// that the session has enabled this.
         utf8: bool,
     },
@@ -63,6 +63,6 @@ pub struct Literal {
     pub bytes: u64,
     /// Whether the client waits for `+` before it sends them.
     pub synchronising: bool,
-    /// Whether it is a literal8, which may hold NUL.
+    /// Whether the literal is a literal8, which may hold NUL.
     pub binary: bool,
 }

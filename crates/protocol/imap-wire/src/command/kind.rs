@@ -127,13 +127,13 @@ pub struct CommandSpec {
     pub kind: CommandKind,
     /// The name on the wire, in upper case and without `UID`.
     pub name: &'static str,
-    /// The states in which it is permitted.
+    /// The states in which the command is permitted.
     pub states: States,
-    /// Whether it takes the `UID` prefix.
+    /// Whether the command takes the `UID` prefix.
     pub uid: UidForm,
-    /// The capability that it requires; `None` for RFC 3501 commands.
+    /// The capability that the command requires; `None` for RFC 3501 commands.
     pub capability: Option<Capability>,
-    /// Whether it can be slow, depending on its arguments. Responses to earlier commands should not wait for it.
+    /// Whether the command can be slow, depending on its arguments. Responses to earlier commands should not wait for it.
     pub long: bool,
     pub(crate) parse: ArgumentParser,
 }

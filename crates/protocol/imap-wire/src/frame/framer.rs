@@ -58,13 +58,13 @@ enum State {
     Undecided { literal: Literal, within: LiteralWrapper },
     /// In a message or a CATENATE text part.
     Body { left: u64, within: LiteralWrapper, nul: bool },
-    /// In the line that follows it.
+    /// In the line that follows a message or a CATENATE text part.
     AfterBody { within: LiteralWrapper },
     /// At the next CATENATE part, in the buffered line.
     Parts,
     /// In an argument literal of a CATENATE part.
     PartLiteral { left: usize },
-    /// In the line that follows it.
+    /// In the line that follows an argument literal of a CATENATE part.
     PartLine,
     /// After the last CATENATE part, in the buffered line.
     AfterParts,

@@ -43,7 +43,7 @@ fn listed(
 /// The mailbox that results belong to, sent with every result of the ESEARCH command (RFC 7377 §2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResultSource<'a> {
-    /// Its name, decoded.
+    /// The mailbox's name, decoded.
     pub mailbox: &'a str,
     /// The encoding of the name.
     pub names: NameEncoding,
@@ -146,7 +146,7 @@ pub struct ResultUpdate<'a> {
     pub source: Option<ResultSource<'a>>,
     /// Whether the numbers are sequence numbers or UIDs.
     pub addressing: Addressing,
-    /// Whether they were added or removed.
+    /// Whether the results were added or removed.
     pub change: ResultChange,
     /// Context positions and the results added or removed at each, applied in order. The position is 0 for results in
     /// mailbox order.

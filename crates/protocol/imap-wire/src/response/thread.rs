@@ -8,9 +8,9 @@ use std::num::NonZeroU32;
 /// pre-order: every message follows its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ThreadMember {
-    /// Its number; `None` for a missing parent, which occurs only as the root of a thread.
+    /// The message's number; `None` for a missing parent, which occurs only as the root of a thread.
     pub number: Option<NonZeroU32>,
-    /// The number of its ancestors in the thread.
+    /// The number of the message's ancestors in the thread.
     pub depth: u32,
 }
 

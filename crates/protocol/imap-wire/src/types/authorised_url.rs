@@ -22,7 +22,7 @@ pub struct AuthorisedUrl {
     pub message: MessageUrl,
     /// The expiry time.
     pub expires: Option<DateTime>,
-    /// Who may read it.
+    /// Who may read the message.
     pub access: UrlAccess,
     /// The token; `None` if the URL is not signed yet.
     pub token: Option<Vec<u8>>,
@@ -44,11 +44,11 @@ pub enum UrlAccess {
 /// Why an [`AuthorisedUrl`] failed to parse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AuthorisedUrlError {
-    /// It is not an absolute message URL, or part of it violates the grammar.
+    /// The text is not an absolute message URL, or part of it violates the grammar.
     Malformed,
-    /// It names no owner.
+    /// The URL names no owner.
     NoOwner,
-    /// It has no access identifier.
+    /// The URL has no access identifier.
     NoAccess,
 }
 

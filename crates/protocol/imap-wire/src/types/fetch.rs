@@ -30,7 +30,7 @@ pub enum FetchItem {
     Rfc822Text,
     /// `BODY[...]<...>` or `BODY.PEEK[...]<...>`
     Body {
-        /// Whether it was `BODY.PEEK`, which leaves `\Seen` alone.
+        /// Whether the item was `BODY.PEEK`, which leaves `\Seen` alone.
         peek: bool,
         /// The requested section.
         section: Section,
@@ -39,7 +39,7 @@ pub enum FetchItem {
     },
     /// `BINARY[...]<...>` or `BINARY.PEEK[...]<...>` (RFC 3516 §4.2)
     Binary {
-        /// Whether it was `BINARY.PEEK`, which leaves `\Seen` alone.
+        /// Whether the item was `BINARY.PEEK`, which leaves `\Seen` alone.
         peek: bool,
         /// The part's numbers, outermost first; empty for the message itself.
         part: Vec<NonZeroU32>,
@@ -61,7 +61,7 @@ pub enum FetchItem {
     SaveDate,
     /// `PREVIEW` (RFC 8970 §3.1)
     Preview {
-        /// `(LAZY)`: only if it is readily available (RFC 8970 §4.1).
+        /// `(LAZY)`: only if the preview is readily available (RFC 8970 §4.1).
         lazy: bool,
     },
 }

@@ -30,7 +30,7 @@ pub enum Charset {
 pub struct SearchHeader {
     /// The field's name as the client wrote it.
     pub name: Vec<u8>,
-    /// The text to find in it; empty finds every message that has the field.
+    /// The text to find in the field; empty finds every message that has the field.
     pub text: SearchText,
 }
 
@@ -245,7 +245,7 @@ pub struct PartialRange {
 pub enum ResultEnd {
     /// `1` is the first result.
     First,
-    /// `-1` is the last one.
+    /// `-1` is the last result.
     Last,
 }
 

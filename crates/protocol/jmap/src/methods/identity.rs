@@ -43,7 +43,7 @@ struct Identity {
     bcc: Option<Vec<Address>>,
     text_signature: String,
     html_signature: String,
-    /// Whether the user has added it.
+    /// Whether the user has added the identity.
     may_delete: bool,
 }
 
@@ -51,7 +51,7 @@ struct Identity {
 struct Identities {
     /// What the annotation has, by ID.
     stored: BTreeMap<String, Identity>,
-    /// All of them, that of the login address first.
+    /// All identities, beginning with the login address's.
     all: Vec<Value>,
     /// The login address.
     login: Option<String>,

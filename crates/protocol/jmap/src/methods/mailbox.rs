@@ -75,7 +75,8 @@ impl Tree {
         self.0.get(&mailbox.parent?)
     }
 
-    /// Returns what its name adds to that of its parent. That includes the levels in between, which IMAP can leave without a mailbox.
+    /// Returns what a mailbox's name adds to that of its parent. That includes the levels in between, which IMAP can
+    /// leave without a mailbox.
     fn own_name<'a>(&self, mailbox: &'a CountedMailbox) -> &'a str {
         let parent =
             self.parent(mailbox).map_or(0, |parent| parent.name.as_str().len() + SEPARATOR.len_utf8());

@@ -219,14 +219,14 @@ pub(super) struct QueryChanges {
     pub(super) sort: Vec<Comparator>,
     pub(super) since_query_state: String,
     max_changes: Option<usize>,
-    /// It only allows a server to leave out changes.
+    /// `upToId` is ignored: it only allows a server to leave out changes.
     #[serde(rename = "upToId")]
     _up_to_id: Option<String>,
     #[serde(default)]
     calculate_total: bool,
 }
 
-/// It has further properties where a type defines them, and some clients add their own.
+/// A sort criterion. It has further properties where a type defines them, and some clients add their own.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Comparator {

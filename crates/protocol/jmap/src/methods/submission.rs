@@ -38,7 +38,7 @@ const ADDRESS_BYTES_MAX: usize = 254;
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Envelope {
-    /// aerc writes it in lower case.
+    /// The envelope sender. aerc writes the property's name in lower case.
     #[serde(alias = "mailfrom")]
     mail_from: Path,
     rcpt_to: Vec<Path>,

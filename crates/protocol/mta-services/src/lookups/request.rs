@@ -22,9 +22,9 @@ const ENCODED: &AsciiSet = &CONTROLS.add(b' ').add(b'%');
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LookupRequest {
     form: Form,
-    /// Set if it is not about a recipient.
+    /// Set if the request is not about a recipient.
     pub(crate) directory: Option<DirectoryQuery>,
-    /// Set if it is about a user who sends.
+    /// Set if the request is about a user who sends.
     pub(crate) sending: Option<SendingQuery>,
     /// The recipient; `None` if the key is not a valid address.
     pub(crate) recipient: Option<EnvelopeAddress>,
@@ -79,7 +79,7 @@ impl LookupRequest {
         }))
     }
 
-    /// Returns what it asks about, for traces and metrics.
+    /// Returns what the request asks about, for traces and metrics.
     pub(crate) fn subject(&self) -> &'static str {
         match self.directory {
             Some(DirectoryQuery::Domain(_)) => "domains",

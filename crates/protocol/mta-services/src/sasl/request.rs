@@ -26,7 +26,7 @@ pub(crate) struct Login<'a> {
     pub(crate) mechanism: Option<Mechanism>,
     /// The mail client's address.
     pub(crate) client: Option<IpAddr>,
-    /// Its port.
+    /// The client's port.
     pub(crate) port: Option<u16>,
     /// Whether the mail client's connection is secure.
     pub(crate) is_secured: bool,

@@ -11,10 +11,6 @@ use super::{AccountModel, Outcome};
 
 impl AccountModel {
     /// Applies a command to mailboxes or subscriptions.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the command is rejected.
     pub fn change_mailboxes(&mut self, command: &MailboxCommand) -> Outcome {
         match command {
             MailboxCommand::Create { name, special_use } => self.create(name, *special_use),

@@ -13,10 +13,6 @@ use super::{AccountModel, MessageModel, Outcome, lower_case, uid_set};
 
 impl AccountModel {
     /// Applies a command to messages. The reply to a flag change omits the message states.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the command is rejected.
     pub fn change_messages(&mut self, command: &MessageCommand) -> Outcome {
         match command {
             MessageCommand::Append { mailbox, messages, create } => self.append(mailbox, messages, *create),

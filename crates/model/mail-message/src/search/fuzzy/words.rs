@@ -26,7 +26,7 @@ enum Unspaced {
     Nothing,
     /// One character that is in no pair yet.
     First(char),
-    /// The second one of a pair.
+    /// The second character of a pair.
     Next(char),
 }
 

@@ -24,7 +24,7 @@ const STORING_BYTES_MAX: u64 = 1024 * 1024;
 
 /// A received message. Dropping it leaves nothing in the storage.
 pub(super) struct Received {
-    /// The upload holding its first bytes, if they were streamed.
+    /// The upload holding the message's first bytes, if they were streamed.
     pub(super) upload: Option<Box<dyn BlobUpload>>,
     /// The remaining bytes.
     pub(super) rest: Bytes,
@@ -44,7 +44,7 @@ pub(super) struct AppendBatch {
     /// Contents sent inline with the commit.
     inline_contents: Vec<Bytes>,
     inline_bytes: u64,
-    /// Accounts for those bytes in the memory held by all connections.
+    /// Accounts for the inline contents in the memory held by all connections.
     load: BufferUsage,
     storing: JoinSet<Stored>,
     storing_bytes: u64,

@@ -22,7 +22,7 @@ pub(super) struct ReplacedMessage {
 }
 
 impl ReplacedMessage {
-    /// Returns its size in bytes.
+    /// Returns the message's size in bytes.
     pub(super) async fn bytes(&self, store: &AccountHandle) -> Result<u64, StoreError> {
         let only = UidSet::range(self.uid, self.uid);
         let mut batches = store.messages(self.mailbox, &only, MessageParts::default()).await?;

@@ -94,12 +94,12 @@ struct Message<'a> {
     record: &'a MessageRecord,
     /// `None` if not needed or unavailable.
     summary: Option<SummaryRef<'a>>,
-    /// Whether it has the summary that its response needs. If not, `pieces` only serve to learn whether it is lost.
+    /// Whether the message has the summary that its response needs. If not, `pieces` only serve to learn whether it is lost.
     is_described: bool,
     pieces: Vec<Piece>,
 }
 
-/// Sends those messages of a batch that have these UIDs, requesting all further content in one call.
+/// Sends the messages of a batch that have the given UIDs, requesting all further content in one call.
 async fn write_batch(
     connection: &mut Connection,
     job: &mut FetchJob,

@@ -59,7 +59,7 @@ impl EncodedBody {
         self.wanted.len() <= BUFFERED_BYTES_MAX
     }
 
-    /// Returns how many read passes sending it takes.
+    /// Returns how many read passes it takes to send the body.
     pub(super) fn readings(&self) -> usize {
         if self.is_buffered() { 1 } else { 2 }
     }
@@ -125,7 +125,7 @@ struct Decoding {
     wanted: Span,
     /// Where `decoded` begins.
     position: DecodePosition,
-    /// Where it ends.
+    /// Where the body ends.
     end: DecodePosition,
     decoded: Vec<u8>,
     is_done: bool,

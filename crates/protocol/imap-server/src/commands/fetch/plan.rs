@@ -173,7 +173,7 @@ impl Plan {
 }
 
 impl SectionItem {
-    /// Returns whether it is, or selects from, the message's own header, and may include a field that slim summaries lack.
+    /// Returns whether the section is, or selects from, the message's own header, and may include a field that slim summaries lack.
     pub(crate) fn needs_whole_header(&self) -> bool {
         let has_only_listing_fields = self.fields.as_ref().is_some_and(|fields| {
             fields.selection == FieldSelection::Listed

@@ -26,11 +26,11 @@ const PERMIT_AGE_MAX: Duration = Duration::from_secs(30);
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Readable {
     Yes,
-    /// It has been expunged.
+    /// The message has been expunged.
     Gone,
-    /// It cannot be read at present.
+    /// The content cannot be read at present.
     Later,
-    /// It exists, but no copy of its content does.
+    /// The message exists, but no copy of its content does.
     Lost,
 }
 
@@ -38,7 +38,7 @@ pub(super) enum Readable {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Extent {
     FirstChunk,
-    /// The caller has bounded its size.
+    /// The caller has bounded the content's size.
     Whole,
 }
 

@@ -73,7 +73,7 @@ impl Marking {
         }
     }
 
-    /// Marks those messages, and returns whether there is a change to report.
+    /// Marks the messages that were sent as they were read, and returns whether there is a change to report.
     pub(super) async fn mark_streamed(&mut self, connection: &mut Connection) -> Result<bool, Failure> {
         Ok(commit(connection, std::mem::take(&mut self.streamed)).await?.is_some())
     }

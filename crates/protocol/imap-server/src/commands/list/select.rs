@@ -37,7 +37,7 @@ pub(super) struct Listed<'a> {
     pub(super) name: &'a str,
     /// The mailbox, if one with that name exists.
     pub(super) mailbox: Option<&'a Mailbox>,
-    /// It meets the selection criteria itself, and is not listed only for its children.
+    /// Whether the name meets the selection criteria itself, and is not listed only for its children.
     pub(super) selected: bool,
     pub(super) subscribed: bool,
     pub(super) has_children: bool,

@@ -21,33 +21,33 @@ pub enum Permitted {
 /// A further property of a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Fact {
-    /// When permitted, its response starts with this instead of OK.
+    /// When permitted, the command's response starts with this instead of OK.
     Status(&'static str),
-    /// It uses sequence numbers despite the `UID` prefix.
+    /// The command uses sequence numbers despite the `UID` prefix.
     ByNumber,
-    /// It changes flags of messages in the selected mailbox.
+    /// The command changes flags of messages in the selected mailbox.
     Flags,
-    /// It removes messages from the selected mailbox and reports that, so it needs a mailbox opened by SELECT.
+    /// The command removes messages from the selected mailbox and reports that, so it needs a mailbox opened by SELECT.
     Removes,
-    /// It needs a mailbox that was opened by SELECT.
+    /// The command needs a mailbox that was opened by SELECT.
     ReadWrite,
-    /// Over the message limit, it processes the newest messages (RFC 9738 §3).
+    /// Over the message limit, the command processes the newest messages (RFC 9738 §3).
     Newest,
-    /// Over the message limit, it does nothing.
+    /// Over the message limit, the command does nothing.
     AllOrNothing,
-    /// Its responses contain the mailbox name.
+    /// The command's responses contain the mailbox name.
     Named,
-    /// It selects the mailbox, with a LIST response under IMAP4rev2 (RFC 9051 §6.3.2).
+    /// The command selects the mailbox, with a LIST response under IMAP4rev2 (RFC 9051 §6.3.2).
     Selects,
-    /// Under IMAP4rev2 it reports the canonical name if the client spelled it differently (RFC 9051 §6.3.9.7).
+    /// Under IMAP4rev2 the command reports the canonical name if the client spelled it differently (RFC 9051 §6.3.9.7).
     Corrects,
-    /// It triggers a NOTIFY event for the mailbox in other sessions.
+    /// The command triggers a NOTIFY event for the mailbox in other sessions.
     Notifies,
-    /// It fails with NONEXISTENT if the mailbox does not exist (RFC 5530 §3).
+    /// The command fails with NONEXISTENT if the mailbox does not exist (RFC 5530 §3).
     NonExistent,
-    /// It fails with TRYCREATE if the mailbox does not exist (RFC 3501 §7.1).
+    /// The command fails with TRYCREATE if the mailbox does not exist (RFC 3501 §7.1).
     TryCreate,
-    /// It responds for a mailbox that does not exist yet (RFC 9208 §4.1.2).
+    /// The command responds for a mailbox that does not exist yet (RFC 9208 §4.1.2).
     AcceptsMissing,
 }
 
@@ -62,7 +62,7 @@ pub struct Line {
 /// A command as it is sent.
 pub struct Variant {
     pub text: String,
-    /// It uses sequence numbers in its arguments or responses.
+    /// Whether the command uses sequence numbers in its arguments or responses.
     pub by_number: bool,
 }
 

@@ -9,7 +9,7 @@ use crate::parse::append::{self, Part};
 pub(super) struct PartsCursor {
     /// Offset of the next part in the buffered line.
     pub(super) offset: usize,
-    /// Whether it is the first part, which has no leading space.
+    /// Whether the current part is the first, which has no leading space.
     is_first: bool,
 }
 

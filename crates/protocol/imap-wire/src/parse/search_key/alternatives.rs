@@ -8,7 +8,7 @@ use crate::types::{SEARCH_ALTERNATIVES_MAX, SEARCH_DEPTH_MAX, SearchKey};
 
 /// An open parenthesis that starts with OR.
 struct Parenthesis {
-    /// The number of alternatives before it.
+    /// The number of alternatives before the parenthesis.
     start: usize,
     /// The number of keys that must follow it.
     missing: usize,

@@ -80,7 +80,7 @@ pub(super) async fn copied(
 }
 
 impl Filing {
-    /// Removes its properties from a record.
+    /// Removes the properties of a filing from a record.
     fn take(call: &Call<'_>, record: &mut Object) -> Result<Self, SetError> {
         let sets =
             ["mailboxIds", "keywords"].map(|name| (name.to_owned(), record.remove(name).unwrap_or_default()));

@@ -8,7 +8,7 @@ use mail_message::limits::PARAMETERS_MAX;
 pub(super) struct MediaType {
     /// `type/subtype`, in lower case.
     pub(super) name: String,
-    /// By their names in lower case.
+    /// The parameters, by their names in lower case.
     pub(super) parameters: BTreeMap<String, String>,
 }
 

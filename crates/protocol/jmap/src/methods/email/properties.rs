@@ -63,7 +63,7 @@ pub(super) struct Wanted {
 /// A message whose properties are computed.
 pub(super) struct Described<'a> {
     pub(super) blob: BlobName,
-    /// `None` if it is only parsed.
+    /// The stored Email; `None` if the message is only parsed.
     pub(super) email: Option<&'a Email>,
     pub(super) mailbox_ids: ids::MailboxIds,
     pub(super) summary: Option<(SummaryRef<'a>, BodyPart)>,
@@ -119,7 +119,7 @@ impl Wanted {
             .any(|property| !METADATA.contains(&property.name.as_str()) && property.name != "hasAttachment")
     }
 
-    /// Returns whether slim summaries have every header field that it asks for.
+    /// Returns whether slim summaries have every header field that the client asks for.
     pub(super) fn accepts_slim(&self) -> bool {
         let is_listed = |property: &Property| match &property.header {
             Some(header) => is_listing_field(header.field.as_bytes()),

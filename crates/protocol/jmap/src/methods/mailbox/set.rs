@@ -23,15 +23,15 @@ use crate::methods::standard::{
 };
 
 const SETTABLE: [&str; 5] = ["name", "parentId", "role", "sortOrder", "isSubscribed"];
-/// Those that take a command of their own, once the mailbox has its name.
+/// The properties that take a command of their own, once the mailbox has its name.
 const SET_AFTER_NAME: [&str; 3] = ["role", "sortOrder", "isSubscribed"];
 
 /// What a mailbox is to be.
 struct Wanted {
     name: MailboxName,
-    /// That its parent has the name which is part of this one.
+    /// The condition that the parent still has the name with which `name` begins.
     parent: Option<Condition>,
-    /// `None` to keep its special uses, of which its role shows only one.
+    /// `None` to keep the mailbox's special uses, of which its role shows only one.
     special_use: Option<SpecialUse>,
     sort_order: u32,
     is_subscribed: bool,

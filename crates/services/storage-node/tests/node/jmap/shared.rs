@@ -22,7 +22,7 @@ use crate::support::{PASSWORD, by_address};
 struct Office {
     users: TwoUsers,
     bob: User,
-    /// The JMAP IDs of their accounts.
+    /// The JMAP IDs of Ada's and Bob's accounts.
     adas: String,
     bobs: String,
 }
