@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use account_store::tables;
 use mailstore::emails::{Scope, Selection, Snapshot, State, States};
+use mailstore::mailbox::Mailbox;
 use mailstore::{AccountId, StoreError};
 use mailstore_engine::read;
 use xxhash_rust::xxh3::Xxh3;
@@ -41,12 +42,7 @@ impl EmailService {
                 }
                 let mailboxes = read::mailboxes(rows)?;
                 let messages: usize = mailboxes.iter().map(|mailbox| mailbox.messages as usize).sum();
-                let arrivals: u64 = mailboxes
-                    .iter()
-                    .filter_map(|mailbox| mailbox.uid_next)
-                    .map(|uid| u64::from(uid.get() - 1))
-                    .sum();
-                let states = provisional_states(modseq.0, arrivals);
+                let states = provisional_states(modseq.0, mailboxes.iter().map(arrivals).sum());
                 Ok((messages >= MANY_EMAILS).then(|| Snapshot { states, modseq, ..Snapshot::default() }))
             })
             .await
@@ -64,21 +60,28 @@ impl EmailService {
         let mailboxes = self.store.read_account(account, |rows| Ok(read::mailboxes(rows)?)).await?;
         let mut visible = Xxh3::new();
         let mut messages = 0;
-        let mut arrivals = 0;
+        let mut arrived = 0;
         for mailbox in mailboxes.iter().filter(|mailbox| scope.0.contains_key(&mailbox.id)) {
             (mailbox.id, scope.rights(mailbox.id), mailbox.name.as_str(), mailbox.special_use.0)
                 .hash(&mut visible);
             if scope.shows_messages(mailbox.id) {
                 (mailbox.uid_validity, mailbox.highest_modseq).hash(&mut visible);
                 messages += mailbox.messages as usize;
-                arrivals += mailbox.uid_next.map_or(0, |uid| u64::from(uid.get() - 1));
+                arrived += arrivals(mailbox);
             }
         }
         Ok((messages >= MANY_EMAILS).then(|| Snapshot {
-            states: provisional_states(visible.finish(), arrivals),
+            states: provisional_states(visible.finish(), arrived),
             ..Snapshot::default()
         }))
     }
+}
+
+/// Returns what a mailbox adds to the state of `EmailDelivery` where the account's log cannot be used: the UIDs that it has assigned.
+///
+/// UIDs do not tell a delivery from a move. Trash adds nothing, or every deletion would be announced as new mail (RFC 8621 §1.5).
+pub(crate) fn arrivals(mailbox: &Mailbox) -> u64 {
+    if mailbox.is_trash() { 0 } else { mailbox.uid_next.map_or(0, |uid| u64::from(uid.get() - 1)) }
 }
 
 fn provisional_states(version: u64, arrivals: u64) -> States {

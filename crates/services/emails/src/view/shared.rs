@@ -15,6 +15,7 @@ use mailstore_engine::rows::ReadRows;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::View;
+use crate::overview::arrivals;
 
 /// Maximum number of changes that are kept.
 const CHANGES_MAX: usize = 8_192;
@@ -72,8 +73,7 @@ impl View {
 
     /// Returns the number of Emails whose content would have to be read for their stamps.
     pub(crate) fn unknown_stamps(&self) -> usize {
-        let unstamped = self.changed.values().flatten();
-        unstamped.filter(|email| email.known.is_none()).count()
+        self.changed.values().flatten().filter(|email| email.known.is_none()).count()
     }
 
     /// Takes the stamps of new Emails from the owner's index. All copies of an Email have the same stamp, so no hidden one shows in it.
@@ -107,9 +107,7 @@ impl View {
             shared.log.push_back((before, *change, *state));
         }
         let readable = self.mailboxes.iter().filter(|(id, _)| shared.scope.shows_messages(**id));
-        // A new mailbox adds nothing.
-        let next_uids = readable.filter_map(|(_, entry)| entry.stored.uid_next);
-        self.header.states.delivery = State(next_uids.map(|uid| u64::from(uid.get() - 1)).sum());
+        self.header.states.delivery = State(readable.map(|(_, entry)| arrivals(&entry.stored)).sum());
         self.shared = Some(shared);
     }
 

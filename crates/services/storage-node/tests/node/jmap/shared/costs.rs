@@ -121,6 +121,30 @@ async fn with_large_share() -> (Site, User, String) {
     (site, reader, owner)
 }
 
+/// RFC 8621 §1.5. A large account is watched without its view, so its owner's states are derived like a reader's.
+#[tokio::test(start_paused = true)]
+async fn move_to_trash_is_not_pushed_as_a_delivery() {
+    let mut site = Site::new(1).await;
+    let owner = site.user.0.account().await.expect("a session");
+    let reader = add_reader(&mut site, ADA).await;
+    for (mut site, mut reader, owner) in [(site, reader, owner), with_large_share().await] {
+        site.imap.ok(&format!("SETACL Trash {ADA} lr")).await;
+        site.append("Junk", "", "Subject: old\r\n\r\n").await;
+        let mut sources = [Events::of(&mut reader).await, Events::of(&mut site.user).await];
+        let mut expect_push = async |is_delivery: bool| {
+            for events in &mut sources {
+                let arrived = events.arrived().await;
+                let has = |of: &str| arrived.iter().any(|event| event[&owner][of].is_string());
+                assert_eq!((has("Email"), has("EmailDelivery")), (true, is_delivery), "{arrived:?}");
+            }
+        };
+        site.imap.ok("MOVE 1 Trash").await;
+        expect_push(false).await;
+        site.append("Junk", "", "Subject: new\r\n\r\n").await;
+        expect_push(true).await;
+    }
+}
+
 /// The owner has never used JMAP, so the reader's first visit has to index the account.
 #[tokio::test(start_paused = true)]
 async fn cold_reader_reads_no_summary_and_finds_the_same_threads() {
