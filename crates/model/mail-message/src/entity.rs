@@ -48,8 +48,7 @@ pub fn header_fields(header: &[u8]) -> impl Iterator<Item = HeaderField<'_>> {
 
 /// Returns the fields with this name, ignoring case.
 pub fn fields_named<'a>(header: &'a [u8], name: &'a str) -> impl Iterator<Item = HeaderField<'a>> {
-    let named = fields(header).filter(move |field| field.is(name));
-    named.map(HeaderField)
+    fields(header).filter(move |field| field.is(name)).map(HeaderField)
 }
 
 impl<'a> HeaderField<'a> {

@@ -61,8 +61,7 @@ impl Needle {
                 // Texts equal under ASCII folding are equal under Unicode folding too. But Unicode folding turns more
                 // characters into spaces, creating runs that header search would collapse.
                 let folded = fold(&String::from_utf8_lossy(needle));
-                let indexed = Some(folded).filter(|folded| !folded.contains("  "));
-                indexed.unwrap_or_default().into_bytes().into()
+                Some(folded).filter(|folded| !folded.contains("  ")).unwrap_or_default().into_bytes().into()
             }
         }
     }

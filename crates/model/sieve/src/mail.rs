@@ -125,9 +125,7 @@ impl<'m> Mail<'m> {
 
     /// Returns the text of the first field with this name.
     pub fn first(&self, name: &str) -> Option<&str> {
-        let mut fields = self.fields.iter();
-        let found = fields.find(|field| self.is_named(field, name.as_bytes()));
-        found.map(|field| self.text(field))
+        self.fields.iter().find(|field| self.is_named(field, name.as_bytes())).map(|field| self.text(field))
     }
 
     /// Prepends or appends a field (RFC 5293 §4).

@@ -202,7 +202,7 @@ fn is_named(capability: Capability, name: &str) -> bool {
     };
     let mut encoded = Vec::new();
     capability.encode(&mut encoded);
-    let encoded = encoded.strip_suffix(b"=").unwrap_or(&encoded);
+    let encoded = encoded.trim_suffix(b"=");
     encoded.eq_ignore_ascii_case(name.as_bytes())
 }
 

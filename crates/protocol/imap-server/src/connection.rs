@@ -124,13 +124,11 @@ impl Connection {
 
     /// Returns the post-login state. The command table ensures that handlers calling this run only after login.
     pub(crate) fn login(&self) -> Result<&LoggedIn, Failure> {
-        let login = self.session.login.as_ref();
-        login.ok_or_else(|| Completion::bad("Log in first").into())
+        self.session.login.as_ref().ok_or_else(|| Completion::bad("Log in first").into())
     }
 
     pub(crate) fn login_mut(&mut self) -> Result<&mut LoggedIn, Failure> {
-        let login = self.session.login.as_mut();
-        login.ok_or_else(|| Completion::bad("Log in first").into())
+        self.session.login.as_mut().ok_or_else(|| Completion::bad("Log in first").into())
     }
 
     /// Returns the store of the selected mailbox's account.

@@ -159,8 +159,7 @@ pub(crate) fn special_use(uses: &[wire::SpecialUse]) -> SpecialUse {
 }
 
 pub(crate) fn wire_special_uses(uses: SpecialUse) -> impl Iterator<Item = wire::SpecialUse> {
-    let set = SPECIAL_USES.iter().filter(move |(_, one)| uses.contains(*one));
-    set.map(|(wire, _)| *wire)
+    SPECIAL_USES.iter().filter(move |(_, one)| uses.contains(*one)).map(|(wire, _)| *wire)
 }
 
 /// Returns the MAILBOXID (RFC 8474 §4), unique among all that a client can see: mailboxes of different accounts can

@@ -95,8 +95,7 @@ impl<'a> Call<'a> {
 
     /// Returns the ID itself, or that of the record which a creation ID with `#` names.
     pub(crate) fn id<'b>(&'b self, given: &'b str) -> &'b str {
-        let created = given.strip_prefix('#').and_then(|name| self.created_ids.get(name));
-        created.map_or(given, String::as_str)
+        given.strip_prefix('#').and_then(|name| self.created_ids.get(name)).map_or(given, String::as_str)
     }
 
     pub(crate) fn next_request(&self) -> RequestId {

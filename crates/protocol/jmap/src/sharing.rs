@@ -124,8 +124,11 @@ impl User {
         } else {
             format!("{OTHER_USERS}{SEPARATOR}{}{SEPARATOR}", access.owner)
         };
-        let subscribed = tree.entries.iter().filter(|entry| entry.subscribed);
-        let subscribed = subscribed.filter_map(|entry| entry.name.as_str().strip_prefix(&prefix));
+        let subscribed = tree
+            .entries
+            .iter()
+            .filter(|entry| entry.subscribed)
+            .filter_map(|entry| entry.name.as_str().strip_prefix(&prefix));
         Ok(Some(Visit {
             rights: access.mailboxes.iter().map(|one| (one.mailbox.id, one.rights)).collect(),
             subscribed: subscribed.map(str::to_owned).collect(),

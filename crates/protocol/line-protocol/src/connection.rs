@@ -134,8 +134,8 @@ impl Connection {
     pub fn mechanism(&self, name: &[u8]) -> Result<Mechanism, Refusal> {
         self.expect_privacy()?;
         let name = std::str::from_utf8(name).ok();
-        let mechanism = name.and_then(|name| name.parse().ok());
-        let mechanism = mechanism.filter(|one: &Mechanism| self.offered().has(*one));
+        let mechanism =
+            name.and_then(|name| name.parse().ok()).filter(|one: &Mechanism| self.offered().has(*one));
         mechanism.ok_or(Refusal::Mechanism)
     }
 

@@ -215,7 +215,7 @@ impl ByteStream for DeflateStream {
         // If the last command exactly filled the read buffer, the end of its flush may still be unconsumed.
         let left = if self.more { flush_end(self.last, rest) } else { None };
         let rest = rest.get(left.unwrap_or(0)..).unwrap_or_default();
-        let rest = rest.strip_prefix(LAST_BLOCK).unwrap_or(rest).to_vec();
+        let rest = rest.trim_prefix(LAST_BLOCK).to_vec();
         Some((inner, rest))
     }
 }

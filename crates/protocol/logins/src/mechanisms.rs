@@ -42,16 +42,14 @@ impl Mechanisms {
             (Mechanism::XOAuth2, self.access_tokens),
             (Mechanism::External, self.certificate),
         ];
-        let offered = all.into_iter().filter(move |(_, offered)| self.passwords && *offered);
-        offered.map(|(mechanism, _)| mechanism)
+        all.into_iter().filter(move |(_, offered)| self.passwords && *offered).map(|(mechanism, _)| mechanism)
     }
 
     /// Returns the names of the advertised mechanisms, which may be fewer than those accepted.
     #[must_use]
     pub fn announced(self, options: &LoginOptions) -> Vec<&'static str> {
         let is_scram = |one: &Mechanism| matches!(one, Mechanism::ScramSha256 | Mechanism::ScramSha256Plus);
-        let announced = self.iter().filter(|one| options.announces_scram() || !is_scram(one));
-        announced.map(Mechanism::as_str).collect()
+        self.iter().filter(|one| options.announces_scram() || !is_scram(one)).map(Mechanism::as_str).collect()
     }
 
     /// Returns whether `mechanism` is offered.

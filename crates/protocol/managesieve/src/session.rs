@@ -199,9 +199,11 @@ impl ManageSieve {
         let options = &self.shared.options;
         let extensions = options.scripts.extensions;
         let may_pass_through = connection.may_pass_through();
-        let names = extensions.iter().map(Extension::name);
-        let names = names.filter(|name| !may_pass_through || BASELINE_EXTENSIONS.contains(name));
-        let names: Vec<&str> = names.collect();
+        let names: Vec<&str> = extensions
+            .iter()
+            .map(Extension::name)
+            .filter(|name| !may_pass_through || BASELINE_EXTENSIONS.contains(name))
+            .collect();
         let mut capabilities = vec![
             ("IMPLEMENTATION", Some("Facteur".to_owned())),
             ("VERSION", Some("1.0".to_owned())),

@@ -41,8 +41,8 @@ impl Inbox {
         let changes = changes.await?;
         let mailbox = changes.mailbox.id;
         let states = changes.changed.iter();
-        let seen = states.clone().filter(|state| state.flags.has(SystemFlag::Seen));
-        let seen: UidSet = seen.map(|state| state.uid).collect();
+        let seen: UidSet =
+            states.clone().filter(|state| state.flags.has(SystemFlag::Seen)).map(|state| state.uid).collect();
         let uids = &states.map(|state| state.uid).collect::<UidSet>();
         let parts = MessageParts { uidl: true, ..MessageParts::default() };
         let records = self.session.call("messages", |caller| async move {

@@ -44,7 +44,7 @@ impl MultilineEncoder {
             if !self.is_open() {
                 return;
             }
-            let text = piece.strip_suffix(b"\n").unwrap_or(piece);
+            let text = piece.trim_suffix(b"\n");
             self.text(text, out);
             if text.len() < piece.len() {
                 self.end_line(out);

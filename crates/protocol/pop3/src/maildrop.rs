@@ -139,8 +139,7 @@ impl Maildrop {
     }
 
     fn uids(&self, predicate: impl Fn(&Message) -> bool) -> UidSet {
-        let matching = self.messages.iter().filter(|message| predicate(message));
-        matching.map(|message| message.uid).collect()
+        self.messages.iter().filter(|message| predicate(message)).map(|message| message.uid).collect()
     }
 }
 
@@ -223,8 +222,7 @@ mod tests {
     }
 
     fn names(maildrop: &Maildrop) -> Vec<String> {
-        let messages = maildrop.numbers().filter_map(|number| maildrop.get(number));
-        messages.map(Message::unique_id).collect()
+        maildrop.numbers().filter_map(|number| maildrop.get(number)).map(Message::unique_id).collect()
     }
 
     /// RFC 1939 §7: 1 to 70 printable characters, stable across sessions.

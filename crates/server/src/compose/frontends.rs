@@ -188,8 +188,11 @@ impl Frontends {
                 proxy.shut_down().await;
             }
         };
-        let line_protocols = [&self.pop3, &self.managesieve].into_iter().flatten();
-        let line_protocols = line_protocols.map(|(service, _)| service).map(Service::shut_down);
+        let line_protocols = [&self.pop3, &self.managesieve]
+            .into_iter()
+            .flatten()
+            .map(|(service, _)| service)
+            .map(Service::shut_down);
         let line_protocols = join_all(line_protocols);
         let http = [&self.autoconfig, &self.jmap].into_iter().flatten().map(|(server, _)| server);
         let http = join_all(http.chain(&self.api).map(HttpServer::shut_down));
@@ -249,8 +252,7 @@ fn with_tls_mode(
 ) -> impl Iterator<Item = (Socket, Security)> {
     let starttls = move |socket| (socket, Security::StartTls(Arc::clone(certificates)));
     let implicit = move |socket| (socket, Security::Implicit(Arc::clone(certificates)));
-    let plain = plain.into_iter().map(starttls);
-    plain.chain(secured.into_iter().map(implicit))
+    plain.into_iter().map(starttls).chain(secured.into_iter().map(implicit))
 }
 
 /// Shared inputs of the services that users log in to.

@@ -144,8 +144,8 @@ async fn received(client: &mut Client) -> String {
 
 fn all(folder: &str) -> Vec<(PathBuf, String)> {
     let entries = std::fs::read_dir(Path::new(folder)).expect("invariant: there are dialogues");
-    let paths = entries.map(|entry| entry.expect("invariant: the folder is readable").path());
-    let mut paths: Vec<PathBuf> = paths.collect();
+    let mut paths: Vec<PathBuf> =
+        entries.map(|entry| entry.expect("invariant: the folder is readable").path()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "no dialogues in {folder}");
     let read = |path: PathBuf| {

@@ -92,8 +92,7 @@ struct State {
 
 impl State {
     fn blobs_of(&self, content: &[u8]) -> Vec<BlobId> {
-        let blobs = self.blobs.iter().filter(|(_, bytes)| **bytes == content);
-        blobs.map(|(blob, _)| *blob).collect()
+        self.blobs.iter().filter(|(_, bytes)| **bytes == content).map(|(blob, _)| *blob).collect()
     }
 }
 

@@ -105,8 +105,7 @@ pub fn uid_set(uids: impl IntoIterator<Item = u32>) -> UidSet {
 }
 
 fn lower_case(keywords: &[Keyword]) -> BTreeSet<String> {
-    let words = keywords.iter().map(|keyword| keyword.as_str().to_lowercase());
-    words.collect()
+    keywords.iter().map(|keyword| keyword.as_str().to_lowercase()).collect()
 }
 
 impl MailboxModel {
@@ -119,8 +118,7 @@ impl MailboxModel {
     /// Counts the messages with a flag.
     #[must_use]
     pub fn count(&self, flag: SystemFlag) -> usize {
-        let messages = self.messages.values();
-        messages.filter(|message| message.flags.has(flag)).count()
+        self.messages.values().filter(|message| message.flags.has(flag)).count()
     }
 
     fn named(&self, uids: &UidSet) -> Vec<u32> {
@@ -202,8 +200,7 @@ impl AccountModel {
     }
 
     fn by_name(&mut self, name: &MailboxName) -> Result<&mut MailboxModel, Rejection> {
-        let mailbox = self.mailboxes.get_mut(name).map(Arc::make_mut);
-        mailbox.ok_or(Rejection::NoSuchMailbox)
+        self.mailboxes.get_mut(name).map(Arc::make_mut).ok_or(Rejection::NoSuchMailbox)
     }
 
     fn step(&mut self) -> u64 {

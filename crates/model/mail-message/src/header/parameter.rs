@@ -47,8 +47,7 @@ fn percent_decode(value: &[u8]) -> Vec<u8> {
 
 /// Returns the value of the first parameter with this name.
 pub(crate) fn parameter<'p>(parameters: &'p [Parameter], name: &str) -> Option<&'p [u8]> {
-    let found = parameters.iter().find(|p| p.name.eq_ignore_ascii_case(name.as_bytes()));
-    found.map(|p| p.value.as_slice())
+    parameters.iter().find(|p| p.name.eq_ignore_ascii_case(name.as_bytes())).map(|p| p.value.as_slice())
 }
 
 /// Parses `*(";" parameter)` to the end of the field body, up to [`PARAMETERS_MAX`] parameters.

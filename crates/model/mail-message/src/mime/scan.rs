@@ -171,8 +171,8 @@ impl<'m> Scanner<'m> {
         }
         let start = start.get(..DELIMITER_BYTES_MAX).unwrap_or(start);
         let line = start.get(..line_len(start)).unwrap_or(start);
-        let boundaries = self.open.iter().enumerate();
-        let boundaries = boundaries.filter_map(|(level, open)| Some((level, open.boundary.as_ref()?)));
+        let boundaries =
+            self.open.iter().enumerate().filter_map(|(level, open)| Some((level, open.boundary.as_ref()?)));
         delimited(line, boundaries)
     }
 

@@ -157,7 +157,7 @@ fn join_runs(text: &str) -> Vec<u8> {
 fn is_address_field(field: &Field<'_>) -> bool {
     let lower = field.lower_name();
     let name = lower.as_slice();
-    let name = name.strip_prefix(b"resent-").unwrap_or(name);
+    let name = name.trim_prefix(b"resent-");
     matches!(name, b"from" | b"sender" | b"reply-to" | b"to" | b"cc" | b"bcc")
 }
 

@@ -142,8 +142,7 @@ impl<'a> Parts<'a> {
 
     /// Returns whether any multipart has no parts.
     pub fn has_empty_multipart(&self) -> bool {
-        let mut parts = self.iter().enumerate();
-        parts.any(|(at, part)| part.kind == PartKind::Multipart && part.next <= at + 1)
+        self.iter().enumerate().any(|(at, part)| part.kind == PartKind::Multipart && part.next <= at + 1)
     }
 
     /// Returns the index of the n-th child, counted from 1.

@@ -119,7 +119,7 @@ impl CharsetDecoder {
 fn stateful(label: &[u8]) -> Option<State> {
     let letters = label.iter().filter(|byte| byte.is_ascii_alphanumeric());
     let name: Vec<u8> = letters.map(u8::to_ascii_lowercase).collect();
-    let name = name.strip_prefix(b"cs").unwrap_or(&name);
+    let name = name.trim_prefix(b"cs");
     let iso2022 = |g1| State::Iso2022(Iso2022::new(g1));
     Some(match name {
         b"iso2022kr" => iso2022(GraphicSet::KsX1001),

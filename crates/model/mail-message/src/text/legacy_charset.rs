@@ -15,8 +15,7 @@ pub(super) fn known_name(label: &[u8]) -> &[u8] {
 /// Returns the characters for bytes 128 to 255 of a DOS code page.
 pub(super) fn upper_half(label: &[u8]) -> Option<Vec<char>> {
     let number = page_number(label)?;
-    let page = PAGES.iter().find(|(page, _)| *page == number);
-    page.map(|(_, characters)| characters.chars().collect())
+    PAGES.iter().find(|(page, _)| *page == number).map(|(_, characters)| characters.chars().collect())
 }
 
 /// Reads the number of a code page, as in `cp437` or `IBM852`.

@@ -54,8 +54,7 @@ impl Compiler<'_> {
     pub(super) fn for_every_part(&mut self, node: &Node) -> Result<Action, Diagnostic> {
         self.need(Extension::Foreverypart, node.span.start, "\"foreverypart\"")?;
         let arguments = Arguments::allowing_children(node, &[&[tag("name", Takes::Text)]], self)?;
-        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name"));
-        let name = name.transpose()?;
+        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name")).transpose()?;
         arguments.finish()?;
         let (Some(commands), Tests::None) = (node.block.as_deref(), &node.tests) else {
             return Err(Diagnostic::new(node.span.end, "\"foreverypart\" requires a block in braces."));
@@ -70,11 +69,9 @@ impl Compiler<'_> {
     pub(super) fn break_loop(&mut self, node: &Node) -> Result<Action, Diagnostic> {
         self.need(Extension::Foreverypart, node.span.start, "\"break\"")?;
         let arguments = Arguments::of(node, &[&[tag("name", Takes::Text)]], self)?;
-        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name"));
-        let name = name.transpose()?;
+        let name = arguments.literal("name").map(|name| self.constant(name, "A loop name")).transpose()?;
         arguments.finish()?;
-        let mut loops = self.loops.iter().rev();
-        let found = loops.position(|known| name.is_none() || *known == name);
+        let found = self.loops.iter().rev().position(|known| name.is_none() || *known == name);
         let found = found.ok_or_else(|| {
             let message = match &name {
                 Some(name) => format!("\"break\" is not inside a loop named \"{name}\"."),

@@ -44,8 +44,7 @@ impl Mailto {
             let parts = list.split(',').filter(|part| !part.is_empty());
             let addresses: Option<Vec<Vec<NamedAddress>>> =
                 parts.map(|part| mailbox_list(decoded(part)?.as_bytes())).collect();
-            let addresses = addresses.map(|addresses| addresses.concat());
-            addresses.ok_or_else(|| invalid("invalid email address"))
+            addresses.map(|addresses| addresses.concat()).ok_or_else(|| invalid("invalid email address"))
         };
         mailto.to = addresses(to)?;
         for header in headers.split('&').filter(|header| !header.is_empty()) {

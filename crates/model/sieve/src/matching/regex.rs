@@ -43,8 +43,7 @@ fn reason(error: &BuildError) -> String {
     if error.size_limit().is_some() {
         return TOO_LARGE.to_owned();
     }
-    let syntax = error.syntax_error().map(ToString::to_string);
-    let text = syntax.unwrap_or_else(|| error.to_string());
+    let text = error.syntax_error().map(ToString::to_string).unwrap_or_else(|| error.to_string());
     // The last line is the error; the preceding lines show its position.
     let reason = text.lines().last().unwrap_or_default();
     let reason = reason.trim_start_matches("error: ");

@@ -239,8 +239,7 @@ impl Run<'_, '_> {
 
     pub(super) fn has_flag(&mut self, variables: &[Variable], matcher: &Matcher) -> Result<bool, Halt> {
         let split = |value: std::borrow::Cow<'_, [u8]>| {
-            let flags = super::flags::split(&value).into_iter();
-            flags.map(|flag| flag.into_bytes().into()).collect()
+            super::flags::split(&value).into_iter().map(|flag| flag.into_bytes().into()).collect()
         };
         let mut matching = self.matching_each(matcher, split)?;
         let flags = match variables {

@@ -175,8 +175,7 @@ impl Run<'_, '_> {
             return Some("the account has a vacation reply outside this script");
         }
         let own = || {
-            let known = self.context.addresses().iter().chain(more);
-            known.map(String::as_str).chain(std::iter::once(recipient))
+            self.context.addresses().iter().chain(more).map(String::as_str).chain(std::iter::once(recipient))
         };
         let is_own = |address: &str| own().any(|own| own.eq_ignore_ascii_case(address));
         let local = sender.rsplit_once('@').map_or(sender, |(local, _)| local).to_ascii_lowercase();
@@ -196,8 +195,10 @@ impl Run<'_, '_> {
         let is_named = |name: &str| {
             let mut fields = self.mail.named(name.as_bytes());
             fields.any(|field| {
-                let mut addresses = self.mail.addresses(field).iter();
-                addresses.any(|address| is_own(&format!("{}@{}", address.local, address.domain)))
+                self.mail
+                    .addresses(field)
+                    .iter()
+                    .any(|address| is_own(&format!("{}@{}", address.local, address.domain)))
             })
         };
         (!RECIPIENTS.iter().any(|name| is_named(name))).then_some("the message does not name the recipient")

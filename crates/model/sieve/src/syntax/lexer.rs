@@ -218,8 +218,7 @@ impl<'s> Lexer<'s> {
             let start = self.at;
             self.skip_line();
             let line = self.source.get(start..self.at).unwrap_or_default();
-            let bare = line.strip_suffix(b"\n").unwrap_or(line);
-            let bare = bare.strip_suffix(b"\r").unwrap_or(bare);
+            let bare = line.trim_suffix(b"\n").trim_suffix(b"\r");
             if let Some(nul) = memchr::memchr(0, bare) {
                 return Err(Diagnostic::new(start + nul, NUL));
             }

@@ -82,7 +82,7 @@ fn variables_are_truncated() {
     let outcome =
         run("require [\"variables\", \"fileinto\"]; set \"a\" \"1234é\"; fileinto \"${a}\";", "", &options);
     let Action::Store(store) = &outcome.actions[0] else { panic!("it is stored") };
-    assert!(matches!(&store.target, Target::Mailbox(choice) if choice.name == "1234"));
+    std::assert_matches!(&store.target, Target::Mailbox(choice) if choice.name == "1234");
     // A value that doubles with each line ends at the limit.
     let doubling = "set \"a\" \"${a}${a}${a}${a}\";".repeat(1000);
     let script = format!("require \"variables\"; set \"a\" \"xxxxx\"; {doubling}");

@@ -129,8 +129,8 @@ impl Snapshot {
         if !is_next || stored.states.iter().any(|state| state.modseq > stored.modseq) {
             return;
         }
-        let changed = stored.states.iter().filter(|state| state.modseq == stored.modseq);
-        let changed: Vec<MessageState> = changed.copied().collect();
+        let changed: Vec<MessageState> =
+            stored.states.iter().filter(|state| state.modseq == stored.modseq).copied().collect();
         if let Some(mailbox) = shared.mailbox_after(&changed, stored.modseq) {
             let vanished = Vanished::Exactly(UidSet::new());
             Self::update(shared, &MailboxChanges { since, mailbox, changed, vanished });
@@ -160,8 +160,7 @@ fn first_unseen(mailbox: &Mailbox, view: &MailboxView) -> Option<Uid> {
     if mailbox.unseen == 0 {
         return None;
     }
-    let unseen = view.messages().iter().find(|message| !message.flags.has(SystemFlag::Seen));
-    unseen.map(|message| message.uid)
+    view.messages().iter().find(|message| !message.flags.has(SystemFlag::Seen)).map(|message| message.uid)
 }
 
 #[cfg(test)]

@@ -286,8 +286,7 @@ fn empty() -> Failure {
 
 /// Closes a connection whose upload took longer than a slow link explains: the partial message holds shared resources.
 fn upload_timed_out(connection: &Connection) -> Failure {
-    let account = connection.own_store().map(|store| store.account()).ok();
-    let account = account.map(tracing::field::display);
+    let account = connection.own_store().map(|store| store.account()).ok().map(tracing::field::display);
     tracing::info!(
         account,
         limit = "limits.append_timeout",

@@ -122,8 +122,9 @@ fn own_changes(annotate: &Annotate) -> Vec<OwnName> {
         let value = change.value.as_deref().map(Fingerprint::of);
         own(change.entry.clone(), value)
     });
-    let special_use = EntryName::parse(SPECIAL_USE).zip(annotate.special_use);
-    let special_use = special_use.map(|(entry, uses)| own(entry, Some(Fingerprint::of(&[uses.0]))));
+    let special_use = EntryName::parse(SPECIAL_USE)
+        .zip(annotate.special_use)
+        .map(|(entry, uses)| own(entry, Some(Fingerprint::of(&[uses.0]))));
     changes.chain(special_use).collect()
 }
 
@@ -177,8 +178,7 @@ impl ListedAnnotations {
         if self.query.entries.is_empty() {
             return Ok(());
         }
-        let entries = self.query.entries.iter();
-        let mut values: Values = entries.map(|entry| (entry.clone(), None)).collect();
+        let mut values: Values = self.query.entries.iter().map(|entry| (entry.clone(), None)).collect();
         if location.store.is_own() {
             values.extend(self.found.remove(&mailbox.id).unwrap_or_default());
         } else {

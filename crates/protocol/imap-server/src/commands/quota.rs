@@ -45,8 +45,7 @@ async fn account_of(connection: &Connection, root: &str) -> Result<Option<Arc<Ac
     };
     match other.access(None).await {
         Ok(access) => {
-            let mut visible = access.mailboxes.iter();
-            let may_read = visible.any(|mailbox| mailbox.rights.contains(Rights::READ));
+            let may_read = access.mailboxes.iter().any(|mailbox| mailbox.rights.contains(Rights::READ));
             Ok(may_read.then_some(other))
         }
         Err(StoreError::Rejected(_)) => Ok(None),

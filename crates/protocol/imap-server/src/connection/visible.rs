@@ -53,8 +53,7 @@ impl VisibleMailboxes {
         let mut visible = Self::without_others(own, tree?);
         visible.has_unknown_owner = public.is_err();
         let public = public.ok().flatten();
-        let sharers = visible.tree.sharers.iter().copied().chain(public);
-        let sharers: BTreeSet<AccountId> = sharers.collect();
+        let sharers: BTreeSet<AccountId> = visible.tree.sharers.iter().copied().chain(public).collect();
         visible.add_shared_from(&sharers, public).await;
         let missing = visible.missing_owners().await;
         let missing = missing.difference(&sharers).copied().collect();
@@ -146,8 +145,8 @@ impl VisibleMailboxes {
             owners_level(name, &services.options).is_some_and(|level| !self.answered.contains(&*level))
         };
         let missing = missing.filter(|entry| is_open(&entry.name));
-        let owners = missing.filter_map(|entry| Some(split_owner(&entry.name, &services.options)?.0));
-        let owners: BTreeSet<Address> = owners.collect();
+        let owners: BTreeSet<Address> =
+            missing.filter_map(|entry| Some(split_owner(&entry.name, &services.options)?.0)).collect();
         let owners = owners.into_iter().take(MISSING_OWNERS_MAX);
         let asked: Vec<_> = owners.map(|owner| account_at(services, owner)).collect();
         let found: Vec<_> = stream::iter(asked).buffered(ACCOUNTS_AT_ONCE).collect().await;

@@ -83,8 +83,12 @@ impl Contexts {
     }
 
     fn end(&mut self, is_over: impl Fn(&Context) -> bool) -> Vec<Tag> {
-        let over = self.searches.iter().filter(|context| is_over(context));
-        let over = over.map(|context| context.tag.clone()).collect();
+        let over = self
+            .searches
+            .iter()
+            .filter(|context| is_over(context))
+            .map(|context| context.tag.clone())
+            .collect();
         self.searches.retain(|context| !is_over(context));
         if self.searches.is_empty() {
             self.settle();
@@ -191,8 +195,7 @@ impl Context {
         }
         let mut added = added.clone();
         if let Some(known) = &self.results.order {
-            let others = order.iter().filter(|uid| !added.contains(**uid));
-            if !others.eq(known) {
+            if !order.iter().filter(|uid| !added.contains(**uid)).eq(known) {
                 // The existing results changed order, so resend all of them.
                 let known = self.results.uids.clone();
                 self.remove(&known, sequence, out);

@@ -29,8 +29,7 @@ impl Mailboxes {
     pub(crate) fn new(filter: &MailboxFilter, style: &NameStyle) -> Option<Self> {
         // Invalid names are ignored, like nonexistent ones (RFC 5465 §3.1).
         let named = |names: &[wire::MailboxName]| {
-            let known = names.iter().filter_map(|name| convert::mailbox_name(name, style).ok());
-            known.collect()
+            names.iter().filter_map(|name| convert::mailbox_name(name, style).ok()).collect()
         };
         let below = |names: &[wire::MailboxName], set| {
             if names.iter().any(|name| style.is_root(name.as_str())) {

@@ -164,8 +164,7 @@ impl Interest {
 
     /// Returns whether other users' mailboxes must be watched.
     pub(crate) fn needs_others(&self) -> bool {
-        let mut groups = self.groups.iter();
-        groups.any(|group| group.mailboxes.include_others(self.others))
+        self.groups.iter().any(|group| group.mailboxes.include_others(self.others))
     }
 
     /// Returns whether annotations must be watched.
@@ -185,8 +184,7 @@ impl Interest {
     }
 
     fn matching(&self, name: &MailboxName, subscribed: bool) -> impl Iterator<Item = &Group> {
-        let groups = self.groups.iter();
-        groups.filter(move |group| group.mailboxes.contain(name, subscribed, self.others))
+        self.groups.iter().filter(move |group| group.mailboxes.contain(name, subscribed, self.others))
     }
 }
 

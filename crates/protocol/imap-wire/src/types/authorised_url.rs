@@ -58,8 +58,10 @@ impl AuthorisedUrl {
     /// `authimapurl = "imap://" enc-user [iauth] "@" hostport "/" imessagepart` and `iurlauth = [";EXPIRE=" date-time]
     /// ";URLAUTH=" access ":" mechanism ":" 32*HEXDIG` (RFC 4467 §9, RFC 5092 §11)
     pub fn parse(url: &[u8]) -> Result<Self, AuthorisedUrlError> {
-        let url = std::str::from_utf8(url).ok().filter(|url| url.is_ascii());
-        let url = url.ok_or(AuthorisedUrlError::Malformed)?;
+        let url = std::str::from_utf8(url)
+            .ok()
+            .filter(|url| url.is_ascii())
+            .ok_or(AuthorisedUrlError::Malformed)?;
         let after_scheme = split(url, "imap://").filter(|(before, _)| before.is_empty());
         let (server, path) =
             after_scheme.and_then(|(_, rest)| rest.split_once('/')).ok_or(AuthorisedUrlError::Malformed)?;

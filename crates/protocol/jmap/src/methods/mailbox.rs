@@ -274,8 +274,11 @@ pub(super) async fn query_changes(call: &mut Call<'_>, mut arguments: Arguments)
         removed.extend(
             tree.0.values().filter(is_affected).map(|mailbox| mailbox.id).filter(|id| !created.contains(id)),
         );
-        let added = (0..).zip(&found).filter(|(_, id)| removed.contains(id) || created.contains(id));
-        let added = added.map(|(index, id)| (index, tree.id(*id))).collect();
+        let added = (0..)
+            .zip(&found)
+            .filter(|(_, id)| removed.contains(id) || created.contains(id))
+            .map(|(index, id)| (index, tree.id(*id)))
+            .collect();
         let removed = removed.into_iter().map(|id| tree.id(id)).collect();
         return kept(call, request.respond(&ids::state(changes.state), found.len() as u64, removed, added)?);
     }

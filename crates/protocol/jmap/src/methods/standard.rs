@@ -249,7 +249,6 @@ pub(super) fn check_sort(sort: &[Comparator], properties: &[&str]) -> Result<(),
             && comparator.collation.as_deref().is_none_or(|name| name.is_empty() || name == COLLATION)
     };
     (sort.len() <= COMPARATORS_MAX && sort.iter().all(is_supported))
-        .then_some(())
         .ok_or(MethodError::bare("unsupportedSort"))
 }
 
@@ -341,8 +340,10 @@ fn build_nested<B: FilterBuilder>(
         return Err(unsupported_filter("the filter is too large"));
     }
     let Some(operator) = members.get("operator") else {
-        let conditions = members.iter().map(|(property, value)| builder.condition(property, value));
-        let conditions = conditions.collect::<Result<_, _>>()?;
+        let conditions = members
+            .iter()
+            .map(|(property, value)| builder.condition(property, value))
+            .collect::<Result<_, _>>()?;
         return Ok(builder.combine(Operator::And, conditions));
     };
     let operator = match operator.as_str() {
@@ -355,8 +356,10 @@ fn build_nested<B: FilterBuilder>(
         .get("conditions")
         .and_then(Value::as_array)
         .ok_or_else(|| MethodError::arguments("an operator needs conditions"))?;
-    let operands = operands.iter().map(|operand| build_nested(operand, builder, depth + 1, &mut *count));
-    let operands = operands.collect::<Result<_, _>>()?;
+    let operands = operands
+        .iter()
+        .map(|operand| build_nested(operand, builder, depth + 1, &mut *count))
+        .collect::<Result<_, _>>()?;
     Ok(builder.combine(operator, operands))
 }
 

@@ -149,8 +149,7 @@ fn socketmap(unread: &[u8]) -> Result<Taken<'_>, CloseReason> {
     let Some((digits, remaining)) = split(unread, b':') else {
         return if unread.len() > LENGTH_DIGITS_MAX { Err(CloseReason::ProtocolViolation) } else { Ok(None) };
     };
-    let length = std::str::from_utf8(digits).ok();
-    let length = length.and_then(|digits| digits.parse().ok());
+    let length = std::str::from_utf8(digits).ok().and_then(|digits| digits.parse().ok());
     let Some((text, end)) = remaining.split_at_checked(length.ok_or(CloseReason::ProtocolViolation)?) else {
         return Ok(None);
     };

@@ -72,8 +72,7 @@ impl AccountModel {
         }
         let parents = self.missing_parents(name);
         self.check_mailboxes(parents)?;
-        let mut mailboxes = self.mailboxes.values();
-        if mailboxes.any(|mailbox| mailbox.special_use.0 & special_use.0 != 0) {
+        if self.mailboxes.values().any(|mailbox| mailbox.special_use.0 & special_use.0 != 0) {
             return Err(Rejection::SpecialUseTaken);
         }
         self.check_mailboxes(parents + 1)?;
@@ -137,8 +136,8 @@ impl AccountModel {
         let old = old.ok_or(Rejection::NoSuchMailbox)?;
         self.step();
         let new = self.make(&MailboxName::inbox(), SpecialUse::NONE);
-        let annotations = self.annotations.clone().into_iter();
-        let copied = annotations.filter(|((mailbox, ..), _)| *mailbox == Some(old.id));
+        let copied =
+            self.annotations.clone().into_iter().filter(|((mailbox, ..), _)| *mailbox == Some(old.id));
         self.annotations.extend(copied.map(|((_, entry, user), value)| ((Some(new), entry, user), value)));
         self.make_parent(to);
         self.mailboxes.insert(to.clone(), old);

@@ -59,8 +59,7 @@ struct Node<'a> {
 impl ListQuery {
     /// Returns whether a pattern can match a level or a name below it.
     pub(super) fn reaches(&self, level: &str) -> bool {
-        let mut patterns = self.patterns.iter();
-        patterns.any(|pattern| pattern.matches(level) || pattern.may_match_below(level))
+        self.patterns.iter().any(|pattern| pattern.matches(level) || pattern.may_match_below(level))
     }
 
     /// Returns the names, sorted.

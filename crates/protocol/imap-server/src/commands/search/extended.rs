@@ -69,8 +69,7 @@ impl ExtendedResponse<'_> {
             Some(positions) => {
                 let positions =
                     positions.map(|positions| *positions.start() as usize - 1..*positions.end() as usize);
-                let listed = positions.and_then(|positions| matched.relevancy.get(positions));
-                listed.unwrap_or_default()
+                positions.and_then(|positions| matched.relevancy.get(positions)).unwrap_or_default()
             }
         }
     }

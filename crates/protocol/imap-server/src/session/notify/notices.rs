@@ -141,8 +141,11 @@ impl<'a> Comparison<'a> {
     }
 
     fn statuses(self) -> impl Iterator<Item = Notice<'a>> {
-        let changed = self.now.mailboxes_differing_from(self.before).into_iter();
-        let others = changed.filter(move |(_, mailbox)| self.selected != Some(self.now.key(mailbox)));
+        let others = self
+            .now
+            .mailboxes_differing_from(self.before)
+            .into_iter()
+            .filter(move |(_, mailbox)| self.selected != Some(self.now.key(mailbox)));
         others.filter_map(move |(entry, mailbox)| {
             let events = self.interest.events(entry).messages;
             let before = self.mailbox_before(&entry.name, mailbox);
